@@ -13,6 +13,8 @@ mod intersect;
 pub(crate) mod kmeans;
 pub(crate) mod kmeans_codes;
 mod lanes;
+#[cfg(target_arch = "x86_64")]
+mod madd;
 mod nearest;
 pub(crate) mod pairs;
 pub(crate) mod prepared_pair;

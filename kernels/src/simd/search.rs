@@ -214,7 +214,8 @@ fn pieces(rows: usize, most: usize) -> impl Iterator<Item = Range<usize>> {
 /// Whether a scan of bytes is expected to be faster than one of the rows as they lie.
 fn bytes_pay(level: Level, corpus: &Corpus<'_>, queries: usize) -> bool {
     let rows = corpus.rows();
-    let multiplies_bytes = matches!(level.isa(), Isa::Avx512Vnni | Isa::Amx);
+    // Even widened to 16 bits they are multiplied faster than f32; NEON has only a plain loop for them.
+    let multiplies_bytes = level.isa() != Isa::Neon;
     match (corpus.coded(), rows) {
         _ if rows.dim() >= DIM_LIMIT => false,
         (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,

@@ -8,7 +8,7 @@
 use std::arch::x86_64::{__m512i, _mm512_dpbusd_epi32, _mm512_set1_epi32};
 
 use super::stream::prefetch;
-use super::tile::{Block, Dots, SIDE};
+use super::tile::{AHEAD, Block, Dots, SIDE};
 
 pulp::simd_type! {
     /// Proof of the AVX-512 sets that came with Ice Lake and Zen 4.
@@ -61,9 +61,6 @@ impl Vnni {
         unsafe { _mm512_set1_epi32(value) }
     }
 }
-
-/// How far ahead of a single row panels are asked for.
-const AHEAD: usize = 4096;
 
 struct Rows<'a, const R: usize> {
     token: Vnni,

@@ -10,12 +10,23 @@ use crate::isa::Level;
 /// Right rows whose counts are in registers at once.
 const COUNTED: usize = 32;
 
-/// Vectors of sums that are in registers at once.
-const SUMS: usize = 4;
-
 /// One chunk of dot products over the dense dimensions: Σ weight · column.
 #[inline(always)]
 pub(super) fn tile<S: Simd>(simd: S, dense: &[(u32, f32)], chunk: &[f32], dots: &mut [f32; CHUNK]) {
+    // Eight sums keep two multipliers busy; of the widest vectors a chunk has only four.
+    match S::F32_LANES {
+        16 => tile_in_registers::<S, 4>(simd, dense, chunk, dots),
+        _ => tile_in_registers::<S, 8>(simd, dense, chunk, dots),
+    }
+}
+
+#[inline(always)]
+fn tile_in_registers<S: Simd, const SUMS: usize>(
+    simd: S,
+    dense: &[(u32, f32)],
+    chunk: &[f32],
+    dots: &mut [f32; CHUNK],
+) {
     let width = CHUNK / S::F32_LANES;
     let (columns, _) = S::as_simd_f32s(chunk);
     let (dots, _) = S::as_mut_simd_f32s(&mut dots[..]);

@@ -152,7 +152,7 @@ impl pulp::WithSimd for ScanBlock<'_> {
         // The registers hold the sums of R rows by one bundle of V vectors, with a few to spare.
         match S::F32_LANES {
             16 => self.bundles::<S, 2, 12>(simd),
-            8 => self.bundles::<S, 4, 3>(simd),
+            8 => self.bundles::<S, 4, 2>(simd),
             _ => self.bundles::<S, 8, 3>(simd),
         }
     }

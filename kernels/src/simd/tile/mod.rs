@@ -29,6 +29,9 @@ pub(crate) const DIM_LIMIT: usize = 1 << 17;
 /// full ones (one row against 100,000 × 768: 5.8 ms by tiles, 4.2 ms by rows).
 #[cfg(target_arch = "x86_64")]
 const FEW: usize = 4;
+/// Bytes ahead of a single row at which panels are asked for: it would leave the processor waiting for memory.
+#[cfg(target_arch = "x86_64")]
+pub(super) const AHEAD: usize = 4096;
 
 /// The dot products of a block of rows with a panel: `dots[i][j]` belongs to the `i`-th row of the block
 /// and the `j`-th row of the panel. Rows and lanes behind the last ones hold nothing of meaning.
@@ -155,9 +158,9 @@ impl Block<'_> {
             #[cfg(target_arch = "x86_64")]
             Level::Avx512Vnni(_, vnni) => vnni.times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx512(token) => narrow::times_v4(token, self, panel, dots),
+            Level::Avx512(token) => narrow::times(token, self, panel, dots),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx2(token) => narrow::times_v3(token, self, panel, dots),
+            Level::Avx2(token) => narrow::times(token, self, panel, dots),
             #[cfg(target_arch = "aarch64")]
             Level::Neon(_) => plain::times(self, panel, dots),
         }
@@ -220,6 +223,14 @@ mod tests {
             products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
             assert_eq!(sink.all, expected, "{isa}, {n} × {m} × {dim}");
         }
+        #[cfg(target_arch = "x86_64")]
+        if n > 0 && m > 0 {
+            let (left, right, mut dots) = (ByteRows::pack(rows, dim), panels(corpus, dim), Dots::default());
+            narrow::times(crate::simd::madd::Emulated, left.block(0), right.panel(0), &mut dots);
+            for (dots, expected) in dots.iter().zip(expected.chunks(m)) {
+                assert_eq!(dots[..m.min(SIDE)], expected[..m.min(SIDE)], "emulated, {n} × {m} × {dim}");
+            }
+        }
     }
 
     #[test]
@@ -269,7 +280,7 @@ mod tests {
     proptest! {
         #[test]
         fn equals_the_plain_sums_at_every_level(
-            (dim, rows, corpus) in (1usize..200).prop_flat_map(|dim| {
+            (dim, rows, corpus) in (1usize..330).prop_flat_map(|dim| {
                 let side = (0usize..80).prop_flat_map(move |n| prop::collection::vec(any::<i8>(), n * dim));
                 (Just(dim), side.clone(), side)
             }),

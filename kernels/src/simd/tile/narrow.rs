@@ -1,93 +1,100 @@
-//! Tile products where there is no VNNI: bytes are widened to 16 bits in registers and multiplied in pairs.
+//! Tile products where there is no VNNI: bytes are widened to 16 bits and multiplied in pairs.
 //!
 //! Even and odd bytes of each 32-bit word are taken apart, so two multiply-adds of 16-bit pairs make the
-//! sum of four products. |pair| ≤ 2 · 255 · 128 fits a signed 32-bit lane.
+//! sum of four products. |pair| ≤ 2 · 255 · 128 fits a signed 32-bit lane. A few rows at a time are taken apart beforehand,
+//! a vector at once, so that the inner loop only broadcasts them from memory.
 
-use pulp::x86::{V3, V4};
-use std::arch::x86_64::{__m256i, __m512i};
+use bytemuck::Zeroable;
 
 use super::{Block, Dots, SIDE};
+use crate::simd::madd::{Madd, load, store};
+use crate::simd::stream::prefetch;
 
-/// Rows whose sums stay in registers.
-const ROWS_V3: usize = 4;
-/// As above, with twice the registers.
-const ROWS_V4: usize = 6;
+/// Words of a row that are taken apart at a time.
+const STRETCH: usize = 64;
 
+/// The products of a block with one panel. Rows at a time: as many as leave their sums in registers.
 #[inline(always)]
-pub(super) fn times_v3(simd: V3, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
-    let quads: &[[__m256i; 4]] = bytemuck::cast_slice(panel);
-    for first in (0..left.rows).step_by(ROWS_V3) {
-        // Rows behind the last one are zeros of the block's padding.
-        let first = first.min(SIDE - ROWS_V3);
-        for half in 0..2 {
-            let mut sums = [[simd.avx._mm256_setzero_si256(); 2]; ROWS_V3];
-            for (r, sums) in sums.iter_mut().enumerate() {
-                *sums = [simd.avx._mm256_set1_epi32(left.starts[first + r][0]); 2];
+pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
+    match (S::LANES, left.rows) {
+        (8, 1) => in_steps::<S, 1, 4>(simd, left, panel, dots),
+        (8, _) => in_steps::<S, 4, 2>(simd, left, panel, dots),
+        (_, 1) => in_steps::<S, 1, 2>(simd, left, panel, dots),
+        (_, _) => in_steps::<S, 8, 2>(simd, left, panel, dots),
+    }
+}
+
+/// A stretch of `R` rows: their even bytes, then their odd ones, two to a word.
+#[repr(align(64))]
+struct Widened<const R: usize>([[[i32; STRETCH]; R]; 2]);
+
+/// `R` rows, a divisor of 32, with `V` vectors of the panel at a time. Rows behind the last are the block's padding.
+#[inline(always)]
+fn in_steps<S: Madd, const R: usize, const V: usize>(
+    simd: S,
+    left: Block<'_>,
+    panel: &[u8],
+    dots: &mut Dots,
+) {
+    let quads: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
+    let mut widened = Widened([[[0; STRETCH]; R]; 2]);
+    for (first, dots) in (0..left.rows).step_by(R).zip(dots.as_chunks_mut::<R>().0) {
+        for (dots, start) in dots.iter_mut().zip(&left.starts[first..]) {
+            *dots = [start[0]; SIDE];
+        }
+        let rows = left.words::<R>(first, quads.len());
+        for (stretch, quads) in quads.chunks(STRETCH).enumerate() {
+            for (r, row) in rows.iter().enumerate() {
+                let words = row[stretch * STRETCH..][..quads.len()].chunks_exact(S::LANES);
+                for (number, words) in words.enumerate() {
+                    let [even, odd] = simd.split_signed(load::<S>(words, 0));
+                    store::<S>(&mut widened.0[0][r], number, even);
+                    store::<S>(&mut widened.0[1][r], number, odd);
+                }
             }
-            let rows = left.words::<ROWS_V3>(first, quads.len());
-            for (q, quad) in quads.iter().enumerate() {
-                let low = simd.avx._mm256_set1_epi16(0x00FF);
-                let mut even = [low; 2];
-                let mut odd = [low; 2];
-                for part in 0..2 {
-                    let bytes = quad[half * 2 + part];
-                    even[part] = simd.avx2._mm256_and_si256(bytes, low);
-                    odd[part] = simd.avx2._mm256_srli_epi16::<8>(bytes);
-                }
-                for r in 0..ROWS_V3 {
-                    let four = simd.avx._mm256_set1_epi32(rows[r][q]);
-                    let a_even = simd.avx2._mm256_srai_epi16::<8>(simd.avx2._mm256_slli_epi16::<8>(four));
-                    let a_odd = simd.avx2._mm256_srai_epi16::<8>(four);
-                    for part in 0..2 {
-                        let even = simd.avx2._mm256_madd_epi16(even[part], a_even);
-                        let odd = simd.avx2._mm256_madd_epi16(odd[part], a_odd);
-                        let both = simd.avx2._mm256_add_epi32(even, odd);
-                        sums[r][part] = simd.avx2._mm256_add_epi32(sums[r][part], both);
-                    }
-                }
-            }
-            for (dots, sums) in dots[first..].iter_mut().zip(sums) {
-                let out: &mut [[i32; 8]; 4] = bytemuck::cast_mut(dots);
-                for part in 0..2 {
-                    out[half * 2 + part] = bytemuck::cast(sums[part]);
-                }
+            for part in 0..SIDE / (V * S::LANES) {
+                add_products::<S, R, V>(simd, &widened, quads, part * V, dots);
             }
         }
     }
 }
 
+/// Adds the products of a stretch to `V` vectors of each row of `dots`, from vector `first` on.
 #[inline(always)]
-pub(super) fn times_v4(simd: V4, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
-    let quads: &[[__m512i; 2]] = bytemuck::cast_slice(panel);
-    for first in (0..left.rows).step_by(ROWS_V4) {
-        let first = first.min(SIDE - ROWS_V4);
-        let mut sums = [[simd.avx512f._mm512_setzero_si512(); 2]; ROWS_V4];
-        for (r, sums) in sums.iter_mut().enumerate() {
-            *sums = [simd.avx512f._mm512_set1_epi32(left.starts[first + r][0]); 2];
+#[expect(clippy::needless_range_loop, reason = "indices of registers")]
+fn add_products<S: Madd, const R: usize, const V: usize>(
+    simd: S,
+    rows: &Widened<R>,
+    quads: &[[i32; SIDE]],
+    first: usize,
+    dots: &mut [[i32; SIDE]; R],
+) {
+    let mut sums = [[S::Words::zeroed(); V]; R];
+    for r in 0..R {
+        for v in 0..V {
+            sums[r][v] = load::<S>(&dots[r], first + v);
         }
-        let rows = left.words::<ROWS_V4>(first, quads.len());
-        for (q, quad) in quads.iter().enumerate() {
-            let low = simd.avx512f._mm512_set1_epi16(0x00FF);
-            let mut even = [low; 2];
-            let mut odd = [low; 2];
-            for part in 0..2 {
-                even[part] = simd.avx512f._mm512_and_si512(quad[part], low);
-                odd[part] = simd.avx512bw._mm512_srli_epi16::<8>(quad[part]);
-            }
-            for r in 0..ROWS_V4 {
-                let four = simd.avx512f._mm512_set1_epi32(rows[r][q]);
-                let a_even = simd.avx512bw._mm512_srai_epi16::<8>(simd.avx512bw._mm512_slli_epi16::<8>(four));
-                let a_odd = simd.avx512bw._mm512_srai_epi16::<8>(four);
-                for part in 0..2 {
-                    let even = simd.avx512bw._mm512_madd_epi16(even[part], a_even);
-                    let odd = simd.avx512bw._mm512_madd_epi16(odd[part], a_odd);
-                    let both = simd.avx512f._mm512_add_epi32(even, odd);
-                    sums[r][part] = simd.avx512f._mm512_add_epi32(sums[r][part], both);
+    }
+    for (q, quad) in (0..STRETCH).zip(quads) {
+        if R == 1 {
+            prefetch(&quad[0], super::AHEAD);
+            prefetch(&quad[SIDE / 2], super::AHEAD);
+        }
+        let mut panel = [[S::Words::zeroed(); 2]; V];
+        for v in 0..V {
+            panel[v] = simd.split_unsigned(load::<S>(quad, first + v));
+        }
+        for parity in 0..2 {
+            for r in 0..R {
+                for v in 0..V {
+                    sums[r][v] = simd.dot2(sums[r][v], panel[v][parity], rows.0[parity][r][q]);
                 }
             }
         }
-        for (dots, sums) in dots[first..].iter_mut().zip(sums) {
-            *dots = bytemuck::cast(sums);
+    }
+    for r in 0..R {
+        for v in 0..V {
+            store::<S>(&mut dots[r], first + v, sums[r][v]);
         }
     }
 }

@@ -1,0 +1,239 @@
+//! The filter in 16 bits, for short rows and for levels that would widen bytes anyway: unit vectors in fixed point.
+//!
+//! One product then *is* the cosine, to about four digits, whatever the dimension, and no pair has to be scaled.
+//!
+//! # The bound
+//! A row a is held as c = round(S·a/‖a‖) with S = 32,500, and r = ‖c − S·a/‖a‖‖ ≤ √dim / 2 < 182 as dim < 2¹⁷. By
+//! Cauchy–Schwarz every part of a dot product is at most (S + 182)² < 2³⁰, and
+//!
+//! |c_a·c_b − S²·cos| ≤ S(r_a + r_b) + r_a·r_b ≤ (S + 91)(r_a + r_b) ≤ 2¹⁵(r_a + r_b).
+//!
+//! So t = ⌊c_a·c_b / 2¹⁵⌋ fits 16 bits and lies within r_a + r_b + 1 of K·cos, K = S²/2¹⁵. A tile takes the greatest r of each
+//! side. All this is computed in f64, which no square of an f32 leaves: S·a/‖a‖, r and K times a threshold are each off
+//! by less than 2^-20, and 2^-10 is added for them. A row of zeros has c = 0 and the cosine 0.
+
+use std::ops::Range;
+
+use bytemuck::Zeroable;
+use pulp::{Simd, WithSimd};
+use rayon::prelude::*;
+
+use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip};
+use crate::Thresholds;
+use crate::aligned::AlignedBuf;
+use crate::isa::Level;
+use crate::simd::madd::{Madd, load, store};
+use crate::simd::tile::{Aligned, Dots, SIDE};
+use crate::types::CosineRows;
+
+/// S.
+const ONE: f64 = 32_500.0;
+const SHIFT: u32 = 15;
+/// What the bound has besides the two r.
+const ROUNDINGS: f64 = 1.0 + 1.0 / 1_024.0;
+/// Adding it rounds to an integer, and leaves that integer's two's complement in the low bits.
+const ROUNDER: f64 = (3_u64 << 51) as f64;
+/// Rows are padded with zeros to a multiple of so many components: sums side by side.
+const PADDED: usize = 16;
+/// Vectors of a band: the rows of a panel that lie side by side.
+const BAND: usize = 2;
+
+/// All rows as codes, two to a word, padded to whole blocks.
+pub(super) struct Units<M> {
+    madd: M,
+    /// Words of a row.
+    depth: usize,
+    /// `[row][word]`.
+    rows: AlignedBuf<i32>,
+    /// `[band][word][row]`.
+    panels: AlignedBuf<i32>,
+    /// The greatest r of each block.
+    rests: Vec<f64>,
+    /// K times the thresholds of orthogonal and of conflicting pairs.
+    cuts: [f64; 2],
+}
+
+impl<M: Madd> Units<M> {
+    pub(super) fn new(madd: M, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
+        let (depth, width) = (of.dim().next_multiple_of(PADDED) / 2, BAND * M::LANES);
+        let [mut rows, mut panels] =
+            [(); 2].map(|()| AlignedBuf::zeroed(of.rows().next_multiple_of(SIDE) * depth));
+        let blocks = rows.par_chunks_exact_mut(SIDE * depth).zip(panels.par_chunks_exact_mut(SIDE * depth));
+        let rests = blocks.enumerate().map(|(block, (words, panel))| {
+            let rest =
+                level.dispatch(Encode { of, first: block * SIDE, codes: bytemuck::cast_slice_mut(words) });
+            for (band, words) in panel.chunks_exact_mut(width * depth).zip(words.chunks_exact(width * depth))
+            {
+                for (lane, row) in words.chunks_exact(depth).enumerate() {
+                    band.chunks_exact_mut(width).zip(row).for_each(|(lanes, &word)| lanes[lane] = word);
+                }
+            }
+            rest
+        });
+        let rests = rests.collect();
+        let cuts = [thresholds.orthogonal, thresholds.conflict];
+        let cuts = cuts.map(|cut| cut.to_f64() * ONE * ONE / f64::from(1 << SHIFT));
+        Self { madd, depth, rows, panels, rests, cuts }
+    }
+
+    #[inline(always)]
+    fn products(&self, block: usize, panel: usize, dots: &mut Dots) {
+        let (words, width) = (SIDE * self.depth, BAND * M::LANES);
+        for (number, band) in
+            self.panels[panel * words..][..words].chunks_exact(width * self.depth).enumerate()
+        {
+            // Six rows leave their sums in sixteen registers.
+            for first in [0, 6, 12, 18] {
+                self.times::<6>(block * SIDE + first, band, number, &mut dots[first..]);
+            }
+            for first in [24, 28] {
+                self.times::<4>(block * SIDE + first, band, number, &mut dots[first..]);
+            }
+        }
+    }
+
+    /// The products of `R` rows from row `first` on with the band of this number in its panel.
+    #[inline(always)]
+    #[expect(clippy::needless_range_loop, reason = "indices of registers")]
+    fn times<const R: usize>(&self, first: usize, band: &[i32], number: usize, dots: &mut [[i32; SIDE]]) {
+        let steps = band.chunks_exact(BAND * M::LANES);
+        let mut rows: [&[i32]; R] = [&[]; R];
+        for r in 0..R {
+            rows[r] = &self.rows[(first + r) * self.depth..][..steps.len()];
+        }
+        let mut sums = [[M::Words::zeroed(); BAND]; R];
+        for (word, lanes) in (0..steps.len()).zip(steps) {
+            for r in 0..R {
+                for v in 0..BAND {
+                    sums[r][v] = self.madd.dot2(sums[r][v], load::<M>(lanes, v), rows[r][word]);
+                }
+            }
+        }
+        for r in 0..R {
+            for v in 0..BAND {
+                store::<M>(&mut dots[r], number * BAND + v, sums[r][v]);
+            }
+        }
+    }
+}
+
+impl<M: Madd> Filter for Units<M> {
+    fn panel_bytes(&self) -> usize {
+        SIDE * self.depth * size_of::<i32>()
+    }
+
+    #[inline(always)]
+    fn tiles(&self, strip: &mut Strip<'_>, block: usize, panels: Range<usize>) {
+        let mut dots = Aligned::default();
+        for panel in panels {
+            self.products(block, panel, &mut dots.0);
+            let error = self.rests[block] + self.rests[panel] + ROUNDINGS;
+            let near = [Near::new(self.cuts[0], error), Near::new(self.cuts[1], error)];
+            let mut tile = strip.tile(block, panel);
+            if tile.write(
+                #[inline(always)]
+                |lane| rules(&dots.0[lane], near),
+            ) > 0
+            {
+                tile.judge();
+            }
+        }
+    }
+}
+
+/// The |t| that may lie on either side of a threshold, ends included.
+#[derive(Clone, Copy)]
+struct Near {
+    least: i16,
+    greatest: i16,
+}
+
+impl Near {
+    /// Thresholds are within 0 and 1, so both ends fit.
+    #[inline(always)]
+    fn new(cut: f64, error: f64) -> Self {
+        Self { least: (cut - error).ceil() as i16, greatest: (cut + error).floor() as i16 }
+    }
+}
+
+/// Of one row with a panel. The threshold of conflicts is not below that of orthogonal pairs.
+#[inline(always)]
+fn rules(dots: &[i32; SIDE], [orthogonal, conflict]: [Near; 2]) -> [u8; SIDE] {
+    let mut rules = [0; SIDE];
+    for (rule, dot) in rules.iter_mut().zip(dots) {
+        // It fits; to clamp it is what the processor's instruction does.
+        let cosine = (dot >> SHIFT).clamp(i16::MIN.into(), i16::MAX.into()) as i16;
+        let magnitude = cosine.wrapping_abs();
+        let signed = if cosine < 0 { OPPOSITE } else { SAME };
+        let is_between = (magnitude > orthogonal.greatest) & (magnitude < conflict.least);
+        *rule = if is_between { OTHERWISE } else { OPEN };
+        *rule = if magnitude < orthogonal.least { ORTHOGONAL } else { *rule };
+        *rule = if magnitude > conflict.greatest { signed } else { *rule };
+    }
+    rules
+}
+
+/// Writes the codes of the block that begins with row `first`, and says their greatest r.
+struct Encode<'a> {
+    of: CosineRows<'a>,
+    first: usize,
+    codes: &'a mut [i16],
+}
+
+impl WithSimd for Encode<'_> {
+    type Output = f64;
+
+    #[inline(always)]
+    fn with_simd<S: Simd>(self, _: S) -> f64 {
+        let Self { of, first, codes } = self;
+        let (mut values, mut rest) = (vec![0.0; codes.len() / SIDE], 0.0_f64);
+        for (row, codes) in (first..of.rows()).zip(codes.chunks_exact_mut(values.len())) {
+            match of {
+                CosineRows::F32(rows) => widen(rows.row(row), &mut values),
+                CosineRows::Bytes(rows) => widen(rows.row(row), &mut values),
+                CosineRows::Deltas(rows) => {
+                    let (indices, codes) = rows.row(row);
+                    values.fill(0.0);
+                    indices
+                        .iter()
+                        .zip(codes)
+                        .for_each(|(&index, &code)| values[index as usize] = code.into());
+                }
+            }
+            rest = rest.max(round(&mut values, codes));
+        }
+        rest
+    }
+}
+
+#[inline(always)]
+fn widen(row: &[impl Copy + Into<f64>], values: &mut [f64]) {
+    for (value, &x) in values.iter_mut().zip(row) {
+        *value = x.into();
+    }
+}
+
+/// Writes c and returns r. Of the values is left what was rounded off.
+#[inline(always)]
+fn round(values: &mut [f64], codes: &mut [i16]) -> f64 {
+    let length = norm(values);
+    let scale = if length > 0.0 { ONE / length } else { 0.0 };
+    for (value, code) in values.iter_mut().zip(codes) {
+        let scaled = *value * scale;
+        let shifted = scaled + ROUNDER;
+        *code = shifted.to_bits() as i16;
+        *value = scaled - (shifted - ROUNDER);
+    }
+    norm(values)
+}
+
+#[inline(always)]
+fn norm(values: &[f64]) -> f64 {
+    let mut sums = [0.0; PADDED];
+    for values in values.as_chunks::<PADDED>().0 {
+        for (sum, value) in sums.iter_mut().zip(values) {
+            *sum += value * value;
+        }
+    }
+    sums.iter().sum::<f64>().sqrt()
+}

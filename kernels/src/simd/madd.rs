@@ -1,0 +1,99 @@
+//! The multiply-add of pairs of 16 bits: the fastest exact product of x86-64 before VNNI, twice as many as of f32.
+
+use std::arch::x86_64::{__m256i, __m512i};
+
+use bytemuck::Pod;
+use pulp::x86::{V3, V4};
+
+/// The vector of this number among some words.
+#[inline(always)]
+pub(super) fn load<S: Madd>(words: &[i32], vector: usize) -> S::Words {
+    bytemuck::pod_read_unaligned(bytemuck::cast_slice(&words[vector * S::LANES..][..S::LANES]))
+}
+
+/// Writes what [`load`] reads.
+#[inline(always)]
+pub(super) fn store<S: Madd>(words: &mut [i32], vector: usize, value: S::Words) {
+    words[vector * S::LANES..][..S::LANES].copy_from_slice(bytemuck::cast_slice(&[value]));
+}
+
+/// A level that multiplies pairs of 16 bits.
+pub(super) trait Madd: Copy + Sync {
+    type Words: Pod;
+    const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
+
+    /// The even and the odd bytes, each in 16 bits.
+    fn split_unsigned(self, bytes: Self::Words) -> [Self::Words; 2];
+    /// The same with their signs.
+    fn split_signed(self, bytes: Self::Words) -> [Self::Words; 2];
+    /// sum + the dot product of each pair with one pair, modulo 2³².
+    fn dot2(self, sum: Self::Words, pairs: Self::Words, pair: i32) -> Self::Words;
+}
+
+impl Madd for V3 {
+    type Words = __m256i;
+
+    #[inline(always)]
+    fn split_unsigned(self, bytes: __m256i) -> [__m256i; 2] {
+        let even = self.avx2._mm256_and_si256(bytes, self.avx._mm256_set1_epi16(0xFF));
+        [even, self.avx2._mm256_srli_epi16::<8>(bytes)]
+    }
+
+    #[inline(always)]
+    fn split_signed(self, bytes: __m256i) -> [__m256i; 2] {
+        let raised = self.avx2._mm256_slli_epi16::<8>(bytes);
+        [self.avx2._mm256_srai_epi16::<8>(raised), self.avx2._mm256_srai_epi16::<8>(bytes)]
+    }
+
+    #[inline(always)]
+    fn dot2(self, sum: __m256i, pairs: __m256i, pair: i32) -> __m256i {
+        let dots = self.avx2._mm256_madd_epi16(pairs, self.avx._mm256_set1_epi32(pair));
+        self.avx2._mm256_add_epi32(sum, dots)
+    }
+}
+
+impl Madd for V4 {
+    type Words = __m512i;
+
+    #[inline(always)]
+    fn split_unsigned(self, bytes: __m512i) -> [__m512i; 2] {
+        let even = self.avx512f._mm512_and_si512(bytes, self.avx512f._mm512_set1_epi16(0xFF));
+        [even, self.avx512bw._mm512_srli_epi16::<8>(bytes)]
+    }
+
+    #[inline(always)]
+    fn split_signed(self, bytes: __m512i) -> [__m512i; 2] {
+        let raised = self.avx512bw._mm512_slli_epi16::<8>(bytes);
+        [self.avx512bw._mm512_srai_epi16::<8>(raised), self.avx512bw._mm512_srai_epi16::<8>(bytes)]
+    }
+
+    #[inline(always)]
+    fn dot2(self, sum: __m512i, pairs: __m512i, pair: i32) -> __m512i {
+        let dots = self.avx512bw._mm512_madd_epi16(pairs, self.avx512f._mm512_set1_epi32(pair));
+        self.avx512f._mm512_add_epi32(sum, dots)
+    }
+}
+
+/// The lanes of AVX-512 in plain loops, so that its shapes are tested on any machine.
+#[cfg(test)]
+#[derive(Clone, Copy)]
+pub(super) struct Emulated;
+
+#[cfg(test)]
+impl Madd for Emulated {
+    type Words = [i32; 16];
+
+    fn split_unsigned(self, bytes: [i32; 16]) -> [[i32; 16]; 2] {
+        [0, 8].map(|shift| bytes.map(|word| word >> shift & 0x00FF_00FF))
+    }
+
+    fn split_signed(self, bytes: [i32; 16]) -> [[i32; 16]; 2] {
+        let halves: [i16; 32] = bytemuck::cast(bytes);
+        [8, 0].map(|shift| bytemuck::cast(halves.map(|half| half << shift >> 8)))
+    }
+
+    fn dot2(self, sum: [i32; 16], pairs: [i32; 16], pair: i32) -> [i32; 16] {
+        let dot = |a: i32| (a >> 16) * (pair >> 16) + (a << 16 >> 16) * (pair << 16 >> 16);
+        std::array::from_fn(|lane| sum[lane].wrapping_add(dot(pairs[lane])))
+    }
+}
