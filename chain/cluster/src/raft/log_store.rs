@@ -37,11 +37,11 @@ use super::types::{Addresses, Command, Entry, LogId, Payload, TypeConfig, Vote};
 /// would be synced alone. What a lone client waits for is mostly syncs, so see to [`with_exact_timers`], too.
 const LINGER: Duration = Duration::from_micros(5);
 /// Bytes of a file of the log. A file goes when all of it has been purged.
-const FILE_BYTES: usize = 64 << 20;
+const FILE_BYTES: usize = 16 << 20;
 /// Bytes that are read at once when the log is opened.
 const READ_BYTES: usize = 4 << 20;
-/// Bytes of entries that are kept in memory.
-const CACHE_BYTES: usize = 64 << 20;
+/// Bytes of entries that are kept in memory; those of the newest file always are.
+const CACHE_BYTES: usize = 16 << 20;
 /// Bytes of entries, unless a single one has more, that are read at once to be sent to a peer.
 const SEND_BYTES: usize = 1 << 20;
 /// Entries that are read at once to be applied.
@@ -212,8 +212,8 @@ impl LogStore {
         tokio::spawn(async move {
             tokio::task::yield_now().await;
             if let Some(chain) = &store.chain {
-                for command in &commands {
-                    chain.check_early(command.entry());
+                for entry in commands.iter().filter_map(Command::unapplied) {
+                    chain.check_early(&entry);
                     // There may be thousands, and heartbeats are to be answered meanwhile.
                     tokio::task::yield_now().await;
                 }

@@ -13,6 +13,7 @@ mod admin;
 mod admin_tests;
 mod blocking;
 mod checkpoints;
+mod command;
 mod condition;
 mod config;
 #[cfg(test)]

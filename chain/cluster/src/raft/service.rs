@@ -76,7 +76,9 @@ impl Service {
                 let index = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok();
                 Some(Response::ReadIndex(index.map(|(read, _)| read.index())))
             }
-            Request::Propose(command) if is_vote_of(from, command.entry()) => {
+            Request::Propose(command)
+                if command.unapplied().is_some_and(|entry| is_vote_of(from, &entry)) =>
+            {
                 Some(Response::Proposed(append(&self.raft, command, self.deadline).await))
             }
             Request::Condition => Some(Response::Condition(self.watched.condition(&self.raft))),

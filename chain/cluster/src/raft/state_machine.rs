@@ -57,15 +57,16 @@ impl StateMachine {
 
     fn apply_entry(&self, entry: Entry) -> io::Result<Option<EntryOutcome>> {
         let began = Instant::now();
-        if let Payload::Normal(command) = &entry.payload
-            && let ReplicatedEntry::Batch(batch) = command.entry()
-        {
-            self.counted.batch_writes.count(batch.writes().len() as u64);
-        }
         let position = position(&entry.log_id);
         let applied = match entry.payload {
             Payload::Blank => self.chain.advance(position, None).map(|()| None),
-            Payload::Normal(command) => self.chain.apply(position, command.entry()).map(Some),
+            Payload::Normal(command) => {
+                let entry = command.take().map_err(io::Error::other)?;
+                if let ReplicatedEntry::Batch(batch) = &*entry {
+                    self.counted.batch_writes.count(batch.writes().len() as u64);
+                }
+                self.chain.apply(position, &entry).map(Some)
+            }
             Payload::Membership(membership) => {
                 let change = membership_change(Membership::new(Some(entry.log_id), membership))?;
                 self.chain.advance(position, Some(change)).map(|()| None)

@@ -2,13 +2,12 @@
 //! answers.
 
 use std::fmt;
-use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
-use tensor_chain::encoding::{Decode, Encode};
-use tensor_chain::replicated::{EntryOutcome, LogPosition, ReplicatedEntry};
+use tensor_chain::replicated::{EntryOutcome, LogPosition};
 
+pub(super) use super::command::Command;
 use crate::api::Peer;
 
 openraft::declare_raft_types!(
@@ -81,68 +80,6 @@ pub(super) fn peer(node: RaftNode, addresses: &Addresses) -> Peer {
 impl From<&Peer> for Addresses {
     fn from(peer: &Peer) -> Self {
         Self { peer: peer.peer_address.clone(), http: peer.http_address.clone() }
-    }
-}
-
-/// What an entry holds: the chain's entry and its canonical bytes, encoded once for the log and all peers.
-#[derive(Debug, Clone)]
-pub(super) struct Command(Arc<CommandParts>);
-
-#[derive(Debug)]
-struct CommandParts {
-    entry: ReplicatedEntry,
-    bytes: Vec<u8>,
-}
-
-impl Command {
-    pub(super) fn new(entry: ReplicatedEntry) -> Self {
-        let bytes = entry.to_bytes();
-        Self(Arc::new(CommandParts { entry, bytes }))
-    }
-
-    pub(super) fn entry(&self) -> &ReplicatedEntry {
-        &self.0.entry
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.0.bytes.len()
-    }
-}
-
-impl fmt::Display for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.entry() {
-            ReplicatedEntry::Genesis { .. } => f.write_str("genesis"),
-            ReplicatedEntry::Session => f.write_str("session"),
-            ReplicatedEntry::Batch(batch) => write!(f, "batch of {}", batch.writes().len()),
-            ReplicatedEntry::Vote(vote) => write!(f, "vote on {}", vote.checkpoint().height),
-        }
-    }
-}
-
-impl Serialize for Command {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0.bytes)
-    }
-}
-
-impl<'de> Deserialize<'de> for Command {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        /// Bytes without a copy more than the one that is kept.
-        struct Bytes;
-        impl de::Visitor<'_> for Bytes {
-            type Value = Command;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the bytes of an entry")
-            }
-
-            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Command, E> {
-                let entry = ReplicatedEntry::from_bytes(bytes).map_err(E::custom)?;
-                Ok(Command(Arc::new(CommandParts { entry, bytes: bytes.to_vec() })))
-            }
-        }
-        deserializer.deserialize_bytes(Bytes)
     }
 }
 

@@ -7,7 +7,7 @@
 //! Integers are little-endian; `length` counts what follows it. TLS below vouches for every byte, so a frame needs no
 //! checksum of its own. The *binding* is a digest of cluster, sender and addressee, repeated in every frame: a
 //! frame that went astray is refused whatever it says. A message of 256 bytes or more travels
-//! as LZ4 where that is shorter.
+//! as LZ4 where that is shorter; a long one only where a sample of it is clearly so.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use lz4_flex::block::{compress_into, decompress_into, get_maximum_output_size};
@@ -19,6 +19,8 @@ use crate::link::MAX_FRAME_BYTES as MAX_MESSAGE_BYTES;
 
 /// Shorter messages are not worth compressing.
 const COMPRESS_FROM: usize = 256;
+/// Bytes of a long message that are compressed on trial.
+const SAMPLE_BYTES: usize = 8 << 10;
 /// LZ4 cannot make more of a byte than this many: what is declared beyond it is a lie.
 const MAX_INFLATION: usize = 255;
 
@@ -224,7 +226,7 @@ impl Frame {
 
 /// Appends length and compressed form of a message, unless that would not be shorter.
 fn compress(message: &[u8], out: &mut BytesMut) -> bool {
-    if message.len() < COMPRESS_FROM {
+    if message.len() < COMPRESS_FROM || looks_incompressible(message) {
         return false;
     }
     out.put_u32_le(message.len() as u32); // at most MAX_MESSAGE_BYTES
@@ -234,6 +236,16 @@ fn compress(message: &[u8], out: &mut BytesMut) -> bool {
         compress_into(message, &mut out[start..]).ok().filter(|&len| len + INFLATED_BYTES < message.len());
     out.truncate(start + shorter.unwrap_or_default());
     shorter.is_some()
+}
+
+/// Whether a message is long, and a sample from its middle does not lose an eighth. Values are often compressed or
+/// encrypted already, and a leader would try all of them once for each follower.
+fn looks_incompressible(message: &[u8]) -> bool {
+    if message.len() < 4 * SAMPLE_BYTES {
+        return false;
+    }
+    let sample = &message[message.len() / 2..][..SAMPLE_BYTES];
+    lz4_flex::block::compress(sample).len() > SAMPLE_BYTES / 8 * 7
 }
 
 fn inflate(compressed: &[u8], declared: usize) -> Result<Bytes, FrameError> {
@@ -282,6 +294,15 @@ mod tests {
             stream.clone().prop_map(|stream| Frame::Reset(stream, ResetReason::Overloaded)),
             (stream, any::<u32>()).prop_map(|(stream, bytes)| Frame::Credit(stream, bytes)),
         ]
+    }
+
+    #[test]
+    fn a_long_message_is_compressed_where_its_sample_is() {
+        let sent = |message: Vec<u8>| encoded(&Frame::Message(StreamId(1), message.into())).len();
+        let noise = (0..SAMPLE_BYTES / 16).flat_map(|n| tensor_chain::hash::sha256(&[&n.to_le_bytes()]));
+        let (noise, zeros): (Vec<u8>, _) = (noise.collect(), vec![0; 2 * SAMPLE_BYTES]);
+        assert!(sent([&noise[..], &zeros].concat()) < 3 * SAMPLE_BYTES);
+        assert!(sent([zeros, noise].concat()) > 4 * SAMPLE_BYTES);
     }
 
     /// Decodes whatever the bytes are and holds the decoder to its bound of memory.

@@ -1,0 +1,102 @@
+//! What an entry of the log holds: the canonical bytes of the chain's entry, encoded once for the log and all peers.
+//!
+//! The log keeps its newest entries in memory long after they were applied, and only to send them. Decoded, an entry is
+//! thousands of small allocations: they go when it is applied, and serve the next one while they are still in the caches.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use tensor_chain::encoding::{Decode, DecodeError, Encode};
+use tensor_chain::replicated::ReplicatedEntry;
+
+/// An entry of the chain. Clones share it.
+#[derive(Debug, Clone)]
+pub(super) struct Command(Arc<Parts>);
+
+#[derive(Debug)]
+struct Parts {
+    bytes: Vec<u8>,
+    unapplied: Mutex<Option<Arc<ReplicatedEntry>>>,
+}
+
+impl Command {
+    pub(super) fn new(entry: ReplicatedEntry) -> Self {
+        Self::of(entry.to_bytes(), entry)
+    }
+
+    fn of(bytes: Vec<u8>, entry: ReplicatedEntry) -> Self {
+        Self(Arc::new(Parts { bytes, unapplied: Mutex::new(Some(Arc::new(entry))) }))
+    }
+
+    /// The entry, until it is [taken](Self::take).
+    pub(super) fn unapplied(&self) -> Option<Arc<ReplicatedEntry>> {
+        self.lock().clone()
+    }
+
+    /// The entry, to be applied; decoded anew for whoever asks again.
+    pub(super) fn take(&self) -> Result<Arc<ReplicatedEntry>, DecodeError> {
+        let kept = self.lock().take();
+        kept.map_or_else(|| ReplicatedEntry::from_bytes(&self.0.bytes).map(Arc::new), Ok)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.bytes.len()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<ReplicatedEntry>>> {
+        self.0.unapplied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.unapplied().as_deref() {
+            Some(ReplicatedEntry::Genesis { .. }) => f.write_str("genesis"),
+            Some(ReplicatedEntry::Session) => f.write_str("session"),
+            Some(ReplicatedEntry::Batch(batch)) => write!(f, "batch of {}", batch.writes().len()),
+            Some(ReplicatedEntry::Vote(vote)) => write!(f, "vote on {}", vote.checkpoint().height),
+            None => write!(f, "{} bytes, applied", self.len()),
+        }
+    }
+}
+
+impl Serialize for Command {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0.bytes)
+    }
+}
+
+impl<'de> Deserialize<'de> for Command {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        /// Bytes without a copy more than the one that is kept.
+        struct Bytes;
+        impl de::Visitor<'_> for Bytes {
+            type Value = Command;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("the bytes of an entry")
+            }
+
+            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Command, E> {
+                let entry = ReplicatedEntry::from_bytes(bytes).map_err(E::custom)?;
+                Ok(Command::of(bytes.to_vec(), entry))
+            }
+        }
+        deserializer.deserialize_bytes(Bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_applied_is_let_go_and_can_still_be_sent_and_applied() {
+        let command = Command::new(ReplicatedEntry::Session);
+        let (in_log, sent) = (command.clone(), postcard::to_stdvec(&command).unwrap());
+        assert_eq!(Arc::into_inner(command.take().unwrap()), Some(ReplicatedEntry::Session));
+        assert_eq!(postcard::to_stdvec(&in_log).unwrap(), sent);
+        assert_eq!(*in_log.take().unwrap(), ReplicatedEntry::Session);
+    }
+}
