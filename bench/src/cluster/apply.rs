@@ -17,7 +17,8 @@ const WRITES: u64 = 256;
 
 /// Applies entries to a chain on disk, one after the other, and records what each took.
 pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
-    let entries = if bench.options.quick { 8 } else { 400 };
+    // So many that the state tree is saved meanwhile, which is part of the cost.
+    let entries = if bench.options.quick { 8 } else { 1_200 };
     for bytes in [16, 1_024] {
         let (samples, note) = measure(entries, bytes)?;
         let variant = format!("entries of {WRITES} puts of {bytes} B to new keys, on disk");

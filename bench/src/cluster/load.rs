@@ -207,18 +207,16 @@ pub(super) fn value(key: &str, bytes: usize) -> String {
     let seed = key.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
-    let (mut state, mut text) = (seed | 1, String::with_capacity(bytes + 8));
-    while text.len() < bytes {
+    let (mut state, mut text) = (seed | 1, vec![0; bytes.next_multiple_of(10)]);
+    for letters in text.as_chunks_mut::<10>().0 {
         state ^= state >> 12;
         state ^= state << 25;
         state ^= state >> 27;
         let random = state.wrapping_mul(0x2545_f491_4f6c_dd1d);
-        for shift in [4, 10, 16, 22, 28, 34, 40, 46, 52, 58] {
-            text.push(char::from(ALPHABET[(random >> shift & 63) as usize]));
-        }
+        *letters = std::array::from_fn(|place| ALPHABET[(random >> (4 + 6 * place) & 63) as usize]);
     }
     text.truncate(bytes);
-    text
+    String::from_utf8(text).unwrap_or_default() // all of it is ASCII
 }
 
 /// Writes as many keys as there are to read, and waits until they are written: one after the other, so that no cluster has

@@ -18,7 +18,7 @@ use crate::index::{IndexError, IndexOp, Lookup};
 use crate::recent::BEGIN_WINDOW;
 use crate::rejection::{ConflictCause, Rejection};
 use crate::state::State;
-use crate::state_tree::{self, PageCache};
+use crate::state_tree::StateTree;
 use crate::store::StoreError;
 use crate::transaction::Transaction;
 
@@ -45,13 +45,13 @@ impl Judged {
     }
 }
 
-/// A block, its canonical bytes, what the index has to write for it, and what is then at hand of the state tree.
+/// A block, its canonical bytes, what the index has to write for it, and the state tree after it.
 #[derive(Debug)]
 pub(crate) struct Applied {
     pub(crate) block: Block,
     pub(crate) bytes: Vec<u8>,
     pub(crate) ops: Vec<IndexOp>,
-    pub(crate) tree: PageCache,
+    pub(crate) tree: StateTree,
 }
 
 /// Judges every changeset of a batch against the state before it and against those before it that stand.
@@ -136,18 +136,17 @@ fn check_keys(
     Ok(())
 }
 
-/// Makes the block of the changesets that stand, stamped by its proposer, on top of the head. `tree` is empty or of the
-/// head's tree.
+/// Makes the block of the changesets that stand, stamped by its proposer, on top of the head. `tree` is the head's.
 pub(crate) fn link(
     rules: &Rules,
     head: &Head,
     index: &dyn Lookup,
     Judged { accepted, omitted, effects, .. }: Judged,
     stamp: Stamp,
-    mut tree: PageCache,
+    tree: StateTree,
 ) -> Result<Applied, ApplyError> {
     let height = effects.height();
-    let (state_root, mut ops) = state_tree::apply(&mut tree, index, effects.tree_changes())?;
+    let mut tree = tree.apply(index, height, &accepted)?;
     let deltas = accepted.iter().map(|changeset| rules.delta(changeset)).collect::<Result<Vec<_>, _>>()?;
     let delta = DeltaSum::of(rules.params.embedding_dim.get(), deltas.iter().map(AsRef::as_ref))?;
     let header = BlockHeader {
@@ -156,7 +155,7 @@ pub(crate) fn link(
         prev_hash: head.tip.hash,
         tx_root: tx_root(&accepted),
         tx_count: accepted.len() as u32, // at most 1,000
-        state_root,
+        state_root: tree.root(),
         quantized_codes: codes::quantize(rules, head, &delta)?,
         codebook_epoch: codes::epoch(head),
         delta,
@@ -167,6 +166,7 @@ pub(crate) fn link(
     };
     let block = Block { header, changesets: accepted, omitted, signatures: Vec::new() };
     let (bytes, ends) = block.to_bytes_noting();
+    let mut ops = tree.save_if_due();
     ops.extend(effects.index_ops(&ends));
     Ok(Applied { block, bytes, ops, tree })
 }
@@ -265,7 +265,7 @@ mod tests {
         let block = || {
             let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
             let judged = judge(&rules, &head, State { index: &index, blocks: &log }, batch).unwrap();
-            link(&rules, &head, &index, judged, stamp(), PageCache::default()).unwrap().block
+            link(&rules, &head, &index, judged, stamp(), StateTree::default()).unwrap().block
         };
         assert_eq!(block(), block());
         assert_eq!(index.entries(crate::index::Space::State).unwrap().count(), 0);

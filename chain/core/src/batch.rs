@@ -65,14 +65,22 @@ struct Sharers {
     chosen_auto_commits: bool,
 }
 
+/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook: of two the second follows
+/// the first, and has to see it.
+fn goes_in_order(changeset: &Changeset) -> bool {
+    let is_codebook = changeset.transactions().iter().any(|operation| operation.key() == CODEBOOK_KEY);
+    changeset.begin_height().is_none() && !is_codebook
+}
+
 /// Positions of those that no earlier one keeps from going by a key.
 fn apart_by_keys(waiting: &[&Changeset]) -> Vec<usize> {
+    if waiting.iter().copied().all(goes_in_order) {
+        return (0..waiting.len()).collect();
+    }
     let mut seen = BTreeMap::<&str, Sharers>::new();
     let mut rows = Vec::with_capacity(waiting.len());
     for (row, changeset) in waiting.iter().enumerate() {
-        // Of two codebooks the second follows the first: it has to see it.
-        let is_codebook = changeset.transactions().iter().any(|operation| operation.key() == CODEBOOK_KEY);
-        let is_auto_commit = changeset.begin_height().is_none() && !is_codebook;
+        let is_auto_commit = goes_in_order(changeset);
         let reads = || changeset.reads().iter().map(|key| (key.as_str(), false));
         let writes = || changeset.transactions().iter().map(|transaction| (transaction.key(), true));
         let is_blocked = |(key, writes): (&str, bool)| {

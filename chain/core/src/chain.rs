@@ -186,7 +186,8 @@ impl TensorChain {
 
     /// Ends the use of a chain. In a directory this leaves a note of the tip, so that the next open and every
     /// verification notice if anything is changed or lost in between. A chain that is dropped instead loses
-    /// nothing either, but its last block could be taken for one that a crash cut off.
+    /// nothing either, but its last block could be taken for one that a crash cut off, and the next open has to
+    /// bring the state tree up to date.
     ///
     /// # Errors
     /// Storage that cannot be written.

@@ -1,14 +1,16 @@
 //! Group commit: whoever finds nobody writing writes for everyone who waits.
 //!
-//! A lone committer goes at once. Those that arrive while it writes form cohorts; when their turn comes, the first of a
-//! cohort wakes, takes those that may share a block, and writes it. Everyone gets an outcome of their own. No thread of
-//! the chain's own is needed, and under load the batches grow by themselves, to half of all who commit: one half is
-//! judged while the other goes to disk.
+//! A lone committer goes at once. Those that arrive while it writes form a cohort; when its turn comes, the first of them
+//! wakes, takes those that may share a block, and writes it. Everyone gets an outcome of their own. No thread of the
+//! chain's own is needed.
+//!
+//! The turn passes when the last of a cohort has woken, not when its block is on disk. Those who commit again at once have
+//! joined the next cohort by then, so under load one sync serves all who commit instead of half of them, without a timer.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::changeset::Changeset;
@@ -32,8 +34,8 @@ pub(crate) trait BlockWriter {
     /// Positions of those that go next, ascending; one at least.
     fn choose(&self, waiting: &[&Changeset]) -> Result<Vec<usize>, ChainError>;
 
-    /// Writes them, and answers each in the same order. Calls `pass_turn` as soon as others may be chosen.
-    fn write(&self, batch: Vec<Changeset>, pass_turn: &mut dyn FnMut()) -> Vec<Outcome>;
+    /// Writes them, and answers each in the same order.
+    fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome>;
 }
 
 /// Commits that wait, and whether somebody is writing.
@@ -47,18 +49,10 @@ pub(crate) struct Committer {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Whether somebody writes or has been given the turn to.
+    /// Whether some cohort has the turn.
     writing: bool,
-    /// Batches whose writer has passed the turn on and is not done.
-    being_written: usize,
-    /// Commits of the batch that was done last: its callers often come again at once.
-    answered: usize,
-    /// [`gather`](Committer::gather) sleeps until so many commits wait; `None` while it does not sleep.
-    enough: Option<usize>,
-    /// Commits that have been taken up and are not answered.
-    taken_up: usize,
-    /// Cohorts in the order in which they are taken up.
-    forming: VecDeque<Forming>,
+    /// The cohort that is taken up next.
+    next: Forming,
 }
 
 /// A cohort that can be joined.
@@ -84,6 +78,8 @@ struct Cohort {
     turn: OnceLock<()>,
     /// What became of the commit of each seat.
     fates: OnceLock<Vec<Fate>>,
+    /// How many have learnt of their fates.
+    woken: AtomicUsize,
 }
 
 /// A place in a cohort. Seat 0 leads.
@@ -100,48 +96,12 @@ enum Fate {
     Later(Place),
 }
 
-impl Queue {
-    /// Takes a seat in the first cohort that has fewer than `room`.
-    fn enter(&mut self, room: usize, due: Instant, changeset: Changeset) -> Place {
-        let position = self.forming.iter().position(|forming| forming.waiting.len() < room);
-        let forming = match position {
-            Some(position) => &mut self.forming[position],
-            None => self.forming.push_back_mut(Forming::default()),
-        };
-        let seat = forming.waiting.len();
-        forming.waiting.push_back(Waiting { seat, due, changeset });
-        Place { cohort: Arc::clone(&forming.cohort), seat }
-    }
-
-    /// Takes a seat in the cohort that is taken up next, before those that came later.
-    fn go_on(&mut self, due: Instant, changeset: Changeset) -> Place {
-        if self.forming.is_empty() {
-            self.forming.push_back(Forming::default());
-        }
-        let forming = &mut self.forming[0];
-        let seat = forming.waiting.len();
-        forming.waiting.push_front(Waiting { seat, due, changeset });
-        Place { cohort: Arc::clone(&forming.cohort), seat }
-    }
-
-    /// How many have not been taken up.
-    fn waiting(&self) -> usize {
-        self.forming.iter().map(|forming| forming.waiting.len()).sum()
-    }
-
-    /// Half of all commits that are here, the one that arrives included.
-    fn half(&self) -> usize {
-        (self.taken_up + self.waiting() + 1).div_ceil(2)
-    }
-
-    /// How many wait in the cohort that is taken up next.
-    fn next_count(&self) -> usize {
-        self.forming.front().map_or(0, |next| next.waiting.len())
-    }
-
-    /// Whether the cohort that is taken up next has so many, or as many as it will get: then there is another one.
-    fn has(&self, enough: usize) -> bool {
-        self.next_count() >= enough || self.forming.len() > 1
+impl Forming {
+    /// Takes the next seat; the commit waits behind so many others.
+    fn join(&mut self, behind: usize, due: Instant, changeset: Changeset) -> Place {
+        let seat = self.waiting.len();
+        self.waiting.insert(behind, Waiting { seat, due, changeset });
+        Place { cohort: Arc::clone(&self.cohort), seat }
     }
 }
 
@@ -159,12 +119,14 @@ impl Committer {
         loop {
             if place.seat == 0 {
                 place.cohort.turn.wait();
-                // Whoever passed the turn on is about to sleep until its batch is on disk: the sooner the better.
-                thread::yield_now();
                 // Until this commit is answered others may wait for this thread to lead them.
                 written = written.and(catch_unwind(AssertUnwindSafe(|| self.write_batch(writer))));
             }
-            match &place.cohort.fates.wait()[place.seat] {
+            let fates = place.cohort.fates.wait();
+            if place.cohort.woken.fetch_add(1, Ordering::Relaxed) + 1 == fates.len() {
+                self.pass_turn();
+            }
+            match &fates[place.seat] {
                 Fate::Answer(outcome) => match written {
                     Ok(()) => return outcome.clone(),
                     Err(panic) => resume_unwind(panic),
@@ -176,12 +138,11 @@ impl Committer {
 
     /// A seat for one who arrives; the turn as well where nobody writes.
     fn enter(&self, changeset: Changeset) -> Place {
+        let due = Instant::now() + self.window;
         let mut queue = self.lock();
-        // With a window all who arrive join one cohort. Without one a cohort takes half of those who are here, so that one
-        // half is judged while the other is written.
-        let room = if self.window.is_zero() { queue.half() } else { usize::MAX };
-        let place = queue.enter(room, Instant::now() + self.window, changeset);
-        if queue.enough.is_some_and(|enough| queue.has(enough)) {
+        let others = queue.next.waiting.len();
+        let place = queue.next.join(others, due, changeset);
+        if others + 1 == self.full {
             self.arrived.notify_one();
         }
         if !std::mem::replace(&mut queue.writing, true) {
@@ -191,54 +152,52 @@ impl Committer {
     }
 
     /// The cohort, when it has company or has waited long enough for it. Those that arrive later form the next one.
-    ///
-    /// While a batch is being written nothing is lost by waiting for those of the batch before, who often come again.
-    /// Otherwise batches would become ever smaller.
     fn gather(&self) -> Forming {
         let mut queue = self.lock();
-        loop {
-            let first = queue.forming.front().and_then(|next| next.waiting.front());
-            let Some(first) = first.filter(|_| !queue.has(self.full)) else { break };
-            let left = first.due.saturating_duration_since(Instant::now());
-            if queue.being_written > 0 && !queue.has(queue.answered) {
-                queue.enough = Some(queue.answered.min(self.full));
-                queue = self.arrived.wait(queue).unwrap_or_else(PoisonError::into_inner);
-            } else if !left.is_zero() {
-                queue.enough = Some(self.full);
-                queue = self.arrived.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
-            } else {
-                break;
-            }
+        while queue.next.waiting.len() < self.full
+            && let Some(first) = queue.next.waiting.front()
+            && let Some(left) = first.due.checked_duration_since(Instant::now())
+        {
+            queue = self.arrived.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
         }
-        queue.enough = None;
-        let next = queue.forming.pop_front().unwrap_or_default();
-        queue.taken_up += next.waiting.len();
-        next
+        std::mem::take(&mut queue.next)
+    }
+
+    /// Gives the turn to the next cohort; where nobody waits, to whoever comes first.
+    fn pass_turn(&self) {
+        let mut queue = self.lock();
+        queue.writing = !queue.next.waiting.is_empty();
+        if queue.writing {
+            let next = Arc::clone(&queue.next.cohort);
+            drop(queue);
+            let _ = next.turn.set(());
+        }
     }
 
     /// Writes those of the cohort that may share a block; the others go on waiting.
     fn write_batch(&self, writer: &dyn BlockWriter) {
         let Forming { cohort, waiting } = self.gather();
-        let fates = vec![lost(); waiting.len()];
-        let taken_up = waiting.len();
-        let mut end = End { committer: self, cohort, fates, taken_up, left: Vec::new(), has_turn: true };
+        let mut end = End { cohort, fates: vec![lost(); waiting.len()] };
         let changesets: Vec<&Changeset> = waiting.iter().map(|waiting| &waiting.changeset).collect();
         let chosen = match writer.choose(&changesets) {
             Ok(chosen) => chosen,
             Err(error) => return end.fates.fill(Fate::Answer(Err(error))),
         };
-        let mut chosen = chosen.into_iter().peekable();
+        let (mut chosen, mut left) = (chosen.into_iter().peekable(), Vec::new());
         let (mut seats, mut batch) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
         for (position, waiting) in waiting.into_iter().enumerate() {
             if chosen.next_if_eq(&position).is_some() {
                 seats.push(waiting.seat);
                 batch.push(waiting.changeset);
             } else {
-                end.left.push(waiting);
+                left.push(waiting);
             }
         }
-        let outcomes = writer.write(batch, &mut || end.pass_turn());
-        for (seat, outcome) in seats.into_iter().zip(outcomes) {
+        // Before those that came later, and due at once: they have waited for company already.
+        for Waiting { seat, changeset, .. } in left.into_iter().rev() {
+            end.fates[seat] = Fate::Later(self.lock().next.join(0, Instant::now(), changeset));
+        }
+        for (seat, outcome) in seats.into_iter().zip(writer.write(batch)) {
             end.fates[seat] = Fate::Answer(outcome);
         }
     }
@@ -255,51 +214,13 @@ fn lost() -> Fate {
 }
 
 /// The end of a cohort: told when dropped, even where the writer panicked.
-struct End<'c> {
-    committer: &'c Committer,
+struct End {
     cohort: Arc<Cohort>,
     fates: Vec<Fate>,
-    /// Commits that it answers.
-    taken_up: usize,
-    left: Vec<Waiting>,
-    has_turn: bool,
 }
 
-impl End<'_> {
-    /// Seats those that are left in the next cohort, and lets that be chosen from while this one is being written.
-    fn pass_turn(&mut self) {
-        if !std::mem::replace(&mut self.has_turn, false) {
-            return;
-        }
-        let mut queue = self.committer.lock();
-        queue.being_written += 1;
-        // They have waited for company already.
-        let due = Instant::now();
-        for Waiting { seat, changeset, .. } in self.left.drain(..).rev() {
-            self.fates[seat] = Fate::Later(queue.go_on(due, changeset));
-            queue.taken_up -= 1;
-            self.taken_up -= 1;
-        }
-        let next = queue.forming.front().map(|next| Arc::clone(&next.cohort));
-        queue.writing = next.is_some();
-        drop(queue);
-        if let Some(next) = next {
-            let _ = next.turn.set(());
-        }
-    }
-}
-
-impl Drop for End<'_> {
+impl Drop for End {
     fn drop(&mut self) {
-        self.pass_turn();
-        let mut queue = self.committer.lock();
-        queue.being_written -= 1;
-        queue.answered = self.taken_up;
-        queue.taken_up -= self.taken_up;
-        if queue.enough.is_some() {
-            self.committer.arrived.notify_one();
-        }
-        drop(queue);
         let _ = self.cohort.fates.set(std::mem::take(&mut self.fates));
     }
 }
@@ -331,7 +252,7 @@ mod tests {
             Ok((0..waiting.len()).collect())
         }
 
-        fn write(&self, batch: Vec<Changeset>, _: &mut dyn FnMut()) -> Vec<Outcome> {
+        fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {
             self.started.send(batch.len()).unwrap();
             assert!(self.go.lock().unwrap().recv().unwrap(), "told to panic");
             batch.iter().map(|_| Ok(receipt(batch.len()))).collect()
@@ -345,13 +266,13 @@ mod tests {
 
     /// Returns once this many are waiting.
     fn await_waiting(committer: &Committer, count: usize) {
-        while committer.lock().waiting() < count {
+        while committer.lock().next.waiting.len() < count {
             thread::yield_now();
         }
     }
 
     #[test]
-    fn a_lone_committer_goes_at_once_and_those_behind_it_share_two_batches() {
+    fn a_lone_committer_goes_at_once_and_those_behind_it_share_the_next_batch() {
         let committer = Committer::new(Duration::ZERO, 100);
         let (writer, starts, go) = slow();
         thread::scope(|scope| {
@@ -364,13 +285,23 @@ mod tests {
             await_waiting(&committer, 5);
             go.send(true).unwrap();
             assert_eq!(first.join().unwrap(), receipt(1));
-            for half in [3, 2] {
-                assert_eq!(starts.recv().unwrap(), half);
-                go.send(true).unwrap();
-            }
-            let mut receipts: Vec<_> = others.into_iter().map(|other| other.join().unwrap()).collect();
-            receipts.sort_unstable_by_key(|receipt| receipt.height);
-            assert_eq!(receipts, [2, 2, 3, 3, 3].map(receipt));
+            assert_eq!(starts.recv().unwrap(), 5);
+            go.send(true).unwrap();
+            assert!(others.into_iter().all(|other| other.join().unwrap() == receipt(5)));
+        });
+    }
+
+    #[test]
+    fn the_turn_does_not_pass_while_one_of_a_cohort_has_not_woken() {
+        let committer = Committer::new(Duration::from_secs(3600), 2);
+        let (writer, starts, go) = slow();
+        go.send(true).unwrap();
+        thread::scope(|scope| {
+            let leader = scope.spawn(|| committer.commit(changeset("leads"), &writer));
+            await_waiting(&committer, 1);
+            committer.enter(changeset("sleeps on"));
+            assert_eq!((leader.join().unwrap().unwrap(), starts.recv().unwrap()), (receipt(2), 2));
+            assert!(committer.enter(changeset("comes again")).cohort.turn.get().is_none());
         });
     }
 
@@ -396,15 +327,14 @@ mod tests {
 
     #[test]
     fn who_panics_while_its_own_commit_waits_leads_until_that_is_written() {
-        /// Chooses the last only, and passes the turn on before it writes.
+        /// Chooses the last only.
         struct LastFirst(Slow);
         impl BlockWriter for LastFirst {
             fn choose(&self, waiting: &[&Changeset]) -> Result<Vec<usize>, ChainError> {
                 Ok(vec![waiting.len() - 1])
             }
-            fn write(&self, batch: Vec<Changeset>, pass_turn: &mut dyn FnMut()) -> Vec<Outcome> {
-                pass_turn();
-                self.0.write(batch, pass_turn)
+            fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {
+                self.0.write(batch)
             }
         }
         let (writer, starts, go) = slow();
@@ -444,7 +374,7 @@ mod tests {
             fn choose(&self, _: &[&Changeset]) -> Result<Vec<usize>, ChainError> {
                 Ok(vec![0])
             }
-            fn write(&self, batch: Vec<Changeset>, _: &mut dyn FnMut()) -> Vec<Outcome> {
+            fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {
                 assert_eq!(batch.len(), 1);
                 let mut count = self.0.lock().unwrap();
                 *count += 1;

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::apply::Refusal;
 use crate::changeset::Changeset;
-use crate::hash::Hash;
 use crate::history;
 use crate::ids::Height;
 use crate::index::IndexOp;
 use crate::rejection::Rejection;
 use crate::state::{self, Place, State};
-use crate::state_tree::value_hash;
 use crate::transaction::Transaction;
 
 /// Writes of the changesets that stand so far, over the state before the batch.
@@ -43,6 +41,18 @@ impl Effects {
     /// Runs all operations of a changeset, or none of them where a condition fails.
     pub(crate) fn run(&mut self, changeset: &Changeset, state: State<'_>) -> Result<(), Refusal> {
         let transactions = changeset.transactions();
+        if transactions.iter().any(has_condition) {
+            self.check_conditions(transactions, state)?;
+        }
+        for (number, transaction) in transactions.iter().enumerate() {
+            self.last.insert(transaction.key().to_owned(), self.operations.len());
+            self.operations.push((changeset.clone(), number));
+        }
+        Ok(())
+    }
+
+    /// Each operation sees those before it.
+    fn check_conditions(&self, transactions: &[Transaction], state: State<'_>) -> Result<(), Refusal> {
         let mut staged = BTreeMap::<&str, usize>::new();
         for (number, transaction) in transactions.iter().enumerate() {
             let key = transaction.key();
@@ -71,9 +81,6 @@ impl Effects {
             }
             staged.insert(key, number);
         }
-        let first = self.operations.len();
-        self.last.extend(staged.into_iter().map(|(key, number)| (key.to_owned(), first + number)));
-        self.operations.extend((0..transactions.len()).map(|number| (changeset.clone(), number)));
         Ok(())
     }
 
@@ -92,14 +99,6 @@ impl Effects {
         Place { height: self.height, position: position as u32 }
     }
 
-    /// The state tree's changes: a new leaf for each key with a value, none for each key without.
-    pub(crate) fn tree_changes(&self) -> impl Iterator<Item = (&[u8], Option<Hash>)> {
-        self.last_operations().map(|(_, transaction)| {
-            let hash = transaction.written().map(|value| value_hash(self.height, &value));
-            (transaction.key().as_bytes(), hash)
-        })
-    }
-
     /// What the index has to write for state and history, where the operations end at these bytes of the block.
     pub(crate) fn index_ops(&self, ends: &[u32]) -> impl Iterator<Item = IndexOp> {
         let state = self.last_operations().filter_map(|(place, transaction)| {
@@ -110,4 +109,8 @@ impl Effects {
             .filter_map(|position| Some(history::put(self.operation(position)?.key(), self.place(position))));
         state.chain(keys)
     }
+}
+
+const fn has_condition(transaction: &Transaction) -> bool {
+    !matches!(transaction, Transaction::Put { .. } | Transaction::Delete { .. } | Transaction::Embed { .. })
 }

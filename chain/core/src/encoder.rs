@@ -132,9 +132,13 @@ impl OperationEncoder {
 }
 
 /// What each bucket was given. A part is at most 2^24, so no real number of operations overflows.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "one or two on the stack, instead of an allocation for each write"
+)]
 enum Sums {
-    /// By bucket.
-    Counters(Vec<i64>),
+    /// By bucket, and a bit for each that is not zero: a short write has a handful.
+    Counters { sums: Vec<i64>, used: [u64; MOST_COUNTERS as usize / 64] },
     /// As they came, for dimensions of which few have a part.
     Parts(Vec<(u32, i64)>),
 }
@@ -142,18 +146,18 @@ enum Sums {
 impl Sums {
     fn new(dim: u32) -> Self {
         match dim {
-            ..=MOST_COUNTERS => Self::Counters(vec![0; dim as usize]),
+            ..=MOST_COUNTERS => Self::Counters { sums: vec![0; dim as usize], used: [0; _] },
             _ => Self::Parts(Vec::new()),
         }
     }
 
     fn add(&mut self, bucket: u32, part: i64) {
         match self {
-            Self::Counters(sums) => {
+            Self::Counters { sums, used } => {
                 // Every bucket is below the dimension.
-                if let Some(sum) = sums.get_mut(bucket as usize) {
-                    *sum = sum.saturating_add(part);
-                }
+                let (sum, bits) = (&mut sums[bucket as usize], &mut used[bucket as usize / 64]);
+                *sum = sum.saturating_add(part);
+                *bits = *bits & !(1 << (bucket % 64)) | u64::from(*sum != 0) << (bucket % 64);
             }
             Self::Parts(parts) => parts.push((bucket, part)),
         }
@@ -162,14 +166,16 @@ impl Sums {
     /// Each bucket that does not cancel, ascending, with its sum. All are zero afterwards.
     fn take(&mut self) -> Vec<(u32, i64)> {
         match self {
-            Self::Counters(sums) => {
-                // Each is written and those of zero written over: no branch, where half of all would be guessed wrong.
-                let (mut taken, mut count) = (vec![(0, 0); sums.len()], 0);
-                for (bucket, sum) in (0..).zip(sums) {
-                    taken[count] = (bucket, std::mem::take(sum));
-                    count += usize::from(taken[count].1 != 0);
+            Self::Counters { sums, used } => {
+                let used = &mut used[..sums.len().div_ceil(64)];
+                let mut taken = Vec::with_capacity(used.iter().map(|bits| bits.count_ones() as usize).sum());
+                for (first, bits) in (0..).step_by(64).zip(used) {
+                    while *bits != 0 {
+                        let bucket = first + bits.trailing_zeros();
+                        taken.push((bucket, std::mem::take(&mut sums[bucket as usize])));
+                        *bits &= *bits - 1;
+                    }
                 }
-                taken.truncate(count);
                 taken
             }
             Self::Parts(parts) => {

@@ -47,31 +47,38 @@ pub fn sha256(parts: &[&[u8]]) -> Hash {
 /// three; as the length is known, so is the padding.
 #[must_use]
 pub fn sha256_of_pair(tag: u8, left: &Hash, right: &Hash) -> Hash {
-    // FIPS 180-4, section 5.3.3.
-    let mut state = [
-        0x6a09_e667,
-        0xbb67_ae85,
-        0x3c6e_f372,
-        0xa54f_f53a,
-        0x510e_527f,
-        0x9b05_688c,
-        0x1f83_d9ab,
-        0x5be0_cd19,
-    ];
-    // Section 5.1.1: behind 65 bytes follow a one bit, zeros, and the length in bits as the last 8 bytes.
-    let mut bytes = [0; 128];
-    bytes[0] = tag;
-    bytes[1..33].copy_from_slice(left);
-    bytes[33..65].copy_from_slice(right);
-    bytes[65] = 0x80;
-    bytes[120..].copy_from_slice(&(65_u64 * 8).to_be_bytes());
-    compress256(&mut state, bytes.as_chunks().0);
-    let mut hash = [0; 32];
-    for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(state) {
-        *bytes = u32::to_be_bytes(word);
-    }
+    let [hash] = sha256_of_pairs(tag, [[left, right]]);
     hash
 }
+
+/// [`sha256_of_pair`] of several. Their steps take turns, so that a processor works on one while another waits for a result.
+pub(crate) fn sha256_of_pairs<const N: usize>(tag: u8, pairs: [[&Hash; 2]; N]) -> [Hash; N] {
+    // FIPS 180-4, section 5.1.1: behind 65 bytes follow a one bit, zeros, and the length in bits as the last 8 bytes.
+    let mut messages = [[[0; 64]; 2]; N];
+    for (message, [left, right]) in messages.iter_mut().zip(pairs) {
+        let bytes = message.as_flattened_mut();
+        bytes[0] = tag;
+        bytes[1..33].copy_from_slice(left);
+        bytes[33..65].copy_from_slice(right);
+        bytes[65] = 0x80;
+        bytes[120..].copy_from_slice(&(65_u64 * 8).to_be_bytes());
+    }
+    let mut states = [INITIAL_STATE; N];
+    for block in 0..2 {
+        for (state, message) in states.iter_mut().zip(&messages) {
+            compress256(state, &message[block..=block]);
+        }
+    }
+    let mut hashes = [[0; 32]; N];
+    for (bytes, word) in hashes.as_flattened_mut().as_chunks_mut().0.iter_mut().zip(states.as_flattened()) {
+        *bytes = word.to_be_bytes();
+    }
+    hashes
+}
+
+/// FIPS 180-4, section 5.3.3.
+const INITIAL_STATE: [u32; 8] =
+    [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
 
 #[cfg(test)]
 mod tests {

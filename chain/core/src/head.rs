@@ -14,8 +14,11 @@ use crate::encoder::OperationEncoder;
 use crate::genesis::ChainParams;
 use crate::ids::{BlockHash, Height, StateRoot};
 use crate::recent::RecentDeltas;
-use crate::state_tree::PageCache;
+use crate::state_tree::StateTree;
 use crate::transaction::Transaction;
+
+/// The delta of a shorter changeset is sooner made than fetched from the caches of another processor.
+const PREPARED_FROM_BYTES: usize = 256;
 
 /// What never changes during the life of a chain.
 #[derive(Debug, Clone)]
@@ -43,10 +46,10 @@ impl Rules {
         }
     }
 
-    /// Makes the delta of a changeset that has none, which is better done by the thread of each caller than by the one
-    /// that writes for all of them.
+    /// Makes the delta of a long changeset that has none, which is better done by the thread of each caller than by the
+    /// one that writes for all of them.
     pub(crate) fn prepare(&self, changeset: &Changeset) -> Result<(), KernelError> {
-        if changeset.supplied_delta().is_none() {
+        if changeset.supplied_delta().is_none() && changeset.encoded_len() >= PREPARED_FROM_BYTES {
             changeset.keep_encoded_delta(self.encode(changeset)?);
         }
         Ok(())
@@ -87,9 +90,8 @@ pub(crate) struct Head {
     pub(crate) tip: Tip,
     pub(crate) recent: RecentDeltas,
     pub(crate) codebook: Option<Arc<Vocabulary>>,
-    /// What is at hand of the state tree of the tip. Whoever applies a block takes it, and brings it back only when
-    /// the block has been written.
-    pub(crate) tree: PageCache,
+    /// The state tree of the tip, if it is at hand. Whoever applies a block takes it, and brings back that of the block.
+    pub(crate) tree: Option<StateTree>,
 }
 
 impl Head {
@@ -99,14 +101,14 @@ impl Head {
             tip: Tip::of(block),
             recent: RecentDeltas::default(),
             codebook: None,
-            tree: PageCache::default(),
+            tree: Some(StateTree::default()),
         }
     }
 
     /// Moves on to the next block, whose tip the caller has computed and whose effects the index has.
-    pub(crate) fn advance(&mut self, block: &Block, tip: Tip, tree: PageCache) {
+    pub(crate) fn advance(&mut self, block: &Block, tip: Tip, tree: StateTree) {
         self.tip = tip;
-        self.tree = tree;
+        self.tree = Some(tree);
         self.recent.push(block);
         if let Some(codebook) = codes::last_codebook(block) {
             self.codebook = Some(Arc::new(codebook));

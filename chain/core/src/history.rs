@@ -15,15 +15,20 @@ use crate::transaction::is_key;
 fn prefix(key: &str) -> Vec<u8> {
     // Keys are at most 4,096 bytes.
     let length = u16::try_from(key.len()).unwrap_or(u16::MAX);
-    [&length.to_be_bytes()[..], key.as_bytes()].concat()
+    let mut prefix = Vec::with_capacity(size_of_val(&length) + key.len() + PLACE_BYTES);
+    prefix.extend(length.to_be_bytes());
+    prefix.extend(key.as_bytes());
+    prefix
 }
 
 /// Bytes of a row after the prefix: height and position, big-endian, so that rows sort by place.
 const PLACE_BYTES: usize = 12;
 
 fn row(key: &str, place: Place) -> Vec<u8> {
-    let (height, position) = (place.height.0.to_be_bytes(), place.position.to_be_bytes());
-    [&prefix(key)[..], &height, &position].concat()
+    let mut row = prefix(key);
+    row.extend(place.height.0.to_be_bytes());
+    row.extend(place.position.to_be_bytes());
+    row
 }
 
 fn place_of(row: &[u8]) -> Option<Place> {

@@ -18,11 +18,8 @@ use crate::store::{self, StoreError};
 const TIP: &[u8] = b"tip";
 /// The key of the record that says of which chain the index is: the hash of its genesis block.
 const CHAIN: &[u8] = b"chain";
-/// How the entries of the index are laid out; an index of another layout is built anew. 1, without a number of its
-/// own, had an entry for each branch of the state tree; 2 has pages of them; 3 leaves long values in the blocks; 4 keeps
-/// what clients were answered in slots; 5 says of which chain it is; 6 has the pages as they are in memory; 7 without
-/// the hashes that follow from others.
-const INDEX_LAYOUT: u16 = 7;
+/// How the entries of the index are laid out; an index of another layout is built anew.
+const INDEX_LAYOUT: u16 = 8;
 
 /// The last block that the index knows.
 pub(crate) struct IndexTip {

@@ -15,12 +15,11 @@ use crate::head::{Head, Rules, Tip};
 use crate::history;
 use crate::identity::IdentityError;
 use crate::ids::Height;
-use crate::index::{Entry, Index, IndexError, IndexOp, Lookup, Space};
 use crate::log::BlockLog;
 use crate::rejection::Rejection;
 use crate::replay;
 use crate::state::{Place, Value};
-use crate::state_tree::{self, PageCache, StateProof};
+use crate::state_tree::{StateProof, StateTree};
 use crate::store::{StoreError, TensorStore};
 use crate::transaction::Transaction;
 
@@ -31,20 +30,14 @@ pub(crate) struct Ledger {
     rules: Rules,
     limits: BatchLimits,
     clock: Arc<dyn Clock>,
-    /// What the next block is judged against: the last block that was linked, which may still be being written.
+    /// What the next block is judged against. Held by whoever judges and writes it.
     head: Mutex<Head>,
-    /// Held by whoever writes a block. It is locked while `head` is, so blocks are written in the order of their
-    /// heights; `head` is released then, and one more block is judged while this one goes to disk.
-    disk: Mutex<Disk>,
+    /// Held by whoever waits for `head`, so that one who writes block after block cannot take it back before them.
+    next_in_line: Mutex<()>,
+    /// Why a block could not be written: no other is then. Changed while `head` is held.
+    failure: Mutex<Option<ChainError>>,
     /// What everyone else sees: moves when a block and its effects can be read.
     tip: RwLock<Tip>,
-}
-
-/// Where blocks go.
-#[derive(Debug, Default)]
-pub(crate) struct Disk {
-    /// Why a block could not be written: no other is then.
-    failure: Option<ChainError>,
 }
 
 impl Ledger {
@@ -56,7 +49,16 @@ impl Ledger {
         clock: Arc<dyn Clock>,
     ) -> Self {
         let tip = RwLock::new(head.tip);
-        Self { store, rules, limits, clock, head: Mutex::new(head), disk: Mutex::default(), tip }
+        Self {
+            store,
+            rules,
+            limits,
+            clock,
+            head: Mutex::new(head),
+            next_in_line: Mutex::default(),
+            failure: Mutex::default(),
+            tip,
+        }
     }
 
     pub(crate) fn store(&self) -> &TensorStore {
@@ -100,35 +102,31 @@ impl Ledger {
     /// The header of the tip, and a proof of what the state says of a key. No block is written meanwhile, because
     /// the tree of the tip is the only one there is.
     pub(crate) fn prove(&self, key: &str) -> Result<(BlockHeader, StateProof), ChainError> {
-        let disk = self.lock_disk();
-        let height = self.tip().height;
-        let tip = self.store.block(height)?.ok_or(StoreError::Misplaced { height })?;
-        if let Some(failure) = &disk.failure
-            && state_tree::root(self.store.index())? != tip.header.state_root
-        {
-            return Err(failure.clone()); // the tree is that of a block that could not be written
-        }
-        let present = self.store.state()?.get(key)?.map(|entry| (entry.place.height, entry.value.bytes));
-        let proof = state_tree::prove(self.store.index(), key.as_bytes(), present)?;
-        drop(disk);
-        Ok((tip.header, proof))
+        let mut head = self.lock_head();
+        let height = head.tip.height;
+        let mut prove = || {
+            let tip = self.store.block(height)?.ok_or(StoreError::Misplaced { height })?;
+            let present = self.store.state()?.get(key)?.map(|entry| (entry.place.height, entry.value.bytes));
+            let tree = self.store.take_tree(&mut head)?;
+            Ok((tip.header, head.tree.insert(tree).prove(self.store.index(), key.as_bytes(), present)?))
+        };
+        // The index may be that of a block that could not be written: then it is not to blame.
+        prove().map_err(|error| self.lock_failure().clone().unwrap_or(error))
     }
 
     /// Writes a block that another node has proposed, after checking everything about it.
     pub(crate) fn append(&self, block: &Block) -> Outcome {
-        let mut head = self.lock_head();
-        let disk = self.writable_disk()?;
+        let mut head = self.writable_head()?;
+        // A block that is wrong spoils the tree at hand, and must not cost more than reading it again.
+        self.store.save_tree(&mut head)?;
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
-        let tip = Tip::of(block);
-        head.advance(block, tip, tree);
-        self.write_block(disk, &block.to_bytes(), tip, ops)
+        self.write_block(&mut head, Applied { block: block.clone(), bytes: block.to_bytes(), ops, tree })
     }
 
     /// As [`append`](Self::append) for a block that a replicated log has led to elsewhere: it is durable only after
     /// the next sync, and what the log says besides is the caller's to write.
     pub(crate) fn append_replicated(&self, block: &Block) -> Result<(), ChainError> {
-        let mut head = self.lock_head();
-        let _disk = self.writable_disk()?;
+        let mut head = self.writable_head()?;
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
         let tip = Tip::of(block);
         self.store.append_replicated(&block.to_bytes(), tip, ops)?;
@@ -141,21 +139,23 @@ impl Ledger {
         let height = block.header.height;
         block_check::check(block, Some(&head.tip), &self.rules.params)
             .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
-        replay::replay(&self.rules, head, self.store.state()?, block).map_err(|error| error.at(height))
+        let tree = self.store.take_tree(head)?;
+        replay::replay(&self.rules, head, tree, self.store.state()?, block).map_err(|error| error.at(height))
     }
 
     /// The block that a batch would become, without writing it.
     pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
-        let head = self.lock_head();
-        let disk = self.writable_disk()?;
+        let mut head = self.writable_head()?;
         let judged = apply::judge(&self.rules, &head, self.store.state()?, batch)?;
         if let Some((_, rejection)) = judged.first_rejection() {
             return Err(rejection.clone().into());
         }
         let stamp = self.sign(&head, &judged.accepted)?;
-        let nothing_at_hand = PageCache::default(); // what is at hand stays with the head: nothing is written
-        let linked = apply::link(&self.rules, &head, self.store.index(), judged, stamp, nothing_at_hand)?;
-        drop(disk);
+        // The head keeps its tree: the block is linked on another, read from the index.
+        self.store.save_tree(&mut head)?;
+        let tree = self.store.tree(head.tip)?;
+        let linked = apply::link(&self.rules, &head, self.store.index(), judged, stamp, tree)?;
+        drop(head);
         // What nobody would append is not handed out either.
         let block = linked.block;
         let height = block.header.height;
@@ -164,20 +164,12 @@ impl Ledger {
         Ok(block)
     }
 
-    /// Judges a batch and writes the block of those that stand; no block where none does. `pass_turn` is called when
-    /// the next batch can be judged.
-    fn write_batch(
-        &self,
-        batch: Vec<Changeset>,
-        pass_turn: &mut dyn FnMut(),
-    ) -> Result<Vec<Outcome>, ChainError> {
-        let mut head = self.lock_head();
-        let index = Settled { ledger: self };
-        let mut judged = apply::judge(&self.rules, &head, self.store.state_through(&index)?, batch)?;
+    /// Judges a batch and writes the block of those that stand; no block where none does.
+    fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
+        let mut head = self.writable_head()?;
+        let mut judged = apply::judge(&self.rules, &head, self.store.state()?, batch)?;
         let verdicts = std::mem::take(&mut judged.verdicts);
         if judged.accepted.is_empty() {
-            // The block that they were judged against may have failed.
-            drop(self.writable_disk()?);
             return Ok(verdicts
                 .into_iter()
                 .filter_map(Result::err)
@@ -185,16 +177,10 @@ impl Ledger {
                 .collect());
         }
         let stamp = self.sign(&head, &judged.accepted)?;
-        let tree = std::mem::take(&mut head.tree);
-        let Applied { block, bytes, ops, tree } =
-            apply::link(&self.rules, &head, &index, judged, stamp, tree)?;
-        let disk = self.writable_disk()?;
-        let tip = Tip::of(&block);
-        head.advance(&block, tip, tree);
-        drop(head);
-        pass_turn();
+        let tree = self.store.take_tree(&mut head)?;
+        let applied = apply::link(&self.rules, &head, self.store.index(), judged, stamp, tree)?;
         // Where that fails no verdict counts: those against one of the batch may be for the sake of another.
-        let receipt = self.write_block(disk, &bytes, tip, ops)?;
+        let receipt = self.write_block(&mut head, applied)?;
         let answer = |verdict: Result<(), Rejection>| verdict.map(|()| receipt).map_err(Into::into);
         Ok(verdicts.into_iter().map(answer).collect())
     }
@@ -207,36 +193,29 @@ impl Ledger {
 
     /// Writes a block to log and index, and shows it. Where that fails, the log may hold the block or not: no other is
     /// written until the chain is opened again.
-    fn write_block(
-        &self,
-        mut disk: MutexGuard<'_, Disk>,
-        block: &[u8],
-        tip: Tip,
-        ops: Vec<IndexOp>,
-    ) -> Outcome {
+    fn write_block(&self, head: &mut Head, Applied { block, bytes, ops, tree }: Applied) -> Outcome {
+        let tip = Tip::of(&block);
         // Said beforehand, in case this does not come to an end.
-        disk.failure = Some(TransactionFailure::WriterLost.into());
-        let written = self.store.append(block, tip, ops).map_err(ChainError::from);
-        disk.failure = written.as_ref().err().cloned();
+        *self.lock_failure() = Some(TransactionFailure::WriterLost.into());
+        let written = self.store.append(&bytes, tip, ops).map_err(ChainError::from);
+        *self.lock_failure() = written.as_ref().err().cloned();
         written?;
-        self.show(tip);
+        self.advance(head, &block, tip, tree);
         Ok(CommitReceipt { height: tip.height, hash: tip.hash })
     }
 
-    /// Moves on to a block that has been written.
-    pub(crate) fn advance(&self, head: &mut Head, block: &Block, tip: Tip, tree: PageCache) {
+    /// Moves on to a block that has been written: from now on it is the tip for everyone.
+    pub(crate) fn advance(&self, head: &mut Head, block: &Block, tip: Tip, tree: StateTree) {
         head.advance(block, tip, tree);
-        self.show(tip);
-    }
-
-    /// From now on the tip is this one for everyone.
-    fn show(&self, tip: Tip) {
         *self.tip.write().unwrap_or_else(PoisonError::into_inner) = tip;
     }
 
     /// Leaves the store in good order. Nothing is being written then.
     pub(crate) fn close(&self) -> Result<(), ChainError> {
-        let _disk = self.writable_disk()?;
+        let mut head = self.writable_head()?;
+        if head.tree.is_some() {
+            self.store.save_tree(&mut head)?;
+        }
         let tip = self.tip();
         match self.store.log().and_then(BlockLog::tip) == Some(tip.height) {
             true => Ok(self.store.close(tip.hash)?),
@@ -267,49 +246,20 @@ impl Ledger {
         found.collect()
     }
 
-    /// The head is replaced only after everything that can fail: a poisoned lock says nothing about it.
+    /// Whatever fails leaves the head as it was, at worst without its tree: a poisoned lock says nothing about it.
     pub(crate) fn lock_head(&self) -> MutexGuard<'_, Head> {
+        let _next = self.next_in_line.lock();
         self.head.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until no block is being written. A failure is noted before it can poison the lock.
-    fn lock_disk(&self) -> MutexGuard<'_, Disk> {
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The head, unless nothing may be written any more.
+    pub(crate) fn writable_head(&self) -> Result<MutexGuard<'_, Head>, ChainError> {
+        let head = self.lock_head();
+        self.lock_failure().clone().map_or(Ok(head), Err)
     }
 
-    /// As [`lock_disk`](Self::lock_disk), unless nothing may be written any more.
-    pub(crate) fn writable_disk(&self) -> Result<MutexGuard<'_, Disk>, ChainError> {
-        let disk = self.lock_disk();
-        disk.failure.clone().map_or(Ok(disk), Err)
-    }
-}
-
-/// The index as it is when the last block has been written: whoever asks it waits for that.
-///
-/// Pages of the state tree are not waited for. Those of the last block are at hand with the head, and where nothing is,
-/// the root is asked for first.
-#[derive(Debug)]
-struct Settled<'l> {
-    ledger: &'l Ledger,
-}
-
-impl Settled<'_> {
-    fn index(&self) -> &dyn Index {
-        drop(self.ledger.lock_disk());
-        self.ledger.store.index()
-    }
-}
-
-impl Lookup for Settled<'_> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
-        match space {
-            Space::Tree if !key.is_empty() => self.ledger.store.index().get(space, key),
-            _ => self.index().get(space, key),
-        }
-    }
-
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
-        self.index().last(space, prefix, at_most)
+    fn lock_failure(&self) -> MutexGuard<'_, Option<ChainError>> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -318,10 +268,9 @@ impl BlockWriter for Ledger {
         Ok(batch::choose(waiting, self.limits, &self.rules.delta_judge)?)
     }
 
-    fn write(&self, batch: Vec<Changeset>, pass_turn: &mut dyn FnMut()) -> Vec<Outcome> {
+    fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {
         let count = batch.len();
-        self.write_batch(batch, pass_turn)
-            .unwrap_or_else(|error| (0..count).map(|_| Err(error.clone())).collect())
+        self.write_batch(batch).unwrap_or_else(|error| (0..count).map(|_| Err(error.clone())).collect())
     }
 }
 
@@ -332,7 +281,6 @@ mod tests {
     use crate::error::ChainError;
     use crate::ids::Height;
     use crate::index_probe::IndexProbe;
-    use crate::state_tree::PageCache;
     use crate::store::TensorStore;
     use std::sync::Arc;
     use std::sync::atomic::Ordering;
@@ -365,46 +313,32 @@ mod tests {
         assert_eq!(chain.get("a").unwrap(), Some(Vec::new()));
     }
 
-    /// Returns once a batch is being judged.
-    fn await_judging(chain: &TensorChain) {
-        let ledger = chain.ledger().unwrap();
-        while ledger.head.try_lock().is_ok() {
+    /// Returns once the log has the block above the tip, and the index does not.
+    fn await_logged(chain: &TensorChain) {
+        while chain.store().log().unwrap().tip() == Some(chain.height()) {
             thread::yield_now();
         }
     }
 
     #[test]
-    fn a_batch_is_judged_against_the_block_that_is_being_written() {
+    fn a_block_that_is_being_written_is_seen_only_by_who_comes_after_it() {
         let probe = Arc::new(IndexProbe::default());
         let chain = &TensorChain::new(TensorStore::in_memory(Box::new(Arc::clone(&probe))), "node1");
         chain.initialize().unwrap();
-        for n in 0..50 {
-            let (key, held) = (format!("key-{n}"), probe.hold_writes.lock().unwrap());
-            thread::scope(|scope| {
-                let put = scope.spawn(|| chain.put(key.as_str(), "first").unwrap().height);
-                while chain.ledger().unwrap().disk.try_lock().is_ok() {
-                    thread::yield_now();
-                }
-                // As where a block could not be linked: then the tree is read from the index, block and all.
-                chain.ledger().unwrap().lock_head().tree = PageCache::default();
-                // Nobody sees the block before it is written, but who comes after it.
-                assert_eq!(chain.get(&key).unwrap(), None);
-                let next = scope.spawn(move || match n % 2 {
-                    0 => chain.update(format!("key-{n}"), "second").unwrap().height,
-                    _ => chain.put(format!("other-{n}"), "").unwrap().height,
-                });
-                await_judging(chain);
-                drop(held);
-                assert_eq!(put.join().unwrap().next(), Some(next.join().unwrap()));
-            });
-            let expected: &[u8] = if n % 2 == 0 { b"second" } else { b"first" };
-            assert_eq!(chain.get(&key).unwrap().as_deref(), Some(expected));
-        }
-        chain.verify_full().unwrap();
+        thread::scope(|scope| {
+            let held = probe.hold_writes.lock().unwrap();
+            let put = scope.spawn(|| chain.put("key", "first").unwrap().height);
+            await_logged(chain);
+            assert_eq!(chain.get("key").unwrap(), None);
+            let next = scope.spawn(|| chain.update("key", "second").unwrap().height);
+            drop(held);
+            assert_eq!(put.join().unwrap().next(), Some(next.join().unwrap()));
+        });
+        assert_eq!(chain.get("key").unwrap(), Some(b"second".to_vec()));
     }
 
     #[test]
-    fn nothing_is_written_after_a_block_that_failed_even_where_it_was_judged_before() {
+    fn nothing_is_written_after_a_block_that_failed() {
         let probe = Arc::new(IndexProbe::default());
         let chain = TensorChain::new(TensorStore::in_memory(Box::new(Arc::clone(&probe))), "node1");
         chain.initialize().unwrap();
@@ -413,11 +347,8 @@ mod tests {
         probe.fail_writes.store(true, Ordering::Relaxed);
         thread::scope(|scope| {
             let fails = scope.spawn(|| chain.put("a", "second"));
-            while chain.ledger().unwrap().disk.try_lock().is_ok() {
-                thread::yield_now();
-            }
+            await_logged(&chain);
             let follows = scope.spawn(|| chain.put("b", ""));
-            await_judging(&chain);
             drop(held);
             for outcome in [fails, follows].map(|commit| commit.join().unwrap()) {
                 assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");

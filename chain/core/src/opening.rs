@@ -16,7 +16,6 @@ use crate::head::{Head, Rules, Tip};
 use crate::ids::{ChainId, Height};
 use crate::recent::{BEGIN_WINDOW, RecentDeltas};
 use crate::replay;
-use crate::state_tree::PageCache;
 use crate::store::{StoreError, TensorStore};
 
 /// The parameters of the chain in the store. Where there is no chain, one is made: the log with the configured
@@ -65,7 +64,7 @@ pub(crate) fn open_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
 /// The head where the index stands. An index that does not fit the log is of no use, and without it the chain stands
 /// at genesis: a snapshot or the replicated log leads on from there, past the blocks that are in the log already.
 fn open_replicated_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
-    match indexed_head(store) {
+    match head_with_tree(store) {
         Ok(Some((head, _))) => return Ok(head),
         Ok(None) if !store.has_indexed_tip()? => tracing::info!("no index of this log yet"),
         Ok(None) => {
@@ -87,9 +86,16 @@ fn open_replicated_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
 
 /// Goes on where the index stands; `None` where there is none that fits the log.
 fn resume(store: &TensorStore, rules: &Rules) -> Result<Option<Head>, ChainError> {
-    let Some((mut head, next)) = indexed_head(store)? else { return Ok(None) };
+    let Some((mut head, next)) = head_with_tree(store)? else { return Ok(None) };
     catch_up(store, rules, &mut head, store.blocks_from(next))?;
     Ok(Some(head))
+}
+
+/// As [`indexed_head`], with the state tree made up where a crash left it behind: no write is to wait for that.
+fn head_with_tree(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError> {
+    let Some((mut head, next)) = indexed_head(store)? else { return Ok(None) };
+    store.save_tree(&mut head)?;
+    Ok(Some((head, next)))
 }
 
 /// The head where the index stands, and where in the log the next block would be.
@@ -103,7 +109,7 @@ pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, C
     }
     let codebook =
         codes::stored_codebook(store.state()?)?.as_ref().map(Vocabulary::of).transpose()?.map(Arc::new);
-    Ok(Some((Head { tip, recent, codebook, tree: PageCache::default() }, next)))
+    Ok(Some((Head { tip, recent, codebook, tree: None }, next)))
 }
 
 /// Applies the whole log to an empty index.
@@ -137,8 +143,9 @@ fn catch_up(
         let height = block.header.height;
         block_check::check_place(&block, Some(&head.tip), &rules.params)
             .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
+        let tree = store.take_tree(head)?;
         let applied =
-            replay::replay(rules, head, store.state()?, &block).map_err(|error| error.at(height))?;
+            replay::replay(rules, head, tree, store.state()?, &block).map_err(|error| error.at(height))?;
         let tip = Tip::of(&block);
         store.write_effects(tip, offset, applied.ops)?;
         head.advance(&block, tip, applied.tree);

@@ -8,6 +8,7 @@ use crate::error::ChainError;
 use crate::head::{Head, Rules};
 use crate::ids::Height;
 use crate::state::State;
+use crate::state_tree::StateTree;
 
 /// Why a block cannot be applied.
 #[derive(Debug)]
@@ -41,15 +42,14 @@ impl<E: Into<ApplyError>> From<E> for ReplayError {
 }
 
 /// The effects of a block on top of the head; any block but genesis. Its place and contents are the caller's to
-/// check, as far as it wants to: see [`block_check`](crate::block_check). Takes what the head has at hand of the state
-/// tree; it is part of what comes out.
+/// check, as far as it wants to: see [`block_check`](crate::block_check). `tree` is the head's.
 pub(crate) fn replay(
     rules: &Rules,
-    head: &mut Head,
+    head: &Head,
+    tree: StateTree,
     state: State<'_>,
     block: &Block,
 ) -> Result<Applied, ReplayError> {
-    let tree = std::mem::take(&mut head.tree);
     let judged = apply::judge(rules, head, state, block.changesets.clone())?;
     if let Some((position, rejection)) = judged.first_rejection() {
         return Err(BlockFault::Rejected { position, rejection: rejection.clone() }.into());

@@ -81,6 +81,10 @@ impl Encode for Record {
             }
         }
     }
+
+    fn size_hint(&self) -> usize {
+        size_of::<Self>() + if let Kept::Here(bytes) = &self.value { bytes.len() } else { 0 }
+    }
 }
 
 impl Decode for Record {

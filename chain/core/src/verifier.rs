@@ -114,8 +114,10 @@ impl Replica<'_> {
                 self.head = Some(Head::genesis(block));
             }
             Some(head) => {
-                let applied =
-                    replay::replay(rules, head, State { index: &self.index, blocks: self.blocks }, block)?;
+                // It is there: nothing is verified after a block that failed.
+                let tree = head.tree.take().unwrap_or_default();
+                let state = State { index: &self.index, blocks: self.blocks };
+                let applied = replay::replay(rules, head, tree, state, block)?;
                 self.index.write(applied.ops)?;
                 head.advance(block, tip, applied.tree);
             }

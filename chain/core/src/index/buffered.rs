@@ -1,26 +1,25 @@
 //! An index whose writes are collected in memory and handed on many blocks at a time.
 //!
 //! The block log is the truth and an index may lag behind it, so nothing has to reach the disk with every
-//! block. Records that change with every block, such as the upper branches of the state tree, are then written
+//! block. Records that change with every block, such as where the index stands, are then written
 //! once instead of a hundred times. What is handed on is one atomic batch: the index below always stands at
 //! the end of some block. It is handed on by a thread of its own, while the next writes are collected.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::{self, JoinHandle};
 
-use foldhash::HashMap;
+use super::lot::Lot;
+use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Lookup, Space, Visit, bounds};
 
-use super::{Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds};
+// All of these are low in tests, so that they see changes go.
 
-/// Bytes that changes take in memory before they are handed on. As many again may be on their way. Few in
-/// tests, so that they see them go.
+/// Bytes of changes that are handed on if the courier is free: few enough to be written from the caches, in a short burst.
+const LOT_BYTES: usize = if cfg!(test) { 32 } else { 1 << 20 };
+/// Bytes of changes from which on their writer waits for the courier.
 const MOST_BYTES: usize = if cfg!(test) { 64 } else { 16 << 20 };
-
-/// What a change takes in memory besides the bytes of its key and value, about.
-const OVERHEAD_BYTES: usize = if cfg!(test) { 0 } else { 80 };
+/// Changes of one write, such as a state tree that is saved, from which on they are a lot of their own.
+const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
 
 /// An [`Index`] over another one.
 #[derive(Debug)]
@@ -36,15 +35,15 @@ pub struct BufferedIndex<I: Index + 'static> {
 /// Changes that the index below need not have yet, the newest first.
 #[derive(Debug, Default)]
 struct Pending {
-    newest: Changes,
-    older: Arc<Changes>,
+    newest: Lot,
+    older: Arc<Lot>,
 }
 
 /// A thread that hands changes on, one lot after the other. One for all of them: what each of many threads allocates in
 /// the index below would stay with the allocator's arena for that thread.
 #[derive(Debug)]
 struct Courier {
-    lots: Sender<Arc<Changes>>,
+    lots: Sender<Arc<Lot>>,
     results: Mutex<Receiver<Result<(), IndexError>>>,
     thread: JoinHandle<()>,
 }
@@ -52,11 +51,11 @@ struct Courier {
 impl Courier {
     /// `None` where no thread can be had.
     fn start(below: Arc<impl Index + 'static>) -> Option<Self> {
-        let (lots, waiting) = mpsc::channel::<Arc<Changes>>();
+        let (lots, waiting) = mpsc::channel::<Arc<Lot>>();
         let (done, results) = mpsc::channel();
         let work = move || {
             for changes in waiting {
-                let written = changes.write_to(&*below);
+                let written = below.write_sorted(&mut changes.sorted());
                 drop(changes);
                 if done.send(written).is_err() {
                     return; // nobody asks any more
@@ -80,113 +79,23 @@ impl Courier {
     }
 }
 
-/// The value that a key has got; `None` where it was removed.
-type NewValue = Option<Vec<u8>>;
-
-/// Changes by space and key.
-#[derive(Debug)]
-struct Changes {
-    spaces: [OfSpace; Space::ALL.len()],
-    bytes: usize,
-}
-
-/// The changes of a space.
-#[derive(Debug)]
-enum OfSpace {
-    /// Of history, which is asked for the last key of a range.
-    Sorted(BTreeMap<Vec<u8>, NewValue>),
-    /// Of all else, where keys are asked for by themselves and order is dear.
-    Unsorted(HashMap<Vec<u8>, NewValue>),
-}
-
-impl OfSpace {
-    fn new(space: Space) -> Self {
-        match space {
-            Space::History => Self::Sorted(BTreeMap::new()),
-            _ => Self::Unsorted(HashMap::default()),
-        }
-    }
-
-    fn get(&self, key: &[u8]) -> Option<&NewValue> {
-        match self {
-            Self::Sorted(changes) => changes.get(key),
-            Self::Unsorted(changes) => changes.get(key),
-        }
-    }
-
-    fn insert(&mut self, key: Vec<u8>, value: NewValue) -> Option<NewValue> {
-        match self {
-            Self::Sorted(changes) => changes.insert(key, value),
-            Self::Unsorted(changes) => changes.insert(key, value),
-        }
-    }
-
-    fn sorted(&self) -> Vec<(&Vec<u8>, &NewValue)> {
-        match self {
-            Self::Sorted(changes) => changes.iter().collect(),
-            Self::Unsorted(changes) => {
-                let mut sorted: Vec<_> = changes.iter().collect();
-                sorted.sort_unstable_by_key(|(key, _)| *key);
-                sorted
-            }
-        }
-    }
-}
-
-impl Default for Changes {
-    fn default() -> Self {
-        Self { spaces: Space::ALL.map(OfSpace::new), bytes: 0 }
-    }
-}
-
-impl Changes {
-    fn of(&self, space: Space) -> &OfSpace {
-        &self.spaces[space as usize]
-    }
-
-    fn add(&mut self, IndexOp { space, key, value }: IndexOp) {
-        let len = |value: &NewValue| value.as_ref().map_or(0, Vec::len);
-        let key_bytes = OVERHEAD_BYTES + 1 + key.len();
-        self.bytes += key_bytes + len(&value);
-        if let Some(replaced) = self.spaces[space as usize].insert(key, value) {
-            self.bytes -= key_bytes + len(&replaced); // counted when it was written
-        }
-    }
-
-    fn write_to(&self, index: &impl Index) -> Result<(), IndexError> {
-        let spaces = Space::ALL.into_iter().zip(&self.spaces);
-        let mut changes = spaces.flat_map(|(space, changes)| {
-            let sorted = changes.sorted().into_iter();
-            sorted.map(move |(key, value)| (space, key.as_slice(), value.as_deref()))
-        });
-        index.write_sorted(&mut changes)
-    }
-}
-
 impl Pending {
+    /// Whether the newest changes are to be handed on. The older ones are shared for as long as somebody writes them.
+    fn is_due(&self) -> bool {
+        let is_courier_free = Arc::strong_count(&self.older) == 1;
+        self.newest.bytes() >= if is_courier_free { LOT_BYTES } else { MOST_BYTES }
+    }
+
     /// What has become of a key; `None` where only the index below knows.
-    fn change(&self, space: Space, key: &[u8]) -> Option<&NewValue> {
-        self.newest.of(space).get(key).or_else(|| self.older.of(space).get(key))
+    fn change(&self, space: Space, key: &[u8]) -> Option<Option<&[u8]>> {
+        self.newest.get(space, key).or_else(|| self.older.get(space, key))
     }
 
-    /// The changes of a space that is sorted, the newest and the older ones.
-    fn sorted(&self, space: Space) -> Option<[&BTreeMap<Vec<u8>, NewValue>; 2]> {
-        match (self.newest.of(space), self.older.of(space)) {
-            (OfSpace::Sorted(newest), OfSpace::Sorted(older)) => Some([newest, older]),
-            _ => None,
-        }
+    /// The greatest key of a range with a value.
+    fn last(&self, space: Space, range: KeyRange) -> Option<Entry> {
+        let older = self.older.last(space, range.clone(), |key| self.newest.get(space, key).is_none());
+        self.newest.last(space, range, |_| true).max(older)
     }
-}
-
-/// The greatest key of a range with a value.
-fn last_of(
-    [newest, older]: [&BTreeMap<Vec<u8>, NewValue>; 2],
-    range: (Bound<Vec<u8>>, Bound<Vec<u8>>),
-) -> Option<Entry> {
-    let last_newest = newest.range(range.clone()).rev().find_map(|(key, value)| Some((key, value.as_ref()?)));
-    let older = older.range(range).rev().filter(|(key, _)| !newest.contains_key(*key));
-    let last_older = older.into_iter().find_map(|(key, value)| Some((key, value.as_ref()?)));
-    last_newest.max(last_older).map(|(key, value)| (key.clone(), value.clone()))
 }
 
 impl<I: Index + 'static> BufferedIndex<I> {
@@ -219,8 +128,8 @@ impl<I: Index + 'static> BufferedIndex<I> {
             Some(written) => written?,
             None => {
                 let older = Arc::clone(&self.read().older);
-                if older.bytes > 0 {
-                    older.write_to(&*self.below)?;
+                if older.bytes() > 0 {
+                    self.below.write_sorted(&mut older.sorted())?;
                 }
             }
         }
@@ -230,33 +139,44 @@ impl<I: Index + 'static> BufferedIndex<I> {
     }
 
     /// Makes the newest changes the older ones, once those have settled.
-    fn turn_over(&self) -> Arc<Changes> {
+    fn turn_over(&self) {
         let mut pending = self.modify();
         pending.older = Arc::new(std::mem::take(&mut pending.newest));
-        Arc::clone(&pending.older)
     }
 
-    /// Returns when the index below has everything that was written before.
-    fn settle_all(&self) -> Result<(), IndexError> {
+    /// Returns when the index below has everything that was written before, with the right to hand on more.
+    fn settled(&self) -> Result<MutexGuard<'_, bool>, IndexError> {
         let mut on_their_way = self.handing_on();
         self.settle(&mut on_their_way)?;
         self.turn_over();
-        self.settle(&mut on_their_way)
+        self.settle(&mut on_their_way)?;
+        Ok(on_their_way)
     }
 
-    /// Gives the courier what was collected, once it is through with what it had.
-    fn send(&self) -> Result<(), IndexError> {
-        let mut on_their_way = self.handing_on();
-        self.settle(&mut on_their_way)?;
-        let lot = self.turn_over();
+    fn settle_all(&self) -> Result<(), IndexError> {
+        self.settled().map(drop)
+    }
+
+    /// Gives the courier the older changes.
+    fn send(&self, on_their_way: &mut bool) -> Result<(), IndexError> {
+        let lot = Arc::clone(&self.read().older);
         *on_their_way = self.courier.as_ref().is_some_and(|courier| courier.lots.send(lot).is_ok());
-        if *on_their_way { Ok(()) } else { self.settle(&mut on_their_way) }
+        if *on_their_way { Ok(()) } else { self.settle(on_their_way) }
+    }
+
+    /// Writes changes that take so long to collect that readers are not to wait for it.
+    fn write_apart(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
+        let mut lot = Lot::default();
+        ops.into_iter().for_each(|op| lot.add(&op));
+        let mut on_their_way = self.settled()?;
+        self.modify().older = Arc::new(lot);
+        self.send(&mut on_their_way)
     }
 }
 
 impl<I: Index + 'static> Lookup for BufferedIndex<I> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
-        let change = self.read().change(space, key).cloned();
+        let change = self.read().change(space, key).map(|value| value.map(<[u8]>::to_vec));
         // What was not pending is below, and stays there until something newer comes.
         change.map_or_else(|| self.below.get(space, key), Ok)
     }
@@ -266,16 +186,14 @@ impl<I: Index + 'static> Lookup for BufferedIndex<I> {
         // Under the lock, though it reads: what is pending and what is below must be of one moment.
         let pending = self.read();
         let below = self.below.last(space, prefix, at_most)?;
-        let is_gone = below.as_ref().is_some_and(|(key, _)| pending.change(space, key) == Some(&None));
-        let Some(sorted) = pending.sorted(space).filter(|_| !is_gone) else {
-            // Nothing is in order here, or what was last below has been removed, and which one comes before it only the
-            // index below knows.
+        if below.as_ref().is_some_and(|(key, _)| pending.change(space, key) == Some(None)) {
+            // What was last below has been removed, and which one comes before it only the index below knows.
             drop(pending);
             self.settle_all()?;
             return self.below.last(space, prefix, at_most);
-        };
+        }
         // Of the same key the pending value is the newer one.
-        Ok(match (last_of(sorted, range), below) {
+        Ok(match (pending.last(space, range), below) {
             (Some(pending), Some(below)) => Some(if pending.0 >= below.0 { pending } else { below }),
             (pending, below) => pending.or(below),
         })
@@ -301,12 +219,19 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
     }
 
     fn write(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
-        let is_full = {
-            let mut pending = self.modify();
-            ops.into_iter().for_each(|op| pending.newest.add(op));
-            pending.newest.bytes >= MOST_BYTES
-        };
-        if is_full { self.send() } else { Ok(()) }
+        if ops.len() >= MANY_CHANGES {
+            return self.write_apart(ops);
+        }
+        let mut pending = self.modify();
+        ops.iter().for_each(|op| pending.newest.add(op));
+        if !pending.is_due() {
+            return Ok(());
+        }
+        drop(pending);
+        let mut on_their_way = self.handing_on();
+        self.settle(&mut on_their_way)?;
+        self.turn_over();
+        self.send(&mut on_their_way)
     }
 
     fn clear(&self) -> Result<(), IndexError> {
@@ -344,7 +269,6 @@ mod tests {
     use super::*;
     use crate::index_probe::IndexProbe;
 
-    /// Sorted, so that nothing has to be handed on for an answer.
     const SPACE: Space = Space::History;
 
     fn put(key: &[u8], bytes: usize) -> IndexOp {
@@ -412,7 +336,7 @@ mod tests {
             let index = &index;
             scope.spawn(move || {
                 let began = Instant::now();
-                while index.read().older.bytes == 0 {
+                while index.read().older.bytes() == 0 {
                     assert!(began.elapsed() < Duration::from_secs(60), "nothing is being written");
                     thread::yield_now();
                 }
@@ -421,6 +345,18 @@ mod tests {
             });
             assert_eq!(answer.recv_timeout(Duration::from_secs(60)), Ok([true; 2]));
         });
+    }
+
+    #[test]
+    fn a_lot_of_its_own_comes_after_what_was_written_before_it() {
+        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
+        index.write(vec![put(&[0], 1)]).unwrap();
+        index.write((0..MANY_CHANGES as u8).map(|key| put(&[key], 2)).collect()).unwrap();
+        index.write(vec![put(&[1], 3)]).unwrap();
+        let lens = || [0, 1, 2].map(|key| index.get(SPACE, &[key]).unwrap().unwrap().len());
+        assert_eq!(lens(), [2, 3, 2]);
+        index.flush().unwrap();
+        assert_eq!(lens(), [2, 3, 2]);
     }
 
     #[test]

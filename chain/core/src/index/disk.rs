@@ -148,15 +148,18 @@ impl Index for DiskIndex {
 
     fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
         let mut batch = self.db.batch();
+        // The library copies what it is given.
+        let mut stored = Vec::new();
         for (space, key, value) in changes {
             let key = stored_key(space, key)?;
-            match value {
-                Some(value) => {
-                    let crc = checksum(&key, value);
-                    batch.insert(&self.entries, key, [value, &crc].concat());
-                }
-                None => batch.remove(&self.entries, key),
-            }
+            let Some(value) = value else {
+                batch.remove(&self.entries, key);
+                continue;
+            };
+            stored.clear();
+            stored.extend(value);
+            stored.extend(checksum(&key, value));
+            batch.insert(&self.entries, key, &stored[..]);
         }
         batch.commit().map_err(classify)
     }

@@ -6,6 +6,7 @@
 
 mod buffered;
 mod disk;
+mod lot;
 mod memory;
 mod seal;
 

@@ -21,6 +21,10 @@ use super::{
 use crate::atomic_io::AtomicWriter;
 use crate::ids::{BlockHash, Height};
 
+/// Blocks whose sync is put off go to the disk in pieces of this length. Megabytes at once would hold up the syncs of a Raft
+/// log beside it, for which clients wait.
+const WRITEBACK_BYTES: u64 = 256 << 10;
+
 /// The [`BlockLog`] in a directory. Whoever opens it holds the directory's lock.
 #[derive(Debug)]
 pub struct FileLog {
@@ -65,6 +69,8 @@ pub(super) trait Medium: Debug + Send + Sync {
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     fn sync_data(&self) -> io::Result<()>;
     fn set_len(&self, len: u64) -> io::Result<()>;
+    /// Has bytes that were just written set out for the disk, without waiting. A hint, which promises nothing.
+    fn begin_writeback(&self, _bytes: Range<u64>) {}
 }
 
 impl Medium for File {
@@ -82,6 +88,16 @@ impl Medium for File {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         Self::set_len(self, len)
+    }
+
+    /// Told that pages are not needed, Linux begins to write those that are dirty, and keeps them. It drops the few
+    /// that a sync has written already.
+    #[cfg(target_os = "linux")]
+    fn begin_writeback(&self, bytes: Range<u64>) {
+        if let Some(len) = std::num::NonZeroU64::new(bytes.end - bytes.start) {
+            // A write that fails is reported by the next sync.
+            let _ = rustix::fs::fadvise(self, bytes.start, Some(len), rustix::fs::Advice::DontNeed);
+        }
     }
 }
 
@@ -248,7 +264,11 @@ impl FileLog {
             Ok(offset)
         });
         let offset = written.inspect_err(|error| state.poison = Some(error.into()))?;
-        self.end.store(offset + state.frame.len() as u64, Ordering::Release);
+        let end = offset + state.frame.len() as u64;
+        if !synced {
+            self.medium.begin_writeback(offset - offset % WRITEBACK_BYTES..end - end % WRITEBACK_BYTES);
+        }
+        self.end.store(end, Ordering::Release);
         self.blocks.store(height.0 + 1, Ordering::Release);
         Ok(offset)
     }

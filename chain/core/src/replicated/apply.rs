@@ -1,6 +1,6 @@
 //! One entry of the replicated log, applied: a function of the state before it and the entry.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
 use super::outcome::{Remembered, WriteOutcome};
@@ -31,8 +31,7 @@ pub(super) fn apply_batch(
     position: LogPosition,
     batch: &ReplicatedBatch,
 ) -> Result<Vec<WriteOutcome>, ChainError> {
-    let mut head = ledger.lock_head();
-    let _disk = ledger.writable_disk()?;
+    let mut head = ledger.writable_head()?;
     let (store, rules, stamp) = (ledger.store(), ledger.rules(), batch.stamp());
     if stamp.timestamp_ms < head.tip.timestamp_ms || !batch.is_signed(rules.params.chain_id) {
         store.write(vec![applied_op(position)])?;
@@ -44,22 +43,19 @@ pub(super) fn apply_batch(
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
     let mut judged = apply::judge(rules, &head, store.state()?, changesets)?;
     let verdicts = std::mem::take(&mut judged.verdicts);
-    let stands: BTreeSet<usize> = fresh
-        .iter()
-        .zip(&verdicts)
-        .filter_map(|((row, _), verdict)| verdict.is_ok().then_some(*row))
-        .collect();
-    let (mut ops, mut written) = (vec![applied_op(position)], None);
+    let mut stands = vec![false; batch.writes().len()];
+    fresh.iter().zip(&verdicts).for_each(|((row, _), verdict)| stands[*row] = verdict.is_ok());
+    let (mut ops, mut written) = (Vec::new(), None);
     if !judged.accepted.is_empty() {
         judged.omitted = (0..) // of at most 1,000 writes
-            .zip(batch.digests())
-            .filter(|(row, _)| !stands.contains(&(*row as usize)))
-            .map(|(position, digest)| Omitted { position, digest })
+            .zip(batch.writes())
+            .filter(|(row, _)| !stands[*row as usize])
+            .map(|(position, write)| Omitted { position, digest: write.changeset.digest() })
             .collect();
-        let tree = std::mem::take(&mut head.tree);
+        let tree = store.take_tree(&mut head)?;
         let applied = apply::link(rules, &head, store.index(), judged, stamp.clone(), tree)?;
         let Applied { block, bytes, ops: effects, tree } = applied;
-        ops.extend(effects);
+        ops = effects;
         let tip = Tip::of(&block);
         written = Some((block, bytes, tip, tree));
     }
@@ -77,9 +73,10 @@ pub(super) fn apply_batch(
         if let Some(request) = write.session {
             sessions.remember(request, remembered);
         }
-        outcomes.insert(row, outcome);
+        outcomes[row] = Some(outcome);
     }
     ops.extend(sessions.into_ops());
+    ops.push(applied_op(position));
     match written {
         Some((block, bytes, tip, tree)) => {
             store.append_replicated(&bytes, tip, ops)?;
@@ -88,9 +85,9 @@ pub(super) fn apply_batch(
         None => store.write(ops)?,
     }
     for (row, first) in repeats {
-        outcomes.extend(outcomes.get(&first).cloned().map(|outcome| (row, outcome)));
+        outcomes[row] = outcomes[first].clone();
     }
-    Ok(outcomes.into_values().collect())
+    Ok(outcomes.into_iter().flatten().collect())
 }
 
 /// What is to be judged, and what is answered without. Every row of the batch is in one of the three.
@@ -98,7 +95,7 @@ struct Admitted<'b> {
     /// Rows to be judged, ascending.
     fresh: Vec<(usize, &'b Write)>,
     /// By row.
-    outcomes: BTreeMap<usize, WriteOutcome>,
+    outcomes: Vec<Option<WriteOutcome>>,
     /// Rows that ask the same as an earlier, fresh row, with that row.
     repeats: Vec<(usize, usize)>,
 }
@@ -108,7 +105,9 @@ fn admit<'b>(
     batch: &'b ReplicatedBatch,
     sessions: &mut Sessions<'_>,
 ) -> Result<Admitted<'b>, ChainError> {
-    let mut admitted = Admitted { fresh: Vec::new(), outcomes: BTreeMap::new(), repeats: Vec::new() };
+    let rows = batch.writes().len();
+    let mut admitted =
+        Admitted { fresh: Vec::with_capacity(rows), outcomes: vec![None; rows], repeats: Vec::new() };
     let mut asked = BTreeMap::<SessionRequest, usize>::new();
     let mut told = None;
     for (row, write) in batch.writes().iter().enumerate() {
@@ -130,7 +129,7 @@ fn admit<'b>(
             Admission::Expired => WriteOutcome::SessionExpired,
             Admission::TooOld { oldest } => WriteOutcome::SequenceTooOld { oldest },
         };
-        admitted.outcomes.insert(row, outcome);
+        admitted.outcomes[row] = Some(outcome);
     }
     Ok(admitted)
 }

@@ -100,15 +100,10 @@ impl ReplicatedBatch {
         &self.writes
     }
 
-    /// The leaf of each changeset under a block's root of transactions.
-    pub(super) fn digests(&self) -> Vec<Hash> {
-        digests(&self.writes)
-    }
-
     /// Whether its proposer signed exactly these writes, in this order, for a chain. Also what a node signed itself is
     /// looked at: one whose arithmetic fails has to come to the verdict of the others.
     pub(super) fn is_signed(&self, chain: ChainId) -> bool {
-        let look = || (chain, self.stamp.is_over(chain, &self.digests()));
+        let look = || (chain, self.stamp.is_over(chain, &digests(&self.writes)));
         let &(looked_for, is_signed) = self.signed.get_or_init(look);
         if looked_for == chain { is_signed } else { look().1 }
     }

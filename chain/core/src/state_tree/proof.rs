@@ -1,6 +1,7 @@
 //! Proofs of what the state says of a key, checked against a state root alone.
 
-use super::node::{MAX_DEPTH, Node, bit, branch_hash};
+use super::nodes::{EMPTY_HASH, Leaf, branch_hash, leaf_hash};
+use super::path::{MAX_DEPTH, bit};
 use super::value_hash;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::hash::{Hash, sha256};
@@ -42,19 +43,19 @@ pub enum ProofError {
 }
 
 impl StateProof {
-    /// A proof from the node at the end of the way; `None` where the node does not fit the value.
+    /// A proof from the leaf at the end of the way, if any; `None` where that does not fit the value.
     pub(super) fn new(
-        node: Node,
+        leaf: Option<Leaf>,
         key: Hash,
         present: Option<(Height, Vec<u8>)>,
         siblings: Vec<Hash>,
     ) -> Option<Self> {
-        let end = match (node, present) {
-            (Node::Empty, None) => End::Empty,
-            (Node::Leaf { key_hash, value_hash }, None) if key_hash != key => {
+        let end = match (leaf, present) {
+            (None, None) => End::Empty,
+            (Some(Leaf { key_hash, value_hash }), None) if key_hash != key => {
                 End::OtherKey { key_hash, value_hash }
             }
-            (Node::Leaf { key_hash, value_hash: hash }, Some((written_at, value)))
+            (Some(Leaf { key_hash, value_hash: hash }), Some((written_at, value)))
                 if key_hash == key && hash == value_hash(written_at, &value) =>
             {
                 End::Value { written_at, value }
@@ -71,22 +72,22 @@ impl StateProof {
     /// A proof that was made for another root or key, or was tampered with.
     pub fn verify(&self, root: &StateRoot, key: &[u8]) -> Result<Option<(Height, &[u8])>, ProofError> {
         let key_hash = sha256(&[key]);
-        let (node, value) = match &self.end {
-            End::Empty => (Node::Empty, None),
+        let (end, value) = match &self.end {
+            End::Empty => (EMPTY_HASH, None),
             &End::OtherKey { key_hash: other, value_hash } => {
                 if other == key_hash {
                     return Err(ProofError::SameKey);
                 }
-                (Node::Leaf { key_hash: other, value_hash }, None)
+                (leaf_hash(&other, &value_hash), None)
             }
             End::Value { written_at, value } => {
                 let value_hash = value_hash(*written_at, value);
-                (Node::Leaf { key_hash, value_hash }, Some((*written_at, value.as_slice())))
+                (leaf_hash(&key_hash, &value_hash), Some((*written_at, value.as_slice())))
             }
         };
         // Each sibling is at the depth of its bit of the key's hash; there are at most MAX_DEPTH.
         let upwards = self.siblings.iter().enumerate().rev();
-        let got = upwards.fold(node.hash(), |hash, (depth, sibling)| {
+        let got = upwards.fold(end, |hash, (depth, sibling)| {
             if bit(&key_hash, depth) { branch_hash(sibling, &hash) } else { branch_hash(&hash, sibling) }
         });
         if got != root.0 {

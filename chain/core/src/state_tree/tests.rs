@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::encoding::DecodeError;
+use crate::encoding::{Decode, DecodeError, Encode};
 use crate::index::{Index, MemoryIndex};
+use crate::transaction::Transaction;
 
 type State = BTreeMap<Vec<u8>, (Height, Vec<u8>)>;
 /// Keys to set or to remove.
@@ -30,34 +31,63 @@ fn root_by_definition(state: &State) -> StateRoot {
     StateRoot(subtree(&leaves, 0))
 }
 
-/// Sets or removes values in the index and in the map.
-fn change(
-    cache: &mut PageCache,
-    index: &MemoryIndex,
-    state: &mut State,
-    height: Height,
-    changes: &[(Vec<u8>, Option<Vec<u8>>)],
-) {
-    for (key, value) in changes {
-        match value {
-            Some(value) => state.insert(key.clone(), (height, value.clone())),
-            None => state.remove(key),
-        };
+/// A tree, its index, and what they should hold.
+#[derive(Default)]
+struct Kept {
+    tree: StateTree,
+    index: MemoryIndex,
+    state: State,
+}
+
+impl Kept {
+    /// Applies a block, as the chain does.
+    fn change(&mut self, batch: &Batch) {
+        let height = self.tree.height().next().unwrap();
+        for (key, value) in batch {
+            match value {
+                Some(value) => self.state.insert(key.clone(), (height, value.clone())),
+                None => self.state.remove(key),
+            };
+        }
+        self.tree = std::mem::take(&mut self.tree).apply(&self.index, height, &changesets(batch)).unwrap();
+        self.index.write(self.tree.save_if_due()).unwrap();
+        assert!(self.tree.nodes.bytes() < MOST_BYTES && self.tree.lag_bytes < MOST_LAG_BYTES);
     }
-    let hashes = changes
-        .iter()
-        .map(|(key, value)| (key.as_slice(), value.as_ref().map(|value| value_hash(height, value))));
-    let cold = apply(&mut PageCache::default(), index, hashes.clone()).unwrap();
-    let (new, ops) = apply(cache, index, hashes).unwrap();
-    assert_eq!((new, &ops), (cold.0, &cold.1), "what is at hand must not matter");
-    index.write(ops).unwrap();
-    assert_eq!(root(index).unwrap(), new);
+
+    /// Goes on with what the index has once all is saved.
+    fn reopen(&mut self) {
+        self.index.write(self.tree.save()).unwrap();
+        self.tree = StateTree::saved_in(&self.index).unwrap();
+    }
+}
+
+fn changesets(batch: &Batch) -> Vec<Changeset> {
+    let changeset = |(key, value)| {
+        let key = String::from_utf8(key).unwrap();
+        Changeset::single(match value {
+            Some(data) => Transaction::Put { key, data },
+            None => Transaction::Delete { key },
+        })
+    };
+    batch.iter().cloned().map(changeset).collect::<Result<_, _>>().unwrap()
+}
+
+fn root(index: &MemoryIndex) -> Result<StateRoot, IndexError> {
+    Ok(StateTree::saved_in(index)?.root())
+}
+
+fn prove(
+    index: &MemoryIndex,
+    key: &[u8],
+    present: Option<(Height, Vec<u8>)>,
+) -> Result<StateProof, IndexError> {
+    StateTree::saved_in(index)?.prove(index, key, present)
 }
 
 fn batches() -> impl Strategy<Value = Vec<Batch>> {
     let key = (0..40_u8).prop_map(|key| vec![key]);
     let value = proptest::option::weighted(0.6, proptest::collection::vec(any::<u8>(), 0..3));
-    proptest::collection::vec(proptest::collection::vec((key, value), 0..12), 1..10)
+    proptest::collection::vec(proptest::collection::vec((key, value), 0..12), 1..20)
 }
 
 /// Pages of the trie over the keys: places at every fourth level with two keys or more below.
@@ -74,30 +104,50 @@ fn pages(state: &State) -> usize {
 
 proptest! {
     #[test]
-    fn the_root_is_that_of_the_definition_and_nothing_stale_stays(batches in batches()) {
-        let (mut cache, index, mut state) = (PageCache::default(), MemoryIndex::new(), State::new());
-        for (height, batch) in (0..).map(Height).zip(batches) {
-            change(&mut cache, &index, &mut state, height, &batch);
-            prop_assert_eq!(root(&index).unwrap(), root_by_definition(&state));
+    fn the_root_is_that_of_the_definition_and_nothing_stale_stays(batches in batches(), reopens: [[bool; 2]; 20]) {
+        let mut kept = Kept::default();
+        for (batch, reopens) in batches.iter().zip(reopens) {
+            kept.change(batch);
+            if reopens == [true; 2] {
+                kept.reopen();
+            }
+            prop_assert_eq!(kept.tree.root(), root_by_definition(&kept.state));
         }
-        let entries = index.entries(Space::Tree).unwrap().count();
-        prop_assert!(entries <= pages(&state) + 1, "{} entries", entries);
-        let everything: Vec<_> = state.keys().map(|key| (key.clone(), None)).collect();
-        change(&mut cache, &index, &mut state, Height(99), &everything);
-        prop_assert_eq!(root(&index).unwrap(), StateRoot([0; 32]));
-        prop_assert!(index.entries(Space::Tree).unwrap().count() <= 1);
+        kept.reopen();
+        let entries = kept.index.entries(Space::Tree).unwrap().count();
+        prop_assert!(entries <= pages(&kept.state) + 1, "{} entries", entries);
+        kept.change(&kept.state.keys().map(|key| (key.clone(), None)).collect());
+        kept.reopen();
+        prop_assert_eq!(kept.tree.root(), StateRoot([0; 32]));
+        prop_assert!(kept.index.entries(Space::Tree).unwrap().count() <= 1);
+    }
+
+    #[test]
+    fn no_bytes_are_taken_for_a_page_but_its_own(
+        bytes in proptest::collection::vec(prop_oneof![4 => 0..4_u8, 1 => any::<u8>()], 0..400),
+        flipped: proptest::sample::Index,
+    ) {
+        let (index, state) = sample();
+        let key = Path::ROOT.to_key();
+        let sound = index.get(Space::Tree, &key).unwrap().unwrap();
+        let (mut damaged, bit) = (sound.clone(), flipped.index(8 * sound.len()));
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        for page in [bytes, damaged, sound[..bit / 8].to_vec(), [sound, vec![0]].concat()] {
+            index.write(vec![IndexOp::put(Space::Tree, key.clone(), page)]).unwrap();
+            let error = prove(&index, &[0], state.get(&vec![0]).cloned()).unwrap_err();
+            prop_assert_eq!(error.to_string(), corrupt(key.clone()).to_string());
+        }
     }
 
     #[test]
     fn every_key_has_a_proof_and_no_other(batches in batches(), bystander in 40..60_u8) {
-        let (mut cache, index, mut state) = (PageCache::default(), MemoryIndex::new(), State::new());
-        for (height, batch) in (0..).map(Height).zip(batches) {
-            change(&mut cache, &index, &mut state, height, &batch);
-        }
-        let root = root(&index).unwrap();
+        let mut kept = Kept::default();
+        batches.iter().for_each(|batch| kept.change(batch));
+        let Kept { tree, index, state } = kept;
+        let root = tree.root();
         for key in (0..40).chain([bystander]).map(|key| vec![key]) {
             let present = state.get(&key).cloned();
-            let proof = prove(&index, &key, present.clone()).unwrap();
+            let proof = tree.prove(&index, &key, present.clone()).unwrap();
             let expected = present.as_ref().map(|(height, value)| (*height, value.as_slice()));
             prop_assert_eq!(proof.verify(&root, &key).unwrap(), expected);
             prop_assert_eq!(&StateProof::from_bytes(&proof.to_bytes()).unwrap(), &proof);
@@ -109,7 +159,7 @@ proptest! {
                 if other == present {
                     continue;
                 }
-                let contradiction = prove(&index, &key, other).is_err_and(|error| error.needs_rebuild());
+                let contradiction = tree.prove(&index, &key, other).is_err_and(|error| error.needs_rebuild());
                 prop_assert!(contradiction);
             }
         }
@@ -118,10 +168,10 @@ proptest! {
 
 /// 64 keys in one batch: a state deep enough that proofs have every part.
 fn sample() -> (MemoryIndex, State) {
-    let (mut cache, index, mut state) = (PageCache::default(), MemoryIndex::new(), State::new());
-    let batch: Vec<_> = (0..64).map(|key| (vec![key], Some(vec![key; 5]))).collect();
-    change(&mut cache, &index, &mut state, Height(3), &batch);
-    (index, state)
+    let mut kept = Kept::default();
+    kept.change(&(0..64).map(|key| (vec![key], Some(vec![key; 5]))).collect());
+    kept.reopen();
+    (kept.index, kept.state)
 }
 
 #[test]
@@ -198,11 +248,22 @@ fn a_missing_or_unreadable_or_other_page_is_named() {
         IndexOp::delete(Space::Tree, key.clone()),
     ] {
         index.write(vec![op]).unwrap();
-        let everything: Vec<[u8; 1]> = (0..64).map(|key| [key]).collect();
-        let changes = everything.iter().map(|key| (key.as_slice(), None));
-        let error = apply(&mut PageCache::default(), &index, changes).unwrap_err();
+        let everything = changesets(&(0..64).map(|key| (vec![key], None)).collect());
+        let error = StateTree::saved_in(&index).unwrap().apply(&index, Height(2), &everything).unwrap_err();
         assert!(matches!(error, IndexError::Corrupt { space: Space::Tree, key: named } if named == key));
     }
+}
+
+#[test]
+fn keys_that_come_and_go_take_no_more_memory() {
+    let mut kept = Kept::default();
+    let mut round = || {
+        for value in [Some(vec![1]), Some(vec![2]), None] {
+            kept.change(&(0..4).map(|key| (vec![key], value.clone())).collect());
+        }
+        kept.tree.nodes.bytes()
+    };
+    assert_eq!(round(), round());
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod behind_log;
 mod error;
 mod open;
+mod tree;
 
 use std::ops::ControlFlow;
 use std::sync::OnceLock;
@@ -18,7 +19,7 @@ use crate::genesis::ChainParams;
 use crate::head::Tip;
 use crate::identity::{Identity, IdentityError};
 use crate::ids::{BlockHash, Height};
-use crate::index::{Index, IndexOp, Lookup, MemoryIndex, Space};
+use crate::index::{Index, IndexOp, MemoryIndex, Space};
 use crate::index_tip;
 use crate::log::{BlockLog, FileLog, Frame, MemoryLog, Scan, TornTail};
 use crate::opening::indexed_head;
@@ -122,7 +123,7 @@ impl TensorStore {
         matches!(self.source, Source::Cluster)
     }
 
-    /// Whether the index knows the last block of the log, and all that the head of a chain is made of.
+    /// Whether the index knows the last block of the log, and all that the head of a chain is made of but its tree.
     fn is_indexed(&self) -> bool {
         let end = self.log().map(BlockLog::end);
         matches!(indexed_head(self), Ok(Some((_, next))) if Some(next) == end)
@@ -156,12 +157,7 @@ impl TensorStore {
 
     /// The state at the tip.
     pub(crate) fn state(&self) -> Result<State<'_>, StoreError> {
-        self.state_through(&*self.index)
-    }
-
-    /// The state that an index says.
-    pub(crate) fn state_through<'s>(&'s self, index: &'s dyn Lookup) -> Result<State<'s>, StoreError> {
-        Ok(State { index, blocks: self.log().ok_or(StoreError::NoLog)? })
+        Ok(State { index: &*self.index, blocks: self.log().ok_or(StoreError::NoLog)? })
     }
 
     /// The log, made with these parameters if there is none.
