@@ -1,4 +1,4 @@
-//! Links inside one process, which can be cut: for tests and simulations.
+//! Links inside one process, which can be cut or held up: for tests and simulations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt};
 use tensor_chain::NodeId;
+use tokio_util::sync::CancellationToken;
 
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink, PeerService};
@@ -21,6 +22,8 @@ struct Ways {
     nodes: BTreeMap<NodeId, Arc<dyn PeerService>>,
     /// From whom to whom nothing gets through, answers included.
     cut: BTreeSet<(NodeId, NodeId)>,
+    /// From whom to whom everything is held up, and what ends that.
+    held: BTreeMap<(NodeId, NodeId), CancellationToken>,
 }
 
 impl fmt::Debug for MemoryNetwork {
@@ -49,6 +52,23 @@ impl MemoryNetwork {
     /// Lets everything through again.
     pub fn heal(&self) {
         self.lock().cut.clear();
+    }
+
+    /// Holds up what one node sends to another, questions and answers, until the result is dropped.
+    #[must_use]
+    pub fn hold(&self, from: NodeId, to: NodeId) -> impl Drop + use<> {
+        let end = CancellationToken::new();
+        self.lock().held.insert((from, to), end.clone());
+        end.drop_guard()
+    }
+
+    /// A message, when it is not held up any more.
+    async fn carry<T>(self, from: NodeId, to: NodeId, message: T) -> T {
+        let held = self.lock().held.get(&(from, to)).cloned();
+        if let Some(end) = held {
+            end.cancelled().await;
+        }
+        message
     }
 
     /// The link by which a node reaches the others.
@@ -80,7 +100,8 @@ impl PeerLink for MemoryLink {
         let (network, from, to) = (self.network.clone(), self.node, to.node);
         Box::pin(async move {
             let service = network.find(from, to).ok_or_else(|| unreachable(to))?;
-            let answer = service.call(from, request).await;
+            let answer = service.call(from, network.clone().carry(from, to, request).await).await;
+            let answer = network.clone().carry(to, from, answer).await;
             network.find(from, to).ok_or_else(|| lost(to))?;
             answer.ok_or(LinkError::Refused { node: to })
         })
@@ -95,10 +116,14 @@ impl PeerLink for MemoryLink {
         let (network, from, to) = (self.network.clone(), self.node, to.node);
         Box::pin(async move {
             let service = network.find(from, to).ok_or_else(|| unreachable(to))?;
-            let there = network.clone();
+            let carry = |from, to| {
+                let network = network.clone();
+                move |message| network.clone().carry(from, to, message)
+            };
+            let (there, requests) = (network.clone(), requests.then(carry(from, to)));
             let arriving =
                 requests.take_while(move |_| std::future::ready(there.find(from, to).is_some())).boxed();
-            let answers = service.stream(from, arriving);
+            let answers = service.stream(from, arriving).then(carry(to, from));
             let back = move |answer| network.find(from, to).map(|_| answer).ok_or_else(|| lost(to));
             Ok(answers.map(back).boxed())
         })

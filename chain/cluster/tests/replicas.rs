@@ -3,6 +3,7 @@
 
 mod common;
 
+use std::pin::pin;
 use std::time::Duration;
 
 use common::{Cluster, DEADLINE, put, until_async};
@@ -327,4 +328,31 @@ async fn all_nodes_stop_and_one_has_lost_its_index_and_nothing_acknowledged_is_g
     }
     cluster.until(1, |status| status.role == Role::Leader).await;
     assert_eq!(Some(cluster.put("key-0", "value", Some((client, 0))).await), first);
+}
+
+/// Nothing reaches the others once the read has begun, so they may have chosen another leader and taken writes.
+#[tokio::test]
+async fn answers_that_were_given_before_a_read_began_do_not_confirm_it() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let (node, before) = (cluster.node(leader), cluster.assert_equal().await.last_log);
+    let others = [1, 2].map(|step| (leader + step) % 3);
+    let hold = |from, to| cluster.network.hold(cluster.id(from), cluster.id(to));
+
+    let [first_answers, second_answers] = others.map(|other| hold(other, leader));
+    let mut write = pin!(node.submit(put("key", "value", None)));
+    assert!(write.as_mut().now_or_never().is_none());
+    for other in others {
+        cluster.until(other, |status| status.last_log > before).await;
+    }
+    let _questions = others.map(|other| hold(leader, other));
+    let mut read = pin!(node.read_barrier());
+    assert!(read.as_mut().now_or_never().is_none());
+
+    // The first answer commits the write, which the leader then wants to tell; the second is no answer to that.
+    drop(first_answers);
+    write.await.unwrap();
+    drop(second_answers);
+    let read = read.await;
+    assert!(matches!(read, Err(ReadError::NoQuorum | ReadError::NotLeader { .. })), "{read:?}");
 }

@@ -29,6 +29,7 @@ mod network;
 #[cfg(feature = "simulation")]
 mod ordered_runtime;
 mod proposer;
+mod read_index;
 mod receiving;
 mod replica;
 mod restore;

@@ -1,25 +1,25 @@
 //! How the consensus library reaches other nodes: its calls as frames on the links.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use tracing::Instrument;
 
 use super::blocking::blocking;
 use super::messages::{ChunkBytes, Request, Response, decode, encode};
+use super::read_index::{Confirmations, Sent};
 use super::snapshots::{Part, SnapshotFiles};
 use super::state_machine::ChainSnapshot;
 use super::types::{Addresses, RaftNode, TypeConfig, Vote, peer};
@@ -43,6 +43,7 @@ pub(super) struct Network {
     pub(super) node: RaftNode,
     /// How long a follower may be silent while it owes an answer.
     pub(super) patience: Duration,
+    pub(super) confirmations: Arc<Confirmations>,
 }
 
 /// The way to one peer.
@@ -196,19 +197,17 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let asked = Arc::<Asked>::default();
-            let (in_term, count) = (Arc::clone(&asked), Arc::clone(&asked));
+            let owed = Arc::<Owed>::default();
+            let (owing, confirmations) = (Arc::clone(&owed), Arc::clone(&self.network.confirmations));
             let frames = input
                 .map(move |request| {
                     let request = Request::Append(request);
-                    in_term.term.fetch_max(request.term(), Ordering::Relaxed);
-                    encode(&request).ok()
+                    let frame = encode(&request).ok()?;
+                    owing.lock().push_back(confirmations.sending(request.term()));
+                    Some(frame)
                 })
                 .take_while(|frame| std::future::ready(frame.is_some()))
-                .filter_map(std::future::ready)
-                .inspect(move |_: &Bytes| {
-                    count.owed.fetch_add(1, Ordering::Relaxed);
-                });
+                .filter_map(std::future::ready);
             let opening = self.network.link.stream(&self.peer, Channel::Urgent, frames.boxed());
             let patience = self.network.patience;
             // One for all requests of the stream: many are under way at once.
@@ -225,17 +224,22 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 }
             };
             let connection = &*self;
-            let results = stream::unfold(Some((answers, asked, span)), move |state| async move {
-                let (mut answers, asked, span) = state?;
-                let answer = next_answer(&mut answers, &asked, patience).instrument(span.clone());
+            let results = stream::unfold(Some((answers, owed, span)), move |state| async move {
+                let (mut answers, owed, span) = state?;
+                let answer = next_answer(&mut answers, &owed, patience).instrument(span.clone());
                 let result = match answer.await? {
-                    Ok(Response::Streamed(result)) => Ok(result),
+                    Ok((sent, Response::Streamed(result))) => {
+                        if matches!(result, Ok(_) | Err(StreamAppendError::Conflict(_))) {
+                            connection.network.confirmations.followed(connection.target, sent);
+                        }
+                        Ok(result)
+                    }
                     Ok(_) => Err(other_answer()),
                     Err(error) => Err(connection.error(RPCTypes::AppendEntries, patience, &error)),
                 };
                 // Nothing can follow an error.
                 let goes_on = matches!(result, Ok(Ok(_)));
-                Some((result, goes_on.then_some((answers, asked, span))))
+                Some((result, goes_on.then_some((answers, owed, span))))
             });
             Ok(Box::pin(results) as BoxStream<'s, _>)
         })
@@ -289,32 +293,33 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     }
 }
 
-/// What a stream has been asked.
+/// The requests of a stream that have no answer yet, in their order.
 #[derive(Default)]
-struct Asked {
-    /// Requests without an answer yet.
-    owed: AtomicUsize,
-    /// The term of the newest request.
-    term: AtomicU64,
+struct Owed(Mutex<VecDeque<Sent>>);
+
+impl Owed {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Sent>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-/// The next answer of a stream; `None` at its end. A follower that owes no answer may be silent for as long as it likes, and
-/// one that begins to owe one while it is waited for has all of its time from then on at least.
+/// The next answer of a stream, with its request; `None` at the end. A follower that owes no answer may be silent for as
+/// long as it likes, and one that begins to owe one while it is waited for has all of its time from then on at least.
 async fn next_answer(
     answers: &mut Answers,
-    asked: &Asked,
+    owed: &Owed,
     patience: Duration,
-) -> Option<Result<Response, AskError>> {
+) -> Option<Result<(Sent, Response), AskError>> {
     loop {
-        let owed = asked.owed.load(Ordering::Relaxed) > 0;
+        let owes = !owed.lock().is_empty();
         match tokio::time::timeout(patience, answers.next()).await {
             Ok(Some(Ok(frame))) => {
-                asked.owed.fetch_sub(1, Ordering::Relaxed);
-                return Some(sound(&frame, asked.term.load(Ordering::Relaxed)));
+                let sent = owed.lock().pop_front().ok_or(AskError::Answer);
+                return Some(sent.and_then(|sent| Ok((sent, sound(&frame, sent.term)?))));
             }
             Ok(Some(Err(error))) => return Some(Err(error.into())),
             Ok(None) => return None,
-            Err(_) if !owed => {}
+            Err(_) if !owes => {}
             Err(_) => return Some(Err(AskError::Timeout)),
         }
     }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{Fatal, LinearizableReadError, RaftError};
-use openraft::{Raft, ReadPolicy, ServerState};
+use openraft::errors::{Fatal, RaftError};
+use openraft::{Raft, ServerState};
 use tensor_chain::replicated::{EntryOutcome, ReplicatedChain, ReplicatedEntry};
 use tensor_chain::{ChainError, NodeId, StoreError, TensorChain, TensorStore};
 use tokio::task::JoinSet;
@@ -27,6 +27,7 @@ use super::log_store::{Hold, LogFigures, LogStore};
 use super::messages::{Request, Response};
 use super::network::{self, Network};
 use super::proposer::{self, Queue, submit_error};
+use super::read_index::Confirmations;
 use super::service::Service;
 use super::shared_question::SharedQuestion;
 use super::snapshots::Snapshots;
@@ -60,6 +61,7 @@ struct Inner {
     log: Hold,
     queue: Queue,
     reads: SharedQuestion<Result<u64, ReadError>>,
+    confirmations: Arc<Confirmations>,
     counted: Arc<Counted>,
     watched: Arc<Watched>,
     /// When this node, leading, changed the voters last.
@@ -112,7 +114,13 @@ impl Replica {
             blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
         let patience = config.timing.patience();
         let (hold, durable) = (log.hold(), log.durable());
-        let network = Network { link: Arc::clone(&link), node: node.into(), patience };
+        let confirmations = Arc::new(Confirmations::new(patience));
+        let network = Network {
+            link: Arc::clone(&link),
+            node: node.into(),
+            patience,
+            confirmations: Arc::clone(&confirmations),
+        };
         let machine = StateMachine::new(
             Arc::clone(&chain),
             Arc::clone(&snapshots),
@@ -166,6 +174,7 @@ impl Replica {
                 log: hold,
                 queue,
                 reads: SharedQuestion::default(),
+                confirmations,
                 counted,
                 watched,
                 voters_changed: Mutex::default(),
@@ -179,13 +188,14 @@ impl Replica {
     /// What answers the other nodes: to be handed everything that arrives from them.
     #[must_use]
     pub fn service(&self) -> Arc<dyn PeerService> {
-        let Inner { raft, chain, snapshots, watched, counted, config, .. } = &*self.inner;
+        let Inner { raft, chain, snapshots, watched, counted, confirmations, config, .. } = &*self.inner;
         Arc::new(Service {
             raft: raft.clone(),
             chain: Arc::downgrade(chain),
             snapshots: Arc::clone(snapshots),
             watched: Arc::clone(watched),
             counted: Arc::clone(counted),
+            confirmations: Arc::clone(confirmations),
             deadline: config.write_timeout,
         })
     }
@@ -279,22 +289,11 @@ impl Replica {
         if let Some(index) = self.index_without_quorum() {
             return Ok(index);
         }
-        let error = match self.inner.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
-            Ok((read, _)) => return Ok(read.index()),
-            Err(error) => error,
+        let leader = match self.inner.confirmations.read_index(&self.inner.raft).await {
+            Err(ReadError::NotLeader { leader }) => leader.filter(|leader| leader.node != self.inner.node),
+            own => return own,
         };
-        let forward = match error {
-            RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => forward,
-            RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => {
-                return Err(ReadError::NoQuorum);
-            }
-            RaftError::Fatal(_) => return Err(ReadError::Stopped),
-        };
-        let leader = forward.leader_id.zip(forward.leader_node);
-        let leader = leader.filter(|(node, _)| NodeId::from(*node) != self.inner.node);
-        let Some(leader) = leader.map(|(node, at)| peer(node, &at)) else {
-            return Err(ReadError::NotLeader { leader: None });
-        };
+        let leader = leader.ok_or(ReadError::NotLeader { leader: None })?;
         let question = network::ask(
             &*self.inner.link,
             &leader,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt};
+use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{Raft, ReadPolicy};
 use tensor_chain::NodeId;
 use tensor_chain::replicated::{ReplicatedChain, ReplicatedEntry};
 use tracing::Instrument;
@@ -16,6 +16,7 @@ use super::blocking::blocking;
 use super::checkpoints::append;
 use super::condition::Watched;
 use super::messages::{ChunkBytes, Request, Response, decode, encode};
+use super::read_index::Confirmations;
 use super::snapshots::Snapshots;
 use super::state_machine::{StateMachine, describe};
 use super::statistics::Counted;
@@ -32,6 +33,7 @@ pub(super) struct Service {
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) watched: Arc<Watched>,
     pub(super) counted: Arc<Counted>,
+    pub(super) confirmations: Arc<Confirmations>,
     /// How long an entry may take that is proposed for another node.
     pub(super) deadline: Duration,
 }
@@ -73,8 +75,7 @@ impl Service {
                 self.raft.handle_transfer_leader(request).await.ok().map(Response::TransferLeader)
             }
             Request::ReadIndex => {
-                let index = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok();
-                Some(Response::ReadIndex(index.map(|(read, _)| read.index())))
+                Some(Response::ReadIndex(self.confirmations.read_index(&self.raft).await.ok()))
             }
             Request::Propose(command)
                 if command.unapplied().is_some_and(|entry| is_vote_of(from, &entry)) =>

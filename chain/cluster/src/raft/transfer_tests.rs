@@ -14,6 +14,7 @@ use tensor_chain::{ChainConfig, Changeset, NodeId, TensorStore, Transaction};
 
 use super::messages::{ChunkBytes, Request, Response, decode, encode};
 use super::network::Network;
+use super::read_index::Confirmations;
 use super::receiving::Held;
 use super::snapshots::{Part, Snapshots};
 use super::state_machine::describe;
@@ -104,7 +105,8 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let link = Arc::new(Breaking { chain, snapshots, left: Mutex::new(0), chunks: Mutex::default() });
     let (node, patience) = (RaftNode::from(SENDER), Duration::from_secs(60));
     let target = RaftNode([2; 32]);
-    let mut network = Network { link: Arc::<Breaking>::clone(&link), node, patience };
+    let confirmations = Arc::new(Confirmations::new(patience));
+    let mut network = Network { link: Arc::<Breaking>::clone(&link), node, patience, confirmations };
     let mut connection = network.new_client(target, &Addresses::default()).await;
     let mut send = async || {
         let snapshot = describe(own.current().unwrap().unwrap()).unwrap();
