@@ -2,12 +2,12 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::Barrier;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use tensor_chain::{TensorChain, TensorStore};
+use tensor_chain::{Height, TensorChain, TensorStore};
 
 use crate::disk_folder::disk_folder;
 use crate::error::BenchError;
@@ -18,8 +18,10 @@ use crate::timing::{Budget, Samples, samples, timed};
 /// How the chain is called in records.
 pub const OURS: &str = "tensor-chain";
 
-/// How often many commit at once: what is told is the median.
-const TOGETHER: u32 = 9;
+/// How often one committer and many take turns: what is told is the median.
+const TURNS: u32 = 15;
+/// How many commit at once.
+const MANY: u32 = 64;
 
 /// Measures every chain workload into the record.
 ///
@@ -85,7 +87,7 @@ fn on_disk(record: &mut Record, budget: Budget, rounds: u32) -> Result<(), Bench
     let sync = fsyncs(folder.path(), budget)?;
     push(record, "durable commit", "a bare fsync of 1 KiB, for scale", 1, sync);
 
-    let chain = Arc::new(TensorChain::new(TensorStore::open(folder.path().join("chain"))?, "bench"));
+    let chain = TensorChain::new(TensorStore::open(folder.path().join("chain"))?, "bench");
     chain.initialize()?;
     let mut n = 0u32;
     let mut refused = None;
@@ -96,41 +98,58 @@ fn on_disk(record: &mut Record, budget: Budget, rounds: u32) -> Result<(), Bench
     refused.map_or(Ok(()), Err)?;
     push(record, "durable commit", "one put, a lone committer", 1, lone);
 
-    let before = chain.height().0;
-    let committers = 64;
-    let commits = f64::from(committers * rounds);
-    let (mut wall_s, mut cpu_s) = Samples::default();
-    for run in 0..TOGETHER {
-        let (done, wall, cpu) = timed(|| together(&chain, committers, run * rounds..(run + 1) * rounds));
-        done?;
-        wall_s.push(wall.as_secs_f64() / commits);
-        cpu_s.push(cpu.as_secs_f64() / commits);
+    // Rates, taken in turns and in the same way: the speed of a disk changes from one second to the next.
+    let mut rates = [1, MANY].map(|committers| (committers, Samples::default()));
+    for turn in 0..TURNS {
+        for (committers, (wall_s, cpu_s)) in &mut rates {
+            let (wall, cpu) = without_pause(&chain, *committers, turn, rounds)?;
+            wall_s.push(wall.as_secs_f64());
+            cpu_s.push(cpu.as_secs_f64());
+        }
     }
-    let blocks = chain.height().0 - before;
-    let variant =
-        format!("one put, 64 committers, {:.0} a block", f64::from(TOGETHER) * commits / blocks as f64);
-    push(record, "durable commit", &variant, 64, (wall_s, cpu_s));
-    for who in 0..committers {
-        check(chain.get(&format!("{who}-{}", TOGETHER * rounds - 1))?.is_some(), "durable commit")?;
+    for (committers, taken) in rates {
+        let variant = format!("one put, {committers} committing without pause");
+        push(record, "durable commit", &variant, committers as usize, taken);
     }
     Ok(())
 }
 
-/// `committers` threads that each put keys of their own, of these numbers.
-fn together(chain: &Arc<TensorChain>, committers: u32, numbers: Range<u32>) -> Result<(), BenchError> {
-    std::thread::scope(|scope| {
-        let handles: Vec<_> = (0..committers)
-            .map(|who| {
-                let mut numbers = numbers.clone();
-                scope.spawn(move || {
-                    numbers.try_for_each(|n| chain.put(format!("{who}-{n}"), "value").map(drop))
-                })
+/// Wall and processor time a commit, of threads that each put new keys one after the other. The clock runs for `rounds`
+/// commits of the first one while all are at work, not while threads start and end.
+fn without_pause(
+    chain: &TensorChain,
+    committers: u32,
+    turn: u32,
+    rounds: u32,
+) -> Result<(Duration, Duration), BenchError> {
+    let key = |who: u32, n: u32| format!("{who}-{committers}-{turn}-{n}");
+    let put = |who, n| chain.put(key(who, n), "value").map(drop);
+    let (started, is_over) = (&Barrier::new(committers as usize), &AtomicBool::new(false));
+    let (heights, wall, cpu) = std::thread::scope(|scope| {
+        let other = |who| {
+            scope.spawn(move || {
+                started.wait();
+                (0..).take_while(|_| !is_over.load(Relaxed)).try_for_each(|n| put(who, n))
             })
-            .collect();
-        handles
-            .into_iter()
-            .try_for_each(|handle| handle.join().map_err(|_| BenchError::Panicked)?.map_err(BenchError::from))
-    })
+        };
+        let others: Vec<_> = (1..committers).map(other).collect();
+        started.wait();
+        let first = chain.height().0 + 1;
+        let (done, wall, cpu) = timed(|| (0..rounds).try_for_each(|n| put(0, n)));
+        let last = chain.height().0;
+        is_over.store(true, Relaxed);
+        for other in others {
+            other.join().map_err(|_| BenchError::Panicked)??;
+        }
+        done.map(|()| (first..=last, wall, cpu)).map_err(BenchError::from)
+    })?;
+    // What counts is what the chain holds.
+    let mut commits = 0;
+    for height in heights {
+        commits += chain.get_block(Height(height))?.map_or(0, |block| block.header.tx_count);
+    }
+    check(commits >= rounds && chain.get(&key(0, rounds - 1))?.is_some(), "durable commit")?;
+    Ok((wall / commits, cpu / commits))
 }
 
 /// Records what one fsync takes on the disk of the temporary directory.

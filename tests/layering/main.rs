@@ -150,11 +150,12 @@ fn what_every_node_must_agree_on_knows_no_float_clock_or_map_order() {
         ["apply", "batch", "block", "block_places", "clashes", "effects", "history", "replay", "state"];
     let replicated = ["apply", "checkpoint", "entry", "finality", "outcome", "sessions"];
     let replicated = replicated.map(|file| format!("replicated/{file}"));
-    let tree = ["nodes", "page", "path", "update"].map(|file| format!("state_tree/{file}"));
+    let tree = ["mod", "nodes", "page", "path", "proof", "segments", "update"]
+        .map(|file| format!("state_tree/{file}"));
     for file in embedded.map(str::to_owned).into_iter().chain(replicated).chain(tree) {
         let path = format!("chain/core/src/{file}.rs");
         let text = read(&path);
-        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+        let code = text.split("mod tests {").next().unwrap_or_default();
         for word in ["f32", "f64", "SystemTime", "Instant", "HashMap", "HashSet", "getrandom"] {
             let named = code.lines().any(|line| !line.trim_start().starts_with("//") && line.contains(word));
             assert!(

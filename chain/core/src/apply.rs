@@ -13,7 +13,7 @@ use crate::codes;
 use crate::effects::Effects;
 use crate::head::{Head, Rules};
 use crate::history;
-use crate::ids::Height;
+use crate::ids::{Height, TxRoot};
 use crate::index::{IndexError, IndexOp, Lookup};
 use crate::recent::BEGIN_WINDOW;
 use crate::rejection::{ConflictCause, Rejection};
@@ -69,7 +69,7 @@ pub(crate) fn judge(
     for (row, changeset) in batch.iter().enumerate() {
         let mut judge_one = || {
             check_shape(rules, head, changeset)?;
-            check_keys(changeset, head.tip.height, &effects, state.index)?;
+            check_keys(changeset, head.tip.height, &mut effects, state.index)?;
             clashes.check(row, &stands, height)?;
             effects.run(changeset, state)
         };
@@ -113,7 +113,7 @@ fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), 
 fn check_keys(
     changeset: &Changeset,
     tip: Height,
-    effects: &Effects,
+    effects: &mut Effects,
     index: &dyn Lookup,
 ) -> Result<(), Refusal> {
     let Some(begin) = changeset.begin_height() else {
@@ -136,24 +136,42 @@ fn check_keys(
     Ok(())
 }
 
-/// Makes the block of the changesets that stand, stamped by its proposer, on top of the head. `tree` is the head's.
+/// What a header says of its changesets whatever the state is.
+#[derive(Debug, Clone)]
+pub(crate) struct Summary {
+    stamp: Stamp,
+    tx_root: TxRoot,
+    delta: DeltaSum,
+}
+
+impl Summary {
+    /// Of the changesets that stand, stamped by their proposer.
+    pub(crate) fn of(rules: &Rules, stamp: Stamp, accepted: &[Changeset]) -> Result<Self, KernelError> {
+        let deltas =
+            accepted.iter().map(|changeset| rules.delta(changeset)).collect::<Result<Vec<_>, _>>()?;
+        let delta = DeltaSum::of(rules.params.embedding_dim.get(), deltas.iter().map(AsRef::as_ref))?;
+        Ok(Self { stamp, tx_root: tx_root(accepted), delta })
+    }
+}
+
+/// Makes the block of the changesets that stand, on top of the head. `tree` is the head's. Their summary is asked for
+/// when the tree is done, so another thread can make it meanwhile.
 pub(crate) fn link(
     rules: &Rules,
     head: &Head,
     index: &dyn Lookup,
     Judged { accepted, omitted, effects, .. }: Judged,
-    stamp: Stamp,
+    summary: impl FnOnce(&[Changeset]) -> Result<Summary, KernelError>,
     tree: StateTree,
 ) -> Result<Applied, ApplyError> {
     let height = effects.height();
     let mut tree = tree.apply(index, height, &accepted)?;
-    let deltas = accepted.iter().map(|changeset| rules.delta(changeset)).collect::<Result<Vec<_>, _>>()?;
-    let delta = DeltaSum::of(rules.params.embedding_dim.get(), deltas.iter().map(AsRef::as_ref))?;
+    let Summary { stamp, tx_root, delta } = summary(&accepted)?;
     let header = BlockHeader {
         version: BLOCK_VERSION,
         height,
         prev_hash: head.tip.hash,
-        tx_root: tx_root(&accepted),
+        tx_root,
         tx_count: accepted.len() as u32, // at most 1,000
         state_root: tree.root(),
         quantized_codes: codes::quantize(rules, head, &delta)?,
@@ -167,7 +185,7 @@ pub(crate) fn link(
     let block = Block { header, changesets: accepted, omitted, signatures: Vec::new() };
     let (bytes, ends) = block.to_bytes_noting();
     let mut ops = tree.save_if_due();
-    ops.extend(effects.index_ops(&ends));
+    effects.add_index_ops(&ends, &mut ops);
     Ok(Applied { block, bytes, ops, tree })
 }
 
@@ -265,7 +283,8 @@ mod tests {
         let block = || {
             let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
             let judged = judge(&rules, &head, State { index: &index, blocks: &log }, batch).unwrap();
-            link(&rules, &head, &index, judged, stamp(), StateTree::default()).unwrap().block
+            let summary = |accepted: &_| Summary::of(&rules, stamp(), accepted);
+            link(&rules, &head, &index, judged, summary, StateTree::default()).unwrap().block
         };
         assert_eq!(block(), block());
         assert_eq!(index.entries(crate::index::Space::State).unwrap().count(), 0);

@@ -174,6 +174,15 @@ impl Changeset {
         self.0.encode_noting(writer, note);
     }
 
+    /// As `decode`, for one whose digest will be asked for: its bytes are at hand only now.
+    pub(crate) fn decode_and_digest(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut again = reader.clone();
+        let changeset = Self::decode(reader)?;
+        let bytes = again.raw(changeset.encoded_len())?;
+        changeset.0.digest.get_or_init(|| merkle::leaf_hash(bytes));
+        Ok(changeset)
+    }
+
     /// The leaf that it is under a block's root of transactions. Computed once for all clones.
     #[must_use]
     pub(crate) fn digest(&self) -> Hash {
@@ -238,7 +247,11 @@ impl Decode for Changeset {
             reads.insert(key);
         }
         let count = reader.count(2)?;
-        let transactions = (0..count).map(|_| Transaction::decode(reader)).collect::<Result<_, _>>()?;
+        // Most have one operation; room for more is made as they come.
+        let mut transactions = Vec::with_capacity(1);
+        for _ in 0..count {
+            transactions.push(Transaction::decode(reader)?);
+        }
         let delta = match reader.bool()? {
             true => Some(DeltaVector::decode(reader)?),
             false => None,

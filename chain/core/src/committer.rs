@@ -1,8 +1,8 @@
 //! Group commit: whoever finds nobody writing writes for everyone who waits.
 //!
-//! A lone committer goes at once. Those that arrive while it writes form a cohort; when its turn comes, the first of them
-//! wakes, takes those that may share a block, and writes it. Everyone gets an outcome of their own. No thread of the
-//! chain's own is needed.
+//! A lone committer goes at once. Those that arrive while it writes form a cohort; when its turn comes, one of them
+//! wakes, takes those that may share a block, and writes it. Everyone gets an outcome of their own. That one is the
+//! thread that wrote last, whose caches and allocator are warm, if it has come again; else the first.
 //!
 //! The turn passes when the last of a cohort has woken, not when its block is on disk. Those who commit again at once have
 //! joined the next cohort by then, so under load one sync serves all who commit instead of half of them, without a timer.
@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use crate::changeset::Changeset;
@@ -51,6 +52,7 @@ pub(crate) struct Committer {
 struct Queue {
     /// Whether some cohort has the turn.
     writing: bool,
+    last_writer: Option<ThreadId>,
     /// The cohort that is taken up next.
     next: Forming,
 }
@@ -61,6 +63,8 @@ struct Forming {
     cohort: Arc<Cohort>,
     /// Its commits, those that have waited longest first.
     waiting: VecDeque<Waiting>,
+    /// Who is given its turn.
+    leader: Candidate,
 }
 
 #[derive(Debug)]
@@ -71,22 +75,42 @@ struct Waiting {
     changeset: Changeset,
 }
 
-/// Those whose commits are taken up together. The first one leads: it writes when its turn comes. All others sleep
+/// Those whose commits are taken up together. One leads: it writes when its turn comes. All others sleep
 /// until it has, and are woken by one call.
 #[derive(Debug, Default)]
 struct Cohort {
-    turn: OnceLock<()>,
+    /// What each [`Candidate`] waits for. Of one that does not lead it is set after the fates.
+    turns: [OnceLock<()>; 2],
     /// What became of the commit of each seat.
     fates: OnceLock<Vec<Fate>>,
     /// How many have learnt of their fates.
     woken: AtomicUsize,
 }
 
-/// A place in a cohort. Seat 0 leads.
+/// Who may have to lead a cohort.
+#[derive(Debug, Clone, Copy, Default)]
+enum Candidate {
+    #[default]
+    First,
+    LastWriter,
+}
+
+/// A place in a cohort.
 #[derive(Debug, Clone)]
 struct Place {
     cohort: Arc<Cohort>,
     seat: usize,
+    candidate: Option<Candidate>,
+}
+
+impl Place {
+    /// Whether this one has to write now; where it may have to, waits until that is known.
+    fn leads(&self) -> bool {
+        self.candidate.is_some_and(|candidate| {
+            self.cohort.turns[candidate as usize].wait();
+            self.cohort.fates.get().is_none()
+        })
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -101,7 +125,7 @@ impl Forming {
     fn join(&mut self, behind: usize, due: Instant, changeset: Changeset) -> Place {
         let seat = self.waiting.len();
         self.waiting.insert(behind, Waiting { seat, due, changeset });
-        Place { cohort: Arc::clone(&self.cohort), seat }
+        Place { cohort: Arc::clone(&self.cohort), seat, candidate: (seat == 0).then_some(Candidate::First) }
     }
 }
 
@@ -117,8 +141,7 @@ impl Committer {
         let mut place = self.enter(changeset);
         let mut written = Ok(());
         loop {
-            if place.seat == 0 {
-                place.cohort.turn.wait();
+            if place.leads() {
                 // Until this commit is answered others may wait for this thread to lead them.
                 written = written.and(catch_unwind(AssertUnwindSafe(|| self.write_batch(writer))));
             }
@@ -138,15 +161,19 @@ impl Committer {
 
     /// A seat for one who arrives; the turn as well where nobody writes.
     fn enter(&self, changeset: Changeset) -> Place {
-        let due = Instant::now() + self.window;
+        let (due, thread) = (Instant::now() + self.window, thread::current().id());
         let mut queue = self.lock();
         let others = queue.next.waiting.len();
-        let place = queue.next.join(others, due, changeset);
+        let mut place = queue.next.join(others, due, changeset);
+        if queue.last_writer == Some(thread) {
+            // Of no account where the turn has been given already.
+            queue.next.leader = *place.candidate.get_or_insert(Candidate::LastWriter);
+        }
         if others + 1 == self.full {
             self.arrived.notify_one();
         }
         if !std::mem::replace(&mut queue.writing, true) {
-            let _ = place.cohort.turn.set(());
+            let _ = place.cohort.turns[Candidate::First as usize].set(());
         }
         place
     }
@@ -160,7 +187,10 @@ impl Committer {
         {
             queue = self.arrived.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
         }
-        std::mem::take(&mut queue.next)
+        queue.last_writer = Some(thread::current().id());
+        // As many are likely to come again, and would grow it under the lock.
+        let waiting = VecDeque::with_capacity(queue.next.waiting.len() + 1);
+        std::mem::replace(&mut queue.next, Forming { waiting, ..Forming::default() })
     }
 
     /// Gives the turn to the next cohort; where nobody waits, to whoever comes first.
@@ -168,15 +198,15 @@ impl Committer {
         let mut queue = self.lock();
         queue.writing = !queue.next.waiting.is_empty();
         if queue.writing {
-            let next = Arc::clone(&queue.next.cohort);
+            let (next, leader) = (Arc::clone(&queue.next.cohort), queue.next.leader);
             drop(queue);
-            let _ = next.turn.set(());
+            let _ = next.turns[leader as usize].set(());
         }
     }
 
     /// Writes those of the cohort that may share a block; the others go on waiting.
     fn write_batch(&self, writer: &dyn BlockWriter) {
-        let Forming { cohort, waiting } = self.gather();
+        let Forming { cohort, waiting, .. } = self.gather();
         let mut end = End { cohort, fates: vec![lost(); waiting.len()] };
         let changesets: Vec<&Changeset> = waiting.iter().map(|waiting| &waiting.changeset).collect();
         let chosen = match writer.choose(&changesets) {
@@ -222,6 +252,7 @@ struct End {
 impl Drop for End {
     fn drop(&mut self) {
         let _ = self.cohort.fates.set(std::mem::take(&mut self.fates));
+        self.cohort.turns.iter().for_each(|turn| _ = turn.set(()));
     }
 }
 
@@ -301,8 +332,35 @@ mod tests {
             await_waiting(&committer, 1);
             committer.enter(changeset("sleeps on"));
             assert_eq!((leader.join().unwrap().unwrap(), starts.recv().unwrap()), (receipt(2), 2));
-            assert!(committer.enter(changeset("comes again")).cohort.turn.get().is_none());
+            assert!(
+                committer
+                    .enter(changeset("comes again"))
+                    .cohort
+                    .turns
+                    .iter()
+                    .all(|turn| turn.get().is_none())
+            );
         });
+    }
+
+    #[test]
+    fn who_wrote_last_writes_again_though_another_came_first() {
+        let committer = Committer::new(Duration::ZERO, 100);
+        let [(own, own_starts, own_go), (other, other_starts, other_go)] = [slow(), slow()];
+        [&own_go, &own_go, &other_go].into_iter().for_each(|go| go.send(true).unwrap());
+        committer.commit(changeset("before"), &own).unwrap();
+        committer.lock().writing = true; // as if one of that cohort had not woken
+        thread::scope(|scope| {
+            let first = scope.spawn(|| committer.commit(changeset("first"), &other));
+            await_waiting(&committer, 1);
+            scope.spawn(|| {
+                await_waiting(&committer, 2);
+                committer.pass_turn();
+            });
+            assert_eq!(committer.commit(changeset("again"), &own).unwrap(), receipt(2));
+            assert_eq!(first.join().unwrap().unwrap(), receipt(2));
+        });
+        assert_eq!([own_starts, other_starts].map(|starts| starts.try_iter().count()), [2, 0]);
     }
 
     #[test]

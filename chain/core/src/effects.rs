@@ -12,20 +12,24 @@ use crate::rejection::Rejection;
 use crate::state::{self, Place, State};
 use crate::transaction::Transaction;
 
+/// About how much the index writes for a block itself: its place, the tip, the position in a replicated log.
+const OPS_OF_A_BLOCK: usize = 8;
+
 /// Writes of the changesets that stand so far, over the state before the batch.
 #[derive(Debug)]
 pub(crate) struct Effects {
     height: Height,
     /// The operations of the block, each as its changeset and its number there.
     operations: Vec<(Changeset, usize)>,
-    /// The last of them to work on each key.
+    /// Of the first `sorted` of them, the last to work on each key. Plain puts never ask, so whoever does adds the others.
     last: BTreeMap<String, usize>,
+    sorted: usize,
 }
 
 impl Effects {
     /// No writes yet, for the block at `height`.
     pub(crate) const fn new(height: Height) -> Self {
-        Self { height, operations: Vec::new(), last: BTreeMap::new() }
+        Self { height, operations: Vec::new(), last: BTreeMap::new(), sorted: 0 }
     }
 
     /// The height of the block.
@@ -34,8 +38,8 @@ impl Effects {
     }
 
     /// Whether a changeset that stands has written the key.
-    pub(crate) fn touch(&self, key: &str) -> bool {
-        self.last.contains_key(key)
+    pub(crate) fn touch(&mut self, key: &str) -> bool {
+        self.last_on(key).is_some()
     }
 
     /// Runs all operations of a changeset, or none of them where a condition fails.
@@ -44,21 +48,18 @@ impl Effects {
         if transactions.iter().any(has_condition) {
             self.check_conditions(transactions, state)?;
         }
-        for (number, transaction) in transactions.iter().enumerate() {
-            self.last.insert(transaction.key().to_owned(), self.operations.len());
-            self.operations.push((changeset.clone(), number));
-        }
+        self.operations.extend((0..transactions.len()).map(|number| (changeset.clone(), number)));
         Ok(())
     }
 
     /// Each operation sees those before it.
-    fn check_conditions(&self, transactions: &[Transaction], state: State<'_>) -> Result<(), Refusal> {
+    fn check_conditions(&mut self, transactions: &[Transaction], state: State<'_>) -> Result<(), Refusal> {
         let mut staged = BTreeMap::<&str, usize>::new();
         for (number, transaction) in transactions.iter().enumerate() {
             let key = transaction.key();
             let earlier = match staged.get(key) {
                 Some(&number) => transactions.get(number),
-                None => self.last.get(key).and_then(|&position| self.operation(position)),
+                None => self.last_on(key),
             };
             match transaction {
                 Transaction::Update { .. } => {
@@ -89,25 +90,24 @@ impl Effects {
         changeset.transactions().get(*number)
     }
 
-    /// The last operation on each key, with its place.
-    fn last_operations(&self) -> impl Iterator<Item = (Place, &Transaction)> {
-        self.last.values().filter_map(|&position| Some((self.place(position), self.operation(position)?)))
+    /// The last operation on a key.
+    fn last_on(&mut self, key: &str) -> Option<&Transaction> {
+        while let Some(operation) = self.operation(self.sorted) {
+            self.last.insert(operation.key().to_owned(), self.sorted);
+            self.sorted += 1;
+        }
+        self.operation(*self.last.get(key)?)
     }
 
-    /// A block holds at most 1,000 operations.
-    const fn place(&self, position: usize) -> Place {
-        Place { height: self.height, position: position as u32 }
-    }
-
-    /// What the index has to write for state and history, where the operations end at these bytes of the block.
-    pub(crate) fn index_ops(&self, ends: &[u32]) -> impl Iterator<Item = IndexOp> {
-        let state = self.last_operations().filter_map(|(place, transaction)| {
-            let end = ends.get(place.position as usize)?;
-            Some(state::effect(transaction, place, *end))
-        });
-        let keys = (0..self.operations.len())
-            .filter_map(|position| Some(history::put(self.operation(position)?.key(), self.place(position))));
-        state.chain(keys)
+    /// Adds what the index has to write, in this order, for state and history, where the operations end at these bytes of
+    /// the block.
+    pub(crate) fn add_index_ops(&self, ends: &[u32], ops: &mut Vec<IndexOp>) {
+        ops.reserve(2 * ends.len() + OPS_OF_A_BLOCK);
+        let operations = (0..).map_while(|position| self.operation(position));
+        for ((position, operation), &end) in (0..).zip(operations).zip(ends) {
+            let place = Place { height: self.height, position };
+            ops.extend([state::effect(operation, place, end), history::put(operation.key(), place)]);
+        }
     }
 }
 

@@ -1,8 +1,11 @@
 //! The chain at work: its store, its rules and its head, and the one place where blocks are written.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock};
 
-use crate::apply::{self, Applied};
+use tensor_kernels::KernelError;
+
+use crate::apply::{self, Applied, Summary};
+use crate::assistant::Assistant;
 use crate::batch::{self, BatchLimits};
 use crate::block::{Block, BlockHeader, Stamp};
 use crate::block_check;
@@ -23,11 +26,15 @@ use crate::state_tree::{StateProof, StateTree};
 use crate::store::{StoreError, TensorStore};
 use crate::transaction::Transaction;
 
+/// Changesets of a block from which on its tree takes longer than waking the assistant.
+const ASSISTED_FROM: usize = 32;
+
 /// A chain with at least its genesis block.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     store: Arc<TensorStore>,
-    rules: Rules,
+    rules: Arc<Rules>,
+    assistant: Assistant,
     limits: BatchLimits,
     clock: Arc<dyn Clock>,
     /// What the next block is judged against. Held by whoever judges and writes it.
@@ -51,7 +58,8 @@ impl Ledger {
         let tip = RwLock::new(head.tip);
         Self {
             store,
-            rules,
+            rules: Arc::new(rules),
+            assistant: Assistant::default(),
             limits,
             clock,
             head: Mutex::new(head),
@@ -150,11 +158,11 @@ impl Ledger {
         if let Some((_, rejection)) = judged.first_rejection() {
             return Err(rejection.clone().into());
         }
-        let stamp = self.sign(&head, &judged.accepted)?;
+        let summary = self.summarize(&head, &judged.accepted)?;
         // The head keeps its tree: the block is linked on another, read from the index.
         self.store.save_tree(&mut head)?;
         let tree = self.store.tree(head.tip)?;
-        let linked = apply::link(&self.rules, &head, self.store.index(), judged, stamp, tree)?;
+        let linked = apply::link(&self.rules, &head, self.store.index(), judged, |_| summary(), tree)?;
         drop(head);
         // What nobody would append is not handed out either.
         let block = linked.block;
@@ -176,19 +184,31 @@ impl Ledger {
                 .map(|rejection| Err(rejection.into()))
                 .collect());
         }
-        let stamp = self.sign(&head, &judged.accepted)?;
+        let summary = self.summarize(&head, &judged.accepted)?;
         let tree = self.store.take_tree(&mut head)?;
-        let applied = apply::link(&self.rules, &head, self.store.index(), judged, stamp, tree)?;
+        let applied = apply::link(&self.rules, &head, self.store.index(), judged, |_| summary(), tree)?;
         // Where that fails no verdict counts: those against one of the batch may be for the sake of another.
         let receipt = self.write_block(&mut head, applied)?;
         let answer = |verdict: Result<(), Rejection>| verdict.map(|()| receipt).map_err(Into::into);
         Ok(verdicts.into_iter().map(answer).collect())
     }
 
-    /// Time never goes back, whatever the clock does.
-    fn sign(&self, head: &Head, changesets: &[Changeset]) -> Result<Stamp, IdentityError> {
+    /// Begins the summary of changesets, with this node's stamp. Time never goes back, whatever the clock does.
+    fn summarize(
+        &self,
+        head: &Head,
+        changesets: &[Changeset],
+    ) -> Result<impl FnOnce() -> Result<Summary, KernelError> + use<>, IdentityError> {
         let timestamp_ms = self.clock.now_ms().max(head.tip.timestamp_ms);
-        Ok(Stamp::sign(self.store.identity()?, self.rules.params.chain_id, timestamp_ms, changesets))
+        let (identity, rules, own) =
+            (Arc::clone(self.store.shared_identity()?), Arc::clone(&self.rules), changesets.to_vec());
+        let summary = Arc::new(LazyLock::new(move || {
+            Summary::of(&rules, Stamp::sign(&identity, rules.params.chain_id, timestamp_ms, &own), &own)
+        }));
+        if changesets.len() >= ASSISTED_FROM {
+            self.assistant.offer(&summary);
+        }
+        Ok(move || Result::clone(&summary))
     }
 
     /// Writes a block to log and index, and shows it. Where that fails, the log may hold the block or not: no other is

@@ -32,6 +32,7 @@ pub mod replicated;
 pub mod state_tree;
 
 mod apply;
+mod assistant;
 mod backup;
 mod batch;
 mod block;

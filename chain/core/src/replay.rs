@@ -1,7 +1,7 @@
 //! Applies blocks that exist already and holds every field of theirs against what comes out: for blocks from
 //! elsewhere, for rebuilding an index, and for verification in full.
 
-use crate::apply::{self, Applied, ApplyError};
+use crate::apply::{self, Applied, ApplyError, Summary};
 use crate::block::{Block, BlockHeader};
 use crate::block_check::BlockFault;
 use crate::error::ChainError;
@@ -54,7 +54,8 @@ pub(crate) fn replay(
     if let Some((position, rejection)) = judged.first_rejection() {
         return Err(BlockFault::Rejected { position, rejection: rejection.clone() }.into());
     }
-    let applied = apply::link(rules, head, state.index, judged, block.stamp(), tree)?;
+    let summary = |accepted: &_| Summary::of(rules, block.stamp(), accepted);
+    let applied = apply::link(rules, head, state.index, judged, summary, tree)?;
     compare(block, &applied.block)?;
     Ok(applied)
 }

@@ -166,8 +166,7 @@ impl<I: Index + 'static> BufferedIndex<I> {
 
     /// Writes changes that take so long to collect that readers are not to wait for it.
     fn write_apart(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
-        let mut lot = Lot::default();
-        ops.into_iter().for_each(|op| lot.add(&op));
+        let lot = Lot::of(ops);
         let mut on_their_way = self.settled()?;
         self.modify().older = Arc::new(lot);
         self.send(&mut on_their_way)

@@ -14,7 +14,10 @@ use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
 
 use fjall::config::CompressionPolicy;
-use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode, Readable};
+use fjall::{
+    CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch, PersistMode,
+    Readable,
+};
 
 use super::seal::{self, SealOnDrop, Verdict};
 use super::{Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds};
@@ -147,7 +150,8 @@ impl Index for DiskIndex {
     }
 
     fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
-        let mut batch = self.db.batch();
+        let batch = OwnedWriteBatch::with_capacity(self.db.clone(), changes.size_hint().0);
+        let mut batch = batch.durability(Some(PersistMode::Buffer));
         // The library copies what it is given.
         let mut stored = Vec::new();
         for (space, key, value) in changes {

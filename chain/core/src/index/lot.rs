@@ -42,6 +42,24 @@ struct Row {
 }
 
 impl Lot {
+    /// Of these changes. Room is made once: they may be a hundred megabytes.
+    pub(super) fn of(ops: Vec<IndexOp>) -> Self {
+        let mut lot = Self::default();
+        let mut room = [(0, 0); Space::ALL.len()];
+        for IndexOp { space, key, value } in &ops {
+            let (rows, bytes) = &mut room[*space as usize];
+            *rows += 1;
+            *bytes += key.len() + value.as_ref().map_or(0, Vec::len);
+        }
+        for (space, (rows, bytes)) in lot.spaces.iter_mut().zip(room) {
+            space.bytes = Vec::with_capacity(bytes);
+            space.rows = Vec::with_capacity(rows);
+            space.by_hash = HashTable::with_capacity(rows);
+        }
+        ops.into_iter().for_each(|op| lot.add(&op));
+        lot
+    }
+
     /// Bytes that it takes in memory, about; 0 only where it is empty.
     pub(super) fn bytes(&self) -> usize {
         self.spaces.iter().map(|space| space.bytes.len() + space.rows.len() * OVERHEAD_BYTES).sum()
@@ -74,11 +92,13 @@ impl Lot {
 
     /// All changes, by space and key.
     pub(super) fn sorted(&self) -> impl Iterator<Item = Change<'_>> {
-        Space::ALL.into_iter().zip(&self.spaces).flat_map(|(name, space)| {
-            let mut keys: Vec<_> = (0..space.rows.len()).map(|row| (space.key(row), row)).collect();
-            keys.sort_by_key(|&(key, _)| key);
-            keys.into_iter().map(move |(key, row)| (name, key, space.value(row)))
-        })
+        let mut changes = Vec::with_capacity(self.spaces.iter().map(|space| space.rows.len()).sum());
+        for (name, space) in Space::ALL.into_iter().zip(&self.spaces) {
+            let start = changes.len();
+            changes.extend((0..space.rows.len()).map(|row| (name, space.key(row), space.value(row))));
+            changes[start..].sort_unstable_by_key(|&(_, key, _)| key);
+        }
+        changes.into_iter()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The log on disk: one write and, unless the caller puts it off, one `fdatasync` a block.
+//! The log on disk: one `fdatasync` a block, unless the caller puts it off.
 //!
 //! After a failed write or sync the log is poisoned. A sync that failed may report success when repeated though
 //! the data is lost, so nothing is retried: the log must be opened anew, from what the disk really holds.
@@ -24,6 +24,9 @@ use crate::ids::{BlockHash, Height};
 /// Blocks whose sync is put off go to the disk in pieces of this length. Megabytes at once would hold up the syncs of a Raft
 /// log beside it, for which clients wait.
 const WRITEBACK_BYTES: u64 = 256 << 10;
+
+/// A longer block is sooner written by a call of its own than copied behind its header.
+const MOST_COPIED_BYTES: usize = 16 << 10;
 
 /// The [`BlockLog`] in a directory. Whoever opens it holds the directory's lock.
 #[derive(Debug)]
@@ -240,8 +243,14 @@ impl FileLog {
         }
         state.frame.clear();
         state.frame.extend_from_slice(&FrameHeader::new(height, payload).to_bytes(offset));
-        state.frame.extend_from_slice(payload);
-        if let Err(error) = self.medium.write_all_at(&state.frame, offset) {
+        let written = if payload.len() <= MOST_COPIED_BYTES {
+            state.frame.extend_from_slice(payload);
+            self.medium.write_all_at(&state.frame, offset)
+        } else {
+            let header = self.medium.write_all_at(&state.frame, offset);
+            header.and_then(|()| self.medium.write_all_at(payload, offset + FRAME_HEADER_BYTES as u64))
+        };
+        if let Err(error) = written {
             // Best effort: should this fail too, the next opening takes the partial frame for a torn tail.
             let _ = self.medium.set_len(offset);
             return Err(LogError::io(&self.path, error));
@@ -264,7 +273,7 @@ impl FileLog {
             Ok(offset)
         });
         let offset = written.inspect_err(|error| state.poison = Some(error.into()))?;
-        let end = offset + state.frame.len() as u64;
+        let end = offset + (FRAME_HEADER_BYTES + payload.len()) as u64;
         if !synced {
             self.medium.begin_writeback(offset - offset % WRITEBACK_BYTES..end - end % WRITEBACK_BYTES);
         }

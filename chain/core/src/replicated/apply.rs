@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
 use super::outcome::{Remembered, WriteOutcome};
 use super::sessions::{Admission, Sessions};
-use crate::apply::{self, Applied};
+use crate::apply::{self, Applied, Summary};
 use crate::block::Omitted;
 use crate::changeset::Changeset;
 use crate::committer::CommitReceipt;
@@ -53,7 +53,8 @@ pub(super) fn apply_batch(
             .map(|(position, write)| Omitted { position, digest: write.changeset.digest() })
             .collect();
         let tree = store.take_tree(&mut head)?;
-        let applied = apply::link(rules, &head, store.index(), judged, stamp.clone(), tree)?;
+        let summary = |accepted: &_| Summary::of(rules, stamp.clone(), accepted);
+        let applied = apply::link(rules, &head, store.index(), judged, summary, tree)?;
         let Applied { block, bytes, ops: effects, tree } = applied;
         ops = effects;
         let tip = Tip::of(&block);

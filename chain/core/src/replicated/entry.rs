@@ -150,7 +150,7 @@ impl Decode for Write {
             true => Some(SessionRequest { client: reader.varint()?, sequence: reader.varint()? }),
             false => None,
         };
-        Ok(Self { session, changeset: Changeset::decode(reader)? })
+        Ok(Self { session, changeset: Changeset::decode_and_digest(reader)? })
     }
 }
 

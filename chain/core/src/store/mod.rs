@@ -6,7 +6,7 @@ mod open;
 mod tree;
 
 use std::ops::ControlFlow;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
 pub use error::StoreError;
@@ -36,7 +36,7 @@ use crate::state::State;
 /// ```
 #[derive(Debug)]
 pub struct TensorStore {
-    identity: OnceLock<Identity>,
+    identity: OnceLock<Arc<Identity>>,
     /// Made with the chain: it begins with the chain's parameters.
     log: Log,
     torn_tail: Option<TornTail>,
@@ -89,7 +89,7 @@ impl TensorStore {
     /// An empty store in memory, with a given identity.
     #[must_use]
     pub fn with_identity(identity: Identity) -> Self {
-        Self { identity: OnceLock::from(identity), ..Self::new() }
+        Self { identity: OnceLock::from(Arc::new(identity)), ..Self::new() }
     }
 
     /// What opening the store took away from the end of the log, where a crash had cut off a block.
@@ -103,11 +103,15 @@ impl TensorStore {
     /// # Errors
     /// No random bytes.
     pub fn identity(&self) -> Result<&Identity, IdentityError> {
+        self.shared_identity().map(AsRef::as_ref)
+    }
+
+    pub(crate) fn shared_identity(&self) -> Result<&Arc<Identity>, IdentityError> {
         match self.identity.get() {
             Some(identity) => Ok(identity),
             None => {
                 let drawn = Identity::generate()?;
-                Ok(self.identity.get_or_init(|| drawn))
+                Ok(self.identity.get_or_init(|| Arc::new(drawn)))
             }
         }
     }

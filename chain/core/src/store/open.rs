@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::behind_log::{BehindLog, Log};
 use super::{Source, StoreError, TensorStore};
@@ -80,7 +80,7 @@ impl TensorStore {
             let file = dir.path().join(LOG_FILE_NAME);
             index_tip::refuse_loss(&*index, log.get().map(AsRef::as_ref), &file)?;
         }
-        let identity = OnceLock::from(identity);
+        let identity = OnceLock::from(Arc::new(identity));
         let dir = Some(dir);
         let store = Self { identity, log, torn_tail, index, source, divergence: OnceLock::new(), dir };
         if source != Source::RestingNode || store.is_indexed() {

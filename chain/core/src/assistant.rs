@@ -1,0 +1,58 @@
+//! A thread that takes work off the one that writes a block: all who commit are asleep meanwhile, and processors idle.
+
+use std::sync::mpsc::{self, SyncSender};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::thread;
+
+type Work = Box<dyn FnOnce() + Send>;
+
+/// Starts with its first work, and ends when this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Assistant(OnceLock<SyncSender<Work>>);
+
+impl Assistant {
+    /// Has a value computed, if the assistant comes to it before somebody asks for it: nobody waits for work that has not
+    /// begun, be it that there is no processor or no thread to be had.
+    pub(crate) fn offer<T, F>(&self, value: &Arc<LazyLock<T, F>>)
+    where
+        T: Send + Sync + 'static,
+        F: FnOnce() -> T + Send + 'static,
+    {
+        let offers = self.0.get_or_init(|| {
+            let (offers, offered) = mpsc::sync_channel::<Work>(1);
+            let assist = move || offered.into_iter().for_each(|work| work());
+            drop(thread::Builder::new().name("assistant".to_owned()).spawn(assist));
+            offers
+        });
+        let value = Arc::clone(value);
+        drop(offers.try_send(Box::new(move || _ = LazyLock::force(&value))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn work_is_done_unasked_and_by_whoever_asks_while_the_assistant_is_busy() {
+        let assistant = Assistant::default();
+        let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel::<()>());
+        let long = Arc::new(LazyLock::new(move || {
+            begin.send(()).unwrap();
+            let _ = ended.recv();
+            thread::current().id()
+        }));
+        assistant.offer(&long);
+        begun.recv_timeout(Duration::from_secs(60)).unwrap();
+        // More than may wait.
+        for _ in 0..3 {
+            let short = Arc::new(LazyLock::new(|| thread::current().id()));
+            assistant.offer(&short);
+            assert_eq!(**short, thread::current().id());
+        }
+        drop(end);
+        assert_ne!(**long, thread::current().id());
+    }
+}
