@@ -32,7 +32,7 @@ pub(super) fn standings(record: &Record) -> Vec<Standing> {
     };
     let times = |what, got: Option<f64>, least: f64| Standing {
         what,
-        got: got.map(|got| format!("{got:.1}x")),
+        got: got.map(|got| format!("{got:.2}x")),
         asked: format!("{least:.0}x"),
         met: got.is_some_and(|got| got >= least),
     };

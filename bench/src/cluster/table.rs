@@ -133,8 +133,8 @@ mod tests {
     #[test]
     fn bars_are_met_missed_or_open() {
         let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
-        assert!(says(2_000, true, "beside etcd: 2x: met, 2.0x"));
-        assert!(says(1_900, true, "beside etcd: 2x: MISSED, 1.9x"));
+        assert!(says(2_000, true, "beside etcd: 2x: met, 2.00x"));
+        assert!(says(1_900, true, "beside etcd: 2x: MISSED, 1.90x"));
         assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
         assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: open: not measured"));
         assert!(!says(2_000, false, "bar"));

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use http_body_util::BodyExt;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -136,12 +135,13 @@ impl Admin {
         let target = with_query("/v1/admin/snapshot", &[consistency.param()]);
         let request = Request { token: Some(self.token.clone()), ..Request::read(target) };
         let (_, mut body) = self.client.exchange().open_stream(&request, None).await?;
+        let mut part = Vec::new();
         loop {
-            let frame = timeout(SILENCE, body.frame()).await.map_err(|_| ExportError::Silent)?;
-            match frame {
-                Some(Ok(frame)) => take(frame.data_ref().map_or(&[][..], |data| &data[..]))?,
-                Some(Err(error)) => return Err(ExportError::Broken(error.to_string())),
-                None => return Ok(()),
+            part.clear();
+            match timeout(SILENCE, body.read(&mut part)).await.map_err(|_| ExportError::Silent)? {
+                Ok(true) => take(&part)?,
+                Ok(false) => return Ok(()),
+                Err(error) => return Err(ExportError::Broken(error.to_string())),
             }
         }
     }

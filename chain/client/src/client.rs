@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use hyper::Method;
+use http::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -154,7 +153,7 @@ impl Client {
                 let height =
                     answer.headers.get(HEIGHT_HEADER).and_then(|height| height.to_str().ok()?.parse().ok());
                 let height = height.ok_or_else(|| self.unintelligible(&answer))?;
-                Ok(Found { value: Some(answer.body.to_vec()), height })
+                Ok(Found { value: Some(answer.body), height })
             }
             Err(ClientError::Refused(Problem::NoValue { height, .. })) => Ok(Found { value: None, height }),
             Err(error) => Err(error),
@@ -363,7 +362,7 @@ impl Client {
 pub(crate) fn put(key: &str, value: Vec<u8>) -> Request {
     Request {
         method: Method::PUT,
-        body: value.into(),
+        body: value,
         content_type: Some("application/octet-stream"),
         is_read: false,
         ..Request::read(format!("/v1/kv/{}", encoded(key)))
@@ -390,7 +389,7 @@ pub(crate) fn commit_many(batches: Vec<wire::Batch>) -> Request {
 
 pub(crate) fn json_body(target: String, body: &impl Serialize) -> Request {
     // The types of the wire are made of strings and numbers: they have a JSON form.
-    let body = Bytes::from(serde_json::to_vec(body).unwrap_or_default());
+    let body = serde_json::to_vec(body).unwrap_or_default();
     let content_type = Some("application/json");
     Request { method: Method::POST, body, content_type, is_read: false, ..Request::read(target) }
 }

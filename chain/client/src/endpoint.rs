@@ -3,8 +3,7 @@
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
-use hyper::Uri;
-use hyper::http::uri::{Authority, Scheme};
+use http::uri::{Authority, Scheme, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::error::ClientError;
@@ -19,9 +18,15 @@ impl Endpoint {
         text.parse().ok().map(Self)
     }
 
-    /// The address of a request. `target` is made of paths of ours and encoded keys, so it always parses.
-    pub(crate) fn uri(&self, target: &str) -> Result<Uri, hyper::http::Error> {
-        Uri::builder().scheme(Scheme::HTTP).authority(self.0.clone()).path_and_query(target).build()
+    /// `host:port`, as a request names the node.
+    pub(crate) fn authority(&self) -> &str {
+        let all = self.0.as_str();
+        all.rsplit_once('@').map_or(all, |(_user, rest)| rest)
+    }
+
+    /// What to connect to.
+    pub(crate) fn host_and_port(&self) -> (&str, u16) {
+        (self.0.host().trim_matches(['[', ']']), self.0.port_u16().unwrap_or(80))
     }
 }
 
@@ -75,8 +80,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_key_makes_an_address_of_one_part(key in ".{1,40}") {
-            let endpoint: Endpoint = "http://127.0.0.1:1".parse().unwrap();
-            let uri = endpoint.uri(&format!("/v1/kv/{}", encoded(&key))).unwrap();
+            let uri: Uri = format!("/v1/kv/{}", encoded(&key)).parse().unwrap();
             prop_assert_eq!(uri.path().split('/').count(), 4);
             let part = uri.path().rsplit('/').next().unwrap();
             prop_assert!(part != "." && part != "..");
@@ -86,8 +90,12 @@ mod tests {
 
     #[test]
     fn endpoints_are_http_and_nothing_more() {
-        for good in ["http://127.0.0.1:8080", "http://node.example:80/", "http://[::1]:1"] {
-            assert!(good.parse::<Endpoint>().is_ok(), "{good}");
+        for (good, host, port) in [
+            ("http://127.0.0.1:8080", "127.0.0.1", 8080),
+            ("http://node.example/", "node.example", 80),
+            ("http://[::1]:1", "::1", 1),
+        ] {
+            assert_eq!(good.parse::<Endpoint>().unwrap().host_and_port(), (host, port));
         }
         for bad in ["", "127.0.0.1:8080", "https://a:1", "http://a:1/v1", "http://a:1/?x", "http://"] {
             assert!(bad.parse::<Endpoint>().is_err(), "{bad}");

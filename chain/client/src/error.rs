@@ -1,6 +1,6 @@
 //! How a request can fail, and what is known about it then.
 
-use hyper::StatusCode;
+use http::StatusCode;
 
 use crate::wire::{BatchError, Kind, Problem};
 

@@ -4,30 +4,25 @@
 //! What may be sent again is decided by what is known of the attempt before. Nothing was done: always. It may have
 //! been done: only if doing it twice is doing it once, that is for reads, and for writes with a session's number.
 
+use std::io;
 use std::iter::{Cycle, Skip};
 use std::slice;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
-use hyper::{Method, Response, StatusCode};
-use hyper_util::client::legacy::Client as Http;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
+use http::{Method, Response, StatusCode};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::ClientConfig;
+use crate::connection::{Body, Connection, Question};
 use crate::endpoint::Endpoint;
 use crate::error::{AttemptError, ClientError};
+use crate::pool::Pool;
 use crate::wire::{CLIENT_ID_HEADER, Kind, Problem, ProblemBody, SEQUENCE_HEADER};
 
 /// Most bytes of an answer. The largest that a node gives is a block of 1 MiB with its text escaped.
 const MAX_ANSWER_BYTES: usize = 16 << 20;
-/// How long a connection is kept that nobody uses: not until the node closes it, which would take 30 s.
-const IDLE: Duration = Duration::from_secs(20);
 /// How long a node may take to search the chain.
 const SEARCH: Duration = Duration::from_secs(600);
 /// First pause between attempts; each is twice the one before.
@@ -40,7 +35,7 @@ pub(crate) const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Request {
     pub(crate) method: Method,
     pub(crate) target: String,
-    pub(crate) body: Bytes,
+    pub(crate) body: Vec<u8>,
     pub(crate) content_type: Option<&'static str>,
     /// Session and number of a write.
     pub(crate) session: Option<(String, u64)>,
@@ -59,7 +54,7 @@ pub(crate) struct Request {
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
-    pub(crate) body: Bytes,
+    pub(crate) body: Vec<u8>,
     /// Whether an attempt before this one may have done it as well.
     pub(crate) may_be_done_before: bool,
 }
@@ -69,7 +64,7 @@ impl Request {
         Self {
             method: Method::GET,
             target,
-            body: Bytes::new(),
+            body: Vec::new(),
             content_type: None,
             session: None,
             token: None,
@@ -77,6 +72,25 @@ impl Request {
             is_look: false,
             is_search: false,
         }
+    }
+
+    /// As it is sent to a node.
+    fn question(&self, to: &Endpoint) -> io::Result<Question> {
+        let mut head =
+            http::Request::builder().method(&self.method).uri(&self.target).header(HOST, to.authority());
+        if matches!(self.method, Method::PUT | Method::POST) {
+            head = head.header(CONTENT_LENGTH, self.body.len());
+        }
+        if let Some(content_type) = self.content_type {
+            head = head.header(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        }
+        if let Some((client, sequence)) = &self.session {
+            head = head.header(CLIENT_ID_HEADER, client).header(SEQUENCE_HEADER, *sequence);
+        }
+        if let Some(token) = &self.token {
+            head = head.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        Question::new(head.body(()).map_err(io::Error::other)?, &self.body)
     }
 
     /// Whether doing it twice is doing it once.
@@ -88,7 +102,7 @@ impl Request {
 /// The nodes, and which of them is asked first.
 #[derive(Debug)]
 pub(crate) struct Exchange {
-    http: Http<HttpConnector, Full<Bytes>>,
+    pool: Pool,
     config: ClientConfig,
     endpoints: Vec<Endpoint>,
     /// The node that answered last, or that was named as the leader.
@@ -98,12 +112,7 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub(crate) fn new(endpoints: Vec<Endpoint>, config: ClientConfig) -> Result<Self, ClientError> {
         let preferred = Mutex::new(endpoints.first().ok_or(ClientError::NoEndpoint)?.clone());
-        let mut connector = HttpConnector::new();
-        connector.set_connect_timeout(Some(config.attempt_timeout));
-        connector.set_nodelay(true);
-        let mut builder = Http::builder(TokioExecutor::new());
-        let http = builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).build(connector);
-        Ok(Self { http, config, endpoints, preferred })
+        Ok(Self { pool: Pool::default(), config, endpoints, preferred })
     }
 
     /// Sends a request until it has an outcome.
@@ -127,7 +136,7 @@ impl Exchange {
         &self,
         request: &Request,
         failed: Option<&Endpoint>,
-    ) -> Result<(Endpoint, Incoming), ClientError> {
+    ) -> Result<(Endpoint, Body), ClientError> {
         let first = failed.and_then(|failed| self.behind(failed).cloned());
         let mut attempts = Attempts::new(self, request, first.unwrap_or_else(|| self.preferred()));
         while let Some((endpoint, deadline)) = attempts.next() {
@@ -148,11 +157,11 @@ impl Exchange {
         endpoint: &Endpoint,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Incoming, AttemptError> {
+    ) -> Result<Body, AttemptError> {
         let response = self.open(endpoint, request, deadline).await?;
         match response.status().is_success() {
             true => Ok(response.into_body()),
-            false => Err(whole(endpoint, response, deadline).await?.problem(endpoint)),
+            false => Err(self.whole(endpoint, response, deadline).await?.problem(endpoint)),
         }
     }
 
@@ -164,7 +173,7 @@ impl Exchange {
         deadline: Instant,
     ) -> Result<Answer, AttemptError> {
         let response = self.open(endpoint, request, deadline).await?;
-        let answer = whole(endpoint, response, deadline).await?;
+        let answer = self.whole(endpoint, response, deadline).await?;
         if answer.status.is_success() { Ok(answer) } else { Err(answer.problem(endpoint)) }
     }
 
@@ -174,27 +183,50 @@ impl Exchange {
         endpoint: &Endpoint,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Response<Incoming>, AttemptError> {
-        let not_sent = |reason: String| AttemptError::NotConnected { endpoint: endpoint.to_string(), reason };
-        let uri = endpoint.uri(&request.target).map_err(|error| not_sent(error.to_string()))?;
-        let mut builder = hyper::Request::builder().method(request.method.clone()).uri(uri);
-        if let Some(content_type) = request.content_type {
-            builder = builder.header(CONTENT_TYPE, content_type);
-        }
-        if let Some((client, sequence)) = &request.session {
-            builder = builder.header(CLIENT_ID_HEADER, client).header(SEQUENCE_HEADER, *sequence);
-        }
-        if let Some(token) = &request.token {
-            builder = builder.header(AUTHORIZATION, format!("Bearer {token}"));
-        }
-        let request =
-            builder.body(Full::new(request.body.clone())).map_err(|error| not_sent(error.to_string()))?;
-        match timeout_at(deadline, self.http.request(request)).await {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is_connect() => Err(not_sent(chain_of(&error))),
-            Ok(Err(error)) => Err(broken(endpoint, chain_of(&error))),
+    ) -> Result<Response<Body>, AttemptError> {
+        let not_sent = |error: io::Error| AttemptError::NotConnected {
+            endpoint: endpoint.to_string(),
+            reason: error.to_string(),
+        };
+        let connection = match self.pool.take(endpoint) {
+            Some(connection) => connection,
+            None => {
+                let deadline = deadline.min(Instant::now() + self.config.attempt_timeout);
+                let opened = timeout_at(deadline, Connection::open(endpoint)).await;
+                opened.unwrap_or_else(|late| Err(late.into())).map_err(not_sent)?
+            }
+        };
+        let question = request.question(endpoint).map_err(not_sent)?;
+        match timeout_at(deadline, connection.ask(question)).await {
+            Ok(response) => response.map_err(|error| broken(endpoint, error.to_string())),
             Err(_) => Err(broken(endpoint, "no answer in time".to_owned())),
         }
+    }
+
+    /// An answer with its whole body.
+    async fn whole(
+        &self,
+        endpoint: &Endpoint,
+        response: Response<Body>,
+        deadline: Instant,
+    ) -> Result<Answer, AttemptError> {
+        let ((head, mut coming), mut body) = (response.into_parts(), Vec::new());
+        let reading = async {
+            while coming.read(&mut body).await? {
+                if body.len() > MAX_ANSWER_BYTES {
+                    return Err(io::Error::other(format!("an answer of more than {MAX_ANSWER_BYTES} bytes")));
+                }
+            }
+            Ok(())
+        };
+        match timeout_at(deadline, reading).await {
+            Ok(read) => read.map_err(|error| broken(endpoint, error.to_string()))?,
+            Err(_) => return Err(broken(endpoint, "the answer did not end in time".to_owned())),
+        }
+        if let Some(connection) = coming.into_connection() {
+            self.pool.keep(endpoint, connection);
+        }
+        Ok(Answer { status: head.status, headers: head.headers, body, may_be_done_before: false })
     }
 
     /// The node to ask first.
@@ -337,23 +369,6 @@ fn broken(endpoint: &Endpoint, reason: String) -> AttemptError {
     AttemptError::Broken { endpoint: endpoint.to_string(), reason }
 }
 
-/// An answer with its whole body.
-async fn whole(
-    endpoint: &Endpoint,
-    response: Response<Incoming>,
-    deadline: Instant,
-) -> Result<Answer, AttemptError> {
-    let (parts, body) = response.into_parts();
-    match timeout_at(deadline, Limited::new(body, MAX_ANSWER_BYTES).collect()).await {
-        Ok(Ok(body)) => {
-            let (status, headers, body) = (parts.status, parts.headers, body.to_bytes());
-            Ok(Answer { status, headers, body, may_be_done_before: false })
-        }
-        Ok(Err(error)) => Err(broken(endpoint, error.to_string())),
-        Err(_) => Err(broken(endpoint, "the answer did not end in time".to_owned())),
-    }
-}
-
 impl Answer {
     /// What an answer that is not 2xx says.
     fn problem(self, endpoint: &Endpoint) -> AttemptError {
@@ -379,12 +394,6 @@ fn leader_named(error: &AttemptError) -> Option<Endpoint> {
         }
         _ => None,
     }
-}
-
-/// An error and what it comes from, in a line: hyper's own message says only that it failed.
-fn chain_of(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
 #[cfg(test)]

@@ -11,9 +11,13 @@ pub mod wire;
 
 mod admin;
 mod client;
+mod connection;
+#[cfg(test)]
+mod connection_tests;
 mod endpoint;
 mod error;
 mod exchange;
+mod pool;
 mod session;
 mod watch;
 mod workspace;

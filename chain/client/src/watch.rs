@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::connection::Body;
 use crate::endpoint::{Endpoint, with_query};
 use crate::error::{AttemptError, ClientError};
 use crate::exchange::{Exchange, FIRST_PAUSE, LONGEST_PAUSE, Request};
@@ -101,7 +100,7 @@ struct Stream {
     /// Of the node that answers.
     endpoint: Endpoint,
     opened: Instant,
-    body: Incoming,
+    body: Body,
     events: Events,
 }
 
@@ -121,12 +120,10 @@ impl Stream {
             if let Some(data) = self.events.pop() {
                 return serde_json::from_str(&data).ok();
             }
-            let frame = timeout(SILENCE, self.body.frame()).await.ok()??.ok()?;
-            let Ok(bytes) = frame.into_data() else { continue };
-            if self.events.bytes.len() + bytes.len() > MAX_EVENT_BYTES {
+            let goes_on = timeout(SILENCE, self.body.read(&mut self.events.bytes)).await.ok()?.ok()?;
+            if !goes_on || self.events.bytes.len() > MAX_EVENT_BYTES {
                 return None;
             }
-            self.events.bytes.extend_from_slice(&bytes);
         }
     }
 }

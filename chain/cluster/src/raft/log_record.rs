@@ -16,7 +16,6 @@ use std::io::{self, Read, Write};
 use openraft::vote::RaftLeaderId;
 use raft_log::codeq::{Decode, Encode};
 
-use super::messages::to_vec;
 use super::types::{LogId, Payload, RaftNode, TypeConfig, Vote, log_id, position};
 use tensor_chain::replicated::LogPosition;
 
@@ -93,19 +92,38 @@ pub(super) struct PayloadRecord {
 
 impl Encode for PayloadRecord {
     fn encode<W: Write>(&self, mut writer: W) -> io::Result<usize> {
-        let body = to_vec(&self.payload).map_err(io::Error::other)?;
-        let len = u32::try_from(body.len()).ok().filter(|_| body.len() <= MAX_BODY_BYTES);
-        let len = len.ok_or_else(|| io::Error::other(format!("an entry of {} bytes", body.len())))?;
+        let body = postcard::to_io(&self.payload, Summary::default()).map_err(io::Error::other)?;
+        let len = u32::try_from(body.len).ok().filter(|_| body.len <= MAX_BODY_BYTES);
+        let len = len.ok_or_else(|| io::Error::other(format!("an entry of {} bytes", body.len)))?;
         let LogPosition { term, index } = self.place.0;
         let mut head = Vec::with_capacity(HEAD_BYTES);
         head.extend_from_slice(&len.to_le_bytes());
         head.extend_from_slice(&index.to_le_bytes());
         head.extend_from_slice(&term.to_le_bytes());
         head.extend_from_slice(&crc32c::crc32c(&head).to_le_bytes());
-        head.extend_from_slice(&crc32c::crc32c(&body).to_le_bytes());
+        head.extend_from_slice(&body.crc.to_le_bytes());
         writer.write_all(&head)?;
-        writer.write_all(&body)?;
-        Ok(head.len() + body.len())
+        postcard::to_io(&self.payload, writer).map_err(io::Error::other)?;
+        Ok(head.len() + body.len)
+    }
+}
+
+/// Length and CRC-32C of what is written to it: what a head says of a body, without a copy of that.
+#[derive(Default)]
+struct Summary {
+    len: usize,
+    crc: u32,
+}
+
+impl Write for Summary {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.len += bytes.len();
+        self.crc = crc32c::crc32c_append(self.crc, bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

@@ -28,6 +28,7 @@ mod messages;
 mod network;
 #[cfg(feature = "simulation")]
 mod ordered_runtime;
+mod piggyback;
 mod proposer;
 mod read_index;
 mod receiving;

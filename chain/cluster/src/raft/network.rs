@@ -19,6 +19,7 @@ use tracing::Instrument;
 
 use super::blocking::blocking;
 use super::messages::{ChunkBytes, Request, Response, decode, encode};
+use super::piggyback::piggybacked;
 use super::read_index::{Confirmations, Sent};
 use super::snapshots::{Part, SnapshotFiles};
 use super::state_machine::ChainSnapshot;
@@ -199,7 +200,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         Box::pin(async move {
             let owed = Arc::<Owed>::default();
             let (owing, confirmations) = (Arc::clone(&owed), Arc::clone(&self.network.confirmations));
-            let frames = input
+            let frames = piggybacked(input)
                 .map(move |request| {
                     let request = Request::Append(request);
                     let frame = encode(&request).ok()?;
@@ -304,7 +305,7 @@ impl Owed {
 }
 
 /// The next answer of a stream, with its request; `None` at the end. A follower that owes no answer may be silent for as
-/// long as it likes, and one that begins to owe one while it is waited for has all of its time from then on at least.
+/// long as it likes, and one that begins to owe one while it is waited for has all of its time from then on.
 async fn next_answer(
     answers: &mut Answers,
     owed: &Owed,

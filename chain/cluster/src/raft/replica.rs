@@ -267,7 +267,8 @@ impl Replica {
     /// No leader within reach, or none that a quorum confirms in time.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         let replica = self.clone();
-        self.inner.reads.ask(async move { replica.reach_read_index().await }).await
+        let answer = self.inner.reads.ask(async move { replica.reach_read_index().await });
+        answer.await.unwrap_or(Err(ReadError::Stopped))
     }
 
     async fn reach_read_index(&self) -> Result<u64, ReadError> {

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared};
+use tokio::task::yield_now;
 use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 
 /// How long those who ask next wait for the answer before theirs. One that takes longer may never come.
 const LONGEST_WAIT: Duration = Duration::from_millis(10);
 
-type Question<T> = BoxFuture<'static, T>;
+type Question<T> = BoxFuture<'static, Option<T>>;
 
 /// Who asks alone asks at once; those who come meanwhile ask together when that has been answered.
 #[derive(Clone)]
@@ -33,6 +35,7 @@ impl<T: Clone> Default for SharedQuestion<T> {
 
 impl<T: Clone + Send + Sync + 'static> SharedQuestion<T> {
     /// The answer to a question that nobody has begun to ask when this is called: `question`, or that of somebody before.
+    /// `None` where the runtime has ended.
     pub(super) fn ask(&self, question: impl Future<Output = T> + Send + 'static) -> Shared<Question<T>> {
         let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(next) = asked.next.as_ref().and_then(WeakShared::upgrade) {
@@ -43,6 +46,8 @@ impl<T: Clone + Send + Sync + 'static> SharedQuestion<T> {
         let next = async move {
             if let Some(last) = last {
                 let _ = timeout(LONGEST_WAIT, last).await;
+                // Those whose requests have arrived meanwhile are read first, and join.
+                yield_now().await;
             }
             {
                 // Whoever comes from here on may have seen what this one misses.
@@ -51,7 +56,8 @@ impl<T: Clone + Send + Sync + 'static> SharedQuestion<T> {
             }
             question.await
         };
-        let next = next.boxed().shared();
+        // In a task of its own: each of its steps would wake all who wait.
+        let next = AbortOnDropHandle::new(tokio::spawn(next)).map(Result::ok).boxed().shared();
         asked.next = next.downgrade();
         next
     }
@@ -63,7 +69,6 @@ mod tests {
 
     use futures_util::future::join_all;
     use tokio::sync::Semaphore;
-    use tokio::task::yield_now;
 
     use super::*;
 
@@ -97,20 +102,19 @@ mod tests {
         until_asked(&asked, 2).await;
         open.add_permits(1);
         let answers = join_all(first.into_iter().chain(second)).await;
-        let answers: Vec<usize> = answers.into_iter().map(Result::unwrap).collect();
+        let answers: Vec<usize> = answers.into_iter().map(|answer| answer.unwrap().unwrap()).collect();
         assert_eq!(answers, [[1; 10], [2; 10]].concat());
     }
 
     #[tokio::test]
     async fn a_question_that_nobody_waits_for_any_more_is_not_asked() {
         let (shared, asked, open) = (SharedQuestion::default(), Arc::default(), Arc::new(Semaphore::new(0)));
-        let mut first = shared.ask(count(&asked, &open));
-        assert!((&mut first).now_or_never().is_none());
+        let first = shared.ask(count(&asked, &open));
+        until_asked(&asked, 1).await;
         // This one waits for the answer to the first.
-        let mut given_up = shared.ask(count(&asked, &open));
-        assert!((&mut given_up).now_or_never().is_none());
+        let given_up = shared.ask(count(&asked, &open));
         drop((first, given_up));
         open.add_permits(1);
-        assert_eq!(shared.ask(count(&asked, &open)).await, 2);
+        assert_eq!(shared.ask(count(&asked, &open)).await, Some(2));
     }
 }

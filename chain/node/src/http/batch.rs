@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::Json as Answer;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde::Deserialize;
 use tensor_chain::MAX_BLOCK_TRANSACTIONS;
 use tensor_client::text::Data;
@@ -51,7 +51,7 @@ pub(super) async fn begin(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let begun = wire::Begun { height: point.height.0 };
-    Ok((kv::read_headers(point), Answer(begun)).into_response())
+    Ok(kv::as_read_at(point, Answer(begun)))
 }
 
 /// Commits operations together or not at all.

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use axum::body::Bytes;
 use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::HeaderName;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_chain::{Changeset, Height, TensorChain, Transaction};
@@ -17,6 +15,10 @@ use super::refusal::Refusal;
 use super::request::{Consistency, Key, Params, Session};
 use super::service::{ReadPoint, Service};
 use crate::answers;
+
+const HEIGHT: HeaderName = HeaderName::from_static(wire::HEIGHT_HEADER);
+const APPLIED_INDEX: HeaderName = HeaderName::from_static(wire::APPLIED_INDEX_HEADER);
+const LOG_INDEX: HeaderName = HeaderName::from_static(wire::LOG_INDEX_HEADER);
 
 /// Most keys of one page.
 const MAX_PAGE: usize = 1_000;
@@ -57,20 +59,17 @@ pub(super) async fn get(
         Some(_) => service.look_up(question).await?,
     };
     let value = value.ok_or(Problem::NoValue { key, height: height.0 })?;
-    let mut headers = read_headers(ReadPoint { height, ..point });
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    Ok((headers, Bytes::from(value)).into_response())
+    Ok(as_read_at(ReadPoint { height, ..point }, value))
 }
 
-/// What a read saw, as headers.
-pub(super) fn read_headers(point: ReadPoint) -> HeaderMap {
-    let applied = point.applied.map(|index| (wire::APPLIED_INDEX_HEADER, index));
-    numbers([Some((wire::HEIGHT_HEADER, point.height.0)), applied])
-}
-
-fn numbers(values: [Option<(&'static str, u64)>; 2]) -> HeaderMap {
-    let header = |(name, value)| (HeaderName::from_static(name), HeaderValue::from(value));
-    values.into_iter().flatten().map(header).collect()
+/// An answer with what its read saw, as headers.
+pub(super) fn as_read_at(point: ReadPoint, answer: impl IntoResponse) -> Response {
+    let mut response = answer.into_response();
+    response.headers_mut().insert(HEIGHT, point.height.0.into());
+    if let Some(index) = point.applied {
+        response.headers_mut().insert(APPLIED_INDEX, index.into());
+    }
+    response
 }
 
 /// Writes a value: the body, byte for byte. Answered when it is durable.
@@ -143,7 +142,7 @@ pub(super) async fn submit(
 ) -> Result<Response, Refusal> {
     let Committed { height, block_hash, log_index } =
         service.metrics.commit(service.upstream.submit(Write { changeset, session })).await?;
-    let headers = numbers([Some((wire::HEIGHT_HEADER, height.0)), Some((wire::LOG_INDEX_HEADER, log_index))]);
+    let headers = [(HEIGHT, height.0), (LOG_INDEX, log_index)];
     let receipt = wire::Receipt { height: height.0, hash: block_hash.to_string() };
     Ok((headers, axum::Json(receipt)).into_response())
 }
@@ -186,5 +185,5 @@ pub(super) async fn list(
     let count = fits.count();
     keys.more |= count < keys.keys.len();
     keys.keys.truncate(count);
-    Ok((read_headers(point), axum::Json(keys)).into_response())
+    Ok(as_read_at(point, axum::Json(keys)))
 }

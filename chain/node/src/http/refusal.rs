@@ -1,6 +1,6 @@
 //! Problems as HTTP answers, and the errors of the node as problems.
 
-use axum::http::{HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure};
 use tensor_client::text::Data;
@@ -45,9 +45,8 @@ impl IntoResponse for Refusal {
 
 /// Sends the client on to the leader, where the answer says that it should go there: 307 keeps method and body, so
 /// that `curl --location` simply works. Without an address that a header can hold the answer stays 421.
-pub(super) fn redirect(mut response: Response, asked: &Uri) -> Response {
+pub(super) fn redirect(mut response: Response, target: &str) -> Response {
     let Some(LeaderAddress(address)) = response.extensions_mut().remove() else { return response };
-    let target = asked.path_and_query().map_or("/", |target| target.as_str());
     if let Ok(location) = HeaderValue::try_from(format!("http://{address}{target}")) {
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         response.headers_mut().insert(header::LOCATION, location);

@@ -1,15 +1,17 @@
 //! What a request says beside its body: key, query, session and token. Whatever is not understood is refused before
 //! a handler runs.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::extract::rejection::{PathRejection, QueryRejection};
-use axum::extract::{FromRequestParts, Path, Query, Request};
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{FromRequestParts, Query, Request};
 use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
+use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tensor_chain::{MAX_KEY_BYTES, TransactionError};
@@ -37,7 +39,7 @@ fn invalid(what: &str, reason: impl ToString) -> Refusal {
 /// Refuses a request that names another host, and one of another host's web page. Such a page can have its own name point
 /// to loopback; its browser then takes this node for the page's server, and lets the page ask anything. Simple requests a
 /// browser sends to any server, and only keeps the answer from the page.
-pub(super) fn check_host(request: &Request, advertised: Option<&str>) -> Result<(), Refusal> {
+pub(super) fn check_host<B>(request: &Request<B>, advertised: Option<&str>) -> Result<(), Refusal> {
     let Some(host) = request.headers().get(HOST) else { return Ok(()) }; // no browser leaves it out
     let name_of = |authority: &str| Some(authority.parse::<Authority>().ok()?.host().to_ascii_lowercase());
     let is_own = |name: String| {
@@ -55,17 +57,30 @@ pub(super) fn check_host(request: &Request, advertised: Option<&str>) -> Result<
     if origin.is_some_and(is_own) { Ok(()) } else { Err(invalid("origin", expected)) }
 }
 
-/// The last part of the address, percent-decoded once: a key of 1 to 4,096 bytes.
+/// The part of the address that its route leaves open, percent-decoded once.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Segment(Vec<u8>);
+
+impl Segment {
+    pub(super) fn decoded(text: &str) -> Self {
+        Self(Cow::from(percent_decode_str(text)).into_owned())
+    }
+
+    fn take(parts: &mut Parts, what: &str) -> Result<String, Refusal> {
+        let Self(bytes) = parts.extensions.remove().unwrap_or_default();
+        String::from_utf8(bytes).map_err(|error| invalid(what, error))
+    }
+}
+
+/// A key in the address, of 1 to 4,096 bytes.
 #[derive(Debug)]
 pub(super) struct Key(pub(super) String);
 
 impl FromRequestParts<Arc<Service>> for Key {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Self, Refusal> {
-        let Path(key) = Path::<String>::from_request_parts(parts, service)
-            .await
-            .map_err(|error: PathRejection| invalid("key", error))?;
+    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+        let key = Segment::take(parts, "key")?;
         match key.len() {
             1..=MAX_KEY_BYTES => Ok(Self(key)),
             got => Err(invalid("key", TransactionError::KeyLength { got })),
@@ -80,11 +95,8 @@ pub(super) struct HeightPath(pub(super) u64);
 impl FromRequestParts<Arc<Service>> for HeightPath {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Self, Refusal> {
-        let Path(height) = Path::<u64>::from_request_parts(parts, service)
-            .await
-            .map_err(|error: PathRejection| invalid("height", error))?;
-        Ok(Self(height))
+    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+        Segment::take(parts, "height")?.parse().map(Self).map_err(|error| invalid("height", error))
     }
 }
 

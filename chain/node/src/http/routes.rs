@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::Method;
-use axum::middleware::{Next, from_fn_with_state};
+use axum::http::{Method, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
+use hyper::body::Incoming;
+use matchit::Match;
 use tensor_client::wire::Problem;
+use tower_service::Service as _;
 use tracing::Instrument;
 
 use super::refusal::{self, Refusal};
+use super::request::Segment;
 use super::service::Service;
 use super::{admin, batch, export, health, kv, openapi, outgoing, request, search, watch};
 
@@ -50,42 +51,54 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
     ]
 }
 
-/// The router over a service.
-pub(super) fn router(service: &Arc<Service>) -> Router {
-    let mut router = Router::new();
-    for (path, handler) in routes() {
-        let around = from_fn_with_state((Arc::clone(service), path), around);
-        router = router.route(path, handler.fallback(no_such_method).layer(around));
-    }
-    router.fallback(no_such_route).with_state(Arc::clone(service))
+/// Finds the handler of a request. Not axum's own: that says which route it was only to a layer around each handler, which
+/// is cloned and boxed several times for each request.
+#[derive(Debug)]
+pub(super) struct Router {
+    service: Arc<Service>,
+    routes: matchit::Router<(&'static str, MethodRouter)>,
 }
 
-async fn no_such_route() -> Refusal {
-    Refusal(Problem::NoSuchRoute)
+impl Router {
+    pub(super) fn new(service: Arc<Service>) -> Self {
+        let mut routes = matchit::Router::new();
+        for (path, handler) in self::routes() {
+            let handler = handler.fallback(no_such_method).with_state(Arc::clone(&service));
+            let inserted = routes.insert(path, (path, handler));
+            debug_assert_eq!(inserted, Ok(()));
+        }
+        Self { service, routes }
+    }
+
+    pub(super) async fn answer(&self, mut request: Request<Incoming>) -> Response {
+        let Self { service, routes } = self;
+        let (method, began) = (request.method().clone(), Instant::now());
+        // A copy: the address itself would keep the connection's buffer from being used again.
+        let asked = request.uri().path_and_query().map_or("/", |target| target.as_str()).to_owned();
+        let Ok(Match { value: (path, handler), params }) = routes.at(request.uri().path()) else {
+            return Refusal(Problem::NoSuchRoute).into_response();
+        };
+        let segment = params.iter().next().map(|(_, text)| Segment::decoded(text));
+        request.extensions_mut().insert(segment.unwrap_or_default());
+        let span = tracing::debug_span!("http", %method, path);
+        let response = match request::check_host(&request, service.config.advertised.as_deref()) {
+            Ok(()) => {
+                let answering = handler.clone().call(request);
+                answering.instrument(span).await.into_response()
+            }
+            Err(refusal) => refusal.into_response(),
+        };
+        let response = match method {
+            // What has been done is said in any case.
+            Method::GET => outgoing::hold(&service.outgoing_bytes, response),
+            _ => response,
+        };
+        let response = refusal::redirect(response, &asked);
+        service.metrics.answered(path, &method, response.status(), began.elapsed());
+        response
+    }
 }
 
 async fn no_such_method() -> Refusal {
     Refusal(Problem::MethodNotAllowed)
-}
-
-/// What happens around each handler.
-async fn around(
-    State((service, path)): State<(Arc<Service>, &'static str)>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let (method, asked, began) = (request.method().clone(), request.uri().clone(), Instant::now());
-    let span = tracing::debug_span!("http", %method, path);
-    let response = match request::check_host(&request, service.config.advertised.as_deref()) {
-        Ok(()) => next.run(request).instrument(span).await,
-        Err(refusal) => refusal.into_response(),
-    };
-    let response = match method {
-        // What has been done is said in any case.
-        Method::GET => outgoing::hold(&service.outgoing_bytes, response),
-        _ => response,
-    };
-    let response = refusal::redirect(response, &asked);
-    service.metrics.answered(path, &method, response.status(), began.elapsed());
-    response
 }

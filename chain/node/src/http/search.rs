@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json as Answer;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use tensor_chain::{ChainError, Height};
 use tensor_client::wire::{self, BatchError};
@@ -30,7 +30,7 @@ pub(super) struct ReadParams {
 
 /// An answer, and the applied state that it reflects at least.
 fn as_of(point: ReadPoint, answer: impl Serialize) -> Response {
-    (kv::read_headers(point), Answer(answer)).into_response()
+    kv::as_read_at(point, Answer(answer))
 }
 
 /// A proof of what the state says of a key, for whoever knows nothing but a block hash.

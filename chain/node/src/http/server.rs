@@ -4,15 +4,16 @@
 //! connection is served by hyper with a clock: on the header (and so on idling), on the body, and on answers that
 //! nobody takes.
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
+use futures_util::FutureExt;
 use hyper::server::conn::http1;
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use tensor_client::wire::{Problem, ProblemBody};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -21,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, sleep, timeout};
 
 use super::config::HttpConfig;
-use super::routes;
+use super::routes::Router;
 use super::service::Service;
 use super::stalls::Stalls;
 use super::upstream::Upstream;
@@ -94,7 +95,7 @@ impl Server {
         let places = Arc::new(Semaphore::new(config.max_connections));
         let refusals = Arc::new(Semaphore::new(REFUSALS));
         let service = Arc::new(Service::new(upstream, config, stop.clone()));
-        let router = routes::router(&service);
+        let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
         let mut looks = interval(LOOK_EVERY);
         loop {
@@ -104,7 +105,7 @@ impl Server {
                     Ok((stream, _)) => match Arc::clone(&places).try_acquire_owned() {
                         Ok(permit) => {
                             let place = Place::take(&service, permit);
-                            connections.spawn(serve_connection(stream, place, router.clone(), stop.clone()));
+                            connections.spawn(serve_connection(stream, place, Arc::clone(&router), stop.clone()));
                         }
                         Err(_) => {
                             service.metrics.connections_refused.inc();
@@ -157,7 +158,12 @@ impl Drop for Place {
     }
 }
 
-async fn serve_connection(stream: TcpStream, place: Place, router: Router, mut stop: watch::Receiver<bool>) {
+async fn serve_connection(
+    stream: TcpStream,
+    place: Place,
+    router: Arc<Router>,
+    mut stop: watch::Receiver<bool>,
+) {
     // Answers are small and waited for. Failing to set it only makes them later.
     let _ = stream.set_nodelay(true);
     let config = &place.service.config;
@@ -168,7 +174,8 @@ async fn serve_connection(stream: TcpStream, place: Place, router: Router, mut s
         .max_headers(MAX_HEADERS)
         .max_header_size(config.max_header_bytes);
     let io = TokioIo::new(Stalls::new(stream, config.write_deadline));
-    let mut connection = std::pin::pin!(builder.serve_connection(io, TowerToHyperService::new(router)));
+    let answers = service_fn(|request| router.answer(request).map(Ok::<_, Infallible>));
+    let mut connection = std::pin::pin!(builder.serve_connection(io, answers));
     let served = tokio::select! {
         served = connection.as_mut() => served,
         () = stopped(&mut stop) => {

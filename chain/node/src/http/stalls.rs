@@ -10,6 +10,9 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
+/// Head and body of an answer that is no longer are sooner copied together than written as two slices.
+const MOST_JOINED_BYTES: usize = 2 << 10;
+
 /// A stream whose writes fail once none has got on for the deadline.
 #[derive(Debug)]
 pub(super) struct Stalls<S> {
@@ -60,6 +63,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Stalls<S> {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        if slices.iter().map(|slice| slice.len()).sum::<usize>() <= MOST_JOINED_BYTES {
+            let mut joined = [0; MOST_JOINED_BYTES];
+            let len = io::Write::write_vectored(&mut joined.as_mut_slice(), slices)?;
+            return self.poll_write(cx, &joined[..len]);
+        }
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         self.watch(cx, written)
     }

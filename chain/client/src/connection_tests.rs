@@ -1,0 +1,119 @@
+//! Answers in every form that a node or a proxy may give them, and which connections serve again.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use proptest::prelude::*;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+use crate::connection::{Connection, Question};
+use crate::endpoint::Endpoint;
+use crate::pool::Pool;
+
+const ASKED: &str = "GET /a HTTP/1.1\r\nhost: h\r\n\r\n";
+const PLAIN: &str = "HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello";
+const CHUNKED: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n";
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// A connection, where it leads, and its other end.
+async fn connected() -> (Connection, Endpoint, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = Endpoint::of_authority(&listener.local_addr().unwrap().to_string()).unwrap();
+    let connection = Connection::open(&endpoint).await.unwrap();
+    let (node, _) = listener.accept().await.unwrap();
+    node.set_nodelay(true).unwrap();
+    (connection, endpoint, node)
+}
+
+/// The body, and whether the connection comes back, where a node says this, so many bytes at a time, and hangs up.
+async fn heard(answer: &[u8], at_a_time: usize) -> io::Result<(Vec<u8>, bool)> {
+    let (connection, _, mut node) = connected().await;
+    let answering = async move {
+        let mut asked = [0; ASKED.len()];
+        node.read_exact(&mut asked).await.unwrap();
+        assert_eq!(asked, ASKED.as_bytes());
+        for part in answer.chunks(at_a_time) {
+            let _ = node.write_all(part).await; // the client may have had enough
+            yield_now().await;
+        }
+    };
+    let asking = async {
+        let head = http::Request::get("/a").header("host", "h").body(()).unwrap();
+        let (mut body, mut bytes) =
+            (connection.ask(Question::new(head, &[])?).await?.into_body(), Vec::new());
+        while body.read(&mut bytes).await? {}
+        Ok((bytes, body.into_connection().is_some()))
+    };
+    tokio::join!(timeout(DEADLINE, asking), answering).0.unwrap()
+}
+
+#[tokio::test]
+async fn an_answer_is_the_same_however_it_arrives() {
+    for (answer, body, stays_open) in [
+        (PLAIN, "hello", true),
+        (CHUNKED, "hello", true),
+        (&format!("HTTP/1.1 100 Continue\r\n\r\n{PLAIN}"), "hello", true),
+        ("HTTP/1.1 204 No Content\r\n\r\n", "", true),
+        ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", "", true),
+        ("HTTP/1.1 307 Elsewhere\r\nlocation: /b\r\ncontent-length: 2\r\n\r\n{}", "{}", true),
+        ("HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}", "{}", false),
+        ("HTTP/1.0 200 OK\r\n\r\nhello", "hello", false),
+    ] {
+        for at_a_time in 1..=answer.len() {
+            let heard = heard(answer.as_bytes(), at_a_time).await.unwrap();
+            assert_eq!(heard, (body.into(), stays_open), "{answer:?} by {at_a_time}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_answer_that_is_cut_short_or_whose_head_has_no_end_is_none() {
+    for answer in [PLAIN, CHUNKED] {
+        for len in 0..answer.len() {
+            let heard = heard(&answer.as_bytes()[..len], 7).await.map_err(|error| error.kind());
+            assert_eq!(heard, Err(ErrorKind::UnexpectedEof), "{:?}", &answer[..len]);
+        }
+    }
+    let endless = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(1 << 20));
+    assert_eq!(heard(endless.as_bytes(), 4_096).await.unwrap_err().kind(), ErrorKind::InvalidData);
+}
+
+#[tokio::test]
+async fn a_connection_serves_its_own_node_until_that_hangs_up_or_speaks_unasked() {
+    for hangs_up in [true, false] {
+        let (pool, (connection, endpoint, mut node)) = (Pool::default(), connected().await);
+        pool.keep(&endpoint, connection);
+        assert!(pool.take(&"http://another:1".parse().unwrap()).is_none());
+        pool.keep(&endpoint, pool.take(&endpoint).unwrap());
+        match hangs_up {
+            true => node.shutdown().await.unwrap(),
+            false => node.write_all(PLAIN.as_bytes()).await.unwrap(),
+        }
+        let given_up = async {
+            while let Some(connection) = pool.take(&endpoint) {
+                pool.keep(&endpoint, connection);
+                yield_now().await;
+            }
+        };
+        timeout(DEADLINE, given_up).await.unwrap();
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_damaged_answer_is_an_error_or_no_longer_than_what_came(
+        answer in prop::sample::select(vec![PLAIN, CHUNKED]),
+        place: prop::sample::Index,
+        damage in "[0-9a-f;: \r\nä]{1,20}",
+    ) {
+        let mut answer = answer.to_owned();
+        answer.insert_str(place.index(answer.len()), &damage);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        if let Ok((body, _)) = runtime.block_on(heard(answer.as_bytes(), 9)) {
+            prop_assert!(body.len() < answer.len());
+        }
+    }
+}
