@@ -8,11 +8,13 @@ use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 use http::{Request, Response};
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::task::coop::unconstrained;
+use tokio::time::timeout;
 use ureq_proto::client::state::{RecvBody, RecvResponse};
 use ureq_proto::client::{Call, RecvBodyResult, RecvResponseResult, SendRequestResult};
 
@@ -63,8 +65,18 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(endpoint: &Endpoint) -> io::Result<Self> {
-        let stream = TcpStream::connect(endpoint.host_and_port()).await?;
+    /// Tries the addresses of a host in turn, each for its share of the time: one of them may swallow what is sent to it.
+    pub(crate) async fn open(endpoint: &Endpoint, within: Duration) -> io::Result<Self> {
+        let addresses: Vec<_> = lookup_host(endpoint.host_and_port()).await?.collect();
+        let mut stream = Err(ErrorKind::AddrNotAvailable.into());
+        for address in &addresses {
+            let connected = timeout(within / addresses.len() as u32, TcpStream::connect(address)).await;
+            stream = connected.unwrap_or_else(|late| Err(late.into()));
+            if stream.is_ok() {
+                break;
+            }
+        }
+        let stream = stream?;
         stream.set_nodelay(true)?;
         Ok(Self { stream, unread: Vec::new() })
     }

@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 async fn connected() -> (Connection, Endpoint, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = Endpoint::of_authority(&listener.local_addr().unwrap().to_string()).unwrap();
-    let connection = Connection::open(&endpoint).await.unwrap();
+    let connection = Connection::open(&endpoint, DEADLINE).await.unwrap();
     let (node, _) = listener.accept().await.unwrap();
     node.set_nodelay(true).unwrap();
     (connection, endpoint, node)

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
 use http::{Method, Response, StatusCode};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::client::ClientConfig;
 use crate::connection::{Body, Connection, Question};
@@ -191,8 +191,9 @@ impl Exchange {
         let connection = match self.pool.take(endpoint) {
             Some(connection) => connection,
             None => {
-                let deadline = deadline.min(Instant::now() + self.config.attempt_timeout);
-                let opened = timeout_at(deadline, Connection::open(endpoint)).await;
+                let within =
+                    self.config.attempt_timeout.min(deadline.saturating_duration_since(Instant::now()));
+                let opened = timeout(within, Connection::open(endpoint, within)).await;
                 opened.unwrap_or_else(|late| Err(late.into())).map_err(not_sent)?
             }
         };

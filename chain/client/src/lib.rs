@@ -3,6 +3,9 @@
 //! Begin with [`Client`]. It follows the leader, tries other nodes, and sends a request again only where that is
 //! safe; every outcome is one of done, not done, and unknown ([`ClientError::is_unknown`]). In a [`Session`] writes
 //! are applied exactly once. What goes over the wire is in [`wire`], which the node uses as well.
+//!
+//! A program that collects what goes to the `log` crate should turn off the target `ureq_proto`: at level trace it shows
+//! requests and answers as they are, the admin token among them.
 #![forbid(unsafe_code)]
 
 pub mod blocking;

@@ -1,4 +1,5 @@
-//! Connections that wait for their next request.
+//! Connections that wait for their next request. Those that have waited too long are closed when one comes, or with the
+//! client.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};

@@ -62,20 +62,25 @@ impl Confirmations {
         let read = position(read.log_id());
         let since = Sent { term: read.term, number };
         let metrics = raft.metrics();
-        let is_confirmed = || {
+        let outcome = || {
             let seen = metrics.borrow_watched();
-            self.is_quorum(seen.id, seen.membership_config.membership().get_joint_config(), since)
+            // The voters of a later leader's log say nothing of this one's quorum.
+            if seen.current_term > read.term {
+                return Some(Err(ReadError::NotLeader { leader: None }));
+            }
+            let voters = seen.membership_config.membership().get_joint_config();
+            self.is_quorum(seen.id, voters, since).then_some(Ok(read.index))
         };
-        let confirmed = async {
+        let decided = async {
             loop {
                 let arrived = self.arrived.notified();
-                if is_confirmed() {
-                    return read.index;
+                if let Some(outcome) = outcome() {
+                    return outcome;
                 }
                 arrived.await;
             }
         };
-        timeout(self.patience, confirmed).await.map_err(|_| ReadError::NoQuorum)
+        timeout(self.patience, decided).await.unwrap_or(Err(ReadError::NoQuorum))
     }
 
     /// Whether a majority of each set of voters has followed the leader since a request, in the term of that.

@@ -35,7 +35,7 @@ impl<T: Clone> Default for SharedQuestion<T> {
 
 impl<T: Clone + Send + Sync + 'static> SharedQuestion<T> {
     /// The answer to a question that nobody has begun to ask when this is called: `question`, or that of somebody before.
-    /// `None` where the runtime has ended.
+    /// `None` where the runtime has ended or the question has panicked.
     pub(super) fn ask(&self, question: impl Future<Output = T> + Send + 'static) -> Shared<Question<T>> {
         let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(next) = asked.next.as_ref().and_then(WeakShared::upgrade) {
