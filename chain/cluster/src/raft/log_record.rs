@@ -92,7 +92,7 @@ pub(super) struct PayloadRecord {
 
 impl Encode for PayloadRecord {
     fn encode<W: Write>(&self, mut writer: W) -> io::Result<usize> {
-        let body = postcard::to_io(&self.payload, Summary::default()).map_err(io::Error::other)?;
+        let body = postcard::to_io(&self.payload, Measured::default()).map_err(io::Error::other)?;
         let len = u32::try_from(body.len).ok().filter(|_| body.len <= MAX_BODY_BYTES);
         let len = len.ok_or_else(|| io::Error::other(format!("an entry of {} bytes", body.len)))?;
         let LogPosition { term, index } = self.place.0;
@@ -110,12 +110,12 @@ impl Encode for PayloadRecord {
 
 /// Length and CRC-32C of what is written to it: what a head says of a body, without a copy of that.
 #[derive(Default)]
-struct Summary {
+struct Measured {
     len: usize,
     crc: u32,
 }
 
-impl Write for Summary {
+impl Write for Measured {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.len += bytes.len();
         self.crc = crc32c::crc32c_append(self.crc, bytes);

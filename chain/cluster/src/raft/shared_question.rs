@@ -83,12 +83,16 @@ mod tests {
     }
 
     async fn until_asked(asked: &AtomicUsize, times: usize) {
+        until("it is asked", || asked.load(Ordering::Relaxed) >= times).await;
+    }
+
+    async fn until(what: &str, holds: impl Fn() -> bool) {
         let reached = async {
-            while asked.load(Ordering::Relaxed) < times {
+            while !holds() {
                 yield_now().await;
             }
         };
-        timeout(Duration::from_secs(60), reached).await.expect("it is asked");
+        timeout(Duration::from_secs(60), reached).await.expect(what);
     }
 
     #[tokio::test]
@@ -113,8 +117,10 @@ mod tests {
         until_asked(&asked, 1).await;
         // This one waits for the answer to the first.
         let given_up = shared.ask(count(&asked, &open));
+        yield_now().await;
         drop((first, given_up));
         open.add_permits(1);
+        until("both are gone", || Arc::strong_count(&asked) == 1).await;
         assert_eq!(shared.ask(count(&asked, &open)).await, Some(2));
     }
 }

@@ -12,6 +12,7 @@ use super::log_store::LogFigures;
 use super::replica::{Metrics, Replica};
 use super::state_machine::StateMachine;
 use super::types::{RaftNode, TypeConfig};
+use super::voters::lag;
 use crate::api::{Follower, ReplicaStatistics};
 use crate::histogram::Histogram;
 
@@ -116,15 +117,14 @@ impl Replica {
 
 /// The other members, where this node leads.
 fn followers(metrics: &Metrics, me: RaftNode) -> Vec<Follower> {
-    let last = metrics.last_log_index.map_or(0, |last| last + 1);
     let contact = |node: &RaftNode| -> Option<Duration> {
         Some(metrics.heartbeat.as_ref()?.get(node)?.as_ref()?.elapsed())
     };
     let replication = metrics.replication.iter().flatten().filter(|(node, _)| **node != me);
     replication
-        .map(|(node, matched)| Follower {
+        .map(|(node, _)| Follower {
             node: NodeId::from(*node),
-            lag: last.saturating_sub(matched.as_ref().map_or(0, |matched| matched.index() + 1)),
+            lag: lag(metrics, node),
             last_contact: contact(node),
         })
         .collect()

@@ -65,7 +65,7 @@ pub(super) fn check_promotion(
 }
 
 /// Entries that another node is not known to have.
-fn lag(metrics: &Metrics, node: &RaftNode) -> u64 {
+pub(super) fn lag(metrics: &Metrics, node: &RaftNode) -> u64 {
     let end = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
     let matched = metrics.replication.as_ref().and_then(|matched| matched.get(node)?.as_ref());
     end(metrics.last_log_index).saturating_sub(end(matched.map(|id| id.index())))
