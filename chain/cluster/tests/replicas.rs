@@ -356,3 +356,17 @@ async fn answers_that_were_given_before_a_read_began_do_not_confirm_it() {
     let read = read.await;
     assert!(matches!(read, Err(ReadError::NoQuorum | ReadError::NotLeader { .. })), "{read:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_of_few_long_entries_is_purged_again_and_again() {
+    let mut cluster = Cluster::of(1).await;
+    cluster.snapshot_every_bytes = 100_000;
+    cluster.restart_all_with_snapshots_every(10_000).await;
+    for _ in 0..2 {
+        let before = cluster.put("short", "x", None).await.log_index;
+        cluster.put("long", &"x".repeat(100_000), None).await;
+        // The snapshot may begin before the long one is applied.
+        let is_purged = async || cluster.node(0).statistics().purged >= Some(before);
+        until_async("the log is purged", is_purged).await;
+    }
+}

@@ -25,6 +25,8 @@ pub struct ReplicaConfig {
     pub timing: Timing,
     /// Log entries after which a snapshot is made. Default 10,000.
     pub snapshot_every: u64,
+    /// Bytes by which the log grows before one is made, however few its entries are. Default 1 GiB.
+    pub snapshot_every_bytes: u64,
     /// Log entries below a snapshot that are kept for followers that lag. Default 1,000.
     pub keep_entries: u64,
     /// Every node votes on the blocks at the heights that this divides; those that a quorum signs are final. Nodes that
@@ -53,6 +55,7 @@ impl ReplicaConfig {
             chain,
             timing: Timing::default(),
             snapshot_every: 10_000,
+            snapshot_every_bytes: 1 << 30,
             keep_entries: 1_000,
             checkpoint_every: CHECKPOINT_EVERY,
             disk_limit_percent: 95,

@@ -22,6 +22,7 @@ mod disk_guard;
 mod durable;
 mod failure;
 mod handover;
+mod log_growth;
 mod log_record;
 mod log_store;
 mod messages;

@@ -23,6 +23,7 @@ use super::config::ReplicaConfig;
 use super::disk_guard::DiskGuard;
 use super::failure::{FirstFailure, ReplicaError};
 use super::handover::Handover;
+use super::log_growth::snapshot_after;
 use super::log_store::{Hold, LogFigures, LogStore};
 use super::messages::{Request, Response};
 use super::network::{self, Network};
@@ -149,6 +150,9 @@ impl Replica {
         tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counted), node));
         let noting = hold.clone().write_what_is_noted(config.look_every);
         tasks.spawn(stop_on_panic("write_what_is_noted", noting, raft.clone()));
+        let growing =
+            snapshot_after(config.snapshot_every_bytes, config.look_every, hold.clone(), raft.clone());
+        tasks.spawn(stop_on_panic("log_growth", growing, raft.clone()));
         let disk = Arc::new(DiskGuard::new(&config));
         let guard = Arc::clone(&disk);
         tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));

@@ -27,6 +27,7 @@ pub struct Cluster {
     nodes: Vec<Option<Replica>>,
     peers: Vec<Peer>,
     pub snapshot_every: u64,
+    pub snapshot_every_bytes: u64,
 }
 
 impl Cluster {
@@ -46,7 +47,14 @@ impl Cluster {
 
     pub fn empty() -> Self {
         let (network, snapshot_every) = (MemoryNetwork::default(), 10_000);
-        Self { network, dirs: Vec::new(), nodes: Vec::new(), peers: Vec::new(), snapshot_every }
+        Self {
+            network,
+            dirs: Vec::new(),
+            nodes: Vec::new(),
+            peers: Vec::new(),
+            snapshot_every,
+            snapshot_every_bytes: u64::MAX,
+        }
     }
 
     /// Starts one more node, which is no member yet.
@@ -68,6 +76,7 @@ impl Cluster {
             // A busy machine lets a node wait for longer than a real one would.
             timing: Timing { election_min_ms: 1_000, election_max_ms: 2_000, heartbeat_ms: 200 },
             snapshot_every: self.snapshot_every,
+            snapshot_every_bytes: self.snapshot_every_bytes,
             keep_entries: 0,
             checkpoint_every: CHECKPOINT_EVERY.try_into().unwrap(),
             ..ReplicaConfig::new(self.dir(index), ChainConfig::default())
