@@ -19,7 +19,7 @@ const TIP: &[u8] = b"tip";
 /// The key of the record that says of which chain the index is: the hash of its genesis block.
 const CHAIN: &[u8] = b"chain";
 /// How the entries of the index are laid out; an index of another layout is built anew.
-const INDEX_LAYOUT: u16 = 8;
+const INDEX_LAYOUT: u16 = 9;
 
 /// The last block that the index knows.
 pub(crate) struct IndexTip {

@@ -5,20 +5,26 @@
 //! once instead of a hundred times. What is handed on is one atomic batch: the index below always stands at
 //! the end of some block. It is handed on by a thread of its own, while the next writes are collected.
 
+use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use super::lot::Lot;
 use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Lookup, Space, Visit, bounds};
 
-// All of these are low in tests, so that they see changes go.
+/// How old changes are that the next write hands on, however few: after a crash, the index shows that a log has lost blocks
+/// only as far as it knows them.
+const LOT_AGE: Duration = Duration::from_secs(10);
 
-/// Bytes of changes that are handed on if the courier is free: few enough to be written from the caches, in a short burst.
-const LOT_BYTES: usize = if cfg!(test) { 32 } else { 1 << 20 };
+// The following are low in tests, so that they see changes go.
+
+/// Bytes of changes that are handed on if the courier is free: enough for a table on disk, which is the cheapest way there.
+const LOT_BYTES: usize = if cfg!(test) { 32 } else { 32 << 20 };
 /// Bytes of changes from which on their writer waits for the courier.
-const MOST_BYTES: usize = if cfg!(test) { 64 } else { 16 << 20 };
-/// Changes of one write, such as a state tree that is saved, from which on they are a lot of their own.
+const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
+/// Changes of one write, such as a state tree that is saved, that take so long to collect that readers are not to wait.
 const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
 
 /// An [`Index`] over another one.
@@ -36,6 +42,8 @@ pub struct BufferedIndex<I: Index + 'static> {
 #[derive(Debug, Default)]
 struct Pending {
     newest: Lot,
+    /// When the first of them was made.
+    since: Option<Instant>,
     older: Arc<Lot>,
 }
 
@@ -83,7 +91,11 @@ impl Pending {
     /// Whether the newest changes are to be handed on. The older ones are shared for as long as somebody writes them.
     fn is_due(&self) -> bool {
         let is_courier_free = Arc::strong_count(&self.older) == 1;
-        self.newest.bytes() >= if is_courier_free { LOT_BYTES } else { MOST_BYTES }
+        // The state tree is saved when enough has happened that would have to be done again after a crash.
+        let is_worth_it = self.newest.bytes() >= LOT_BYTES
+            || self.newest.touches(Space::Tree)
+            || self.since.is_some_and(|since| since.elapsed() >= LOT_AGE);
+        is_courier_free && is_worth_it || self.newest.bytes() >= MOST_BYTES
     }
 
     /// What has become of a key; `None` where only the index below knows.
@@ -142,19 +154,15 @@ impl<I: Index + 'static> BufferedIndex<I> {
     fn turn_over(&self) {
         let mut pending = self.modify();
         pending.older = Arc::new(std::mem::take(&mut pending.newest));
+        pending.since = None;
     }
 
-    /// Returns when the index below has everything that was written before, with the right to hand on more.
-    fn settled(&self) -> Result<MutexGuard<'_, bool>, IndexError> {
+    /// Returns when the index below has everything that was written before.
+    fn settle_all(&self) -> Result<(), IndexError> {
         let mut on_their_way = self.handing_on();
         self.settle(&mut on_their_way)?;
         self.turn_over();
-        self.settle(&mut on_their_way)?;
-        Ok(on_their_way)
-    }
-
-    fn settle_all(&self) -> Result<(), IndexError> {
-        self.settled().map(drop)
+        self.settle(&mut on_their_way)
     }
 
     /// Gives the courier the older changes.
@@ -162,14 +170,6 @@ impl<I: Index + 'static> BufferedIndex<I> {
         let lot = Arc::clone(&self.read().older);
         *on_their_way = self.courier.as_ref().is_some_and(|courier| courier.lots.send(lot).is_ok());
         if *on_their_way { Ok(()) } else { self.settle(on_their_way) }
-    }
-
-    /// Writes changes that take so long to collect that readers are not to wait for it.
-    fn write_apart(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
-        let lot = Lot::of(ops);
-        let mut on_their_way = self.settled()?;
-        self.modify().older = Arc::new(lot);
-        self.send(&mut on_their_way)
     }
 }
 
@@ -213,16 +213,26 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
     }
 
     fn entries(&self, space: Space) -> Result<Entries, IndexError> {
-        self.settle_all()?;
-        self.below.entries(space)
+        // A snapshot asks this between two blocks, so nothing is handed on first.
+        let pending = self.read();
+        let mut changes = BTreeMap::new();
+        for (key, value) in pending.older.changes(space).chain(pending.newest.changes(space)) {
+            changes.insert(key.to_vec(), value.map(<[u8]>::to_vec));
+        }
+        Ok(changed(self.below.entries(space)?, changes))
     }
 
     fn write(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
+        let mut pending;
         if ops.len() >= MANY_CHANGES {
-            return self.write_apart(ops);
+            let lot = Lot::of(ops);
+            pending = self.modify();
+            pending.newest.append(lot);
+        } else {
+            pending = self.modify();
+            ops.iter().for_each(|op| pending.newest.add(op));
         }
-        let mut pending = self.modify();
-        ops.iter().for_each(|op| pending.newest.add(op));
+        pending.since.get_or_insert_with(Instant::now);
         if !pending.is_due() {
             return Ok(());
         }
@@ -246,6 +256,25 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         self.settle_all()?;
         self.below.flush()
     }
+}
+
+/// Entries as they are after changes.
+fn changed(entries: Entries, mut changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Entries {
+    let mut entries = entries.peekable();
+    Box::new(std::iter::from_fn(move || {
+        while let Some(change) = changes.first_entry() {
+            match entries.peek() {
+                Some(Ok((key, _))) if key == change.key() => drop(entries.next()),
+                Some(Ok((key, _))) if key > change.key() => {}
+                Some(_) => break,
+                None => {}
+            }
+            if let (key, Some(value)) = change.remove_entry() {
+                return Some(Ok((key, value)));
+            }
+        }
+        entries.next()
+    }))
 }
 
 impl<I: Index + 'static> Drop for BufferedIndex<I> {
@@ -291,13 +320,15 @@ mod tests {
             let len = |key| index.get(SPACE, key).unwrap().map(|value| value.len());
             assert_eq!([len(b"a"), len(b"b"), len(b"c"), len(b"d")], [Some(MOST_BYTES), None, Some(2), None]);
             assert_eq!(last_key(&index), Some(b"c".to_vec()));
+            let lens = index.entries(SPACE).unwrap().map(|entry| entry.unwrap().1.len());
+            assert_eq!(lens.collect::<Vec<_>>(), [MOST_BYTES, 2]);
             let before_c = index.last(SPACE, b"", Some(b"bb")).unwrap();
             assert_eq!(before_c.map(|(key, _)| key), Some(b"a".to_vec()));
         };
         agrees();
         drop(held);
         agrees();
-        assert_eq!(index.entries(SPACE).unwrap().count(), 2);
+        index.flush().unwrap();
         agrees();
     }
 
@@ -347,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lot_of_its_own_comes_after_what_was_written_before_it() {
+    fn many_changes_come_after_what_was_written_before_them() {
         let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
         index.write(vec![put(&[0], 1)]).unwrap();
         index.write((0..MANY_CHANGES as u8).map(|key| put(&[key], 2)).collect()).unwrap();
@@ -356,6 +387,28 @@ mod tests {
         assert_eq!(lens(), [2, 3, 2]);
         index.flush().unwrap();
         assert_eq!(lens(), [2, 3, 2]);
+    }
+
+    #[test]
+    fn a_saved_tree_takes_along_what_was_written_before_it_however_little() {
+        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
+        index.write(vec![put(b"a", 1)]).unwrap();
+        assert!(index.read().newest.touches(SPACE));
+        index.write(vec![IndexOp::put(Space::Tree, Vec::new(), Vec::new())]).unwrap();
+        assert_eq!(index.read().newest.bytes(), 0);
+    }
+
+    #[test]
+    fn old_changes_go_with_the_next_write_and_later_ones_wait_again() {
+        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
+        for _ in 0..2 {
+            index.write(vec![put(b"a", 1)]).unwrap();
+            assert!(index.read().newest.touches(SPACE));
+            *index.modify().since.as_mut().unwrap() -= LOT_AGE;
+            index.write(vec![put(b"b", 1)]).unwrap();
+            assert_eq!(index.read().newest.bytes(), 0);
+            index.flush().unwrap();
+        }
     }
 
     #[test]

@@ -1,46 +1,28 @@
-//! The index on disk: one fjall keyspace for all spaces.
-//!
-//! One, because fjall recovers each keyspace by itself: after a power loss one could be ahead of another, and a
-//! batch half there. Within a keyspace what is lost is a tail of whole batches, which the chain then replays from
-//! the block log. For the same reason nothing is synced on a write.
+//! The index on disk: all spaces in one [database](super::database).
 //!
 //! Keys start with a byte for their space; values end with a CRC-32C of the key and the value, so that an entry
 //! that was damaged, or came to stand under another key, is noticed when it is read.
 
 use std::fmt;
-use std::fs;
-use std::io;
-use std::panic::{self, AssertUnwindSafe};
-use std::path::Path;
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
 
-use fjall::config::CompressionPolicy;
-use fjall::{
-    CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch, PersistMode,
-    Readable,
+use super::database::{Database, classify};
+use super::{
+    Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds, end_of_prefix,
 };
 
-use super::seal::{self, SealOnDrop, Verdict};
-use super::{Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds};
-
-/// Bytes of blocks of the index that are kept in memory.
-const CACHE_BYTES: u64 = 32 << 20;
-/// Bytes of writes that are collected in memory before they become a file.
-const MEMTABLE_BYTES: u64 = 32 << 20;
-/// Bytes of journal before old parts are dropped: the least that fjall allows.
-const JOURNAL_BYTES: u64 = 64 << 20;
 /// Longest key that fjall takes, the byte of the space included.
 const MAX_STORED_KEY_BYTES: usize = u16::MAX as usize;
-/// What the system says of a disk that fails; the library has no name for it.
-const EIO: i32 = 5;
 /// Bytes of the checksum behind each value.
 const CRC_BYTES: usize = 4;
 
 /// An [`Index`] in a directory of its own.
 pub struct DiskIndex {
-    // Dropped in this order: the files are sealed when fjall is through with them.
-    entries: Keyspace,
-    db: Database,
-    _seal: SealOnDrop,
+    dir: PathBuf,
+    /// `None` where it was to be made anew, and could not.
+    database: RwLock<Option<Arc<Database>>>,
 }
 
 impl DiskIndex {
@@ -49,29 +31,7 @@ impl DiskIndex {
     /// # Errors
     /// Damaged files, see [`IndexError::needs_rebuild`]; a failure of the medium.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        let path = path.as_ref();
-        let files = path.join("fjall");
-        let seal = path.join("SEAL");
-        let io_error = |error: io::Error| classify(error.into());
-        match seal::check(&files, &seal).map_err(io_error)? {
-            Verdict::Broken => return Err(IndexError::NotAsClosed),
-            Verdict::Intact => seal::remove(&seal).map_err(io_error)?,
-            Verdict::Unsealed => {}
-        }
-        let database = Database::builder(&files)
-            .cache_size(CACHE_BYTES)
-            .max_journaling_size(JOURNAL_BYTES)
-            .worker_threads(1);
-        // After a crash there is no seal, and fjall trusts lengths in its journal: what it panics at is damage.
-        let opened = panic::catch_unwind(AssertUnwindSafe(|| database.open()));
-        let db = opened.unwrap_or(Err(fjall::Error::Unrecoverable)).map_err(classify)?;
-        let options = || {
-            KeyspaceCreateOptions::default()
-                .max_memtable_size(MEMTABLE_BYTES)
-                .data_block_compression_policy(CompressionPolicy::all(CompressionType::None))
-        };
-        let entries = db.keyspace("entries", options).map_err(classify)?;
-        Ok(Self { entries, db, _seal: SealOnDrop { files, seal } })
+        Ok(Self::over(Database::open(path.as_ref())?, path.as_ref()))
     }
 
     /// Removes what is in a directory, readable or not, and makes an empty index there.
@@ -79,23 +39,29 @@ impl DiskIndex {
     /// # Errors
     /// A failure of the medium.
     pub fn create_anew(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        match fs::remove_dir_all(path.as_ref()) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(classify(error.into())),
-            _ => Self::open(path),
-        }
+        Ok(Self::over(Database::create_anew(path.as_ref())?, path.as_ref()))
+    }
+
+    fn over(database: Database, dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), database: RwLock::new(Some(Arc::new(database))) }
+    }
+
+    fn database(&self) -> Result<Arc<Database>, IndexError> {
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner).clone();
+        database.ok_or(IndexError::Storage(fjall::Error::KeyspaceDeleted))
     }
 }
 
 impl fmt::Debug for DiskIndex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DiskIndex").field("path", &self.entries.path()).finish_non_exhaustive()
+        f.debug_struct("DiskIndex").field("dir", &self.dir).finish_non_exhaustive()
     }
 }
 
 impl Lookup for DiskIndex {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         let stored_key = stored_key(space, key)?;
-        let stored = self.entries.get(&stored_key).map_err(classify)?;
+        let stored = self.database()?.get(&stored_key)?;
         stored.map(|stored| checked(space, &stored_key, &stored).map(<[u8]>::to_vec)).transpose()
     }
 
@@ -104,7 +70,7 @@ impl Lookup for DiskIndex {
         let Some(range) = bounds(&stored_key(space, prefix)?, None, at_most.as_deref()) else {
             return Ok(None);
         };
-        let Some(last) = self.db.snapshot().range(&self.entries, range).next_back() else { return Ok(None) };
+        let Some(last) = self.database()?.range(range).next_back() else { return Ok(None) };
         let (key, stored) = last.into_inner().map_err(classify)?;
         let value = checked(space, &key, &stored)?;
         Ok(Some((without_space(&key).to_vec(), value.to_vec())))
@@ -121,7 +87,7 @@ impl Index for DiskIndex {
     ) -> Result<(), IndexError> {
         let from = from.map(|key| stored_key(space, key)).transpose()?;
         let Some(range) = bounds(&stored_key(space, prefix)?, from.as_deref(), None) else { return Ok(()) };
-        for entry in self.db.snapshot().range(&self.entries, range) {
+        for entry in self.database()?.range(range) {
             let (key, stored) = entry.into_inner().map_err(classify)?;
             let value = checked(space, &key, &stored)?;
             if visit(without_space(&key), value).is_break() {
@@ -132,7 +98,9 @@ impl Index for DiskIndex {
     }
 
     fn entries(&self, space: Space) -> Result<Entries, IndexError> {
-        let entries = self.db.snapshot().prefix(&self.entries, stored_key(space, &[])?);
+        let first = stored_key(space, &[])?;
+        let end = end_of_prefix(&first);
+        let entries = self.database()?.range((Bound::Included(first), end));
         Ok(Box::new(entries.map(move |entry| {
             let (key, stored) = entry.into_inner().map_err(classify)?;
             let value = checked(space, &key, &stored)?;
@@ -150,42 +118,52 @@ impl Index for DiskIndex {
     }
 
     fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
-        let batch = OwnedWriteBatch::with_capacity(self.db.clone(), changes.size_hint().0);
-        let mut batch = batch.durability(Some(PersistMode::Buffer));
-        // The library copies what it is given.
-        let mut stored = Vec::new();
-        for (space, key, value) in changes {
-            let key = stored_key(space, key)?;
-            let Some(value) = value else {
-                batch.remove(&self.entries, key);
-                continue;
-            };
+        let (mut stored, mut last) = (Vec::new(), None);
+        self.database()?.write(changes.map(|(space, key, value)| {
+            if last.replace((space, key)) >= Some((space, key)) {
+                return Err(IndexError::NotSorted);
+            }
             stored.clear();
-            stored.extend(value);
-            stored.extend(checksum(&key, value));
-            batch.insert(&self.entries, key, &stored[..]);
-        }
-        batch.commit().map_err(classify)
+            push_key(space, key, &mut stored)?;
+            let key_len = stored.len();
+            let value = value.map(|value| {
+                stored.extend(value);
+                stored.extend(crc32c::crc32c(&stored).to_le_bytes());
+                stored[key_len..].into()
+            });
+            Ok((stored[..key_len].into(), value))
+        }))
     }
 
+    /// Not by fjall's own `clear`. That stays in its journal and is done again at every opening, and with it go the tables
+    /// that were written past the journal since.
     fn clear(&self) -> Result<(), IndexError> {
-        self.entries.clear().map_err(classify)
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        if !database.as_deref().is_some_and(Database::is_unused) {
+            *database = None; // closed before its files go
+            *database = Some(Arc::new(Database::create_anew(&self.dir)?));
+        }
+        Ok(())
     }
 
     fn flush(&self) -> Result<(), IndexError> {
-        self.db.persist(PersistMode::SyncAll).map_err(|error| match classify(error) {
-            IndexError::Storage(error) => IndexError::Fsync(error),
-            other => other,
-        })
+        self.database()?.sync()
     }
 }
 
 /// The key that an entry has in fjall, which panics at longer ones even when it is only asked for them.
 fn stored_key(space: Space, key: &[u8]) -> Result<Vec<u8>, IndexError> {
-    match key.len() {
-        got @ MAX_STORED_KEY_BYTES.. => Err(IndexError::KeyTooLong { got }),
-        _ => Ok([&[space as u8], key].concat()),
+    let mut stored = Vec::with_capacity(1 + key.len());
+    push_key(space, key, &mut stored).map(|()| stored)
+}
+
+fn push_key(space: Space, key: &[u8], stored: &mut Vec<u8>) -> Result<(), IndexError> {
+    if key.len() >= MAX_STORED_KEY_BYTES {
+        return Err(IndexError::KeyTooLong { got: key.len() });
     }
+    stored.push(space as u8);
+    stored.extend(key);
+    Ok(())
 }
 
 fn without_space(stored_key: &[u8]) -> &[u8] {
@@ -204,34 +182,17 @@ fn checked<'v>(space: Space, stored_key: &[u8], stored: &'v [u8]) -> Result<&'v 
     }
 }
 
-/// Tells what a rebuild cures from a full medium and from other failures.
-fn classify(error: fjall::Error) -> IndexError {
-    use fjall::Error;
-    match &error {
-        Error::Io(io) | Error::Storage(LsmError::Io(io)) => match io.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => IndexError::NoSpace(error),
-            io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => {
-                IndexError::Damaged(error)
-            }
-            // A place in a file that no file has: it was read from the files.
-            io::ErrorKind::InvalidInput => IndexError::Damaged(error),
-            // A crash left some of its files when it was made, and it is about to make them again.
-            io::ErrorKind::AlreadyExists => IndexError::Damaged(error),
-            _ if io.raw_os_error() == Some(EIO) => IndexError::Fsync(error),
-            _ => IndexError::Storage(error),
-        },
-        Error::Poisoned | Error::KeyspaceDeleted | Error::Locked => IndexError::Storage(error),
-        _ => IndexError::Damaged(error),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::fs;
     use std::ops::ControlFlow;
     use std::os::unix::fs::FileExt;
-    use std::path::PathBuf;
+
+    use proptest::prelude::*;
 
     use super::*;
+    use crate::index::database::LONG_BATCH;
 
     const KEYS: u16 = 400;
 
@@ -246,6 +207,10 @@ mod tests {
         }
     }
 
+    fn puts(space: Space, count: usize) -> Vec<IndexOp> {
+        (0..count).map(|key| IndexOp::put(space, vec![key as u8], Vec::new())).collect()
+    }
+
     fn all(index: &DiskIndex, space: Space) -> Result<Vec<Entry>, IndexError> {
         let mut entries = Vec::new();
         index.scan(space, &[], None, &mut |key, value| {
@@ -257,18 +222,6 @@ mod tests {
 
     fn expected() -> Vec<Entry> {
         (0..KEYS).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect()
-    }
-
-    #[test]
-    fn what_only_damage_brings_about_is_cured_by_a_rebuild() {
-        const EINVAL: i32 = 22;
-        let rebuilds = |error: io::Error| classify(error.into()).needs_rebuild();
-        assert!(rebuilds(io::Error::from_raw_os_error(EINVAL)));
-        assert!(rebuilds(io::ErrorKind::UnexpectedEof.into()));
-        for other in [io::ErrorKind::StorageFull, io::ErrorKind::PermissionDenied] {
-            assert!(!rebuilds(other.into()));
-        }
-        assert!(!rebuilds(io::Error::from_raw_os_error(EIO)));
     }
 
     #[test]
@@ -286,6 +239,49 @@ mod tests {
         let index = DiskIndex::open(dir.path()).unwrap();
         assert_eq!(all(&index, Space::State).unwrap(), []);
         assert_eq!(index.get(Space::Meta, &[]).unwrap(), Some(vec![1]));
+    }
+
+    proptest! {
+        /// The journal is read again at each opening, and knows nothing of the tables that were written past it.
+        #[test]
+        fn short_and_long_batches_and_clearing_count_in_their_order_after_reopening(
+            steps in prop::collection::vec(
+                (prop::bool::weighted(0.2), prop::collection::vec(any::<bool>(), 1..2 * LONG_BATCH), any::<bool>()),
+                1..7,
+            ),
+        ) {
+            let dir = tempfile::tempdir().unwrap();
+            let open = || DiskIndex::open(dir.path()).unwrap();
+            let (mut index, mut map) = (open(), BTreeMap::new());
+            for (step, (clears, are_put, reopens)) in (0..).zip(steps) {
+                if clears {
+                    index.clear().unwrap();
+                    map.clear();
+                }
+                let changes = (0..).zip(are_put).map(|(key, is_put)| (vec![key], is_put.then(|| vec![step])));
+                map.extend(changes.clone());
+                index.write(changes.map(|(key, value)| IndexOp { space: Space::State, key, value }).collect()).unwrap();
+                if reopens {
+                    drop(index);
+                    index = open();
+                }
+                for (key, value) in &map {
+                    prop_assert_eq!(&index.get(Space::State, key).unwrap(), value);
+                }
+                let live = map.clone().into_iter().filter_map(|(key, value)| Some((key, value?)));
+                prop_assert_eq!(all(&index, Space::State).unwrap(), live.collect::<Vec<_>>());
+            }
+        }
+    }
+
+    #[test]
+    fn nothing_is_written_after_a_table_that_could_not_be() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = DiskIndex::open(dir.path()).unwrap();
+        let mut one_key = std::iter::repeat_n((Space::State, &b"k"[..], Some(&b""[..])), LONG_BATCH);
+        assert!(matches!(index.write_sorted(&mut one_key), Err(IndexError::NotSorted)));
+        assert!(index.write(puts(Space::State, 1)).is_err());
+        assert_eq!(all(&index, Space::State).unwrap(), []);
     }
 
     #[test]
@@ -323,9 +319,10 @@ mod tests {
         let index = DiskIndex::open(dir.path()).unwrap();
         fill(&index);
         let key = stored_key(Space::State, &7_u16.to_be_bytes()).unwrap();
-        let sound = index.entries.get(&key).unwrap().unwrap().to_vec();
+        let database = index.database().unwrap();
+        let sound = database.get(&key).unwrap().unwrap().to_vec();
         let elsewhere =
-            index.entries.get(stored_key(Space::State, &8_u16.to_be_bytes()).unwrap()).unwrap().unwrap();
+            database.get(&stored_key(Space::State, &8_u16.to_be_bytes()).unwrap()).unwrap().unwrap();
         let flips = (0..sound.len()).map(|position| {
             let mut flipped = sound.clone();
             flipped[position] ^= 4;
@@ -333,7 +330,7 @@ mod tests {
         });
         let cuts = (0..sound.len()).map(|len| sound[..len].to_vec());
         for bad in flips.chain(cuts).chain([elsewhere.to_vec()]) {
-            index.entries.insert(&key, bad).unwrap();
+            database.write([Ok(((&key).into(), Some(bad.into())))].into_iter()).unwrap();
             let is_named = |error| matches!(error, IndexError::Corrupt { space: Space::State, key } if key == 7_u16.to_be_bytes());
             assert!(index.get(Space::State, &7_u16.to_be_bytes()).is_err_and(is_named));
             assert!(all(&index, Space::State).is_err_and(is_named));
@@ -378,7 +375,7 @@ mod tests {
         let path = dir.path().join("index");
         let index = DiskIndex::open(&path).unwrap();
         fill(&index);
-        index.entries.rotate_memtable_and_wait().unwrap(); // so that there is a table
+        index.write(puts(Space::Meta, LONG_BATCH)).unwrap(); // so that there are tables
         drop(index);
         let is_table = |file: &PathBuf| file.parent().unwrap().ends_with("tables");
         let (tables, own): (Vec<_>, Vec<_>) = files(&path).into_iter().partition(is_table);

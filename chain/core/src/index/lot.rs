@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
-use std::ops::Range;
+use std::ops::{Range, RangeBounds};
 use std::sync::{Mutex, PoisonError};
 
 use foldhash::fast::RandomState;
@@ -15,6 +15,8 @@ use super::{Change, Entry, IndexOp, KeyRange, Space};
 
 /// What a key takes in memory besides its bytes and those of its value, about.
 const OVERHEAD_BYTES: usize = if cfg!(test) { 1 } else { size_of::<Row>() + 16 };
+/// Rows that one question puts in order; it looks at the others one by one. All of a full lot would take a tenth of a second.
+const ORDERED_AT_ONCE: usize = if cfg!(test) { 2 } else { 8_192 };
 
 /// The last change of each key of each space.
 #[derive(Debug, Default)]
@@ -30,7 +32,7 @@ struct OfSpace {
     /// Half of the hash of each key, so that the table grows without reading keys, and the number of its row.
     by_hash: HashTable<(u32, u32)>,
     hasher: RandomState,
-    /// The numbers of the first so many rows. Order is dear and seldom needed, so whoever needs it adds the others.
+    /// The numbers of the first so many rows. Order is dear and seldom needed, so whoever needs it adds some.
     by_key: Mutex<BTreeMap<Vec<u8>, usize>>,
 }
 
@@ -69,6 +71,22 @@ impl Lot {
         self.spaces[*space as usize].add(key, value.as_deref());
     }
 
+    /// Adds later changes. Those of a space that has none so far are not copied.
+    pub(super) fn append(&mut self, later: Self) {
+        for (space, later) in self.spaces.iter_mut().zip(later.spaces) {
+            if space.rows.is_empty() {
+                *space = later;
+            } else {
+                (0..later.rows.len()).for_each(|row| space.add(later.key(row), later.value(row)));
+            }
+        }
+    }
+
+    /// Whether it changes anything in a space.
+    pub(super) fn touches(&self, space: Space) -> bool {
+        !self.spaces[space as usize].rows.is_empty()
+    }
+
     /// What has become of a key, if anything: its value, or `None` where it was removed.
     pub(super) fn get(&self, space: Space, key: &[u8]) -> Option<Option<&[u8]>> {
         let space = &self.spaces[space as usize];
@@ -84,21 +102,31 @@ impl Lot {
     ) -> Option<Entry> {
         let space = &self.spaces[space as usize];
         let mut by_key = space.by_key.lock().unwrap_or_else(PoisonError::into_inner);
-        let missing = by_key.len()..space.rows.len();
-        by_key.extend(missing.map(|row| (space.key(row).to_vec(), row)));
-        let mut candidates = by_key.range(range).rev().filter(|(key, _)| counts(key));
-        candidates.find_map(|(key, &row)| Some((key.clone(), space.value(row)?.to_vec())))
+        let mut unordered = by_key.len()..space.rows.len();
+        by_key.extend(unordered.by_ref().take(ORDERED_AT_ONCE).map(|row| (space.key(row).to_vec(), row)));
+        let range = (range.0.as_ref().map(Vec::as_slice), range.1.as_ref().map(Vec::as_slice));
+        let entry = |row| Some((space.key(row), space.value(row)?)).filter(|(key, _)| counts(key));
+        let ordered = by_key.range::<[u8], _>(range).rev().find_map(|(_, &row)| entry(row));
+        let others = unordered.filter(|&row| RangeBounds::<[u8]>::contains(&range, space.key(row)));
+        others.filter_map(entry).chain(ordered).max().map(|(key, value)| (key.to_vec(), value.to_vec()))
+    }
+
+    /// The changes of a space, in no order.
+    pub(super) fn changes(&self, space: Space) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        let space = &self.spaces[space as usize];
+        (0..space.rows.len()).map(|row| (space.key(row), space.value(row)))
     }
 
     /// All changes, by space and key.
     pub(super) fn sorted(&self) -> impl Iterator<Item = Change<'_>> {
-        let mut changes = Vec::with_capacity(self.spaces.iter().map(|space| space.rows.len()).sum());
+        let mut rows = Vec::with_capacity(self.spaces.iter().map(|space| space.rows.len()).sum());
         for (name, space) in Space::ALL.into_iter().zip(&self.spaces) {
-            let start = changes.len();
-            changes.extend((0..space.rows.len()).map(|row| (name, space.key(row), space.value(row))));
-            changes[start..].sort_unstable_by_key(|&(_, key, _)| key);
+            rows.extend(space.sorted().map(|row| (name, row)));
         }
-        changes.into_iter()
+        rows.into_iter().map(|(name, row)| {
+            let space = &self.spaces[name as usize];
+            (name, space.key(row as usize), space.value(row as usize))
+        })
     }
 }
 
@@ -109,6 +137,22 @@ impl OfSpace {
 
     fn value(&self, row: usize) -> Option<&[u8]> {
         self.rows[row].value.clone().map(|value| &self.bytes[value])
+    }
+
+    /// The rows by their keys. Those lie all over megabytes, so their first bytes are sorted beside the rows, as numbers.
+    fn sorted(&self) -> impl Iterator<Item = u32> {
+        let head = |key: &[u8]| {
+            let mut head = [[0; 8]; 2];
+            head.as_flattened_mut().iter_mut().zip(key).for_each(|(place, &byte)| *place = byte);
+            head.map(u64::from_be_bytes).into()
+        };
+        let mut rows: Vec<((u64, u64), u32)> =
+            (0..self.rows.len()).map(|row| (head(self.key(row)), row as u32)).collect();
+        rows.sort_by_key(|&((high, low), _)| u128::from(high) << 64 | u128::from(low));
+        for alike in rows.chunk_by_mut(|a, b| a.0 == b.0) {
+            alike.sort_unstable_by_key(|&(_, row)| self.key(row as usize));
+        }
+        rows.into_iter().map(|(_, row)| row)
     }
 
     fn hash(&self, key: &[u8]) -> u32 {
@@ -145,4 +189,24 @@ impl OfSpace {
 /// The table looks at both ends of 64 bits.
 fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn keys_are_sorted_however_long_they_begin_alike(
+            keys in prop::collection::vec((0..20_usize, prop::collection::vec(0..3_u8, 0..4)), 0..50),
+        ) {
+            let mut keys: Vec<_> = keys.into_iter().map(|(alike, end)| [vec![1; alike], end].concat()).collect();
+            let lot = Lot::of(keys.iter().map(|key| IndexOp::delete(Space::State, key.clone())).collect());
+            keys.sort();
+            keys.dedup();
+            prop_assert_eq!(lot.sorted().map(|(_, key, _)| key).collect::<Vec<_>>(), keys);
+        }
+    }
 }

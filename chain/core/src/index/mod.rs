@@ -1,10 +1,11 @@
 //! The index: ordered key-value spaces that can always be rebuilt from the block log.
 //!
-//! Nothing here is the truth, so nothing here is synced to disk on a write. What is promised is atomicity: a
+//! Nothing here is the truth, so a write need not reach the disk. What is promised is atomicity: a
 //! batch is there entirely or not at all, and a batch is there only if all earlier ones are. A chain writes
 //! each block's effects together with its height as one batch, and reads off where the index stands.
 
 mod buffered;
+mod database;
 mod disk;
 mod lot;
 mod memory;
@@ -96,6 +97,9 @@ pub enum IndexError {
         /// Its length in bytes.
         got: usize,
     },
+    /// Changes that were said to be sorted are not.
+    #[error("changes of the index are not in the order of their keys")]
+    NotSorted,
     /// The files of the index are damaged. The index must be rebuilt.
     #[error("the index files are damaged: {0}")]
     Damaged(fjall::Error),
@@ -185,7 +189,7 @@ pub trait Index: Lookup {
         self.write(changes.map(op).collect())
     }
 
-    /// Removes all entries of all spaces.
+    /// Removes all entries of all spaces. Nobody else may use the index meanwhile, or still have its [`Entries`].
     ///
     /// # Errors
     /// A failure of the medium.

@@ -172,8 +172,9 @@ fn a_disk_that_is_full_at_the_start_is_named() {
 
 /// The files of a data directory that are of the chain, and not of the log that it is made from.
 fn files_of_the_chain(dir: &Path) -> Vec<PathBuf> {
-    let is_of_it =
-        |file: &PathBuf| ["blocks.log", "CLEAN", "index"].iter().any(|name| file.starts_with(dir.join(name)));
+    let is_of_it = |file: &PathBuf| {
+        ["blocks.log", "CLEAN", "REPLICATED", "index"].iter().any(|name| file.starts_with(dir.join(name)))
+    };
     files_below(dir).into_iter().filter(is_of_it).collect()
 }
 

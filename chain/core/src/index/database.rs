@@ -1,0 +1,226 @@
+//! The fjall database under the index on disk: one keyspace, and two ways into it.
+//!
+//! One keyspace, because fjall recovers each by itself: after a power loss one could be ahead of another, and a batch
+//! half there. Within a keyspace what is lost is a tail of whole batches, which the chain then replays from the block log.
+//!
+//! A short batch goes through the journal and the memtable, unsynced. A long one, being sorted, is written as the table
+//! that it would end up in. That takes a few syncs, and spares each entry the journal and its way down a skip list.
+
+use std::fs::{self, File};
+use std::io;
+use std::panic::{self, AssertUnwindSafe};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use fjall::config::{CompressionPolicy, PartitioningPolicy};
+use fjall::{
+    CompressionType, Iter, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch, PersistMode, Readable,
+    Slice,
+};
+
+use super::seal::{self, SealOnDrop, Verdict};
+use super::{IndexError, KeyRange};
+
+/// The directory of fjall's files, and its name while they are removed.
+const FILES: &str = "fjall";
+const DROPPED: &str = "dropped";
+
+/// Bytes of blocks of the index that are kept in memory.
+const CACHE_BYTES: u64 = 32 << 20;
+/// Bytes of short batches that are collected in memory before they become a table.
+const MEMTABLE_BYTES: u64 = 32 << 20;
+/// Bytes of journal before old parts are dropped: the least that fjall allows.
+const JOURNAL_BYTES: u64 = 64 << 20;
+/// Changes from which on a batch is long. Low in debug builds, so that the tests of other crates, with their crashes, take
+/// both ways.
+pub(super) const LONG_BATCH: usize = match (cfg!(test), cfg!(debug_assertions)) {
+    (true, _) => 6,
+    (_, true) => 60,
+    _ => 50_000,
+};
+/// New tables that may wait to be merged. From there on every batch goes through the journal, where fjall slows writers down.
+const MOST_UNMERGED_TABLES: usize = 16;
+/// Ends each long batch. At an opening fjall reads its journal from the newest entry in a table on, and merging leaves nothing
+/// of removals: what a batch of only those has removed would come back.
+const LAST_KEY: [u8; 1] = [0xff];
+/// What the system says of a disk that fails; the library has no name for it.
+const EIO: i32 = 5;
+
+/// A key, and its value unless it is removed.
+pub(super) type Stored = (Slice, Option<Slice>);
+
+pub(super) struct Database {
+    /// Whether a table could not be written. It may be on disk or not, so nothing is written after it.
+    is_poisoned: AtomicBool,
+    // Dropped in this order: the files are sealed when fjall is through with them.
+    entries: Keyspace,
+    db: fjall::Database,
+    _seal: SealOnDrop,
+}
+
+impl Database {
+    /// Opens the one in a directory, or makes an empty one.
+    pub(super) fn open(dir: &Path) -> Result<Self, IndexError> {
+        unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
+        let (files, seal) = (dir.join(FILES), dir.join("SEAL"));
+        match seal::check(&files, &seal).map_err(classify)? {
+            Verdict::Broken => return Err(IndexError::NotAsClosed),
+            Verdict::Intact => seal::remove(&seal).map_err(classify)?,
+            Verdict::Unsealed => {}
+        }
+        let database = fjall::Database::builder(&files)
+            .cache_size(CACHE_BYTES)
+            .max_journaling_size(JOURNAL_BYTES)
+            .worker_threads(1);
+        // After a crash there is no seal, and fjall trusts lengths in its journal: what it panics at is damage.
+        let opened = panic::catch_unwind(AssertUnwindSafe(|| database.open()));
+        let db = opened.unwrap_or(Err(fjall::Error::Unrecoverable)).map_err(classify)?;
+        let options = || {
+            KeyspaceCreateOptions::default()
+                .max_memtable_size(MEMTABLE_BYTES)
+                .data_block_compression_policy(CompressionPolicy::all(CompressionType::None))
+                // A whole filter or index may be too large for the cache, and would be read for every key.
+                .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+                .index_block_partitioning_policy(PartitioningPolicy::all(true))
+        };
+        let entries = db.keyspace("entries", options).map_err(classify)?;
+        Ok(Self { is_poisoned: AtomicBool::new(false), entries, db, _seal: SealOnDrop { files, seal } })
+    }
+
+    /// Removes what is in a directory, readable or not, and makes an empty one there.
+    pub(super) fn create_anew(dir: &Path) -> Result<Self, IndexError> {
+        // Half of the files might pass for a database, so first all of them go at once.
+        unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
+        unless_absent(
+            fs::rename(dir.join(FILES), dir.join(DROPPED)).and_then(|()| File::open(dir)?.sync_all()),
+        )?;
+        unless_absent(fs::remove_dir_all(dir))?;
+        Self::open(dir)
+    }
+
+    /// Whether it holds nothing, not even the trace of a removal.
+    pub(super) fn is_unused(&self) -> bool {
+        self.entries.approximate_len() == 0
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Slice>, IndexError> {
+        self.entries.get(key).map_err(classify)
+    }
+
+    /// The entries of a range as they are now.
+    pub(super) fn range(&self, range: KeyRange) -> Iter {
+        self.db.snapshot().range(&self.entries, range)
+    }
+
+    /// Makes all changes or none. Their keys ascend, and are below [`LAST_KEY`].
+    pub(super) fn write(
+        &self,
+        changes: impl Iterator<Item = Result<Stored, IndexError>>,
+    ) -> Result<(), IndexError> {
+        if self.is_poisoned.load(Ordering::Relaxed) {
+            return Err(classify(fjall::Error::Poisoned));
+        }
+        if changes.size_hint().0 >= LONG_BATCH && self.entries.l0_table_count() < MOST_UNMERGED_TABLES {
+            self.write_table(changes).inspect_err(|_| self.is_poisoned.store(true, Ordering::Relaxed))
+        } else {
+            self.write_journal(changes)
+        }
+    }
+
+    fn write_journal(
+        &self,
+        changes: impl Iterator<Item = Result<Stored, IndexError>>,
+    ) -> Result<(), IndexError> {
+        let batch = OwnedWriteBatch::with_capacity(self.db.clone(), changes.size_hint().0);
+        let mut batch = batch.durability(Some(PersistMode::Buffer));
+        for change in changes {
+            match change? {
+                (key, Some(value)) => batch.insert(&self.entries, key, value),
+                (key, None) => batch.remove(&self.entries, key),
+            }
+        }
+        batch.commit().map_err(classify)
+    }
+
+    fn write_table(
+        &self,
+        changes: impl Iterator<Item = Result<Stored, IndexError>>,
+    ) -> Result<(), IndexError> {
+        // The memtable has to become a table before this one. fjall would see to that, but without syncing its journal
+        // first, and without ever dropping old parts of that.
+        self.sync()?;
+        self.entries.rotate_memtable().map_err(classify)?;
+        let mut table = self.entries.start_ingestion().map_err(classify)?;
+        for change in changes {
+            let written = match change? {
+                (key, Some(value)) => table.write(key, value),
+                (key, None) => table.write_tombstone(key),
+            };
+            written.map_err(classify)?;
+        }
+        table.write(LAST_KEY, []).map_err(classify)?;
+        table.finish().map_err(classify)
+    }
+
+    /// Makes everything durable that was written so far.
+    pub(super) fn sync(&self) -> Result<(), IndexError> {
+        self.db.persist(PersistMode::SyncAll).map_err(|error| match classify(error) {
+            IndexError::Storage(error) => IndexError::Fsync(error),
+            other => other,
+        })
+    }
+}
+
+fn unless_absent(done: io::Result<()>) -> Result<(), IndexError> {
+    done.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(classify(error)) })
+}
+
+/// Tells what a rebuild cures from a full medium and from other failures.
+pub(super) fn classify(error: impl Into<fjall::Error>) -> IndexError {
+    use fjall::Error;
+    let error = error.into();
+    match &error {
+        Error::Io(io) | Error::Storage(LsmError::Io(io)) => match io.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => IndexError::NoSpace(error),
+            io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => {
+                IndexError::Damaged(error)
+            }
+            // A place in a file that no file has: it was read from the files.
+            io::ErrorKind::InvalidInput => IndexError::Damaged(error),
+            // A crash left some of its files when it was made, and it is about to make them again.
+            io::ErrorKind::AlreadyExists => IndexError::Damaged(error),
+            _ if io.raw_os_error() == Some(EIO) => IndexError::Fsync(error),
+            _ => IndexError::Storage(error),
+        },
+        Error::Poisoned | Error::KeyspaceDeleted | Error::Locked => IndexError::Storage(error),
+        _ => IndexError::Damaged(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_long_batch_has_removed_does_not_come_back_from_the_journal() {
+        let dir = tempfile::tempdir().unwrap();
+        let database = Database::open(dir.path()).unwrap();
+        database.write([Ok(([0].into(), Some([1].into())))].into_iter()).unwrap();
+        database.write((0..LONG_BATCH as u8).map(|key| Ok(([key].into(), None)))).unwrap();
+        database.entries.major_compact().unwrap();
+        drop(database);
+        assert_eq!(Database::open(dir.path()).unwrap().get(&[0]).unwrap(), None);
+    }
+
+    #[test]
+    fn what_only_damage_brings_about_is_cured_by_a_rebuild() {
+        const EINVAL: i32 = 22;
+        let rebuilds = |error: io::Error| classify(error).needs_rebuild();
+        assert!(rebuilds(io::Error::from_raw_os_error(EINVAL)));
+        assert!(rebuilds(io::ErrorKind::UnexpectedEof.into()));
+        for other in [io::ErrorKind::StorageFull, io::ErrorKind::PermissionDenied] {
+            assert!(!rebuilds(other.into()));
+        }
+        assert!(!rebuilds(io::Error::from_raw_os_error(EIO)));
+    }
+}
