@@ -7,7 +7,7 @@ use clap::Parser;
 use tensor_bench::cli::{Cli, run};
 use tensor_bench::error::BenchError;
 
-/// As in `tensorchain`, whose chain is measured here.
+/// It asks for huge pages, as `NumPy` does for the inputs of the peers.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use crate::client::{Client, Consistency, json_body};
 use crate::endpoint::with_query;
 use crate::error::ClientError;
-use crate::exchange::Request;
+use crate::request::Request;
 use crate::wire;
 
 /// How long a stream may pause.

@@ -9,11 +9,12 @@ use serde::de::DeserializeOwned;
 
 use crate::endpoint::{Endpoint, encoded, with_query};
 use crate::error::ClientError;
-use crate::exchange::{Answer, Exchange, Request};
+use crate::exchange::{Answer, Exchange};
+use crate::request::Request;
 use crate::session::Session;
 use crate::text::Data;
 use crate::watch::Watch;
-use crate::wire::{self, HEIGHT_HEADER, Problem, ProblemBody, ProblemDetail};
+use crate::wire::{self, Problem, ProblemBody, ProblemDetail};
 use crate::workspace::Workspace;
 
 /// How long a client tries.
@@ -150,9 +151,7 @@ impl Client {
         let target = with_query(&path, &[("at", at.map(|at| at.to_string())), consistency.param()]);
         match self.exchange.send(&Request::read(target)).await {
             Ok(answer) => {
-                let height =
-                    answer.headers.get(HEIGHT_HEADER).and_then(|height| height.to_str().ok()?.parse().ok());
-                let height = height.ok_or_else(|| self.unintelligible(&answer))?;
+                let height = answer.height.ok_or_else(|| self.unintelligible(&answer))?;
                 Ok(Found { value: Some(answer.body), height })
             }
             Err(ClientError::Refused(Problem::NoValue { height, .. })) => Ok(Found { value: None, height }),

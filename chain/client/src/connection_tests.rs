@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::connection::{Connection, Question};
+use crate::connection::Connection;
 use crate::endpoint::Endpoint;
 use crate::pool::Pool;
 
@@ -41,9 +41,7 @@ async fn heard(answer: &[u8], at_a_time: usize) -> io::Result<(Vec<u8>, bool)> {
         }
     };
     let asking = async {
-        let head = http::Request::get("/a").header("host", "h").body(()).unwrap();
-        let (mut body, mut bytes) =
-            (connection.ask(Question::new(head, &[])?).await?.into_body(), Vec::new());
+        let (mut body, mut bytes) = (connection.ask(ASKED.into()).await?, Vec::new());
         while body.read(&mut bytes).await? {}
         Ok((bytes, body.into_connection().is_some()))
     };
@@ -55,6 +53,8 @@ async fn an_answer_is_the_same_however_it_arrives() {
     for (answer, body, stays_open) in [
         (PLAIN, "hello", true),
         (CHUNKED, "hello", true),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\n\r\n1;a=b\r\nh\r\n0\r\nx: y\r\n\r\n", "h", true),
+        ("HTTP/1.1 200 OK\r\nConnection: x, Close\r\nContent-Length: 1\r\n\r\nh", "h", false),
         (&format!("HTTP/1.1 100 Continue\r\n\r\n{PLAIN}"), "hello", true),
         ("HTTP/1.1 204 No Content\r\n\r\n", "", true),
         ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", "", true),
@@ -79,6 +79,22 @@ async fn an_answer_that_is_cut_short_or_whose_head_has_no_end_is_none() {
     }
     let endless = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(1 << 20));
     assert_eq!(heard(endless.as_bytes(), 4_096).await.unwrap_err().kind(), ErrorKind::InvalidData);
+}
+
+#[tokio::test]
+async fn an_answer_whose_end_is_in_doubt_is_none() {
+    for rest in [
+        "content-length: 1\r\ncontent-length: 2\r\n\r\nhe",
+        "content-length: +1\r\n\r\nh",
+        "content-length: 18446744073709551616\r\n\r\n",
+        "content-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
+        "transfer-encoding: gzip\r\n\r\n",
+        "transfer-encoding: chunked\r\n\r\n\r\n\r\n",
+        "transfer-encoding: chunked\r\n\r\n1\r\nhel0\r\n\r\n",
+    ] {
+        let heard = heard(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes(), 7).await;
+        assert_eq!(heard.map_err(|error| error.kind()), Err(ErrorKind::InvalidData), "{rest:?}");
+    }
 }
 
 #[tokio::test]

@@ -10,16 +10,16 @@ use std::slice;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
-use http::{Method, Response, StatusCode};
+use http::StatusCode;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::client::ClientConfig;
-use crate::connection::{Body, Connection, Question};
+use crate::connection::{Body, Connection};
 use crate::endpoint::Endpoint;
 use crate::error::{AttemptError, ClientError};
 use crate::pool::Pool;
-use crate::wire::{CLIENT_ID_HEADER, Kind, Problem, ProblemBody, SEQUENCE_HEADER};
+use crate::request::Request;
+use crate::wire::{Kind, Problem, ProblemBody};
 
 /// Most bytes of an answer. The largest that a node gives is a block of 1 MiB with its text escaped.
 const MAX_ANSWER_BYTES: usize = 16 << 20;
@@ -30,73 +30,15 @@ pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// Longest pause between attempts.
 pub(crate) const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
-/// What is asked.
-#[derive(Debug, Clone)]
-pub(crate) struct Request {
-    pub(crate) method: Method,
-    pub(crate) target: String,
-    pub(crate) body: Vec<u8>,
-    pub(crate) content_type: Option<&'static str>,
-    /// Session and number of a write.
-    pub(crate) session: Option<(String, u64)>,
-    /// The admin token.
-    pub(crate) token: Option<String>,
-    /// Whether it changes nothing.
-    pub(crate) is_read: bool,
-    /// Whether each node is asked once: that one does not answer is what was to be known.
-    pub(crate) is_look: bool,
-    /// Whether a node has to read much of the chain, and does so even if nobody waits any more: it has [`SEARCH`].
-    pub(crate) is_search: bool,
-}
-
 /// A whole answer.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
+    /// Of the state that was read.
+    pub(crate) height: Option<u64>,
     pub(crate) body: Vec<u8>,
     /// Whether an attempt before this one may have done it as well.
     pub(crate) may_be_done_before: bool,
-}
-
-impl Request {
-    pub(crate) fn read(target: String) -> Self {
-        Self {
-            method: Method::GET,
-            target,
-            body: Vec::new(),
-            content_type: None,
-            session: None,
-            token: None,
-            is_read: true,
-            is_look: false,
-            is_search: false,
-        }
-    }
-
-    /// As it is sent to a node.
-    fn question(&self, to: &Endpoint) -> io::Result<Question> {
-        let mut head =
-            http::Request::builder().method(&self.method).uri(&self.target).header(HOST, to.authority());
-        if matches!(self.method, Method::PUT | Method::POST) {
-            head = head.header(CONTENT_LENGTH, self.body.len());
-        }
-        if let Some(content_type) = self.content_type {
-            head = head.header(CONTENT_TYPE, HeaderValue::from_static(content_type));
-        }
-        if let Some((client, sequence)) = &self.session {
-            head = head.header(CLIENT_ID_HEADER, client).header(SEQUENCE_HEADER, *sequence);
-        }
-        if let Some(token) = &self.token {
-            head = head.header(AUTHORIZATION, format!("Bearer {token}"));
-        }
-        Question::new(head.body(()).map_err(io::Error::other)?, &self.body)
-    }
-
-    /// Whether doing it twice is doing it once.
-    const fn is_repeatable(&self) -> bool {
-        self.is_read || self.session.is_some()
-    }
 }
 
 /// The nodes, and which of them is asked first.
@@ -159,8 +101,8 @@ impl Exchange {
         deadline: Instant,
     ) -> Result<Body, AttemptError> {
         let response = self.open(endpoint, request, deadline).await?;
-        match response.status().is_success() {
-            true => Ok(response.into_body()),
+        match response.head.status.is_success() {
+            true => Ok(response),
             false => Err(self.whole(endpoint, response, deadline).await?.problem(endpoint)),
         }
     }
@@ -183,7 +125,7 @@ impl Exchange {
         endpoint: &Endpoint,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Response<Body>, AttemptError> {
+    ) -> Result<Body, AttemptError> {
         let not_sent = |error: io::Error| AttemptError::NotConnected {
             endpoint: endpoint.to_string(),
             reason: error.to_string(),
@@ -193,12 +135,13 @@ impl Exchange {
             None => {
                 let within =
                     self.config.attempt_timeout.min(deadline.saturating_duration_since(Instant::now()));
-                let opened = timeout(within, Connection::open(endpoint, within)).await;
+                // Boxed: it is rare, and would be the largest part of every request's future.
+                let opened = Box::pin(timeout(within, Connection::open(endpoint, within))).await;
                 opened.unwrap_or_else(|late| Err(late.into())).map_err(not_sent)?
             }
         };
-        let question = request.question(endpoint).map_err(not_sent)?;
-        match timeout_at(deadline, connection.ask(question)).await {
+        let bytes = request.to_bytes(endpoint).map_err(not_sent)?;
+        match timeout_at(deadline, connection.ask(bytes)).await {
             Ok(response) => response.map_err(|error| broken(endpoint, error.to_string())),
             Err(_) => Err(broken(endpoint, "no answer in time".to_owned())),
         }
@@ -208,10 +151,10 @@ impl Exchange {
     async fn whole(
         &self,
         endpoint: &Endpoint,
-        response: Response<Body>,
+        mut coming: Body,
         deadline: Instant,
     ) -> Result<Answer, AttemptError> {
-        let ((head, mut coming), mut body) = (response.into_parts(), Vec::new());
+        let (head, mut body) = (coming.head, Vec::new());
         let reading = async {
             while coming.read(&mut body).await? {
                 if body.len() > MAX_ANSWER_BYTES {
@@ -227,7 +170,7 @@ impl Exchange {
         if let Some(connection) = coming.into_connection() {
             self.pool.keep(endpoint, connection);
         }
-        Ok(Answer { status: head.status, headers: head.headers, body, may_be_done_before: false })
+        Ok(Answer { status: head.status, height: head.height, body, may_be_done_before: false })
     }
 
     /// The node to ask first.

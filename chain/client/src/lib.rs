@@ -3,9 +3,6 @@
 //! Begin with [`Client`]. It follows the leader, tries other nodes, and sends a request again only where that is
 //! safe; every outcome is one of done, not done, and unknown ([`ClientError::is_unknown`]). In a [`Session`] writes
 //! are applied exactly once. What goes over the wire is in [`wire`], which the node uses as well.
-//!
-//! A program that collects what goes to the `log` crate should turn off the target `ureq_proto`: at level trace it shows
-//! requests and answers as they are, the admin token among them.
 #![forbid(unsafe_code)]
 
 pub mod blocking;
@@ -20,7 +17,9 @@ mod connection_tests;
 mod endpoint;
 mod error;
 mod exchange;
+mod framing;
 mod pool;
+mod request;
 mod session;
 mod watch;
 mod workspace;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::client::{self, Client};
 use crate::error::ClientError;
-use crate::exchange::Request;
+use crate::request::Request;
 use crate::wire::{self, Problem};
 
 /// A client's session. Share it between tasks: writes may be under way at the same time, up to about a thousand.

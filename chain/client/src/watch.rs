@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connection::Body;
 use crate::endpoint::{Endpoint, with_query};
 use crate::error::{AttemptError, ClientError};
-use crate::exchange::{Exchange, FIRST_PAUSE, LONGEST_PAUSE, Request};
+use crate::exchange::{Exchange, FIRST_PAUSE, LONGEST_PAUSE};
+use crate::request::Request;
 use crate::wire::{BlockSeen, Problem, ProblemBody};
 
 /// Most bytes of one event: the keys of a block of 1 MiB, escaped.

@@ -147,10 +147,13 @@ pub(crate) struct Summary {
 impl Summary {
     /// Of the changesets that stand, stamped by their proposer.
     pub(crate) fn of(rules: &Rules, stamp: Stamp, accepted: &[Changeset]) -> Result<Self, KernelError> {
-        let deltas =
-            accepted.iter().map(|changeset| rules.delta(changeset)).collect::<Result<Vec<_>, _>>()?;
-        let delta = DeltaSum::of(rules.params.embedding_dim.get(), deltas.iter().map(AsRef::as_ref))?;
-        Ok(Self { stamp, tx_root: tx_root(accepted), delta })
+        // One at a time, so that each is made in the memory that the one before has left.
+        let mut made = Ok(());
+        let deltas = accepted
+            .iter()
+            .map_while(|changeset| rules.delta(changeset).map_err(|error| made = Err(error)).ok());
+        let delta = DeltaSum::of(rules.params.embedding_dim.get(), deltas)?;
+        made.map(|()| Self { stamp, tx_root: tx_root(accepted), delta })
     }
 }
 

@@ -13,6 +13,8 @@ use std::num::NonZeroU32;
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::words::for_each_word;
+
 /// Components of an embedding unless the chain is configured otherwise.
 pub const DEFAULT_EMBEDDING_DIM: NonZeroU32 = NonZeroU32::new(128).unwrap();
 
@@ -104,7 +106,8 @@ impl OperationEncoder {
         }
         // Rounding to f32 and scaling by a power of two are the same on every machine.
         let scale = 1.0 / (1_u32 << UNIT_BITS) as f32;
-        let (buckets, values) = sum.into_iter().map(|(bucket, sum)| (bucket, sum as f32 * scale)).unzip();
+        let buckets = sum.iter().map(|&(bucket, _)| bucket).collect();
+        let values = sum.iter().map(|&(_, sum)| sum as f32 * scale).collect();
         DeltaVector::from_sparse(&SparseVec::new(self.dim(), buckets, values)?)
     }
 
@@ -192,58 +195,6 @@ impl Sums {
     }
 }
 
-/// Visits maximal runs of ASCII letters and digits and of non-ASCII bytes, which is where UTF-8 letters lie.
-fn for_each_word<'b>(bytes: &'b [u8], mut visit: impl FnMut(&'b [u8])) {
-    // Where the word begins that is not at its end.
-    let mut begun = None;
-    for (start, bytes_here) in (0..).step_by(64).zip(bytes.chunks(64)) {
-        let letters = letters(bytes_here);
-        // A bit for each byte that is a letter while the one before is none, or the other way round.
-        let mut edges = letters ^ (letters << 1 | u64::from(begun.is_some()));
-        while edges != 0 {
-            let edge = start + edges.trailing_zeros() as usize;
-            match begun.take() {
-                Some(begun) => visit(&bytes[begun..edge]),
-                None => begun = Some(edge),
-            }
-            edges &= edges - 1;
-        }
-    }
-    if let Some(begun) = begun {
-        visit(&bytes[begun..]);
-    }
-}
-
-/// A bit for each of at most 64 bytes that is a letter in this sense, the first the lowest.
-fn letters(bytes: &[u8]) -> u64 {
-    let (eights, last) = bytes.as_chunks();
-    let all = eights
-        .iter()
-        .enumerate()
-        .fold(0, |all, (number, &eight)| all | letters_of_eight(eight) << (8 * number));
-    let mut eight = [0; 8];
-    eight[..last.len()].copy_from_slice(last);
-    all | letters_of_eight(eight).checked_shl(8 * eights.len() as u32).unwrap_or(0)
-}
-
-const HIGH_BITS: u64 = u64::from_le_bytes([0x80; 8]);
-
-/// The same of eight bytes, all at once.
-const fn letters_of_eight(eight: [u8; 8]) -> u64 {
-    /// The high bit of each byte, of 7 bits, that is in a range: a sum carries into it from the range's ends on.
-    const fn within(bytes: u64, first: u8, last: u8) -> u64 {
-        let (from_first, above_last) = ([0x80 - first; 8], [0x7f - last; 8]);
-        bytes.wrapping_add(u64::from_le_bytes(from_first))
-            & !bytes.wrapping_add(u64::from_le_bytes(above_last))
-    }
-    let bytes = u64::from_le_bytes(eight);
-    let low = bytes & !HIGH_BITS;
-    let lower_case = low | u64::from_le_bytes([0x20; 8]);
-    let high = (bytes | within(low, b'0', b'9') | within(lower_case, b'a', b'z')) & HIGH_BITS;
-    // Brings the high bits together: bit 8 i + 7 goes to 56 + i, and no two meet on the way.
-    (high >> 7).wrapping_mul(0x0102_0408_1020_4080) >> 56
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -285,36 +236,6 @@ mod tests {
         assert!((norm(&encode(&[("k", long.as_bytes())])) - 1.0).abs() < 1e-3);
     }
 
-    #[test]
-    fn words_split_at_ascii_punctuation_and_keep_other_letters() {
-        assert_eq!(words("a-b:c  É1".as_bytes()), [b"a", b"b", b"c", "É1".as_bytes()]);
-        assert!(words(&[0, 1, 2]).is_empty());
-    }
-
-    fn words(bytes: &[u8]) -> Vec<&[u8]> {
-        let mut words = Vec::new();
-        for_each_word(bytes, |word| words.push(word));
-        words
-    }
-
-    fn is_letter(byte: u8) -> bool {
-        !byte.is_ascii() || byte.is_ascii_alphanumeric()
-    }
-
-    #[test]
-    fn letters_are_told_apart_in_every_place() {
-        for byte in 0..=u8::MAX {
-            for place in 0..8 {
-                for others in [0, 0x2f, 0x30, 0x7f, 0x80, 0xff] {
-                    let mut eight = [others; 8];
-                    eight[place] = byte;
-                    let expected = (0..8).map(|place| u64::from(is_letter(eight[place])) << place).sum();
-                    assert_eq!(letters_of_eight(eight), expected, "{eight:x?}");
-                }
-            }
-        }
-    }
-
     proptest! {
         #[test]
         fn each_operation_has_length_one_or_zero(
@@ -323,14 +244,6 @@ mod tests {
             let encoder = OperationEncoder::new(NonZeroU32::new(dim).unwrap());
             let length = norm(&encoder.encode([(key.as_str(), &value[..])]).unwrap());
             prop_assert!(length == 0.0 || (length - 1.0).abs() < 1e-2, "{length}");
-        }
-
-        #[test]
-        fn words_are_what_lies_between_separators(bytes in proptest::collection::vec(
-            prop_oneof![2 => any::<u8>(), 1 => Just(b' '), 9 => Just(b'a')], 0..200,
-        )) {
-            let between = bytes.split(|&byte| !is_letter(byte));
-            prop_assert_eq!(words(&bytes), between.filter(|word| !word.is_empty()).collect::<Vec<_>>());
         }
 
         #[test]

@@ -25,6 +25,7 @@ use crate::state::{Place, Value};
 use crate::state_tree::{StateProof, StateTree};
 use crate::store::{StoreError, TensorStore};
 use crate::transaction::Transaction;
+use crate::value_cache::ValueCache;
 
 /// Changesets of a block from which on its tree takes longer than waking the assistant.
 const ASSISTED_FROM: usize = 32;
@@ -45,6 +46,7 @@ pub(crate) struct Ledger {
     failure: Mutex<Option<ChainError>>,
     /// What everyone else sees: moves when a block and its effects can be read.
     tip: RwLock<Tip>,
+    values: ValueCache,
 }
 
 impl Ledger {
@@ -66,6 +68,7 @@ impl Ledger {
             next_in_line: Mutex::default(),
             failure: Mutex::default(),
             tip,
+            values: ValueCache::default(),
         }
     }
 
@@ -97,7 +100,7 @@ impl Ledger {
             return Err(ChainError::BlockNotFound(height));
         }
         // The present value, if that has not been written since.
-        let present = self.store.state()?.get(key)?;
+        let present = self.store.state()?.get_through(Some(&self.values), key)?;
         if let Some(entry) = present.filter(|entry| entry.place.height <= height) {
             return Ok(Some(entry.value));
         }

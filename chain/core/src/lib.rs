@@ -80,9 +80,11 @@ mod store;
 mod transaction;
 mod transaction_manager;
 mod validation;
+mod value_cache;
 mod vector_encoding;
 mod verifier;
 mod verify;
+mod words;
 mod workspace;
 
 pub use apply::ApplyError;

@@ -9,9 +9,10 @@ use crate::index::{Index, IndexOp, Lookup, Space};
 use crate::log::BlockBytes;
 use crate::store::StoreError;
 use crate::transaction::{Transaction, is_key};
+use crate::value_cache::ValueCache;
 
 /// Which operation: the block's height and the ordinal of the operation among all of its block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Place {
     pub(crate) height: Height,
     pub(crate) position: u32,
@@ -115,13 +116,28 @@ impl State<'_> {
 
     /// The entry of a key, if it is live.
     pub(crate) fn get(&self, key: &str) -> Result<Option<Entry>, StoreError> {
+        self.get_through(None, key)
+    }
+
+    /// As [`get`](Self::get); a value that only its block has comes from a cache, and goes there.
+    pub(crate) fn get_through(
+        &self,
+        cache: Option<&ValueCache>,
+        key: &str,
+    ) -> Result<Option<Entry>, StoreError> {
         let Some(bytes) = self.record(key)? else { return Ok(None) };
         let record = Record::from_bytes(&bytes);
         let record = record.map_err(|source| StoreError::State { key: key.to_owned(), source })?;
         let Record { place, is_vector, value } = record;
         let bytes = match value {
             Kept::Here(bytes) => bytes,
-            Kept::InBlock { range, crc } => self.read(key, place.height, range, crc)?,
+            Kept::InBlock { range, crc } => {
+                let read = || self.read(key, place.height, range, crc);
+                match cache {
+                    Some(cache) => cache.get_or(place, read)?,
+                    None => read()?,
+                }
+            }
         };
         Ok(Some(Entry { place, value: Value { is_vector, bytes } }))
     }

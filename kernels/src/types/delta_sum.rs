@@ -1,5 +1,6 @@
 //! The exact sum of many deltas.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use super::{DeltaVector, MIN_EXPONENT, SparseVec, check_indices};
@@ -32,7 +33,7 @@ impl DeltaSum {
     ///
     /// # Errors
     /// A delta of another dimension, or more than 2^31 deltas.
-    pub fn of<'v>(dim: u32, deltas: impl IntoIterator<Item = &'v DeltaVector>) -> Result<Self, KernelError> {
+    pub fn of(dim: u32, deltas: impl IntoIterator<Item: Borrow<DeltaVector>>) -> Result<Self, KernelError> {
         let (indices, components) = if dim <= MOST_ACCUMULATORS {
             let mut sum = vec![0_i128; dim as usize];
             // Every index is below the dimension.
@@ -49,13 +50,14 @@ impl DeltaSum {
     }
 
     /// Gives each component of each delta to `add`, in units of 2^-64.
-    fn add_up<'v>(
+    fn add_up(
         dim: u32,
-        deltas: impl IntoIterator<Item = &'v DeltaVector>,
+        deltas: impl IntoIterator<Item: Borrow<DeltaVector>>,
         mut add: impl FnMut(u32, i128),
     ) -> Result<(), KernelError> {
         const MOST_DELTAS: usize = 1 << 31;
         for (count, delta) in deltas.into_iter().enumerate() {
+            let delta = delta.borrow();
             if delta.dim() != dim {
                 let (got, expected) = (delta.dim() as usize, dim as usize);
                 return Err(KernelError::DimensionMismatch { got, expected });

@@ -2,7 +2,7 @@
 //! a handler runs.
 
 use std::borrow::Cow;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use axum::extract::rejection::QueryRejection;
@@ -49,7 +49,9 @@ pub(super) fn check_host<B>(request: &Request<B>, advertised: Option<&str>) -> R
             || advertised.and_then(name_of).is_some_and(|own| own == name)
     };
     let expected = "expected a loopback address, localhost or the node's advertised address";
-    if !host.to_str().ok().and_then(name_of).is_some_and(&is_own) {
+    // Most requests name an address and a port, which is quickly seen.
+    let is_loopback = |host: &str| host.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
+    if !host.to_str().is_ok_and(|host| is_loopback(host) || name_of(host).is_some_and(&is_own)) {
         return Err(invalid("host", expected));
     }
     let Some(origin) = request.headers().get(ORIGIN) else { return Ok(()) };
