@@ -48,7 +48,7 @@ impl Bug {
         }
     }
 
-    /// What it is found by.
+    /// What it has to be found by.
     pub const fn signs(self) -> &'static [&'static str] {
         match self {
             Self::SkippedSync => &["CommittedOnQuorum"],

@@ -8,12 +8,11 @@ use std::fs::{self, OpenOptions};
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tensor_chain::index::{
-    BufferedIndex, Entries, Entry, Index, IndexError, IndexOp, Lookup, MemoryIndex, Space, Visit,
-};
+use tensor_chain::index::{Entries, Entry, Index, IndexError, IndexOp, Lookup, MemoryIndex, Space, Visit};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
 use tensor_cluster::simulation::{Disk, LogMark};
 
@@ -21,6 +20,8 @@ use crate::random::Random;
 
 /// Milliseconds that a sync takes on a sound disk.
 pub const SYNC_MS: Range<u64> = 1..4;
+/// The file in which a node notes how much of its block log it has synced: it begins with that length.
+const SYNCED_NOTE: &str = "REPLICATED";
 
 /// What the disk does wrong, to see it found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub enum DiskBug {
 pub struct SimulatedDisk {
     dir: PathBuf,
     bug: Option<DiskBug>,
+    /// The one thread of its run.
+    thread: ThreadId,
     state: Arc<Mutex<State>>,
     /// Syncs take turns.
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -51,11 +54,15 @@ struct State {
     random: u64,
     written: Extent,
     durable: Extent,
+    /// Bytes of the block log that have outlasted a crash.
     blocks: u64,
+    /// [`SYNCED_NOTE`] as it was when the power went.
+    note: Vec<u8>,
     live: Arc<MemoryIndex>,
     kept: MemoryIndex,
-    pending: Vec<Change>,
+    pending: Vec<Vec<IndexOp>>,
     deletions: u64,
+    has_met_another_thread: bool,
 }
 
 /// How far the Raft log goes.
@@ -69,12 +76,6 @@ struct Extent {
     start: Option<PathBuf>,
 }
 
-#[derive(Debug, Clone)]
-enum Change {
-    Write(Vec<IndexOp>),
-    Clear,
-}
-
 impl SimulatedDisk {
     pub fn new(dir: &Path, random: u64, bug: Option<DiskBug>) -> Self {
         let state = State {
@@ -84,13 +85,15 @@ impl SimulatedDisk {
             written: Extent::default(),
             durable: Extent::default(),
             blocks: 0,
+            note: Vec::new(),
             live: Arc::default(),
             kept: MemoryIndex::new(),
             pending: Vec::new(),
             deletions: 0,
+            has_met_another_thread: false,
         };
         let (state, turn) = (Arc::new(Mutex::new(state)), Arc::default());
-        Self { dir: dir.to_owned(), bug, state, turn }
+        Self { dir: dir.to_owned(), bug, thread: thread::current().id(), state, turn }
     }
 
     pub fn set_sync_ms(&self, sync_ms: Range<u64>) {
@@ -106,9 +109,22 @@ impl SimulatedDisk {
         self.state().durable.mark
     }
 
+    /// Whether a thread has used it whose turns the seed does not decide.
+    pub fn has_met_another_thread(&self) -> bool {
+        self.state().has_met_another_thread
+    }
+
     /// From here on nothing reaches the disk.
     pub fn power_off(&self) {
-        self.state().life += 1;
+        let mut state = self.state();
+        state.life += 1;
+        state.note = fs::read(self.dir.join(SYNCED_NOTE)).unwrap();
+    }
+
+    /// The machine is off, and its index is deleted.
+    pub fn lose_index(&self) {
+        let mut state = self.state();
+        (state.live, state.kept, state.pending) = Default::default();
     }
 
     /// The machine is off and nobody has the files open: what was not synced is lost, or a part of it. Returns what
@@ -119,9 +135,12 @@ impl SimulatedDisk {
         let is_synced = self.raft_log_start() != state.durable.start;
         let log = self.raft_log().filter(|_| !is_synced);
         let log = log.map_or(0, |file| cut(&file, state.durable.bytes, random));
+        // A replica that is dropped syncs its blocks, which one without power cannot.
+        fs::write(self.dir.join(SYNCED_NOTE), &state.note).unwrap();
         let file = self.dir.join(LOG_FILE_NAME);
         let blocks = if file.exists() && !self.dir.join("CLEAN").exists() {
-            let floor = state.blocks.max(end_of_genesis(&self.dir));
+            let synced = u64::from_le_bytes(*state.note.first_chunk().unwrap());
+            let floor = state.blocks.max(synced).max(end_of_genesis(&self.dir));
             cut(&file, floor, random)
         } else {
             0
@@ -129,9 +148,7 @@ impl SimulatedDisk {
         let pending = std::mem::take(&mut state.pending);
         let kept = random.of(0..pending.len() as u64 + 1) as usize;
         let lost = pending.len() - kept;
-        for change in pending.into_iter().take(kept) {
-            apply(&state.kept, change);
-        }
+        pending.into_iter().take(kept).for_each(|ops| state.kept.write(ops).unwrap());
         state.live = Arc::new(copy(&state.kept));
         state.durable.bytes = self.raft_log().map_or(0, |file| len(&file));
         state.durable.start = self.raft_log_start();
@@ -157,15 +174,16 @@ impl SimulatedDisk {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.has_met_another_thread |= thread::current().id() != self.thread;
+        state
     }
 }
 
 impl Disk for SimulatedDisk {
     fn index(&self) -> Box<dyn Index> {
         let state = self.state();
-        let index = SimulatedIndex { disk: self.clone(), life: state.life, live: Arc::clone(&state.live) };
-        Box::new(BufferedIndex::new(index))
+        Box::new(SimulatedIndex { disk: self.clone(), life: state.life, live: Arc::clone(&state.live) })
     }
 
     fn log_opened(&self, mark: LogMark) {
@@ -216,14 +234,6 @@ struct SimulatedIndex {
 }
 
 impl SimulatedIndex {
-    fn change(&self, change: Change) {
-        let mut state = self.disk.state();
-        if state.life == self.life {
-            apply(&self.live, change.clone());
-            state.pending.push(change);
-        }
-    }
-
     fn loses(&self, op: &IndexOp) -> bool {
         let deletion = op.space == Space::State && op.value.is_none();
         if !deletion || self.disk.bug != Some(DiskBug::LosesDeletions) {
@@ -265,32 +275,25 @@ impl Index for SimulatedIndex {
 
     fn write(&self, mut ops: Vec<IndexOp>) -> Result<(), IndexError> {
         ops.retain(|op| !self.loses(op));
-        self.change(Change::Write(ops));
-        Ok(())
-    }
-
-    fn clear(&self) -> Result<(), IndexError> {
-        self.change(Change::Clear);
-        Ok(())
-    }
-
-    /// The block log has just been synced whenever this is called.
-    fn flush(&self) -> Result<(), IndexError> {
-        let blocks = len(&self.disk.dir.join(LOG_FILE_NAME));
         let mut state = self.disk.state();
         if state.life == self.life {
-            state.blocks = blocks;
-            let pending = std::mem::take(&mut state.pending);
-            pending.into_iter().for_each(|change| apply(&state.kept, change));
+            self.live.write(ops.clone())?;
+            state.pending.push(ops);
         }
         Ok(())
     }
-}
 
-fn apply(index: &MemoryIndex, change: Change) {
-    match change {
-        Change::Write(ops) => index.write(ops).unwrap(),
-        Change::Clear => index.clear().unwrap(),
+    /// Asked only of an index that is damaged or ahead of its blocks.
+    fn clear(&self) -> Result<(), IndexError> {
+        panic!("IndexFitsBlocks: a crash has left an index that is of no use");
+    }
+
+    fn flush(&self) -> Result<(), IndexError> {
+        let mut state = self.disk.state();
+        if state.life == self.life {
+            std::mem::take(&mut state.pending).into_iter().try_for_each(|ops| state.kept.write(ops))?;
+        }
+        Ok(())
     }
 }
 

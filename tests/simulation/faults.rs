@@ -13,6 +13,8 @@ pub enum Event {
     Cut(Vec<(usize, usize)>),
     Heal,
     Crash(usize),
+    /// The index of a machine that is off is deleted.
+    LoseIndex(usize),
     /// Is shut down in good order.
     Stop(usize),
     Start(usize),
@@ -39,6 +41,7 @@ enum Kind {
     Bridge,
     Crash,
     CrashMany,
+    LoseIndex,
     Stop,
     Pause,
     Clock,
@@ -47,13 +50,14 @@ enum Kind {
     Reset,
 }
 
-const KINDS: [Kind; 12] = [
+const KINDS: [Kind; 13] = [
     Kind::Split,
     Kind::Isolate,
     Kind::OneWay,
     Kind::Bridge,
     Kind::Crash,
     Kind::CrashMany,
+    Kind::LoseIndex,
     Kind::Stop,
     Kind::Pause,
     Kind::Clock,
@@ -127,6 +131,9 @@ impl Faults {
                 let crash = victims.iter().map(|&victim| Event::Crash(victim)).collect();
                 (crash, victims.into_iter().map(Event::Start).collect())
             }
+            Kind::LoseIndex => {
+                (vec![Event::Crash(victim), Event::LoseIndex(victim)], vec![Event::Start(victim)])
+            }
             Kind::Stop => (vec![Event::Stop(victim)], vec![Event::Start(victim)]),
             Kind::Pause => (vec![Event::Pause(victim)], vec![Event::Resume(victim)]),
             Kind::Clock => {
@@ -154,6 +161,7 @@ impl Event {
         match self {
             Self::Cut(_) => Some("partition"),
             Self::Crash(_) => Some("crash"),
+            Self::LoseIndex(_) => Some("lost index"),
             Self::Stop(_) => Some("shutdown"),
             Self::Pause(_) => Some("pause"),
             Self::Clock(..) => Some("clock step"),

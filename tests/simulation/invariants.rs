@@ -62,6 +62,12 @@ impl Invariants {
 
     pub fn check(&mut self, machines: &[Machine], network: &Network) -> Result<(), Violation> {
         for machine in machines {
+            if machine.disk.has_met_another_thread() {
+                return Err(format!(
+                    "Determinism: another thread has used the disk of machine {}",
+                    machine.place
+                ));
+            }
             self.check_votes(machine)?;
             if machine.disk.is_slow() {
                 self.nodes.entry(machine.place).or_default().slow = Some(network.now());

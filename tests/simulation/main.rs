@@ -2,8 +2,8 @@
 //! disk substituted, and nothing else.
 //!
 //! A run is a function of its seed. A tick is a millisecond of virtual time; each run has 10,000 of them with faults:
-//! partitions, lost, late and doubled messages, crashes that lose what was not synced, pauses, stepping clocks, slow
-//! disks; and meanwhile members come and go, the leader hands over, snapshots are made and logs purged. After every
+//! partitions, lost, late and doubled messages, crashes that lose what was not synced or the whole index, pauses, stepping
+//! clocks, slow disks; and meanwhile members come and go, the leader hands over, snapshots are made and logs purged. After every
 //! tick `invariants.rs` looks at all nodes; at the end, when the faults are over, `world.rs` judges what clients were told.
 //!
 //! ```text
@@ -98,6 +98,7 @@ fn fresh_seeds_hold_every_invariant() {
         let wanted = [
             "partition",
             "crash",
+            "lost index",
             "shutdown",
             "pause",
             "clock step",
@@ -131,24 +132,25 @@ fn a_leader_with_a_slow_disk_hands_over_once_and_where_all_are_slow_nobody_does(
     }
 }
 
-/// Found in each planted bug, by whom it has to be found, and in how many seeds.
+/// Each by one of its signs, within its number of seeds. A bug has other effects too, such as a node that does not start
+/// again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
 #[test]
 fn planted_bugs_are_found() {
     for bug in Bug::ALL {
         let first = number("SIM_SEED").unwrap_or_else(fresh);
-        let found = (0..bug.seeds()).find_map(|n| {
+        let is_found = (0..bug.seeds()).any(|n| {
             let seed = first.wrapping_add(n);
-            world::run(seed, Some(bug)).err().map(|violation| (n + 1, seed, violation))
+            let Err(violation) = world::run(seed, Some(bug)) else { return false };
+            let why = violation.lines().find(|line| line.starts_with("seed ")).unwrap_or_default();
+            let is_sign = bug.signs().iter().any(|sign| why.contains(sign));
+            let what = if is_sign { "found" } else { "another effect" };
+            eprintln!("{bug:?}: {what} in the {}. of the seeds tried: {why}", n + 1);
+            if !is_sign && let Err(violation) = world::run(seed, None) {
+                panic!("without {bug:?} too:\n{violation}\nreproduce: {}", reproduce(seed));
+            }
+            is_sign
         });
-        let Some((tried, seed, violation)) = found else {
-            panic!("{bug:?} was not found in {} seeds from {first}", bug.seeds());
-        };
-        let why = violation.lines().find(|line| line.starts_with("seed ")).unwrap_or_default();
-        eprintln!("{bug:?}: found in seed {seed}, the {tried}. of those tried: {why}");
-        assert!(
-            bug.signs().iter().any(|sign| why.contains(sign)),
-            "{bug:?} was found for another reason: {why}"
-        );
+        assert!(is_found, "{bug:?} was not found by {:?} in {} seeds from {first}", bug.signs(), bug.seeds());
     }
 }
 

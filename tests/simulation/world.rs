@@ -246,6 +246,10 @@ impl World {
                 }
                 runs
             }
+            Event::LoseIndex(place) => {
+                self.machines[place].disk.lose_index();
+                true
+            }
             Event::Stop(place) => {
                 let runs = self.machines[place].running.is_some();
                 self.machines[place].stop()?;

@@ -29,13 +29,15 @@ const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
 
 /// An [`Index`] over another one.
 #[derive(Debug)]
-pub struct BufferedIndex<I: Index + 'static> {
+pub(crate) struct BufferedIndex<I: Index + 'static> {
     below: Arc<I>,
     /// Not held while the index below writes them: who reads or writes meanwhile does not wait for the disk.
     pending: RwLock<Pending>,
     /// Whether the courier has the older changes. Held by whoever hands changes on; taken before `pending`.
     on_their_way: Mutex<bool>,
     courier: Option<Courier>,
+    /// See [`LOT_AGE`].
+    lot_age: Duration,
 }
 
 /// Changes that the index below need not have yet, the newest first.
@@ -89,12 +91,12 @@ impl Courier {
 
 impl Pending {
     /// Whether the newest changes are to be handed on. The older ones are shared for as long as somebody writes them.
-    fn is_due(&self) -> bool {
+    fn is_due(&self, lot_age: Duration) -> bool {
         let is_courier_free = Arc::strong_count(&self.older) == 1;
         // The state tree is saved when enough has happened that would have to be done again after a crash.
         let is_worth_it = self.newest.bytes() >= LOT_BYTES
             || self.newest.touches(Space::Tree)
-            || self.since.is_some_and(|since| since.elapsed() >= LOT_AGE);
+            || self.since.is_some_and(|since| since.elapsed() >= lot_age);
         is_courier_free && is_worth_it || self.newest.bytes() >= MOST_BYTES
     }
 
@@ -112,11 +114,16 @@ impl Pending {
 
 impl<I: Index + 'static> BufferedIndex<I> {
     /// Collects the writes to an index.
-    #[must_use]
-    pub fn new(below: I) -> Self {
-        let below = Arc::new(below);
-        let courier = Courier::start(Arc::clone(&below));
-        Self { below, pending: RwLock::default(), on_their_way: Mutex::default(), courier }
+    pub(crate) fn new(below: I) -> Self {
+        let mut index = Self::deterministic(below);
+        (index.courier, index.lot_age) = (Courier::start(Arc::clone(&index.below)), LOT_AGE);
+        index
+    }
+
+    /// One in which the writes alone decide when the index below gets what: their writer hands them on, and they never age.
+    pub(crate) fn deterministic(below: I) -> Self {
+        let (below, pending, on_their_way) = (Arc::new(below), RwLock::default(), Mutex::default());
+        Self { below, pending, on_their_way, courier: None, lot_age: Duration::MAX }
     }
 
     // Nothing that can panic runs under the write lock, so a poisoned lock says nothing about the maps.
@@ -233,7 +240,7 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
             ops.iter().for_each(|op| pending.newest.add(op));
         }
         pending.since.get_or_insert_with(Instant::now);
-        if !pending.is_due() {
+        if !pending.is_due(self.lot_age) {
             return Ok(());
         }
         drop(pending);
@@ -409,6 +416,18 @@ mod tests {
             assert_eq!(index.read().newest.bytes(), 0);
             index.flush().unwrap();
         }
+    }
+
+    #[test]
+    fn a_deterministic_one_keeps_old_changes_and_has_handed_on_when_the_write_returns() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::deterministic(Arc::clone(&probe));
+        index.write(vec![put(b"a", 1)]).unwrap();
+        *index.modify().since.as_mut().unwrap() -= LOT_AGE;
+        index.write(vec![put(b"b", 1)]).unwrap();
+        assert_eq!(last_key(&probe), None);
+        index.write(vec![put(b"c", LOT_BYTES)]).unwrap();
+        assert_eq!(last_key(&probe), Some(b"c".to_vec()));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, ControlFlow};
 
-pub use buffered::BufferedIndex;
+pub(crate) use buffered::BufferedIndex;
 pub use disk::DiskIndex;
 pub use memory::MemoryIndex;
 

@@ -14,18 +14,18 @@ pub(super) type Log = Arc<OnceLock<Box<dyn BlockLog>>>;
 
 /// An index that is written after its log has been synced.
 #[derive(Debug)]
-pub(super) struct BehindLog<I> {
-    pub(super) index: I,
+pub(super) struct BehindLog {
+    pub(super) index: Box<dyn Index>,
     pub(super) log: Log,
 }
 
-impl<I> BehindLog<I> {
+impl BehindLog {
     fn sync_log(&self) -> Result<(), IndexError> {
         self.log.get().map_or(Ok(()), |log| log.sync()).map_err(IndexError::of_log)
     }
 }
 
-impl<I: Index> Lookup for BehindLog<I> {
+impl Lookup for BehindLog {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         self.index.get(space, key)
     }
@@ -35,7 +35,7 @@ impl<I: Index> Lookup for BehindLog<I> {
     }
 }
 
-impl<I: Index> Index for BehindLog<I> {
+impl Index for BehindLog {
     fn scan(
         &self,
         space: Space,
@@ -82,7 +82,7 @@ mod tests {
         synced::write(dir.path(), 0).unwrap();
         let log = FileLog::create(dir.path(), &[]).unwrap();
         let log: Log = Arc::new(OnceLock::from(Box::new(log) as Box<dyn BlockLog>));
-        let index = BehindLog { index: MemoryIndex::new(), log: Arc::clone(&log) };
+        let index = BehindLog { index: Box::new(MemoryIndex::new()), log: Arc::clone(&log) };
         let synced = || synced::read(dir.path()).unwrap().unwrap();
         let op = || IndexOp::put(Space::Meta, vec![1], vec![2]);
         for height in 0..2 {

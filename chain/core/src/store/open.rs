@@ -36,20 +36,23 @@ impl TensorStore {
         Self::open_in(replicated_dir(dir)?, true)
     }
 
-    /// As [`open_replicated`](Self::open_replicated), over an index that the caller keeps from one opening to the
-    /// next instead of the one in the directory.
+    /// As [`open_replicated`](Self::open_replicated), for simulations: over an index that the caller keeps from one opening to
+    /// the next instead of the one in the directory. It is written as that one is, many blocks at a time and after they have
+    /// been synced, but no other thread and no clock has a say in when.
     ///
     /// # Errors
     /// As [`open_replicated`](Self::open_replicated).
     pub fn open_replicated_over(dir: impl AsRef<Path>, index: Box<dyn Index>) -> Result<Self, StoreError> {
-        Self::open_over(replicated_dir(dir)?, true, |_, _| Ok(index))
+        Self::open_over(replicated_dir(dir)?, true, |_, log| {
+            Ok(Box::new(BufferedIndex::deterministic(BehindLog { index, log })))
+        })
     }
 
     fn open_in(dir: DataDir, is_led: bool) -> Result<Self, StoreError> {
         Self::open_over(dir, is_led, |dir, log| {
             let index = open_index(dir)?;
             Ok(match is_led {
-                true => Box::new(BufferedIndex::new(BehindLog { index, log })),
+                true => Box::new(BufferedIndex::new(BehindLog { index: Box::new(index), log })),
                 false => Box::new(BufferedIndex::new(index)),
             })
         })
