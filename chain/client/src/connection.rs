@@ -6,6 +6,7 @@
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
+use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
@@ -32,11 +33,15 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Tries the addresses of a host in turn, each for its share of the time: one of them may swallow what is sent to it.
     pub(crate) async fn open(endpoint: &Endpoint, within: Duration) -> io::Result<Self> {
         let addresses: Vec<_> = lookup_host(endpoint.host_and_port()).await?.collect();
+        Self::to_any(&addresses, within).await
+    }
+
+    /// Tries the addresses of a host in turn, each for its share of the time: one of them may swallow what is sent to it.
+    pub(crate) async fn to_any(addresses: &[SocketAddr], within: Duration) -> io::Result<Self> {
         let mut stream = Err(ErrorKind::AddrNotAvailable.into());
-        for address in &addresses {
+        for address in addresses {
             let connected = timeout(within / addresses.len() as u32, TcpStream::connect(address)).await;
             stream = connected.unwrap_or_else(|late| Err(late.into()));
             if stream.is_ok() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
@@ -46,6 +46,23 @@ async fn heard(answer: &[u8], at_a_time: usize) -> io::Result<(Vec<u8>, bool)> {
         Ok((bytes, body.into_connection().is_some()))
     };
     tokio::join!(timeout(DEADLINE, asking), answering).0.unwrap()
+}
+
+#[tokio::test]
+async fn a_host_is_reached_behind_an_address_that_refuses_and_one_that_says_nothing() {
+    let [refusing, silent, node] = [(); 3].map(|()| TcpSocket::new_v4().unwrap());
+    let addresses = [&refusing, &silent, &node].map(|socket| {
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket.local_addr().unwrap()
+    });
+    // Linux does not answer while the queue of a listener is full.
+    let (_silent, node) = (silent.listen(0).unwrap(), node.listen(1).unwrap());
+    let _queued = TcpStream::connect(addresses[1]).await.unwrap();
+    let reached = async {
+        let _connection = Connection::to_any(&addresses, Duration::from_secs(3)).await.unwrap();
+        node.accept().await.unwrap();
+    };
+    timeout(DEADLINE, reached).await.unwrap();
 }
 
 #[tokio::test]

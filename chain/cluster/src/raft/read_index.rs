@@ -62,20 +62,16 @@ impl Confirmations {
         let read = position(read.log_id());
         let since = Sent { term: read.term, number };
         let metrics = raft.metrics();
-        let outcome = || {
+        let is_confirmed = || {
             let seen = metrics.borrow_watched();
-            // The voters of a later leader's log say nothing of this one's quorum.
-            if seen.current_term > read.term {
-                return Some(Err(ReadError::NotLeader { leader: None }));
-            }
             let voters = seen.membership_config.membership().get_joint_config();
-            self.is_quorum(seen.id, voters, since).then_some(Ok(read.index))
+            self.confirm(seen.id, seen.current_term, voters, since)
         };
         let decided = async {
             loop {
                 let arrived = self.arrived.notified();
-                if let Some(outcome) = outcome() {
-                    return outcome;
+                if is_confirmed()? {
+                    return Ok(read.index);
                 }
                 arrived.await;
             }
@@ -83,12 +79,23 @@ impl Confirmations {
         timeout(self.patience, decided).await.unwrap_or(Err(ReadError::NoQuorum))
     }
 
-    /// Whether a majority of each set of voters has followed the leader since a request, in the term of that.
-    fn is_quorum(&self, leader: RaftNode, voters: &[BTreeSet<RaftNode>], since: Sent) -> bool {
+    /// Whether a majority of each set of voters has followed the leader since a request, in the term of that. `term` and
+    /// `voters` are those that it knows now.
+    fn confirm(
+        &self,
+        leader: RaftNode,
+        term: u64,
+        voters: &[BTreeSet<RaftNode>],
+        since: Sent,
+    ) -> Result<bool, ReadError> {
+        // The voters of a later leader's log say nothing of this one's quorum.
+        if term > since.term {
+            return Err(ReadError::NotLeader { leader: None });
+        }
         let followed = self.lock();
         let is_new = |last: &Sent| last.term == since.term && last.number >= since.number;
         let confirms = |node: &&RaftNode| **node == leader || followed.get(node).is_some_and(is_new);
-        !voters.is_empty() && voters.iter().all(|set| 2 * set.iter().filter(confirms).count() > set.len())
+        Ok(!voters.is_empty() && voters.iter().all(|set| 2 * set.iter().filter(confirms).count() > set.len()))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<RaftNode, Sent>> {
@@ -119,11 +126,24 @@ mod tests {
         let [before, since, of_later_term] = [7, 7, 8].map(|term| confirmations.sending(term));
         for (node, sent) in [(old, since), (learner, since), (new, before), (coming, of_later_term)] {
             confirmations.followed(node, sent);
-            assert!(!confirmations.is_quorum(leader, &joint, since), "{node:?}");
+            assert!(!confirmations.confirm(leader, 7, &joint, since).unwrap(), "{node:?}");
         }
         confirmations.followed(new, since);
         confirmations.followed(new, before); // on another stream, and late
-        assert!(confirmations.is_quorum(leader, &joint, since));
-        assert!(!confirmations.is_quorum(leader, &[BTreeSet::from([new, coming])], since));
+        assert!(confirmations.confirm(leader, 7, &joint, since).unwrap());
+        assert!(!confirmations.confirm(leader, 7, &[BTreeSet::from([new, coming])], since).unwrap());
+    }
+
+    #[test]
+    fn a_read_that_outlasts_its_term_is_not_confirmed_by_the_voters_of_a_later_one() {
+        let [leader, follower, third, fourth, fifth] = [0, 1, 2, 3, 4].map(|n| RaftNode([n; 32]));
+        let confirmations = Confirmations::new(Duration::ZERO);
+        let since = confirmations.sending(7);
+        confirmations.followed(follower, since);
+        let of_five = [BTreeSet::from([leader, follower, third, fourth, fifth])];
+        assert!(!confirmations.confirm(leader, 7, &of_five, since).unwrap());
+        // The other three have chosen a leader, which has taken writes and removed two of them.
+        let outcome = confirmations.confirm(leader, 8, &[BTreeSet::from([leader, follower, third])], since);
+        assert!(matches!(outcome, Err(ReadError::NotLeader { .. })), "{outcome:?}");
     }
 }

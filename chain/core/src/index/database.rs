@@ -24,6 +24,8 @@ use super::{IndexError, KeyRange};
 /// The directory of fjall's files, and its name while they are removed.
 const FILES: &str = "fjall";
 const DROPPED: &str = "dropped";
+/// The file beside it with their [checksums](seal).
+const SEAL: &str = "SEAL";
 
 /// Bytes of blocks of the index that are kept in memory.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -62,7 +64,7 @@ impl Database {
     /// Opens the one in a directory, or makes an empty one.
     pub(super) fn open(dir: &Path) -> Result<Self, IndexError> {
         unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
-        let (files, seal) = (dir.join(FILES), dir.join("SEAL"));
+        let (files, seal) = (dir.join(FILES), dir.join(SEAL));
         match seal::check(&files, &seal).map_err(classify)? {
             Verdict::Broken => return Err(IndexError::NotAsClosed),
             Verdict::Intact => seal::remove(&seal).map_err(classify)?,
@@ -199,7 +201,52 @@ pub(super) fn classify(error: impl Into<fjall::Error>) -> IndexError {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use fjall::compaction::Leveled;
+
     use super::*;
+
+    fn write_long(database: &Database, value: u8) {
+        database.write((0..LONG_BATCH as u8).map(|key| Ok(([key].into(), Some([value].into()))))).unwrap();
+        assert_eq!(database.get(&[0]).unwrap(), Some([value].into()));
+    }
+
+    #[test]
+    fn long_batches_go_through_the_journal_while_merging_does_not_keep_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut database = Database::open(dir.path()).unwrap();
+        let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
+        let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
+        database.entries = database.db.keyspace("unmerged", options).unwrap();
+        // Twice as many: the first tables may be moved down as they are.
+        (0..2 * MOST_UNMERGED_TABLES as u8).for_each(|value| write_long(&database, value));
+        assert_eq!(database.entries.l0_table_count(), MOST_UNMERGED_TABLES);
+
+        database.entries.major_compact().unwrap();
+        let merged = database.entries.disk_space();
+        write_long(&database, u8::MAX);
+        assert!(database.entries.disk_space() > merged, "no table was written");
+    }
+
+    #[test]
+    fn nothing_comes_back_of_a_database_that_was_half_removed_at_a_crash() {
+        for was_closed in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = |name| dir.path().join(name);
+            write_long(&Database::open(dir.path()).unwrap(), 1);
+            fs::rename(path(FILES), path(DROPPED)).unwrap();
+            fs::remove_file(path(DROPPED).join("version")).unwrap();
+            if !was_closed {
+                fs::remove_file(path(SEAL)).unwrap();
+            }
+            let database = Database::open(dir.path()).unwrap_or_else(|error| {
+                assert!(was_closed && error.needs_rebuild(), "{error}");
+                Database::create_anew(dir.path()).unwrap()
+            });
+            assert!(database.is_unused() && !path(DROPPED).exists(), "closed: {was_closed}");
+        }
+    }
 
     #[test]
     fn what_a_long_batch_has_removed_does_not_come_back_from_the_journal() {

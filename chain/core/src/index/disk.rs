@@ -128,7 +128,7 @@ impl Index for DiskIndex {
             let key_len = stored.len();
             let value = value.map(|value| {
                 stored.extend(value);
-                stored.extend(crc32c::crc32c(&stored).to_le_bytes());
+                stored.extend(checksum(&stored[..key_len], value));
                 stored[key_len..].into()
             });
             Ok((stored[..key_len].into(), value))

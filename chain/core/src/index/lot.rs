@@ -15,7 +15,7 @@ use super::{Change, Entry, IndexOp, KeyRange, Space};
 
 /// What a key takes in memory besides its bytes and those of its value, about.
 const OVERHEAD_BYTES: usize = if cfg!(test) { 1 } else { size_of::<Row>() + 16 };
-/// Rows that one question puts in order; it looks at the others one by one. All of a full lot would take a tenth of a second.
+/// Rows that one question puts in order; it looks at the others one by one. Writers wait meanwhile.
 const ORDERED_AT_ONCE: usize = if cfg!(test) { 2 } else { 8_192 };
 
 /// The last change of each key of each space.
