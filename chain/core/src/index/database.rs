@@ -63,6 +63,17 @@ pub(super) struct Database {
 impl Database {
     /// Opens the one in a directory, or makes an empty one.
     pub(super) fn open(dir: &Path) -> Result<Self, IndexError> {
+        let was_there = dir.join(FILES).exists();
+        let database = Self::open_as_it_is(dir)?;
+        // An earlier version may have emptied it by fjall's `clear`, which every opening would do again: to later tables too.
+        if was_there && database.is_unused() {
+            drop(database);
+            return Self::create_anew(dir);
+        }
+        Ok(database)
+    }
+
+    fn open_as_it_is(dir: &Path) -> Result<Self, IndexError> {
         unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
         let (files, seal) = (dir.join(FILES), dir.join(SEAL));
         match seal::check(&files, &seal).map_err(classify)? {
@@ -97,7 +108,7 @@ impl Database {
             fs::rename(dir.join(FILES), dir.join(DROPPED)).and_then(|()| File::open(dir)?.sync_all()),
         )?;
         unless_absent(fs::remove_dir_all(dir))?;
-        Self::open(dir)
+        Self::open_as_it_is(dir)
     }
 
     /// Whether it holds nothing, not even the trace of a removal.
@@ -227,6 +238,17 @@ mod tests {
         let merged = database.entries.disk_space();
         write_long(&database, u8::MAX);
         assert!(database.entries.disk_space() > merged, "no table was written");
+    }
+
+    #[test]
+    fn tables_outlast_an_opening_where_an_earlier_version_had_fjall_clear_everything() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || Database::open(dir.path()).unwrap();
+        let earlier = open();
+        earlier.entries.clear().unwrap();
+        drop(earlier);
+        write_long(&open(), 1);
+        assert_eq!(open().get(&[0]).unwrap(), Some([1].into()));
     }
 
     #[test]
