@@ -1,4 +1,5 @@
 //! What must hold after every tick, by name: the safety properties of Raft and those of a chain on top of it.
+//! `IndexFitsBlocks` shows only when a machine starts, and is held by `disk.rs`.
 
 use std::collections::BTreeMap;
 

@@ -248,7 +248,7 @@ impl World {
             }
             Event::LoseIndex(place) => {
                 self.machines[place].disk.lose_index();
-                true
+                !retired.contains(&place)
             }
             Event::Stop(place) => {
                 let runs = self.machines[place].running.is_some();

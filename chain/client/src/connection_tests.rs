@@ -57,8 +57,8 @@ async fn a_host_is_reached_behind_an_address_that_refuses_and_one_that_says_noth
     });
     // Linux does not answer while the queue of a listener is full.
     let (_silent, node) = (silent.listen(0).unwrap(), node.listen(1).unwrap());
-    let _queued = TcpStream::connect(addresses[1]).await.unwrap();
     let reached = async {
+        let _queued = TcpStream::connect(addresses[1]).await.unwrap();
         let _connection = Connection::to_any(&addresses, Duration::from_secs(3)).await.unwrap();
         node.accept().await.unwrap();
     };

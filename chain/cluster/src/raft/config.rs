@@ -34,8 +34,8 @@ pub struct ReplicaConfig {
     pub checkpoint_every: NonZeroU64,
     /// From how full a disk on writes are refused, in percent of it. Default 95.
     pub disk_limit_percent: u8,
-    /// How often a node looks at itself, and a leader at whether another voter should lead. A log is slow whose changes take
-    /// half of this time to reach the disk. Default 1 s.
+    /// How often a node looks at itself and at the growth of its log, and a leader at whether another voter should lead. A log
+    /// is slow whose changes take half of this time to reach the disk. Default 1 s.
     pub look_every: Duration,
     /// How long a write may take before its outcome is called unknown. Default 10 s.
     pub write_timeout: Duration,
