@@ -49,8 +49,11 @@ run() {
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;
     simulation) SIM_SEEDS=1000 tests/simulation.sh fresh_seeds ;;
     properties)
-      PROPTEST_CASES=20000 cargo test --release --locked -p tensor-tests --test agreement &&
-        PROPTEST_CASES=20000 cargo test --release --locked -p tensor-kernels -p tensor-chain
+      # The inputs that generators may turn down are counted over all cases: as many for each as by default.
+      local cases=20000
+      export PROPTEST_CASES=$cases PROPTEST_MAX_LOCAL_REJECTS=$((256 * cases)) PROPTEST_MAX_GLOBAL_REJECTS=$((4 * cases))
+      cargo test --release --locked -p tensor-tests --test agreement &&
+        cargo test --release --locked -p tensor-kernels -p tensor-chain
       ;;
     guard) GUARD_FULL=1 cargo test --release --locked -p tensor-tests --test guard ;;
     asan) tests/asan.sh ;;
