@@ -6,12 +6,12 @@
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-use clap::{ArgAction, ArgGroup, Args, Parser, Subcommand};
-use serde::Serialize;
+use clap::{ArgGroup, Args, Parser, Subcommand};
 use tensor_client::Consistency;
 use tensor_datasets::Name;
 
 use crate::commands::{ClusterCommand, ConflictsArgs, DemoArgs, NodeArgs, ReadyArgs, SnapshotCommand};
+pub use crate::config::GlobalArgs;
 
 /// A ledger whose transactions carry a delta vector, and the kernels that make this practical.
 #[derive(Debug, Parser)]
@@ -28,59 +28,6 @@ pub struct Cli {
     /// The command.
     #[command(subcommand)]
     pub command: Command,
-}
-
-/// Flags of every command. Each can also be set in the environment (TENSORCHAIN_DATA_DIR …) or in
-/// the configuration file (data_dir = …); a flag wins over the environment, that over the file.
-#[derive(Debug, Default, Args, Serialize)]
-#[command(next_help_heading = "Global options")]
-pub struct GlobalArgs {
-    /// Configuration file (TOML); also TENSORCHAIN_CONFIG.
-    #[arg(long, global = true, value_name = "FILE")]
-    #[serde(skip)]
-    pub config: Option<PathBuf>,
-    /// Directory that holds the chain [default: tensorchain-data].
-    #[arg(long, global = true, value_name = "DIR")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub data_dir: Option<PathBuf>,
-    /// Ask the cluster with a node at this address, instead of a directory: http://HOST:PORT. May be repeated.
-    #[arg(long, global = true, value_name = "URL", value_delimiter = ',', conflicts_with = "data_dir",
-        value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    #[serde(serialize_with = "joined", skip_serializing_if = "Vec::is_empty")]
-    pub endpoint: Vec<String>,
-    /// What computes: auto, scalar, simd, gpu or gpu:N [default: auto].
-    #[arg(long, global = true, value_name = "DEVICE")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub device: Option<String>,
-    /// What to do when a device fails in use: warn or error [default: warn].
-    #[arg(long, global = true, value_name = "ACTION")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub on_fallback: Option<String>,
-    /// Worker threads, at most 1024; 0 means one per core [default: 0].
-    #[arg(long, global = true, value_name = "N")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub threads: Option<usize>,
-    /// Form of the answer: table or json [default: table]. `completions` and `man` have one form.
-    #[arg(long, global = true, value_name = "FORMAT")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub output: Option<String>,
-    /// Form of the logs on stderr: text or json [default: text].
-    #[arg(long, global = true, value_name = "FORMAT")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub log_format: Option<String>,
-    /// Log more; may be repeated.
-    #[arg(short, long, global = true, action = ArgAction::Count)]
-    #[serde(skip)]
-    pub verbose: u8,
-    /// Log less and draw no progress bars.
-    #[arg(short, long, global = true, action = ArgAction::Count, conflicts_with = "verbose")]
-    #[serde(skip)]
-    pub quiet: u8,
-}
-
-/// A list as files and environment have it: with commas.
-fn joined<S: serde::Serializer>(list: &[String], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&list.join(","))
 }
 
 /// The commands.

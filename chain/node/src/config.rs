@@ -6,6 +6,7 @@ use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use clap::{ArgAction, Args};
 use figment::error::{Actual, Kind};
 use figment::providers::{Env, Format as _, Serialized, Toml};
 use figment::value::{Dict, Map, Value};
@@ -14,8 +15,6 @@ use serde::{Deserialize, Serialize};
 use tensor_cluster::Timing;
 use tensor_kernels::{ISA_ENV, Threads};
 
-use crate::cli::GlobalArgs;
-use crate::device::Device;
 use crate::exit::{Exit, Failure};
 use crate::http::{HealthLimits, Token};
 
@@ -34,6 +33,86 @@ const COMMAND_LINE: &str = "command line";
 const NOT_SETTINGS: [&str; 4] = ["CONFIG", "ISA", "CACHE", "ALLOW_SOFTWARE_GPU"];
 /// What Kubernetes puts into every container beside a service named `tensorchain`: how these variables begin.
 const OF_A_SERVICE: [&str; 2] = ["PORT", "SERVICE_"];
+
+/// Flags of every command. Each can also be set in the environment (TENSORCHAIN_DATA_DIR …) or in
+/// the configuration file (data_dir = …); a flag wins over the environment, that over the file.
+#[derive(Debug, Default, Args, Serialize)]
+#[command(next_help_heading = "Global options")]
+pub struct GlobalArgs {
+    /// Configuration file (TOML); also TENSORCHAIN_CONFIG.
+    #[arg(long, global = true, value_name = "FILE")]
+    #[serde(skip)]
+    pub config: Option<PathBuf>,
+    /// Directory that holds the chain [default: tensorchain-data].
+    #[arg(long, global = true, value_name = "DIR")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_dir: Option<PathBuf>,
+    /// Ask the cluster with a node at this address, instead of a directory: http://HOST:PORT. May be repeated.
+    #[arg(long, global = true, value_name = "URL", value_delimiter = ',', conflicts_with = "data_dir",
+        value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[serde(serialize_with = "joined", skip_serializing_if = "Vec::is_empty")]
+    pub endpoint: Vec<String>,
+    /// What computes: auto, scalar, simd, gpu or gpu:N [default: auto].
+    #[arg(long, global = true, value_name = "DEVICE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub device: Option<String>,
+    /// What to do when a device fails in use: warn or error [default: warn].
+    #[arg(long, global = true, value_name = "ACTION")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_fallback: Option<String>,
+    /// Worker threads, at most 1024; 0 means one per core [default: 0].
+    #[arg(long, global = true, value_name = "N")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub threads: Option<usize>,
+    /// Form of the answer: table or json [default: table]. `completions` and `man` have one form.
+    #[arg(long, global = true, value_name = "FORMAT")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<String>,
+    /// Form of the logs on stderr: text or json [default: text].
+    #[arg(long, global = true, value_name = "FORMAT")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_format: Option<String>,
+    /// Log more; may be repeated.
+    #[arg(short, long, global = true, action = ArgAction::Count)]
+    #[serde(skip)]
+    pub verbose: u8,
+    /// Log less and draw no progress bars.
+    #[arg(short, long, global = true, action = ArgAction::Count, conflicts_with = "verbose")]
+    #[serde(skip)]
+    pub quiet: u8,
+}
+
+/// A list as files and environment have it: with commas.
+fn joined<S: serde::Serializer>(list: &[String], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&list.join(","))
+}
+
+/// What may compute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Device {
+    /// The fastest there is, operation by operation.
+    Auto,
+    /// The oracle.
+    Scalar,
+    /// The CPU's vector units.
+    Simd,
+    /// A GPU, by its number.
+    Gpu(u32),
+}
+
+impl FromStr for Device {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        match text {
+            "auto" => Ok(Self::Auto),
+            "scalar" => Ok(Self::Scalar),
+            "simd" => Ok(Self::Simd),
+            "gpu" => Ok(Self::Gpu(0)),
+            _ => text.strip_prefix("gpu:").and_then(|n| n.parse().ok()).map(Self::Gpu).ok_or(()),
+        }
+    }
+}
 
 /// Settings as written, before they are checked. Field names are the keys of the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]

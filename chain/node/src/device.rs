@@ -1,44 +1,17 @@
 //! Which device computes, and why not another.
 
 use std::collections::BTreeSet;
-use std::str::FromStr;
 use std::thread::JoinHandle;
 
 use tensor_kernels::{Fallback, Isa, KernelError, Kernels};
 
 use crate::config::Config;
+pub use crate::config::Device;
 use crate::exit::{Exit, Failure};
-
-/// What may compute.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Device {
-    /// The fastest there is, operation by operation.
-    Auto,
-    /// The oracle.
-    Scalar,
-    /// The CPU's vector units.
-    Simd,
-    /// A GPU, by its number.
-    Gpu(u32),
-}
 
 /// Why this build has no GPU.
 #[cfg(not(feature = "gpu"))]
 pub const NO_GPU: &str = "this build has no GPU backend";
-
-impl FromStr for Device {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Self, ()> {
-        match text {
-            "auto" => Ok(Self::Auto),
-            "scalar" => Ok(Self::Scalar),
-            "simd" => Ok(Self::Simd),
-            "gpu" => Ok(Self::Gpu(0)),
-            _ => text.strip_prefix("gpu:").and_then(|n| n.parse().ok()).map(Self::Gpu).ok_or(()),
-        }
-    }
-}
 
 /// Opens the kernels that the configuration and `TENSORCHAIN_ISA` ask for.
 ///

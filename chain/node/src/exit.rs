@@ -20,8 +20,6 @@ use tensor_datasets::files::FileError;
 use tensor_datasets::{CacheError, EcbFxError, Name};
 use tensor_kernels::KernelError;
 
-use crate::output::OutputError;
-
 /// What the system says of a disk that fails; the library has no name for it.
 const EIO: i32 = 5;
 
@@ -282,6 +280,20 @@ impl From<EcbFxError> for Failure {
     fn from(error: EcbFxError) -> Self {
         Self::new(Exit::Failed, error)
     }
+}
+
+/// An answer that could not be written.
+#[derive(Debug, thiserror::Error)]
+pub enum OutputError {
+    /// The reader closed the pipe.
+    #[error("the reader of the output is gone")]
+    ReaderGone,
+    /// Stdout refused it.
+    #[error("cannot write the answer: {0}")]
+    Io(io::Error),
+    /// The answer has no JSON form.
+    #[error("cannot put the answer into JSON: {0}")]
+    Json(serde_json::Error),
 }
 
 impl From<OutputError> for Failure {

@@ -7,25 +7,12 @@ use std::io::{self, IsTerminal, Write};
 use serde::Serialize;
 
 use crate::config::Format;
+pub use crate::exit::OutputError;
 
 /// What a command answers: `Display` is for people, `Serialize` for programs.
 pub trait Answer: Display + Serialize {}
 
 impl<T: Display + Serialize> Answer for T {}
-
-/// An answer that could not be written.
-#[derive(Debug, thiserror::Error)]
-pub enum OutputError {
-    /// The reader closed the pipe.
-    #[error("the reader of the output is gone")]
-    ReaderGone,
-    /// Stdout refused it.
-    #[error("cannot write the answer: {0}")]
-    Io(io::Error),
-    /// The answer has no JSON form.
-    #[error("cannot put the answer into JSON: {0}")]
-    Json(serde_json::Error),
-}
 
 /// Writes one answer in the format asked for. A reader that is gone does not want it: how the command ends follows from
 /// what it found, as ever.

@@ -12,8 +12,8 @@ use tensor_chain::NodeId;
 use tokio::time::Instant;
 
 use super::proposer::submit_error;
-use super::replica::{Metrics, Replica};
-use super::types::{Addresses, RaftNode, TypeConfig};
+use super::replica::Replica;
+use super::types::{Addresses, Metrics, RaftNode, TypeConfig};
 use super::voters::{self, MAX_VOTERS};
 use crate::api::{AdminError, Export, Peer, Role, SubmitError};
 

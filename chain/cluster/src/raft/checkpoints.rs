@@ -9,10 +9,11 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tensor_chain::Height;
 use tensor_chain::replicated::{CheckpointVote, ReplicatedChain, ReplicatedEntry};
 
+use super::command::Command;
 use super::messages::{Request, Response};
 use super::network;
 use super::state_machine::StateMachine;
-use super::types::{Command, TypeConfig, peer};
+use super::types::{TypeConfig, peer};
 use crate::link::{Channel, PeerLink};
 
 /// Pause before a vote is proposed again that no leader took.

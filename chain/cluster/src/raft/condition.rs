@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
-use serde::{Deserialize, Serialize};
 use tensor_chain::replicated::ReplicatedChain;
 
-use super::disk_guard::{DiskGuard, Room};
+use super::counters::Counted;
+use super::disk_guard::DiskGuard;
 use super::durable::Durable;
+use super::messages::{Condition, Syncs};
 use super::state_machine::StateMachine;
-use super::statistics::Counted;
 use super::types::TypeConfig;
 use crate::histogram::Distribution;
 
@@ -20,27 +20,6 @@ use crate::histogram::Distribution;
 const LOOKS: usize = 3;
 /// Looks after which one is forgotten.
 const MEMORY: u64 = 60;
-
-/// What a node says of itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Condition {
-    /// The last entry that it has applied.
-    pub(super) applied: Option<u64>,
-    /// The height of its tip.
-    pub(super) height: u64,
-    /// What there is on its disk for writes.
-    pub(super) room: Room,
-    /// What its log takes to reach the disk; `None` where too little was written lately to tell.
-    pub(super) sync: Option<Syncs>,
-}
-
-/// Times within which 99 % of the changes of a log were on disk, look by look: of the last looks the shortest and the
-/// longest. Like the histogram that they come from they are upper bounds, each twice the one before.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Syncs {
-    pub(super) best: Duration,
-    pub(super) worst: Duration,
-}
 
 /// Looks at this node again and again.
 #[derive(Debug)]

@@ -8,10 +8,11 @@ use std::time::Duration;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 use tensor_chain::ChainConfig;
 
-use super::network::INSTALL_TIMEOUT;
 #[cfg(feature = "simulation")]
-use super::simulation::{Planted, Simulated};
+use super::hooks::{Planted, Simulated};
 
+/// How long a node may take to install a snapshot: it applies every block that it does not have.
+pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
 const CHECKPOINT_EVERY: NonZeroU64 = NonZeroU64::new(1_000).unwrap();
 
 /// How a replica is run.
@@ -65,6 +66,11 @@ impl ReplicaConfig {
             #[cfg(feature = "simulation")]
             simulated: None,
         }
+    }
+
+    #[cfg(feature = "simulation")]
+    pub(super) fn planted(&self, bug: Planted) -> bool {
+        self.simulated.as_ref().is_some_and(|simulated| simulated.planted == Some(bug))
     }
 
     pub(super) fn raft(&self) -> Result<Arc<Config>, ConfigError> {

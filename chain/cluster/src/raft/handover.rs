@@ -21,14 +21,13 @@ use tensor_chain::{Height, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::blocking::blocking;
-use super::condition::{Condition, Syncs, Watched};
+use super::condition::Watched;
 use super::disk_guard::Room;
-use super::messages::{Request, Response};
+use super::messages::{Condition, Request, Response, Syncs};
 use super::network;
 use super::proposer::ENTRIES_UNDER_WAY;
-use super::replica::Metrics;
 use super::state_machine::StateMachine;
-use super::types::{Addresses, RaftNode, TypeConfig, peer};
+use super::types::{Addresses, Metrics, RaftNode, TypeConfig, peer};
 use crate::link::{Channel, PeerLink};
 
 /// Looks for which a leader leads before it hands over, and between two attempts.

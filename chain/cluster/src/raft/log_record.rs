@@ -187,7 +187,7 @@ fn read_u64(reader: &mut impl Read) -> io::Result<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::Command;
+    use crate::raft::command::Command;
     use tensor_chain::replicated::ReplicatedEntry;
 
     #[test]

@@ -17,21 +17,25 @@ use std::time::Duration;
 use futures_util::stream::{self, Stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+#[cfg(feature = "simulation")]
+use raft_log::Callback;
+use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
-use raft_log::{Callback, RaftLog};
 use tensor_chain::atomic_io::settle_dir;
 use tensor_chain::replicated::ReplicatedChain;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::command::Command;
+use super::counters::Counted;
 use super::durable::Durable;
 use super::failure::{FirstFailure, ReplicaError};
-use super::log_record::{PayloadRecord, Place, VoteRecord, damaged};
 #[cfg(feature = "simulation")]
-use super::simulation::{self, Disk};
-use super::statistics::Counted;
+use super::hooks::{Disk, LogMark};
+use super::log_record::{PayloadRecord, Place, VoteRecord, damaged};
+use super::log_types::{LogTypes, Synced, Waiting, command, size};
 use super::torn_log;
-use super::types::{Addresses, Command, Entry, LogId, Payload, TypeConfig, Vote};
+use super::types::{Entry, LogId, TypeConfig, Vote};
 
 /// How long a change waits for others to share its sync: enough to take some dozens that are there already. At 0 each
 /// would be synced alone. What a lone client waits for is mostly syncs, so see to [`with_exact_timers`], too.
@@ -76,81 +80,6 @@ impl Deref for OpenLog {
 
     fn deref(&self) -> &Self::Target {
         &self.log
-    }
-}
-
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct LogTypes;
-
-impl raft_log::Types for LogTypes {
-    type LogId = Place;
-    type LogPayload = PayloadRecord;
-    type Vote = VoteRecord;
-    type Callback = Synced;
-    type UserData = String;
-
-    fn log_index(log_id: &Place) -> u64 {
-        log_id.0.index
-    }
-
-    fn payload_size(record: &PayloadRecord) -> u64 {
-        size(&record.payload) as u64
-    }
-}
-
-/// About how many bytes an entry takes.
-fn size(payload: &Payload) -> usize {
-    match payload {
-        Payload::Normal(command) => command.len(),
-        Payload::Blank => 256,
-        Payload::Membership(membership) => {
-            let of_node = |addresses: &Addresses| 128 + addresses.peer.len() + addresses.http.len();
-            256 + membership.nodes().map(|(_, addresses)| of_node(addresses)).sum::<usize>()
-        }
-    }
-}
-
-fn command(payload: &Payload) -> Option<Command> {
-    match payload {
-        Payload::Normal(command) => Some(command.clone()),
-        Payload::Blank | Payload::Membership(_) => None,
-    }
-}
-
-/// What happens when a change is on disk, or could not be brought there.
-pub(super) struct Synced {
-    waiting: Waiting,
-    /// When the change was made.
-    began: Instant,
-    /// The last entry that it appended, if it did.
-    appended: Option<u64>,
-    counted: Arc<Counted>,
-    failure: FirstFailure,
-    durable: Durable,
-}
-
-/// Who waits for it.
-enum Waiting {
-    Raft(IOFlushed<TypeConfig>),
-    Caller(oneshot::Sender<io::Result<()>>),
-}
-
-impl Callback for Synced {
-    fn send(self, result: io::Result<()>) {
-        if result.is_ok() {
-            self.counted.log_sync.took(self.began.elapsed());
-        }
-        let result = result.map_err(|error| self.failure.keep(ReplicaError::LogWrite(error)));
-        match (&result, self.appended) {
-            (Ok(()), Some(last)) => self.durable.raise(last),
-            (Ok(()), None) => {}
-            (Err(_), _) => self.durable.moved(),
-        }
-        match self.waiting {
-            Waiting::Raft(callback) => callback.io_completed(result),
-            // Nobody waits any more when the node stops.
-            Waiting::Caller(sender) => drop(sender.send(result)),
-        }
     }
 }
 
@@ -225,7 +154,7 @@ impl LogStore {
     #[cfg(feature = "simulation")]
     pub(super) fn on(self, disk: Option<Arc<dyn Disk>>) -> Self {
         if let Some(disk) = &disk {
-            disk.log_opened(simulation::mark(&self.lock()));
+            disk.log_opened(mark(&self.lock()));
         }
         Self { disk, ..self }
     }
@@ -276,7 +205,7 @@ impl LogStore {
         self.noted.store(false, Ordering::Relaxed);
         #[cfg(feature = "simulation")]
         if let Some(disk) = &self.disk {
-            return simulation::sync(log, synced, &**disk);
+            return sync_simulated(log, synced, &**disk);
         }
         log.flush(true, Some(synced))
     }
@@ -371,6 +300,32 @@ impl Hold {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
+}
+
+/// The state of the log, as the simulator sees it.
+#[cfg(feature = "simulation")]
+pub(super) fn mark(log: &RaftLog<LogTypes>) -> LogMark {
+    let state = log.log_state();
+    LogMark {
+        last: state.last().map(|place| place.0),
+        purged: state.purged().map(|place| place.0),
+        vote: state
+            .vote()
+            .map(|VoteRecord(vote)| (vote.leader_id.term, vote.leader_id.voted_for.into(), vote.committed)),
+    }
+}
+
+/// As a sync of the log, but it ends when the disk says so.
+#[cfg(feature = "simulation")]
+fn sync_simulated(log: &mut RaftLog<LogTypes>, synced: Synced, disk: &dyn Disk) -> io::Result<()> {
+    log.flush(true, None)?;
+    log.wait_worker_idle()?;
+    let durable = disk.sync_log(mark(log));
+    tokio::spawn(async move {
+        durable.await;
+        synced.send(Ok(()));
+    });
+    Ok(())
 }
 
 /// The files of a directory with their lengths.
@@ -549,7 +504,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 mod tests {
     use super::*;
     use crate::raft::messages::encode;
-    use crate::raft::types::{RaftNode, log_id};
+    use crate::raft::types::{Addresses, Payload, RaftNode, log_id};
     use futures_util::StreamExt;
     use openraft::storage::RaftLogStorageExt;
     use openraft::type_config::TypeConfigExt;

@@ -1,5 +1,7 @@
 //! What replicas say to each other, in frames.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest,
@@ -8,10 +10,11 @@ use openraft::raft::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::condition::Condition;
+use super::command::Command;
+use super::disk_guard::Room;
 use super::receiving::Held;
-use super::snapshots::{Part, SnapshotDigest};
-use super::types::{Command, RaftNode, TypeConfig, Vote};
+use super::snapshot_files::{Part, SnapshotDigest};
+use super::types::{RaftNode, TypeConfig, Vote};
 
 /// A question. In a stream all are `Append`.
 #[derive(Serialize, Deserialize)]
@@ -87,6 +90,27 @@ pub(super) enum Response {
     },
 }
 
+/// What a node says of itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Condition {
+    /// The last entry that it has applied.
+    pub(super) applied: Option<u64>,
+    /// The height of its tip.
+    pub(super) height: u64,
+    /// What there is on its disk for writes.
+    pub(super) room: Room,
+    /// What its log takes to reach the disk; `None` where too little was written lately to tell.
+    pub(super) sync: Option<Syncs>,
+}
+
+/// Times within which 99 % of the changes of a log were on disk, look by look: of the last looks the shortest and the
+/// longest. Like the histogram that they come from they are upper bounds, each twice the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Syncs {
+    pub(super) best: Duration,
+    pub(super) worst: Duration,
+}
+
 /// Bytes that are encoded as one piece.
 pub(super) struct ChunkBytes(pub(super) Vec<u8>);
 
@@ -123,10 +147,6 @@ pub(super) fn decode<M: DeserializeOwned>(frame: &[u8]) -> Option<M> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use super::super::condition::Syncs;
-    use super::super::disk_guard::Room;
     use super::*;
     use proptest::prelude::*;
     use tensor_tests::allocation::peak_bytes;

@@ -18,13 +18,18 @@ mod condition;
 mod config;
 #[cfg(test)]
 mod conformance_tests;
+mod counters;
 mod disk_guard;
 mod durable;
 mod failure;
 mod handover;
+#[cfg(feature = "simulation")]
+mod hooks;
+mod leader_changes;
 mod log_growth;
 mod log_record;
 mod log_store;
+mod log_types;
 mod messages;
 mod network;
 #[cfg(feature = "simulation")]
@@ -39,6 +44,7 @@ mod service;
 mod shared_question;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+mod snapshot_files;
 mod snapshots;
 mod state_machine;
 mod statistics;

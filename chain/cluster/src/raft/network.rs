@@ -18,10 +18,11 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use tracing::Instrument;
 
 use super::blocking::blocking;
+use super::config::INSTALL_TIMEOUT;
 use super::messages::{ChunkBytes, Request, Response, decode, encode};
 use super::piggyback::piggybacked;
 use super::read_index::{Confirmations, Sent};
-use super::snapshots::{Part, SnapshotFiles};
+use super::snapshot_files::{Part, SnapshotFiles};
 use super::state_machine::ChainSnapshot;
 use super::types::{Addresses, RaftNode, TypeConfig, Vote, peer};
 use crate::api::Peer;
@@ -29,8 +30,6 @@ use crate::link::{Answers, Channel, LinkError, PeerLink};
 
 /// How long a part of a snapshot may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a node may take to install a snapshot: it applies every block that it does not have.
-pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Pause before the next attempt to reach a node that could not be.
 const PAUSE: Duration = Duration::from_millis(100);

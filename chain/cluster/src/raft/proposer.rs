@@ -25,8 +25,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::command::Command;
 use super::state_machine::StateMachine;
-use super::types::{Command, TypeConfig, peer};
+use super::types::{TypeConfig, peer};
 use crate::api::{Committed, Peer, SubmitError, Write};
 
 /// Entries that are under way at once: enough that one is applied while the next is on its way to disk.

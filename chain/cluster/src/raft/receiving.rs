@@ -18,8 +18,8 @@ use tensor_chain::NodeId;
 use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::replicated::{ReplicatedChain, SnapshotHeader};
 
-use super::snapshots::{
-    Part, STATE, SnapshotDigest, SnapshotFiles, in_file, is_of, remove_dir, sync, sync_dir,
+use super::snapshot_files::{
+    Part, ReceivedDir, STATE, SnapshotDigest, SnapshotFiles, in_file, is_of, remove_dir, sync, sync_dir,
 };
 
 const DIGEST: &str = "digest";
@@ -42,19 +42,6 @@ pub(super) struct Receiving {
 pub(super) struct Held {
     pub(super) state: u64,
     pub(super) blocks: u64,
-}
-
-/// The directory of a snapshot that was received whole. Gone when this is dropped, unless it has been installed: the
-/// library may have no use for it any more.
-#[derive(Debug)]
-pub(super) struct ReceivedDir(pub(super) PathBuf);
-
-impl Drop for ReceivedDir {
-    fn drop(&mut self) {
-        if let Err(error) = remove_dir(&self.0) {
-            tracing::warn!(%error, "a snapshot that was not installed is left until the next start");
-        }
-    }
 }
 
 impl Receiving {

@@ -18,11 +18,14 @@ use tokio::task::JoinSet;
 
 use super::blocking::blocking;
 use super::checkpoints::CheckpointSigner;
+use super::command::Command;
 use super::condition::Watched;
 use super::config::ReplicaConfig;
+use super::counters::Counted;
 use super::disk_guard::DiskGuard;
 use super::failure::{FirstFailure, ReplicaError};
 use super::handover::Handover;
+use super::leader_changes::count_leaders;
 use super::log_growth::snapshot_after;
 use super::log_store::{Hold, LogFigures, LogStore};
 use super::messages::{Request, Response};
@@ -33,8 +36,7 @@ use super::service::Service;
 use super::shared_question::SharedQuestion;
 use super::snapshots::Snapshots;
 use super::state_machine::StateMachine;
-use super::statistics::{Counted, count_leaders};
-use super::types::{Addresses, Command, LogId, RaftNode, TypeConfig, peer};
+use super::types::{Addresses, LogId, Metrics, RaftNode, TypeConfig, peer};
 use crate::api::{Committed, Member, ReadError, ReplicaStatus, Role, SubmitError, Write};
 use crate::link::{Channel, PeerLink, PeerService};
 
@@ -43,8 +45,6 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Between attempts of a leader to begin the chain.
 const BEGIN_PAUSE: Duration = Duration::from_millis(10);
-
-pub(super) type Metrics = openraft::RaftMetrics<TypeConfig>;
 
 /// A handle to the replica of this process; clones are handles to the same one.
 #[derive(Clone)]

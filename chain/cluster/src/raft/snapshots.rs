@@ -11,27 +11,18 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use tensor_chain::atomic_io::{AtomicIoError, AtomicWriter, settle_dir, sweep_orphans};
+use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans};
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::replicated::{
-    LogPosition, ReplicatedChain, SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader,
-};
+use tensor_chain::replicated::{LogPosition, ReplicatedChain, SnapshotDraft, SnapshotHeader};
 
-use super::receiving::{ReceivedDir, Receiving};
+use super::receiving::Receiving;
+use super::snapshot_files::{STATE, SnapshotFiles, damaged, in_file, sync_dir};
 use crate::api::Export;
 
-/// Most bytes that are sent at once.
-pub(super) const CHUNK_BYTES: usize = 1 << 20;
-
-/// What tells a snapshot from every other.
-pub(super) type SnapshotDigest = [u8; SNAPSHOT_DIGEST_BYTES];
-
-pub(super) const STATE: &str = "state";
 const INSTALLING: &str = "installing";
 
 /// The directory of snapshots of one node.
@@ -43,31 +34,11 @@ pub(super) struct Snapshots {
     pub(super) receiving: Receiving,
 }
 
-/// A snapshot: what it is of and where its two files are.
-#[derive(Debug)]
-pub(super) struct SnapshotFiles {
-    pub(super) header: SnapshotHeader,
-    state: PathBuf,
-    /// Opened when it is first read: then it can be read to its end, though a newer snapshot takes its place.
-    opened: OnceLock<File>,
-    /// The file with the blocks; the part up to the tip belongs to the snapshot.
-    blocks: PathBuf,
-    /// The directory in which it was received.
-    received_in: Option<ReceivedDir>,
-}
-
 /// A snapshot that is still to be written.
 #[derive(Debug)]
 pub(super) struct Draft {
     snapshot: SnapshotDraft,
     files: SnapshotFiles,
-}
-
-/// Which of the two files a chunk belongs to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(super) enum Part {
-    State,
-    Blocks,
 }
 
 impl Snapshots {
@@ -238,95 +209,10 @@ impl Draft {
     }
 }
 
-impl Part {
-    pub(super) const fn file_name(self) -> &'static str {
-        match self {
-            Self::State => STATE,
-            Self::Blocks => LOG_FILE_NAME,
-        }
-    }
-}
-
-impl SnapshotFiles {
-    /// One that lies whole in a directory of its own.
-    pub(super) fn received(header: SnapshotHeader, dir: ReceivedDir) -> Self {
-        let (state, blocks) = (dir.0.join(STATE), dir.0.join(LOG_FILE_NAME));
-        Self { header, state, opened: OnceLock::new(), blocks, received_in: Some(dir) }
-    }
-
-    fn state(&self) -> io::Result<&File> {
-        match self.opened.get() {
-            Some(file) => Ok(file),
-            None => {
-                let file = File::open(&self.state)?;
-                Ok(self.opened.get_or_init(|| file))
-            }
-        }
-    }
-
-    /// What the state ends with.
-    pub(super) fn digest(&self) -> io::Result<SnapshotDigest> {
-        let mut digest = SnapshotDigest::default();
-        let file = self.state()?;
-        let len = file.metadata()?.len();
-        file.read_exact_at(&mut digest, len.saturating_sub(SNAPSHOT_DIGEST_BYTES as u64))?;
-        Ok(digest)
-    }
-
-    /// The bytes of a part from an offset on, at most [`CHUNK_BYTES`]; none at its end.
-    pub(super) fn chunk(&self, part: Part, offset: u64) -> io::Result<Vec<u8>> {
-        let blocks;
-        let (file, len) = match (part, self.header.tip) {
-            (Part::State, _) => (self.state()?, self.state()?.metadata()?.len()),
-            (Part::Blocks, Some(tip)) => {
-                blocks = File::open(&self.blocks)?;
-                (&blocks, tip.log_len)
-            }
-            (Part::Blocks, None) => return Ok(Vec::new()),
-        };
-        let mut bytes = vec![0; len.saturating_sub(offset).min(CHUNK_BYTES as u64) as usize];
-        file.read_exact_at(&mut bytes, offset)?;
-        Ok(bytes)
-    }
-}
-
-/// Whether the name of a path begins so.
-pub(super) fn is_of(path: &Path, prefix: &str) -> bool {
-    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
-}
-
-/// Removes a directory, if there is one.
-pub(super) fn remove_dir(dir: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
-/// Makes the names in a directory durable.
-pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
-    sync(&File::open(dir)?)
-}
-
-/// Damage that a snapshot shows when it is read, with the file; a medium that fails as such.
-pub(super) fn in_file(file: &Path, error: SnapshotError) -> io::Error {
-    match error {
-        SnapshotError::Io(error) if error.kind() != io::ErrorKind::UnexpectedEof => error,
-        damage => damaged(file, damage.to_string()),
-    }
-}
-
-fn damaged(file: &Path, what: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", file.display()))
-}
-
-pub(super) fn sync(file: &File) -> io::Result<()> {
-    file.sync_all().map_err(|error| io::Error::other(AtomicIoError::Fsync(error)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::receiving::Held;
+    use super::super::snapshot_files::{CHUNK_BYTES, Part};
     use super::*;
     use std::os::unix::fs::MetadataExt;
     use tempfile::TempDir;

@@ -16,10 +16,11 @@ use tensor_chain::replicated::{
 };
 
 use super::blocking::blocking;
+use super::counters::Counted;
 use super::durable::Durable;
 use super::failure::{FirstFailure, ReplicaError};
-use super::snapshots::{Draft, SnapshotFiles, Snapshots};
-use super::statistics::Counted;
+use super::snapshot_files::SnapshotFiles;
+use super::snapshots::{Draft, Snapshots};
 use super::types::{
     Answer, Entry, LogId, Membership, Payload, RaftNode, SnapshotMeta, TypeConfig, log_id, position,
 };

@@ -18,7 +18,7 @@ use raft_log::codeq::{Decode, Span};
 use raft_log::{ChunkId, Config, Dump, DumpApi, RaftLogRecord};
 
 use super::log_record::{HEAD_BYTES, Head};
-use super::log_store::LogTypes;
+use super::log_types::LogTypes;
 
 /// What a disk writes whole or not at all.
 const SECTOR: usize = 512;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
 use tensor_chain::replicated::{EntryOutcome, LogPosition};
 
-pub(super) use super::command::Command;
+use super::command::Command;
 use crate::api::Peer;
 
 openraft::declare_raft_types!(
@@ -33,6 +33,7 @@ pub(super) type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub(super) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(super) type Payload = openraft::alias::PayloadOf<TypeConfig>;
 pub(super) type Membership = openraft::alias::StoredMembershipOf<TypeConfig>;
+pub(super) type Metrics = openraft::RaftMetrics<TypeConfig>;
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 
 /// A node id as the library wants it.

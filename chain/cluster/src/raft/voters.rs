@@ -6,8 +6,7 @@ use std::time::Duration;
 use openraft::{Instant, ServerState};
 use tensor_chain::NodeId;
 
-use super::replica::Metrics;
-use super::types::RaftNode;
+use super::types::{Metrics, RaftNode};
 use crate::api::AdminError;
 
 /// A learner missing this many entries or more may not vote.

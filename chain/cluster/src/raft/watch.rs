@@ -8,8 +8,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use tensor_chain::Height;
 
-use super::replica::{Metrics, Replica, members_of};
-use super::types::TypeConfig;
+use super::replica::{Replica, members_of};
+use super::types::{Metrics, TypeConfig};
 use crate::api::{Member, ReplicaStatus};
 
 type Receiver<T> = openraft::alias::WatchReceiverOf<TypeConfig, T>;

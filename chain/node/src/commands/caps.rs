@@ -188,7 +188,7 @@ fn gpu(_: &Config, _: &Kernels) -> Gpu {
 fn gpu(config: &Config, kernels: &Kernels) -> Gpu {
     use tensor_kernels::gpu::{ALLOW_SOFTWARE_ENV, AdapterKind, adapters};
 
-    use crate::device::Device;
+    use crate::config::Device;
 
     let found = match adapters() {
         Ok(found) => found,

@@ -1,0 +1,42 @@
+//! Counters and histograms that the parts of a replica share.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use crate::histogram::Histogram;
+
+/// What is counted as it happens, shared by those who see it happen.
+#[derive(Debug)]
+pub(super) struct Counted {
+    pub(super) log_sync: Histogram,
+    pub(super) apply: Histogram,
+    pub(super) batch_writes: Histogram,
+    pub(super) leader_changes: AtomicU64,
+    pub(super) handovers: AtomicU64,
+    /// When the leader was heard last.
+    pub(super) leader_heard: Mutex<Option<Instant>>,
+    /// Since when this node leads, if it does.
+    pub(super) leads_since: Mutex<Option<Instant>>,
+}
+
+impl Counted {
+    /// Notes that the leader has said something.
+    pub(super) fn hear_leader(&self) {
+        *self.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+}
+
+impl Default for Counted {
+    fn default() -> Self {
+        Self {
+            log_sync: Histogram::of_durations(),
+            apply: Histogram::of_durations(),
+            batch_writes: Histogram::of_numbers(),
+            leader_changes: AtomicU64::new(0),
+            handovers: AtomicU64::new(0),
+            leader_heard: Mutex::default(),
+            leads_since: Mutex::default(),
+        }
+    }
+}
