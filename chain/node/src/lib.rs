@@ -22,4 +22,6 @@ pub mod logging;
 pub mod node;
 pub mod output;
 pub mod progress;
-pub mod report;
+pub mod upstream;
+
+pub use demo::report;

@@ -9,7 +9,7 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 use tensor_chain::ChainConfig;
 
 #[cfg(feature = "simulation")]
-use super::hooks::{Planted, Simulated};
+use crate::raft::runtime::hooks::{Planted, Simulated};
 
 /// How long a node may take to install a snapshot: it applies every block that it does not have.
 pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);

@@ -2,59 +2,26 @@
 //! be replaced here.
 //!
 //! ```text
-//! submit ─► proposer ─► log_store ─► peers (network, service) ─► state_machine ─► the chain ─► each writer's answer
+//! submit ─► proposer ─► log ─► peers (rpc, replica::peer_service) ─► state_machine ─► the chain ─► each writer's answer
 //! ```
 //!
 //! The log carries batches of writes; verdicts, blocks and answers come from applying them. This log, not the
 //! block log, is the truth until a snapshot has made the blocks and the state durable.
 
-mod admin;
-#[cfg(test)]
-mod admin_tests;
-mod blocking;
-mod checkpoints;
 mod command;
-mod condition;
 mod config;
-#[cfg(test)]
-mod conformance_tests;
 mod counters;
-mod disk_guard;
-mod durable;
-mod failure;
-mod handover;
-#[cfg(feature = "simulation")]
-mod hooks;
-mod leader_changes;
-mod log_growth;
-mod log_record;
-mod log_store;
-mod log_types;
-mod messages;
-mod network;
-#[cfg(feature = "simulation")]
-mod ordered_runtime;
-mod piggyback;
+mod error;
+mod log;
 mod proposer;
-mod read_index;
-mod receiving;
+mod read;
 mod replica;
-mod restore;
-mod service;
-mod shared_question;
-#[cfg(feature = "simulation")]
-pub mod simulation;
-mod snapshot_files;
-mod snapshots;
+mod rpc;
+mod runtime;
+mod snapshot;
 mod state_machine;
-mod statistics;
-mod torn_log;
-#[cfg(test)]
-mod transfer_tests;
+mod tasks;
 mod types;
-mod validation;
-mod voters;
-mod watch;
 
 /// Where the log lines of the consensus library come from.
 pub const LIBRARY_TARGET: &str = "openraft";
@@ -62,7 +29,9 @@ pub const LIBRARY_TARGET: &str = "openraft";
 pub const LIBRARY_NOISE: [&str; 2] = ["openraft::raft", "openraft::core::heartbeat"];
 
 pub use config::{ReplicaConfig, Timing};
-pub use failure::ReplicaError;
+pub use error::ReplicaError;
 pub use replica::Replica;
-pub use restore::{RestoreError, Restored, check_export, restore};
-pub use watch::{Cluster, ClusterWatch, StatusWatch};
+pub use replica::restore::{RestoreError, Restored, check_export, restore};
+#[cfg(feature = "simulation")]
+pub use replica::simulation;
+pub use replica::watch::{Cluster, ClusterWatch, StatusWatch};

@@ -25,10 +25,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::command::Command;
-use super::state_machine::StateMachine;
-use super::types::{TypeConfig, peer};
 use crate::api::{Committed, Peer, SubmitError, Write};
+use crate::raft::command::Command;
+use crate::raft::state_machine::StateMachine;
+use crate::raft::types::{TypeConfig, peer};
 
 /// Entries that are under way at once: enough that one is applied while the next is on its way to disk.
 pub(super) const ENTRIES_UNDER_WAY: usize = 3;

@@ -15,13 +15,13 @@ use tensor_chain::replicated::{
     Electorate, EntryOutcome, MembershipChange, ReplicatedChain, ReplicatedEntry,
 };
 
-use super::blocking::blocking;
-use super::counters::Counted;
-use super::durable::Durable;
-use super::failure::{FirstFailure, ReplicaError};
-use super::snapshot_files::SnapshotFiles;
-use super::snapshots::{Draft, Snapshots};
-use super::types::{
+use crate::raft::counters::Counted;
+use crate::raft::error::{FirstFailure, ReplicaError};
+use crate::raft::log::durable_index::Durable;
+use crate::raft::runtime::blocking::blocking;
+use crate::raft::snapshot::files::SnapshotFiles;
+use crate::raft::snapshot::{Draft, Snapshots};
+use crate::raft::types::{
     Answer, Entry, LogId, Membership, Payload, RaftNode, SnapshotMeta, TypeConfig, log_id, position,
 };
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
 use tensor_chain::replicated::{EntryOutcome, LogPosition};
 
-use super::command::Command;
 use crate::api::Peer;
+use crate::raft::command::Command;
 
 openraft::declare_raft_types!(
     /// The types of this cluster.
@@ -26,7 +26,7 @@ openraft::declare_raft_types!(
 pub(super) type Runtime = openraft_rt_tokio::TokioRuntime;
 #[cfg(feature = "simulation")]
 pub(super) type Runtime =
-    openraft_rt::deterministic_rng::DeterministicRng<super::ordered_runtime::OrderedRuntime>;
+    openraft_rt::deterministic_rng::DeterministicRng<crate::raft::runtime::ordered::OrderedRuntime>;
 
 pub(super) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub(super) type Vote = openraft::alias::VoteOf<TypeConfig>;

@@ -7,6 +7,7 @@ mod analysis;
 mod answer;
 mod ledger;
 pub mod nodes;
+pub mod report;
 mod report_file;
 mod stopwatch;
 
@@ -19,12 +20,12 @@ use crate::classes;
 use crate::config::Config;
 use crate::device::gpu_in_use;
 use crate::exit::Failure;
-use crate::report::{self, Drawn};
 use analysis::round;
 pub use answer::{
     Chain, Codebook, Conflicts, Data, Demo, DeviceLine, Drift, Neighbour, Similar, Verification,
 };
 use ledger::Ledger;
+use report::Drawn;
 use report_file::ReportFile;
 use stopwatch::Stopwatch;
 pub use stopwatch::{Stage, Timing};

@@ -15,7 +15,7 @@ use super::body::Json;
 use super::refusal::Refusal;
 use super::request::Admin;
 use super::service::Service;
-use super::upstream::AdminRequest;
+use crate::upstream::AdminRequest;
 
 type Done = Result<StatusCode, Refusal>;
 

@@ -6,7 +6,6 @@
 //! names axum.
 
 pub mod server;
-pub mod upstream;
 
 mod admin;
 mod batch;
@@ -27,6 +26,7 @@ mod service;
 mod stalls;
 mod watch;
 
+pub use crate::upstream;
 pub use config::{HttpConfig, Token};
 pub use evaluator::HealthLimits;
 pub(crate) use evaluator::{QUORUM_MISSING, SILENT};

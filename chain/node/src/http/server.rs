@@ -25,7 +25,7 @@ use super::config::HttpConfig;
 use super::routes::Router;
 use super::service::Service;
 use super::stalls::Stalls;
-use super::upstream::Upstream;
+use crate::upstream::Upstream;
 
 /// Most header fields of one request.
 const MAX_HEADERS: usize = 100;

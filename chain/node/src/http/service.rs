@@ -16,7 +16,7 @@ use super::evaluator::{Lately, Seen};
 use super::metrics::{Fallbacks, Metrics};
 use super::refusal::Refusal;
 use super::request::Consistency;
-use super::upstream::Upstream;
+use crate::upstream::Upstream;
 
 /// The state of the router.
 pub(super) struct Service {

@@ -14,7 +14,7 @@ use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
 
 use super::tickets::Tickets;
-use crate::http::upstream::{AdminRequest, Upstream};
+use crate::upstream::{AdminRequest, Upstream};
 
 /// The replica of this node.
 #[derive(Debug)]

@@ -1,0 +1,8 @@
+//! The Raft log on disk.
+
+pub(super) mod disk_guard;
+pub(super) mod durable_index;
+pub(super) mod record;
+pub(super) mod store;
+mod torn_tail;
+pub(super) mod types;

@@ -1,0 +1,65 @@
+//! What a replica counts, and what its parts say of themselves.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use openraft::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver;
+use tensor_chain::NodeId;
+
+use crate::api::{Follower, ReplicaStatistics};
+use crate::raft::log::store::LogFigures;
+use crate::raft::replica::Replica;
+use crate::raft::replica::membership_checks::lag;
+use crate::raft::types::{Metrics, RaftNode};
+
+impl Replica {
+    /// What this replica has counted since it started, and how its parts do at the moment.
+    #[must_use]
+    pub fn statistics(&self) -> ReplicaStatistics {
+        let metrics = self.raft().metrics().borrow_watched().clone();
+        let (counted, queue) = (self.counted(), self.queue());
+        let ago = |since: &Mutex<Option<Instant>>| {
+            since.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
+        };
+        let LogFigures { bytes: log_bytes, syncs: log_syncs } = self.log_figures();
+        ReplicaStatistics {
+            leader_changes: counted.leader_changes.load(Ordering::Relaxed),
+            handovers: counted.handovers.load(Ordering::Relaxed),
+            writes_waiting: queue.waiting(),
+            write_room_used: queue.room_used(),
+            batch_writes: counted.batch_writes.distribution(),
+            log_sync: counted.log_sync.distribution(),
+            log_syncs,
+            log_bytes,
+            apply: counted.apply.distribution(),
+            disk_used: self.disk().used(),
+            snapshot: metrics.snapshot.as_ref().map(|id| id.index()),
+            snapshot_age: self.snapshots().age(),
+            purged: metrics.purged.as_ref().map(|id| id.index()),
+            quorum_acked: match metrics.membership_config.membership().voter_ids().eq([metrics.id]) {
+                true => Some(Duration::ZERO), // it is the quorum
+                false => metrics.last_quorum_acked.map(|acked| acked.elapsed()),
+            },
+            leader_heard: ago(&counted.leader_heard),
+            leads_for: ago(&counted.leads_since),
+            followers: followers(&metrics, RaftNode::from(self.node())),
+        }
+    }
+}
+
+/// The other members, where this node leads.
+fn followers(metrics: &Metrics, me: RaftNode) -> Vec<Follower> {
+    let contact = |node: &RaftNode| -> Option<Duration> {
+        Some(metrics.heartbeat.as_ref()?.get(node)?.as_ref()?.elapsed())
+    };
+    let replication = metrics.replication.iter().flatten().filter(|(node, _)| **node != me);
+    replication
+        .map(|(node, _)| Follower {
+            node: NodeId::from(*node),
+            lag: lag(metrics, node),
+            last_contact: contact(node),
+        })
+        .collect()
+}

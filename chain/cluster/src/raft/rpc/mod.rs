@@ -1,0 +1,6 @@
+//! Messages between replicas, their validation, and the outbound network.
+
+pub(super) mod messages;
+pub(super) mod network;
+mod piggyback;
+pub(super) mod validation;

@@ -1,0 +1,7 @@
+//! Where work runs: blocking threads, and the runtime and hooks of the simulator.
+
+pub(super) mod blocking;
+#[cfg(feature = "simulation")]
+pub(super) mod hooks;
+#[cfg(feature = "simulation")]
+pub(super) mod ordered;

@@ -1,0 +1,138 @@
+//! The two files of a snapshot, and reading them in chunks.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use tensor_chain::atomic_io::AtomicIoError;
+use tensor_chain::log::LOG_FILE_NAME;
+use tensor_chain::replicated::{SNAPSHOT_DIGEST_BYTES, SnapshotError, SnapshotHeader};
+
+/// Most bytes that are sent at once.
+pub(in crate::raft) const CHUNK_BYTES: usize = 1 << 20;
+
+/// What tells a snapshot from every other.
+pub(in crate::raft) type SnapshotDigest = [u8; SNAPSHOT_DIGEST_BYTES];
+
+pub(in crate::raft) const STATE: &str = "state";
+
+/// A snapshot: what it is of and where its two files are.
+#[derive(Debug)]
+pub(in crate::raft) struct SnapshotFiles {
+    pub(in crate::raft) header: SnapshotHeader,
+    pub(in crate::raft) state: PathBuf,
+    /// Opened when it is first read: then it can be read to its end, though a newer snapshot takes its place.
+    pub(in crate::raft) opened: OnceLock<File>,
+    /// The file with the blocks; the part up to the tip belongs to the snapshot.
+    pub(in crate::raft) blocks: PathBuf,
+    /// The directory in which it was received.
+    pub(in crate::raft) received_in: Option<ReceivedDir>,
+}
+
+/// Which of the two files a chunk belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(in crate::raft) enum Part {
+    State,
+    Blocks,
+}
+
+/// The directory of a snapshot that was received whole. Gone when this is dropped, unless it has been installed: the
+/// library may have no use for it any more.
+#[derive(Debug)]
+pub(in crate::raft) struct ReceivedDir(pub(in crate::raft) PathBuf);
+
+impl Drop for ReceivedDir {
+    fn drop(&mut self) {
+        if let Err(error) = remove_dir(&self.0) {
+            tracing::warn!(%error, "a snapshot that was not installed is left until the next start");
+        }
+    }
+}
+
+impl Part {
+    pub(in crate::raft) const fn file_name(self) -> &'static str {
+        match self {
+            Self::State => STATE,
+            Self::Blocks => LOG_FILE_NAME,
+        }
+    }
+}
+
+impl SnapshotFiles {
+    /// One that lies whole in a directory of its own.
+    pub(in crate::raft) fn received(header: SnapshotHeader, dir: ReceivedDir) -> Self {
+        let (state, blocks) = (dir.0.join(STATE), dir.0.join(LOG_FILE_NAME));
+        Self { header, state, opened: OnceLock::new(), blocks, received_in: Some(dir) }
+    }
+
+    fn state(&self) -> io::Result<&File> {
+        match self.opened.get() {
+            Some(file) => Ok(file),
+            None => {
+                let file = File::open(&self.state)?;
+                Ok(self.opened.get_or_init(|| file))
+            }
+        }
+    }
+
+    /// What the state ends with.
+    pub(in crate::raft) fn digest(&self) -> io::Result<SnapshotDigest> {
+        let mut digest = SnapshotDigest::default();
+        let file = self.state()?;
+        let len = file.metadata()?.len();
+        file.read_exact_at(&mut digest, len.saturating_sub(SNAPSHOT_DIGEST_BYTES as u64))?;
+        Ok(digest)
+    }
+
+    /// The bytes of a part from an offset on, at most [`CHUNK_BYTES`]; none at its end.
+    pub(in crate::raft) fn chunk(&self, part: Part, offset: u64) -> io::Result<Vec<u8>> {
+        let blocks;
+        let (file, len) = match (part, self.header.tip) {
+            (Part::State, _) => (self.state()?, self.state()?.metadata()?.len()),
+            (Part::Blocks, Some(tip)) => {
+                blocks = File::open(&self.blocks)?;
+                (&blocks, tip.log_len)
+            }
+            (Part::Blocks, None) => return Ok(Vec::new()),
+        };
+        let mut bytes = vec![0; len.saturating_sub(offset).min(CHUNK_BYTES as u64) as usize];
+        file.read_exact_at(&mut bytes, offset)?;
+        Ok(bytes)
+    }
+}
+
+/// Whether the name of a path begins so.
+pub(in crate::raft) fn is_of(path: &Path, prefix: &str) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
+}
+
+/// Removes a directory, if there is one.
+pub(in crate::raft) fn remove_dir(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Makes the names in a directory durable.
+pub(in crate::raft) fn sync_dir(dir: &Path) -> io::Result<()> {
+    sync(&File::open(dir)?)
+}
+
+/// Damage that a snapshot shows when it is read, with the file; a medium that fails as such.
+pub(in crate::raft) fn in_file(file: &Path, error: SnapshotError) -> io::Error {
+    match error {
+        SnapshotError::Io(error) if error.kind() != io::ErrorKind::UnexpectedEof => error,
+        damage => damaged(file, damage.to_string()),
+    }
+}
+
+pub(in crate::raft) fn damaged(file: &Path, what: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", file.display()))
+}
+
+pub(in crate::raft) fn sync(file: &File) -> io::Result<()> {
+    file.sync_all().map_err(|error| io::Error::other(AtomicIoError::Fsync(error)))
+}

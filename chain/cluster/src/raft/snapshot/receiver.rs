@@ -1,0 +1,167 @@
+//! Snapshots that other nodes send: what is there of each.
+//!
+//! ```text
+//! snapshot/from-<node>/     one that is being received: digest, state, blocks.log
+//! snapshot/whole-<number>/  one that was received whole and waits for its installation
+//! ```
+//!
+//! All nodes have the same bytes in their block logs, so only those behind this node's own are sent. In `blocks.log` a
+//! hole stands for the others: every block lies where it will lie in this node's log.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tensor_chain::NodeId;
+use tensor_chain::log::LOG_FILE_NAME;
+use tensor_chain::replicated::{ReplicatedChain, SnapshotHeader};
+
+use crate::raft::snapshot::files::{
+    Part, ReceivedDir, STATE, SnapshotDigest, SnapshotFiles, in_file, is_of, remove_dir, sync, sync_dir,
+};
+
+const DIGEST: &str = "digest";
+const FROM: &str = "from-";
+const WHOLE: &str = "whole-";
+
+/// What other nodes send.
+#[derive(Debug)]
+pub(in crate::raft) struct Receiving {
+    /// The directory of snapshots.
+    dir: PathBuf,
+    /// Held while a part of a snapshot is taken: a sender that was given up may still be at it.
+    taking: Mutex<()>,
+    /// Snapshots that were received whole since the start.
+    whole: AtomicU64,
+}
+
+/// Bytes that need not be sent of a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(in crate::raft) struct Held {
+    pub(in crate::raft) state: u64,
+    pub(in crate::raft) blocks: u64,
+}
+
+impl Receiving {
+    pub(in crate::raft) fn new(dir: PathBuf) -> Self {
+        Self { dir, taking: Mutex::default(), whole: AtomicU64::default() }
+    }
+
+    /// Drops everything: no sender will go on with it.
+    pub(in crate::raft) fn begin_anew(&self) -> io::Result<()> {
+        for entry in fs::read_dir(&self.dir)? {
+            let path = entry?.path();
+            if is_of(&path, FROM) || is_of(&path, WHOLE) {
+                fs::remove_dir_all(path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops what is not whole: it is older than what this node has now, or is offered again.
+    pub(in crate::raft) fn drop_unfinished(&self) {
+        let _one_at_a_time = self.taking();
+        let paths = fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|entry| entry.path());
+        for path in paths.filter(|path| is_of(path, FROM)) {
+            if let Err(error) = remove_dir(&path) {
+                tracing::warn!(%error, "a part of a snapshot is left until the next start");
+            }
+        }
+    }
+
+    /// What need not be sent of a snapshot that another node offers: what it has sent of it before, the blocks that it
+    /// has sent of another one, and those of this node's own log.
+    pub(in crate::raft) fn offered(
+        &self,
+        chain: &ReplicatedChain,
+        from: NodeId,
+        digest: &SnapshotDigest,
+    ) -> io::Result<Held> {
+        let _one_at_a_time = self.taking();
+        let dir = self.received_from(from);
+        match fs::read(dir.join(DIGEST)) {
+            Ok(known) if known == digest => {
+                let len = |part: Part| match fs::metadata(dir.join(part.file_name())) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+                    metadata => metadata.map(|metadata| metadata.len()),
+                };
+                let held = Held { state: len(Part::State)?, blocks: len(Part::Blocks)? };
+                tracing::info!(%from, ?held, "a snapshot goes on where it was broken off");
+                return Ok(held);
+            }
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        fs::create_dir_all(&dir)?;
+        for name in [DIGEST, STATE] {
+            match fs::remove_file(dir.join(name)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        let held =
+            Held { state: 0, blocks: chain.expect_blocks(&dir).map_err(|error| in_file(&dir, error))? };
+        fs::write(dir.join(DIGEST), digest)?;
+        tracing::info!(%from, ?held, "a snapshot begins");
+        Ok(held)
+    }
+
+    /// Writes a part of a snapshot that another node sends, which goes on where the one before ended.
+    pub(in crate::raft) fn receive(
+        &self,
+        from: NodeId,
+        part: Part,
+        offset: u64,
+        bytes: &[u8],
+    ) -> io::Result<()> {
+        let _one_at_a_time = self.taking();
+        let path = self.received_from(from).join(part.file_name());
+        let mut file = OpenOptions::new().append(true).create(offset == 0).open(path)?;
+        let got = file.metadata()?.len();
+        if got != offset {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("a part at {offset}, expected one at {got}"),
+            ));
+        }
+        file.write_all(bytes)
+    }
+
+    /// Takes a snapshot as received whole, if it is what the sender once wrote: both files durable and sound, the blocks
+    /// as the header says. Otherwise it is dropped, and has to be sent anew. Nothing of it has touched the chain yet.
+    pub(in crate::raft) fn received(
+        &self,
+        chain: &ReplicatedChain,
+        from: NodeId,
+    ) -> io::Result<SnapshotFiles> {
+        let _one_at_a_time = self.taking();
+        let dir = self.received_from(from);
+        let header = take(chain, &dir).inspect_err(|_| drop(remove_dir(&dir)))?;
+        let whole = self.dir.join(format!("{WHOLE}{}", self.whole.fetch_add(1, Ordering::Relaxed)));
+        fs::rename(&dir, &whole)?;
+        Ok(SnapshotFiles::received(header, ReceivedDir(whole)))
+    }
+
+    pub(in crate::raft) fn received_from(&self, from: NodeId) -> PathBuf {
+        self.dir.join(format!("{FROM}{from}"))
+    }
+
+    fn taking(&self) -> MutexGuard<'_, ()> {
+        self.taking.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn take(chain: &ReplicatedChain, dir: &Path) -> io::Result<SnapshotHeader> {
+    let (state, blocks) = (dir.join(STATE), dir.join(LOG_FILE_NAME));
+    let file = File::open(&state)?;
+    sync(&file)?;
+    let header = SnapshotHeader::check(BufReader::new(file)).map_err(|error| in_file(&state, error))?;
+    if let Some(tip) = header.tip {
+        sync(&File::open(&blocks)?)?;
+        chain.check_blocks(tip, dir).map_err(|error| in_file(&blocks, error))?;
+    }
+    sync_dir(dir)?;
+    Ok(header)
+}

@@ -1,0 +1,7 @@
+//! Background loops: checkpoints, health checks, leadership transfer and the snapshot trigger.
+
+pub(super) mod checkpoints;
+pub(super) mod health_monitor;
+pub(super) mod leader_changes;
+pub(super) mod leader_transfer;
+pub(super) mod snapshot_trigger;
