@@ -6,20 +6,20 @@
 
 use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
 
+use crate::abort::Refusal;
 use crate::block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, tx_root};
-use crate::changeset::Changeset;
+use crate::changeset::{BEGIN_WINDOW, Changeset};
 use crate::clashes::Clashes;
 use crate::codes;
 use crate::effects::Effects;
+use crate::error::ApplyError;
 use crate::head::{Head, Rules};
 use crate::history;
 use crate::ids::{Height, TxRoot};
-use crate::index::{IndexError, IndexOp, Lookup};
-use crate::recent::BEGIN_WINDOW;
+use crate::index::{IndexOp, Lookup};
 use crate::rejection::{ConflictCause, Rejection};
 use crate::state::State;
 use crate::state_tree::StateTree;
-use crate::store::StoreError;
 use crate::transaction::Transaction;
 
 /// A batch after its judgement.
@@ -190,45 +190,6 @@ pub(crate) fn link(
     let mut ops = tree.save_if_due();
     effects.add_index_ops(&ends, &mut ops);
     Ok(Applied { block, bytes, ops, tree })
-}
-
-/// Why a changeset does not stand: a verdict against it, or a failure to come to one.
-#[derive(Debug)]
-pub(crate) enum Refusal {
-    Rejected(Rejection),
-    Failed(ApplyError),
-}
-
-impl From<Rejection> for Refusal {
-    fn from(rejection: Rejection) -> Self {
-        Self::Rejected(rejection)
-    }
-}
-
-impl<E: Into<ApplyError>> From<E> for Refusal {
-    fn from(error: E) -> Self {
-        Self::Failed(error.into())
-    }
-}
-
-/// A failure that says nothing about any changeset: the index or the kernels could not answer.
-#[derive(Debug, thiserror::Error)]
-pub enum ApplyError {
-    /// The index, or a record in it, could not be read.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The kernels refused their input.
-    #[error(transparent)]
-    Kernel(#[from] KernelError),
-    /// The chain has as many blocks as can be counted.
-    #[error("no height is left above the tip")]
-    HeightExhausted,
-}
-
-impl From<IndexError> for ApplyError {
-    fn from(error: IndexError) -> Self {
-        Self::Store(error.into())
-    }
 }
 
 #[cfg(test)]

@@ -3,12 +3,13 @@
 use std::io;
 use std::path::Path;
 
+use crate::block_places;
 use crate::chain::TensorChain;
 use crate::dir::{DataDir, holds_chain};
 use crate::error::ChainError;
 use crate::ids::Height;
 use crate::log::{BlockLog, FileLog, LogError, Scan};
-use crate::store::{self, StoreError};
+use crate::store_error::StoreError;
 
 impl TensorChain {
     /// Copies the chain, as it is at this moment, into a new data directory: all of it or nothing. Commits go on
@@ -31,7 +32,7 @@ impl TensorChain {
         let frames =
             Scan::new(log, last).inspect(|frame| last = frame.as_ref().map_or(last, |frame| frame.offset));
         let copy = FileLog::create_with(dir.path(), log.params(), frames).map_err(StoreError::from)?;
-        let tip = store::decode(&log.read(last).map_err(StoreError::from)?)?;
+        let tip = block_places::decode(&log.read(last).map_err(StoreError::from)?)?;
         copy.close(tip.hash()).map_err(StoreError::from)?;
         Ok(tip.header.height)
     }

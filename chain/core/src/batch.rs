@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tensor_kernels::KernelError;
 
+use crate::active_codebook::CODEBOOK_KEY;
 use crate::changeset::{Changeset, MAX_BLOCK_BYTES};
-use crate::codes::CODEBOOK_KEY;
 use crate::delta_judge::DeltaJudge;
 
 /// What a block may hold.

@@ -360,3 +360,33 @@ pub(crate) fn encode_list<T: Encode>(items: &[T], writer: &mut Writer) {
 pub(crate) fn decode_list<T: Decode>(reader: &mut Reader<'_>) -> Result<Vec<T>, DecodeError> {
     (0..reader.count(1)?).map(|_| T::decode(reader)).collect()
 }
+
+/// The tip of the chain; all zeros before the chain begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Tip {
+    /// Height of the block.
+    pub height: Height,
+    /// Its hash.
+    pub hash: BlockHash,
+    /// Root of the state after it.
+    pub state_root: StateRoot,
+    /// When it was proposed, in milliseconds since 1970.
+    pub timestamp_ms: u64,
+}
+
+impl Tip {
+    /// A block as the tip.
+    pub(crate) fn of(block: &Block) -> Self {
+        let BlockHeader { height, state_root, timestamp_ms, .. } = block.header;
+        Self { height, hash: block.hash(), state_root, timestamp_ms }
+    }
+}
+
+/// Where a commit went.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommitReceipt {
+    /// The block that holds it; the tip for a commit without operations.
+    pub height: Height,
+    /// That block's hash.
+    pub hash: BlockHash,
+}

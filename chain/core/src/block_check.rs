@@ -1,9 +1,8 @@
 //! What can be checked about a block without any state: its place, its roots, its time and its signature.
 
-use crate::block::{BLOCK_VERSION, Block};
+use crate::block::{BLOCK_VERSION, Block, Tip};
 use crate::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::genesis::ChainParams;
-use crate::head::Tip;
 use crate::ids::{BlockHash, Height, NodeId, StateRoot, TxRoot};
 use crate::rejection::Rejection;
 

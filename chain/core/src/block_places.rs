@@ -1,8 +1,11 @@
 //! Where blocks are in the log, by their heights.
 
+use crate::block::Block;
+use crate::encoding::Decode;
 use crate::ids::Height;
 use crate::index::{IndexOp, Lookup, Space};
-use crate::store::StoreError;
+use crate::log::Frame;
+use crate::store_error::StoreError;
 
 /// Notes where the block at a height starts.
 pub(crate) fn put(height: Height, offset: u64) -> IndexOp {
@@ -14,4 +17,9 @@ pub(crate) fn get(index: &dyn Lookup, height: Height) -> Result<Option<u64>, Sto
     let Some(offset) = index.get(Space::Blocks, &height.0.to_be_bytes())? else { return Ok(None) };
     let offset = <[u8; 8]>::try_from(offset).map_err(|_| StoreError::Misplaced { height })?;
     Ok(Some(u64::from_le_bytes(offset)))
+}
+
+/// The block in a frame.
+pub(crate) fn decode(frame: &Frame) -> Result<Block, StoreError> {
+    Block::from_bytes(&frame.payload).map_err(|source| StoreError::Block { height: frame.height, source })
 }

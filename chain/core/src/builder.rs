@@ -1,9 +1,8 @@
 //! Blocks from elsewhere: proposing one, and appending one that somebody proposed.
 
-use crate::block::Block;
+use crate::block::{Block, CommitReceipt};
 use crate::chain::TensorChain;
 use crate::changeset::Changeset;
-use crate::committer::CommitReceipt;
 use crate::error::ChainError;
 
 /// Collects changesets for a block on top of the tip.

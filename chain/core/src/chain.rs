@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use tensor_kernels::Kernels;
 
+use crate::active_codebook;
 use crate::batch::BatchLimits;
+use crate::block::{CommitReceipt, Tip};
 use crate::changeset::{Changeset, MAX_BLOCK_TRANSACTIONS};
-use crate::codebooks::{CodebookSetup, Codebooks};
-use crate::codes;
-use crate::committer::{CommitReceipt, Committer};
+use crate::committer::Committer;
 use crate::config::ChainConfig;
 use crate::error::{ChainError, TransactionFailure};
 use crate::genesis::ChainParams;
-use crate::head::{Rules, Tip};
+use crate::head::Rules;
 use crate::ids::{BlockHash, Height, StateRoot};
 use crate::ledger::Ledger;
 use crate::opening::{open_head, open_params};
@@ -21,6 +21,7 @@ use crate::shared_kernels::shared_kernels;
 use crate::store::TensorStore;
 use crate::transaction::Transaction;
 use crate::transaction_manager::TransactionManager;
+use crate::transition_check::{CodebookSetup, Codebooks};
 use crate::workspace::TransactionWorkspace;
 
 /// A chain. Synchronous; share it between threads behind an [`Arc`].
@@ -308,7 +309,7 @@ impl TensorChain {
         };
         let rules = Rules::new(open_params(&self.store, &self.config)?, kernels);
         let head = open_head(&self.store, &rules)?;
-        let stored = codes::stored_codebook(self.store.state()?)?;
+        let stored = active_codebook::stored_codebook(self.store.state()?)?;
         let codebooks = Codebooks::open(self.setup.as_ref(), stored, rules.params.embedding_dim.get())?;
         let merge = &self.config.auto_merge;
         let most = if merge.enabled { merge.max_merge_batch.max(1) } else { 1 };

@@ -11,6 +11,8 @@ use crate::ids::Height;
 use crate::merkle;
 use crate::transaction::{Transaction, TransactionError, is_key};
 
+/// How many blocks a workspace may be behind the tip when it commits.
+pub const BEGIN_WINDOW: u64 = 1_024;
 /// Most operations of a block, and so of a changeset.
 pub const MAX_BLOCK_TRANSACTIONS: usize = 1_000;
 /// Most bytes that the changesets of a block encode to.

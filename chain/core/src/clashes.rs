@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use tensor_kernels::{DeltaVector, KernelError};
 
-use crate::changeset::Changeset;
+use crate::changeset::{BEGIN_WINDOW, Changeset};
 use crate::delta_judge::similarity;
 use crate::head::{Head, Rules};
 use crate::ids::Height;
-use crate::recent::{BEGIN_WINDOW, Portion};
+use crate::recent::Portion;
 use crate::rejection::{ConflictCause, Rejection};
 
 /// Pairs of a row and a committed delta that are asked for at once: all may clash, and those that do are held in memory.

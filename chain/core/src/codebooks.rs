@@ -1,70 +1,15 @@
 //! The codebooks of a chain: the global one that the state holds, and the manager and validator that use it.
 
-use std::sync::Arc;
-
-use tensor_kernels::SparseVec;
-
+use crate::active_codebook::{self, CODEBOOK_KEY};
 use crate::chain::TensorChain;
 use crate::codebook::{CodebookConfig, CodebookManager, GlobalCodebook};
-use crate::codes::{self, CODEBOOK_KEY};
 use crate::config::ChainConfig;
 use crate::encoding::Encode;
 use crate::error::ChainError;
 use crate::store::TensorStore;
 use crate::transaction::Transaction;
+use crate::transition_check::CodebookSetup;
 use crate::validation::{TransitionValidator, ValidationConfig};
-
-/// What a caller brings to a chain with a codebook of its own.
-#[derive(Debug, Clone)]
-pub(crate) struct CodebookSetup {
-    global: GlobalCodebook,
-    codebooks: CodebookConfig,
-    validation: ValidationConfig,
-}
-
-/// The codebooks of a running chain.
-#[derive(Debug)]
-pub(crate) struct Codebooks {
-    manager: Arc<CodebookManager>,
-    validator: TransitionValidator,
-    /// Whether commits are held against the validator.
-    enforced: bool,
-}
-
-impl Codebooks {
-    /// The caller's codebook, or else the one in the state, or else an empty one.
-    pub(crate) fn open(
-        setup: Option<&CodebookSetup>,
-        stored: Option<GlobalCodebook>,
-        dim: u32,
-    ) -> Result<Self, ChainError> {
-        let enforced = setup.is_some();
-        let (global, config, validation) = match (setup.cloned(), stored) {
-            (Some(setup), _) => (setup.global, setup.codebooks, setup.validation),
-            (None, Some(stored)) => (stored, CodebookConfig::default(), ValidationConfig::default()),
-            (None, None) => {
-                let empty = GlobalCodebook::empty(dim as usize)?;
-                (empty, CodebookConfig::default(), ValidationConfig::default())
-            }
-        };
-        let manager = Arc::new(CodebookManager::new(global, config)?);
-        let validator = TransitionValidator::new(Arc::clone(&manager), validation);
-        Ok(Self { manager, validator, enforced })
-    }
-
-    /// Holds the step from one state to another against the global codebook, where the caller asked for that. Local
-    /// ones change with what they are taught and decide nothing.
-    pub(crate) fn check(&self, from: &SparseVec, to: &SparseVec) -> Result<(), ChainError> {
-        if !self.enforced {
-            return Ok(());
-        }
-        let verdict = self.validator.validate_globally(&from.to_dense(), &to.to_dense())?;
-        match verdict.rejection_reason {
-            Some(reason) => Err(ChainError::InvalidTransition { reason }),
-            None => Ok(()),
-        }
-    }
-}
 
 impl TensorChain {
     /// A chain whose commits are held against a codebook: where a workspace knows its embedding before and after,
@@ -115,7 +60,7 @@ impl TensorChain {
     /// # Errors
     /// A chain that is not initialized; storage that cannot be read.
     pub fn load_global_codebook(&self) -> Result<Option<GlobalCodebook>, ChainError> {
-        Ok(codes::stored_codebook(self.ledger()?.store().state()?)?)
+        Ok(active_codebook::stored_codebook(self.ledger()?.store().state()?)?)
     }
 
     /// The codebooks in use.

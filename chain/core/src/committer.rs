@@ -14,18 +14,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
+use crate::block::CommitReceipt;
 use crate::changeset::Changeset;
 use crate::error::{ChainError, TransactionFailure};
-use crate::ids::{BlockHash, Height};
-
-/// Where a commit went.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CommitReceipt {
-    /// The block that holds it; the tip for a commit without operations.
-    pub height: Height,
-    /// That block's hash.
-    pub hash: BlockHash,
-}
 
 /// What became of one commit.
 pub(crate) type Outcome = Result<CommitReceipt, ChainError>;
@@ -259,6 +250,7 @@ impl Drop for End {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::{BlockHash, Height};
     use crate::transaction::Transaction;
     use std::panic::{AssertUnwindSafe, catch_unwind};
     use std::sync::mpsc;

@@ -12,9 +12,8 @@ use tensor_kernels::{
 };
 
 use crate::consensus_config::ConsensusConfig;
-use crate::kernel_span::kernel_span;
 use crate::keyed_delta::KeyedDelta;
-use crate::shared_kernels::shared_kernels;
+use crate::shared_kernels::{kernel_span, shared_kernels};
 
 /// Why deltas could not be compared or merged at all. A *rejected* merge is not an error but a result.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

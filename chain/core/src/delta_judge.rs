@@ -11,7 +11,7 @@ use tensor_kernels::{
     ConflictInput, ConflictList, DeltaBatch, DeltaVector, KernelError, Kernels, Thresholds,
 };
 
-use crate::kernel_span::kernel_span;
+use crate::shared_kernels::kernel_span;
 
 /// Kernels, thresholds and dimension of one chain.
 #[derive(Debug, Clone)]

@@ -6,10 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use tensor_kernels::{DeltaSum, Metric};
+
+use crate::active_codebook::{self, CODEBOOK_KEY, Vocabulary};
 use crate::block::Block;
 use crate::chain::TensorChain;
 use crate::codebook::GlobalCodebook;
-use crate::codes::{self, CODEBOOK_KEY, Vocabulary};
 use crate::error::ChainError;
 use crate::ids::Height;
 
@@ -53,7 +55,7 @@ impl TensorChain {
         let (mut epochs, mut next) = (BTreeMap::new(), Some(Height::GENESIS));
         while let Some(from) = next {
             let page = self.history_page(CODEBOOK_KEY, from)?;
-            let read = |transaction| Vocabulary::of(&codes::read(transaction)?.ok()?).ok();
+            let read = |transaction| Vocabulary::of(&active_codebook::read(transaction)?.ok()?).ok();
             let vocabularies = page.changes.iter().filter_map(|(_, transaction)| read(transaction));
             let vocabularies = vocabularies.map(|vocabulary| (vocabulary.epoch(), vocabulary));
             epochs.extend(vocabularies.filter(|(epoch, _)| wanted.contains(epoch)));
@@ -121,5 +123,28 @@ impl Drift {
         }
         let slope = if variance > 0.0 { covariance / variance } else { 0.0 };
         Self { blocks, total, mean, max, slope }
+    }
+}
+
+impl Vocabulary {
+    /// What a code misses of a delta, relative to the length of the delta; `None` for a zero delta or an unknown
+    /// code.
+    #[expect(clippy::cast_precision_loss, reason = "rounds once, the same on every machine")]
+    fn error(&self, code: u16, delta: &DeltaSum) -> Option<f64> {
+        let entry = self.book.entry(usize::from(code)).filter(|_| !delta.is_zero())?;
+        let scale = |exponent: i8| libm::ldexp(1.0, i32::from(exponent));
+        let mut x = vec![0.0; entry.len()];
+        for (&index, &component) in delta.indices().iter().zip(delta.components()) {
+            *x.get_mut(index as usize)? = component as f64 * scale(delta.exponent());
+        }
+        let c: Vec<f64> =
+            entry.iter().map(|&component| f64::from(component) * scale(self.book.exponent())).collect();
+        let dot = |a: &[f64], b: &[f64]| a.iter().zip(b).map(|(a, b)| a * b).sum::<f64>();
+        let s = match self.metric {
+            Metric::Cosine => dot(&x, &c) / dot(&c, &c).max(f64::MIN_POSITIVE),
+            Metric::Dot | Metric::L2 => 1.0,
+        };
+        let missed: Vec<f64> = x.iter().zip(&c).map(|(x, c)| x - s * c).collect();
+        Some((dot(&missed, &missed) / dot(&x, &x)).sqrt())
     }
 }

@@ -3,13 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::apply::Refusal;
+use crate::abort::Refusal;
 use crate::changeset::Changeset;
 use crate::history;
 use crate::ids::Height;
 use crate::index::IndexOp;
+use crate::position::Place;
 use crate::rejection::Rejection;
-use crate::state::{self, Place, State};
+use crate::state::{self, State};
 use crate::transaction::Transaction;
 
 /// About how much the index writes for a block itself: its place, the tip, the position in a replicated log.

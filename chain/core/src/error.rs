@@ -1,10 +1,10 @@
 //! What a chain answers when it cannot do what was asked.
 
+use std::fmt;
 use std::sync::Arc;
 
 use tensor_kernels::KernelError;
 
-use crate::apply::ApplyError;
 use crate::block_check::BlockFault;
 use crate::changeset::{ChangesetError, MAX_BLOCK_TRANSACTIONS};
 use crate::codebook::CodebookError;
@@ -14,9 +14,8 @@ use crate::ids::{Height, NodeId};
 use crate::index::IndexError;
 use crate::quarantine::Divergence;
 use crate::rejection::{ConflictCause, Rejection};
-use crate::store::StoreError;
+use crate::store_error::StoreError;
 use crate::validation::RejectionReason;
-use crate::workspace::WorkspaceState;
 
 /// An error of [`TensorChain`](crate::TensorChain) and its workspaces. Cheap to clone: every committer of a
 /// batch that could not be written gets the same one.
@@ -171,5 +170,52 @@ impl From<Rejection> for ChainError {
 impl From<IndexError> for ChainError {
     fn from(error: IndexError) -> Self {
         StoreError::from(error).into()
+    }
+}
+
+/// A failure that says nothing about any changeset: the index or the kernels could not answer.
+#[derive(Debug, thiserror::Error)]
+pub enum ApplyError {
+    /// The index, or a record in it, could not be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The kernels refused their input.
+    #[error(transparent)]
+    Kernel(#[from] KernelError),
+    /// The chain has as many blocks as can be counted.
+    #[error("no height is left above the tip")]
+    HeightExhausted,
+}
+
+impl From<IndexError> for ApplyError {
+    fn from(error: IndexError) -> Self {
+        Self::Store(error.into())
+    }
+}
+
+/// Where a workspace stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum WorkspaceState {
+    /// Takes operations.
+    Active,
+    /// Waits for its outcome.
+    Committing,
+    /// In a block.
+    Committed,
+    /// Discarded.
+    RolledBack,
+    /// Turned down.
+    Failed,
+}
+
+impl fmt::Display for WorkspaceState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Active => "active",
+            Self::Committing => "committing",
+            Self::Committed => "committed",
+            Self::RolledBack => "rolled back",
+            Self::Failed => "failed",
+        })
     }
 }

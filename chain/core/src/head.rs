@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use tensor_kernels::{DeltaVector, KernelError, Kernels};
 
-use crate::block::{Block, BlockHeader};
+use crate::active_codebook::{self, Vocabulary};
+use crate::block::{Block, Tip};
 use crate::changeset::Changeset;
-use crate::codes::{self, Vocabulary};
 use crate::delta_judge::DeltaJudge;
 use crate::encoder::OperationEncoder;
 use crate::genesis::ChainParams;
-use crate::ids::{BlockHash, Height, StateRoot};
 use crate::recent::RecentDeltas;
 use crate::state_tree::StateTree;
 use crate::transaction::Transaction;
@@ -63,27 +62,6 @@ impl Rules {
     }
 }
 
-/// The tip of the chain; all zeros before the chain begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Tip {
-    /// Height of the block.
-    pub height: Height,
-    /// Its hash.
-    pub hash: BlockHash,
-    /// Root of the state after it.
-    pub state_root: StateRoot,
-    /// When it was proposed, in milliseconds since 1970.
-    pub timestamp_ms: u64,
-}
-
-impl Tip {
-    /// A block as the tip.
-    pub(crate) fn of(block: &Block) -> Self {
-        let BlockHeader { height, state_root, timestamp_ms, .. } = block.header;
-        Self { height, hash: block.hash(), state_root, timestamp_ms }
-    }
-}
-
 /// The tip and what `apply` remembers of the blocks up to it.
 #[derive(Debug)]
 pub(crate) struct Head {
@@ -110,7 +88,7 @@ impl Head {
         self.tip = tip;
         self.tree = Some(tree);
         self.recent.push(block);
-        if let Some(codebook) = codes::last_codebook(block) {
+        if let Some(codebook) = active_codebook::last_codebook(block) {
             self.codebook = Some(Arc::new(codebook));
         }
     }

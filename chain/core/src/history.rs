@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use crate::ids::Height;
 use crate::index::{Index, IndexError, IndexOp, Lookup, Space};
-use crate::state::Place;
+use crate::position::Place;
 use crate::transaction::is_key;
 
 /// Rows of one key share this prefix, and no other key's rows do: the length comes first.

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::atomic_io::{AtomicIoError, AtomicWriter};
 use crate::hash::Domain;
-use crate::ids::NodeId;
+use crate::ids::{ChainId, NodeId};
 
 const NODE_ID: Domain = Domain::new("node-id");
 
@@ -202,6 +202,18 @@ impl PublicIdentity {
         let signature = Signature::from_bytes(signature);
         let verdict = self.key.verify_strict(&domain.message(message), &signature);
         verdict.map_err(|_| IdentityError::Signature)
+    }
+}
+
+impl ChainId {
+    /// An id that no other chain has.
+    ///
+    /// # Errors
+    /// No random bytes.
+    pub fn random() -> Result<Self, IdentityError> {
+        let mut random = [0; 32];
+        getrandom::fill(&mut random).map_err(IdentityError::Random)?;
+        Ok(Self(random))
     }
 }
 

@@ -7,12 +7,13 @@
 
 use std::path::Path;
 
+use crate::block::Tip;
+use crate::block_places;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::head::Tip;
 use crate::ids::{BlockHash, Height};
 use crate::index::{Index, IndexError, IndexOp, Space};
 use crate::log::{BlockLog, Damage, LogError};
-use crate::store::{self, StoreError};
+use crate::store_error::StoreError;
 
 /// The key of the record that says where the index stands.
 const TIP: &[u8] = b"tip";
@@ -74,11 +75,11 @@ pub(crate) fn refuse_loss(
         known => known?,
     };
     let (Some(tip), Some(chain)) = known else { return Ok(()) };
-    if store::decode(&log.read(log.start())?)?.hash().to_bytes() != chain {
+    if block_places::decode(&log.read(log.start())?)?.hash().to_bytes() != chain {
         return Ok(());
     }
     match log.read(tip.offset) {
-        Ok(frame) if store::decode(&frame)?.hash() == tip.hash => Ok(()),
+        Ok(frame) if block_places::decode(&frame)?.hash() == tip.hash => Ok(()),
         Ok(_) | Err(LogError::NoSuchOffset { .. } | LogError::Corrupt { .. }) => match last.next() {
             Some(next) if next <= tip.height => lost(log.end(), next, tip.height),
             _ => lost(tip.offset, tip.height, tip.height),

@@ -31,6 +31,8 @@ pub mod merkle;
 pub mod replicated;
 pub mod state_tree;
 
+mod abort;
+mod active_codebook;
 mod apply;
 mod assistant;
 mod backup;
@@ -61,24 +63,27 @@ mod history;
 #[cfg(test)]
 mod index_probe;
 mod index_tip;
-mod kernel_span;
 mod keyed_delta;
 mod ledger;
 mod merge;
 mod nearness;
 mod opening;
+mod position;
 mod proof;
 mod quarantine;
 mod queries;
 mod recent;
 mod rejection;
 mod replay;
+mod report;
 mod shared_kernels;
 mod similar;
 mod state;
 mod store;
+mod store_error;
 mod transaction;
 mod transaction_manager;
+mod transition_check;
 mod validation;
 mod value_cache;
 mod vector_encoding;
@@ -87,27 +92,24 @@ mod verify;
 mod words;
 mod workspace;
 
-pub use apply::ApplyError;
-pub use block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, ValidatorSignature};
+pub use active_codebook::CODEBOOK_KEY;
+pub use block::{BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, Stamp, Tip, ValidatorSignature};
 pub use block_check::BlockFault;
 pub use builder::BlockBuilder;
 pub use chain::TensorChain;
-pub use changeset::{Changeset, ChangesetError, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
+pub use changeset::{BEGIN_WINDOW, Changeset, ChangesetError, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 pub use codebook::{
     CodebookConfig, CodebookEntry, CodebookError, CodebookManager, GlobalCodebook, HierarchicalQuantization,
     LocalCodebook, LocalCodebookStats, PruningStrategy,
 };
-pub use codes::CODEBOOK_KEY;
-pub use committer::CommitReceipt;
 pub use config::{AutoMergeConfig, ChainConfig, Clock, SystemClock};
 pub use consensus::{BatchConflict, ConflictResult, ConsensusError, ConsensusManager, MergeAction};
 pub use consensus_config::ConsensusConfig;
 pub use drift::{BlockDrift, Drift};
 pub use embedding::{Computed, EmbeddingError, EmbeddingState, Initial, Stage};
 pub use encoder::{DEFAULT_EMBEDDING_DIM, OperationEncoder};
-pub use error::{ChainError, TransactionFailure};
+pub use error::{ApplyError, ChainError, TransactionFailure, WorkspaceState};
 pub use genesis::{ChainParams, MAX_EMBEDDING_DIM};
-pub use head::Tip;
 pub use identity::{Identity, PublicIdentity};
 pub use ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
 pub use keyed_delta::KeyedDelta;
@@ -115,18 +117,19 @@ pub use merge::{MergeRejection, MergeResult, RejectedPair};
 pub use proof::{KeyProof, KeyProofError};
 pub use quarantine::Divergence;
 pub use queries::{ChainIterator, HistoryPage, MAX_BLOCKS_PER_CALL, MAX_HISTORY_PER_CALL};
-pub use recent::BEGIN_WINDOW;
 pub use rejection::{CodebookFault, ConflictCause, MAX_TOLD_BYTES, Rejection};
+pub use report::{VerifyDepth, VerifyReport};
 pub use similar::{SimilarBlock, SimilarTransaction};
-pub use store::{StoreError, TensorStore};
+pub use store::TensorStore;
+pub use store_error::StoreError;
 pub use tensor_kernels::ConflictClass;
 pub use transaction::{MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Transaction, TransactionError};
 pub use transaction_manager::{MergeCandidate, TransactionManager};
 pub use validation::{
     PathError, RejectionReason, TransitionValidation, TransitionValidator, ValidationConfig,
 };
-pub use verify::{VerifyDepth, VerifyReport, dump_dir, verify_dir, verify_dir_with};
-pub use workspace::{TransactionWorkspace, WorkspaceState};
+pub use verify::{dump_dir, verify_dir, verify_dir_with};
+pub use workspace::TransactionWorkspace;
 
 /// The README's examples compile and hold.
 #[cfg(doctest)]

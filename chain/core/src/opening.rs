@@ -1,22 +1,19 @@
 //! What happens when a chain is opened: its parameters come from the log, its head from the index where that
 //! fits the log, and else from applying every block of the log again.
 
-use std::sync::Arc;
-
 use tensor_kernels::KernelError;
 
-use crate::block::{Block, Stamp};
+use crate::block::{Block, Stamp, Tip};
 use crate::block_check;
-use crate::codes::{self, Vocabulary};
 use crate::config::ChainConfig;
 use crate::encoding::{Decode, Encode};
 use crate::error::ChainError;
 use crate::genesis::{ChainParams, MAX_EMBEDDING_DIM};
-use crate::head::{Head, Rules, Tip};
+use crate::head::{Head, Rules};
 use crate::ids::{ChainId, Height};
-use crate::recent::{BEGIN_WINDOW, RecentDeltas};
 use crate::replay;
-use crate::store::{StoreError, TensorStore};
+use crate::store::{TensorStore, indexed_head};
+use crate::store_error::StoreError;
 
 /// The parameters of the chain in the store. Where there is no chain, one is made: the log with the configured
 /// parameters, then the genesis block.
@@ -96,20 +93,6 @@ fn head_with_tree(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError
     let Some((mut head, next)) = indexed_head(store)? else { return Ok(None) };
     store.save_tree(&mut head)?;
     Ok(Some((head, next)))
-}
-
-/// The head where the index stands, and where in the log the next block would be.
-pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError> {
-    let Some((block, next)) = store.indexed()? else { return Ok(None) };
-    let tip = Tip::of(&block);
-    let mut recent = RecentDeltas::default();
-    for height in (tip.height.0.saturating_sub(BEGIN_WINDOW) + 1)..=tip.height.0 {
-        let height = Height(height);
-        recent.push(&store.block(height)?.ok_or(StoreError::Misplaced { height })?);
-    }
-    let codebook =
-        codes::stored_codebook(store.state()?)?.as_ref().map(Vocabulary::of).transpose()?.map(Arc::new);
-    Ok(Some((Head { tip, recent, codebook, tree: None }, next)))
 }
 
 /// Applies the whole log to an empty index.

@@ -7,7 +7,7 @@ use std::io;
 use crate::atomic_io::atomic_write;
 use crate::dir::{DataDir, DirError};
 use crate::ids::{BlockHash, Height};
-use crate::store::StoreError;
+use crate::store_error::StoreError;
 
 /// Where a chain differs from what a quorum of the cluster's voters has signed. What led there, a processor, a device or
 /// a build that computes wrongly, may do so again: the chain must not be used, and its node must not vote.

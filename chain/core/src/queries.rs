@@ -11,7 +11,7 @@ use crate::history;
 use crate::ids::Height;
 use crate::ledger::Ledger;
 use crate::state;
-use crate::store::StoreError;
+use crate::store_error::StoreError;
 use crate::transaction::Transaction;
 
 /// Most blocks that [`TensorChain::get_blocks`] returns at once.

@@ -7,11 +7,8 @@ use std::sync::OnceLock;
 use tensor_kernels::{DeltaBatch, DeltaVector, KernelError};
 
 use crate::block::Block;
-use crate::changeset::Changeset;
+use crate::changeset::{BEGIN_WINDOW, Changeset};
 use crate::ids::Height;
-
-/// How many blocks a workspace may be behind the tip when it commits.
-pub const BEGIN_WINDOW: u64 = 1_024;
 
 /// Deltas after which a stretch is full.
 const STRETCH: usize = 4_096;

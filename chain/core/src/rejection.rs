@@ -1,8 +1,8 @@
 //! Why `apply` turned a changeset down. Part of the outcome that every node computes alike.
 
+use crate::changeset::BEGIN_WINDOW;
 use crate::encoding::DecodeError;
 use crate::ids::Height;
-use crate::recent::BEGIN_WINDOW;
 
 /// Most bytes of values that a verdict repeats: a block may have a thousand verdicts, and each is kept for its client.
 pub const MAX_TOLD_BYTES: usize = 2 << 10;

@@ -1,10 +1,10 @@
 //! Applies blocks that exist already and holds every field of theirs against what comes out: for blocks from
 //! elsewhere, for rebuilding an index, and for verification in full.
 
-use crate::apply::{self, Applied, ApplyError, Summary};
+use crate::apply::{self, Applied, Summary};
 use crate::block::{Block, BlockHeader};
 use crate::block_check::BlockFault;
-use crate::error::ChainError;
+use crate::error::{ApplyError, ChainError};
 use crate::head::{Head, Rules};
 use crate::ids::Height;
 use crate::state::State;

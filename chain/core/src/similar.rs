@@ -5,7 +5,7 @@ use tensor_kernels::{DenseView, Kernels, Metric, SparseVec, Wanted};
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::ids::{BlockHash, Height};
-use crate::kernel_span::kernel_span;
+use crate::shared_kernels::kernel_span;
 
 /// f32 values that are searched at once, 64 MiB, whatever the length of the chain and the dimension; more only where twice the
 /// rows that are wanted take more.

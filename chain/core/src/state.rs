@@ -7,16 +7,10 @@ use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::ids::Height;
 use crate::index::{Index, IndexOp, Lookup, Space};
 use crate::log::BlockBytes;
-use crate::store::StoreError;
+use crate::position::Place;
+use crate::store_error::StoreError;
 use crate::transaction::{Transaction, is_key};
 use crate::value_cache::ValueCache;
-
-/// Which operation: the block's height and the ordinal of the operation among all of its block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
-    pub(crate) height: Height,
-    pub(crate) position: u32,
-}
 
 /// A live key's value.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,26 +1,20 @@
 //! The open transactions of a chain.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use tensor_kernels::{Decimal, DeltaVector, KernelError, SparseVec};
 
 use crate::delta_judge::similarity;
+use crate::error::WorkspaceState;
 use crate::ledger::Ledger;
-use crate::workspace::{TransactionWorkspace, WorkspaceState};
+use crate::workspace::{OpenWorkspaces, TransactionWorkspace};
 
 /// Knows every open workspace of one chain, without keeping any alive.
 #[derive(Debug, Default)]
 pub struct TransactionManager {
     next_id: AtomicU64,
     open: Arc<OpenWorkspaces>,
-}
-
-/// Open workspaces by id. A workspace takes itself out when it is dropped.
-#[derive(Debug, Default)]
-pub(crate) struct OpenWorkspaces {
-    by_id: Mutex<BTreeMap<u64, Weak<TransactionWorkspace>>>,
 }
 
 /// An open transaction whose delta is nearly orthogonal to another's.
@@ -76,16 +70,6 @@ impl TransactionManager {
 fn known_delta(workspace: &TransactionWorkspace) -> Option<DeltaVector> {
     let delta = workspace.delta().filter(|delta: &SparseVec| !delta.is_zero())?;
     DeltaVector::from_sparse(&delta).ok()
-}
-
-impl OpenWorkspaces {
-    pub(crate) fn remove(&self, id: u64) {
-        self.lock().remove(&id);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<TransactionWorkspace>>> {
-        self.by_id.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 #[cfg(test)]

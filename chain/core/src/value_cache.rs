@@ -5,7 +5,7 @@
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
-use crate::state::Place;
+use crate::position::Place;
 
 /// Bytes of all values together.
 const MOST_BYTES: usize = 8 << 20;

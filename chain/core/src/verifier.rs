@@ -6,19 +6,19 @@
 
 use std::thread;
 
-use crate::block::Block;
+use crate::block::{Block, Tip};
 use crate::block_check::{self, BlockFault};
 use crate::block_places;
 use crate::error::ChainError;
 use crate::genesis::ChainParams;
-use crate::head::{Head, Rules, Tip};
+use crate::head::{Head, Rules};
 use crate::ids::Height;
 use crate::index::{Index, MemoryIndex};
 use crate::log::{BlockBytes, Tail};
 use crate::replay::{self, ReplayError};
+use crate::report::{VerifyDepth, VerifyReport};
 use crate::state::State;
-use crate::store::StoreError;
-use crate::verify::{VerifyDepth, VerifyReport};
+use crate::store_error::StoreError;
 
 /// Blocks that are checked at once.
 const BLOCKS_AT_ONCE: usize = 256;

@@ -9,41 +9,18 @@ use std::path::Path;
 use tensor_kernels::Kernels;
 
 use crate::block::Block;
+use crate::block_places;
 use crate::chain::TensorChain;
 use crate::encoding::Decode;
 use crate::error::ChainError;
 use crate::genesis::ChainParams;
 use crate::head::Rules;
-use crate::ids::{BlockHash, Height};
-use crate::log::{Damage, LogError, LogReader, Tail};
+use crate::ids::Height;
+use crate::log::{Damage, LogError, LogReader};
+use crate::report::{VerifyDepth, VerifyReport};
 use crate::shared_kernels::shared_kernels;
-use crate::store::{self, StoreError};
+use crate::store_error::StoreError;
 use crate::verifier::Verifier;
-
-/// What is held against what.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum VerifyDepth {
-    /// Links, hashes, transaction roots, times and signatures.
-    #[default]
-    Links,
-    /// All that, and every verdict, state root, delta sum and code, by applying all blocks to an empty state.
-    Full,
-}
-
-/// What was verified, and found in order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VerifyReport {
-    /// Number of blocks.
-    pub blocks: u64,
-    /// Number of operations in them.
-    pub transactions: u64,
-    /// Height of the last block.
-    pub height: Height,
-    /// Hash of the last block: what to compare with a hash from elsewhere.
-    pub tip_hash: BlockHash,
-    /// Bytes behind the last block that a crash left there; the next open takes them away.
-    pub torn_tail: Option<Tail>,
-}
 
 impl TensorChain {
     /// Verifies links, hashes, transaction roots, times and signatures of every block.
@@ -107,7 +84,7 @@ pub fn verify_dir_with(
     verifier.take((&mut frames).map(|frame| {
         let frame = frame?;
         last_offset = frame.offset;
-        Ok((frame.offset, store::decode(&frame)?))
+        Ok((frame.offset, block_places::decode(&frame)?))
     }))?;
     let report = verifier.finish(frames.tail())?;
     match log.marker() {
@@ -131,7 +108,7 @@ pub fn dump_dir(
 ) -> Result<(), ChainError> {
     let log = LogReader::open_read_only(dir).map_err(StoreError::from)?;
     for frame in log.frames() {
-        if visit(store::decode(&frame.map_err(StoreError::from)?)?).is_break() {
+        if visit(block_places::decode(&frame.map_err(StoreError::from)?)?).is_break() {
             break;
         }
     }

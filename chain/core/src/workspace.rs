@@ -4,47 +4,18 @@
 //! `commit` does. Reads see the state as it was when the workspace began, and the workspace's own writes.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
-use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::changeset::{Changeset, ChangesetError};
 use crate::embedding::{Computed, EmbeddingError, EmbeddingState, Initial};
-use crate::error::{ChainError, TransactionFailure};
+use crate::error::{ChainError, TransactionFailure, WorkspaceState};
 use crate::ids::Height;
 use crate::keyed_delta::KeyedDelta;
 use crate::ledger::Ledger;
 use crate::transaction::{Transaction, is_key};
-use crate::transaction_manager::OpenWorkspaces;
-
-/// Where a workspace stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum WorkspaceState {
-    /// Takes operations.
-    Active,
-    /// Waits for its outcome.
-    Committing,
-    /// In a block.
-    Committed,
-    /// Discarded.
-    RolledBack,
-    /// Turned down.
-    Failed,
-}
-
-impl fmt::Display for WorkspaceState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Active => "active",
-            Self::Committing => "committing",
-            Self::Committed => "committed",
-            Self::RolledBack => "rolled back",
-            Self::Failed => "failed",
-        })
-    }
-}
 
 /// An open transaction. Shared freely between threads.
 #[derive(Debug)]
@@ -308,5 +279,21 @@ impl TransactionWorkspace {
     /// Every method leaves the contents consistent, so a poisoned lock says nothing.
     fn lock(&self) -> MutexGuard<'_, Contents> {
         self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Open workspaces by id. A workspace takes itself out when it is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct OpenWorkspaces {
+    by_id: Mutex<BTreeMap<u64, Weak<TransactionWorkspace>>>,
+}
+
+impl OpenWorkspaces {
+    pub(crate) fn remove(&self, id: u64) {
+        self.lock().remove(&id);
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<TransactionWorkspace>>> {
+        self.by_id.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::MAX_PAYLOAD_BYTES;
+use super::frame::MAX_PAYLOAD_BYTES;
 use crate::atomic_io::AtomicIoError;
 use crate::ids::Height;
 

@@ -12,12 +12,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::frame::{FRAME_HEADER_BYTES, FrameHeader, file_header, start_of_part};
-use super::reader::{FILE_NAME, LogReader, Tail};
-use super::{
-    BlockBytes, BlockLog, CleanMarker, Damage, Frame, LogError, MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES, Poison,
-    synced,
+use super::frame::{
+    FRAME_HEADER_BYTES, FrameHeader, MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES, file_header, start_of_part,
 };
+use super::reader::{FILE_NAME, LogReader, Tail};
+use super::{BlockBytes, BlockLog, CleanMarker, Damage, Frame, LogError, Poison, synced};
 use crate::atomic_io::AtomicWriter;
 use crate::ids::{BlockHash, Height};
 

@@ -12,9 +12,12 @@
 
 use std::ops::Range;
 
-use super::{MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES};
 use crate::ids::Height;
 
+/// Most bytes of one payload.
+pub const MAX_PAYLOAD_BYTES: usize = 16 << 20;
+/// Most bytes of a chain's parameters.
+pub const MAX_PARAMS_BYTES: usize = 64 << 10;
 /// Version of the file format.
 pub(super) const VERSION: u32 = 2;
 /// Bytes of the file header in front of the parameters.

@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
-use super::{BlockBytes, BlockLog, Frame, LogError, MAX_PAYLOAD_BYTES};
+use super::frame::MAX_PAYLOAD_BYTES;
+use super::{BlockBytes, BlockLog, Frame, LogError};
 use crate::ids::{BlockHash, Height};
 
 /// A [`BlockLog`] in memory: durable for as long as the program runs.

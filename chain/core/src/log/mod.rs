@@ -20,17 +20,13 @@ use std::ops::Range;
 
 pub use error::{Damage, LogError, Poison};
 pub use file::{FileLog, TornTail};
+pub use frame::{MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES};
 pub use marker::CleanMarker;
 pub(crate) use marker::FILE_NAME as MARKER_FILE_NAME;
 pub use memory::MemoryLog;
 pub use reader::{FILE_NAME as LOG_FILE_NAME, Frames, LogReader, Tail};
 
 use crate::ids::{BlockHash, Height};
-
-/// Most bytes of one payload.
-pub const MAX_PAYLOAD_BYTES: usize = 16 << 20;
-/// Most bytes of a chain's parameters.
-pub const MAX_PARAMS_BYTES: usize = 64 << 10;
 
 /// One block of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]

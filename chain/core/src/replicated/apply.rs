@@ -6,15 +6,13 @@ use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
 use super::outcome::{Remembered, WriteOutcome};
 use super::sessions::{Admission, Sessions};
 use crate::apply::{self, Applied, Summary};
-use crate::block::Omitted;
+use crate::block::{CommitReceipt, Omitted, Tip};
 use crate::changeset::Changeset;
-use crate::committer::CommitReceipt;
 use crate::encoding::Encode;
 use crate::error::ChainError;
-use crate::head::Tip;
 use crate::index::{IndexOp, Space};
 use crate::ledger::Ledger;
-use crate::store::StoreError;
+use crate::store_error::StoreError;
 
 /// The key of the record that says which entry was applied last.
 pub(super) const APPLIED: &[u8] = b"applied";

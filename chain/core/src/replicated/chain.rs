@@ -21,7 +21,8 @@ use crate::ids::Height;
 use crate::index::{IndexOp, Space};
 use crate::opening::new_params;
 use crate::quarantine::Divergence;
-use crate::store::{StoreError, TensorStore};
+use crate::store::TensorStore;
+use crate::store_error::StoreError;
 
 /// The key of the record of who takes part, whose bytes are the caller's business.
 pub(super) const MEMBERSHIP: &[u8] = b"membership";

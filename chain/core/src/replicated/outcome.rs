@@ -1,6 +1,6 @@
 //! What applying an entry answers, and the part of it that is remembered for a client that asks again.
 
-use crate::committer::CommitReceipt;
+use crate::block::CommitReceipt;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::ids::Height;
 use crate::rejection::Rejection;

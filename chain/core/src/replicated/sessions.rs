@@ -19,7 +19,7 @@ use super::entry::SessionRequest;
 use super::outcome::Remembered;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::index::{Index, IndexError, IndexOp, Space};
-use crate::store::StoreError;
+use crate::store_error::StoreError;
 
 /// Most clients that are known at a time.
 pub const MAX_SESSIONS: u64 = 1 << 16;
@@ -284,10 +284,10 @@ mod tests {
         for sequence in [1, 5_121] {
             let request = SessionRequest { client: CLIENT, sequence };
             assert_eq!(sessions.admit(request).unwrap(), Admission::Fresh);
-            sessions.remember(request, Remembered::Rejected(crate::Rejection::DetailsForgotten));
+            sessions.remember(request, Remembered::Rejected(crate::rejection::Rejection::DetailsForgotten));
         }
         index.write(sessions.into_ops()).unwrap();
-        let forgotten = Admission::Known(Remembered::Rejected(crate::Rejection::DetailsForgotten));
+        let forgotten = Admission::Known(Remembered::Rejected(crate::rejection::Rejection::DetailsForgotten));
         assert_eq!(ask(&index, 3, CLIENT, 5_121), forgotten, "of the same slot as 1");
         assert_eq!(rows(&index), 4);
     }

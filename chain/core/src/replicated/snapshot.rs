@@ -23,13 +23,14 @@ use super::chain::{MEMBERSHIP, ReplicatedChain};
 use super::entry::LogPosition;
 use super::finality::Finality;
 use crate::block::Block;
+use crate::block_places;
 use crate::chain::TensorChain;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::error::ChainError;
 use crate::ids::{BlockHash, Height};
 use crate::index::{Entries, IndexOp, Space};
 use crate::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
-use crate::store::{self, StoreError};
+use crate::store_error::StoreError;
 
 const FORMAT: u16 = 4;
 /// Bytes of the digest with which a snapshot ends: no two snapshots have the same.
@@ -231,7 +232,7 @@ impl ReplicatedChain {
         for frame in &mut frames {
             last = Some(frame?);
         }
-        let hash = last.as_ref().map(store::decode).transpose()?.map(|block| block.hash());
+        let hash = last.as_ref().map(block_places::decode).transpose()?.map(|block| block.hash());
         let end = last.as_ref().map(|frame| (frame.height, frame.end));
         match (hash == Some(tip.hash) && end == Some((tip.height, tip.log_len)), frames.tail()) {
             (true, None) => Ok(()),
@@ -298,7 +299,7 @@ impl ReplicatedChain {
         if let Some(dir) = blocks {
             let log = LogReader::open_read_only(dir)?;
             let frames = log.frames_from(own_len);
-            self.append_up_to(tip, log.params(), frames.map(|frame| store::decode(&frame?)))?;
+            self.append_up_to(tip, log.params(), frames.map(|frame| block_places::decode(&frame?)))?;
         }
         match store.block(tip.height)?.map(|block| block.hash()) {
             Some(hash) if hash == tip.hash => Ok(()),

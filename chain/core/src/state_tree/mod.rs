@@ -10,7 +10,7 @@
 //! empty   32 zero bytes
 //! ```
 //!
-//! Only the tree of the tip is kept. It changes in memory and is saved to [`Space::Tree`] now and then, with the height
+//! Only the tree of the tip is kept. It changes in memory and is saved to [`Space::Tree`](crate::index::Space::Tree) now and then, with the height
 //! that it is of: the blocks above that height say what became of it since.
 
 mod nodes;
@@ -22,16 +22,16 @@ mod segments;
 mod tests;
 mod update;
 
+pub use nodes::value_hash;
 use nodes::{Node, Nodes, Slot};
+use page::corrupt;
 use path::{Path, bit};
 pub use proof::{ProofError, StateProof};
 
 use crate::changeset::Changeset;
-use crate::hash::{Domain, Hash, sha256};
+use crate::hash::sha256;
 use crate::ids::{Height, StateRoot};
-use crate::index::{IndexError, IndexOp, Lookup, Space};
-
-const VALUE: Domain = Domain::new("state-value");
+use crate::index::{IndexError, IndexOp, Lookup};
 
 // Both limits are low in debug builds, so that the tests of other crates, with their crashes, reach them too.
 
@@ -45,12 +45,6 @@ const MOST_BYTES: usize = match (cfg!(test), cfg!(debug_assertions)) {
 const MOST_LAG_BYTES: usize = if cfg!(any(test, debug_assertions)) { 16 << 10 } else { 256 << 20 };
 /// What an operation adds to the lag besides its bytes: its way through the tree takes as long as hashing so many.
 const OPERATION_BYTES: usize = 1_024;
-
-/// What the tree holds of a value: SHA-256(tag ‖ height ‖ value), with the height of the block that wrote it.
-#[must_use]
-pub fn value_hash(written_at: Height, value: &[u8]) -> Hash {
-    VALUE.hash(&[&written_at.0.to_le_bytes(), value])
-}
 
 /// The tree after some block; by default after genesis. What it does not have in memory is in the index, as it was saved.
 #[derive(Debug, Default)]
@@ -155,8 +149,4 @@ impl StateTree {
         let path = Path::above(&key_hash, siblings.len());
         StateProof::new(end, key_hash, present, siblings).ok_or_else(|| corrupt(path.to_key()))
     }
-}
-
-const fn corrupt(key: Vec<u8>) -> IndexError {
-    IndexError::Corrupt { space: Space::Tree, key }
 }

@@ -4,12 +4,20 @@
 //! stands where, and on the way up the two hashes below a branch are one cache line.
 
 use super::segments::Segments;
-use crate::hash::{Hash, sha256_of_pair, sha256_of_pairs};
+use crate::hash::{Domain, Hash, sha256_of_pair, sha256_of_pairs};
+use crate::ids::Height;
 
+const VALUE: Domain = Domain::new("state-value");
 const LEAF_TAG: u8 = 0x00;
 const BRANCH_TAG: u8 = 0x01;
 /// What stands for nothing where a hash is asked for.
 pub(super) const EMPTY_HASH: Hash = [0; 32];
+
+/// What the tree holds of a value: SHA-256(tag ‖ height ‖ value), with the height of the block that wrote it.
+#[must_use]
+pub fn value_hash(written_at: Height, value: &[u8]) -> Hash {
+    VALUE.hash(&[&written_at.0.to_le_bytes(), value])
+}
 
 /// Hash of a leaf from those of its key and value.
 pub(super) fn leaf_hash(key_hash: &Hash, value_hash: &Hash) -> Hash {

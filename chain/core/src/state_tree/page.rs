@@ -11,7 +11,6 @@
 //!         3 │ hash                      a branch at the top of another page
 //! ```
 
-use super::corrupt;
 use super::nodes::{BranchId, Leaf, Node, Nodes, Slot};
 use super::path::Path;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
@@ -131,4 +130,8 @@ fn decode(nodes: &mut Nodes, slot: Slot, levels: usize, reader: &mut Reader<'_>)
         got => return Err(DecodeError::UnknownTag { what: "state tree node", got }),
     }
     Ok(())
+}
+
+pub(super) const fn corrupt(key: Vec<u8>) -> IndexError {
+    IndexError::Corrupt { space: Space::Tree, key }
 }

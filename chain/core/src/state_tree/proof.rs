@@ -1,8 +1,7 @@
 //! Proofs of what the state says of a key, checked against a state root alone.
 
-use super::nodes::{EMPTY_HASH, Leaf, branch_hash, leaf_hash};
+use super::nodes::{EMPTY_HASH, Leaf, branch_hash, leaf_hash, value_hash};
 use super::path::{MAX_DEPTH, bit};
-use super::value_hash;
 use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::hash::{Hash, sha256};
 use crate::ids::{Height, StateRoot};

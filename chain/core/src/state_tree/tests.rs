@@ -6,7 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::encoding::{Decode, DecodeError, Encode};
-use crate::index::{Index, MemoryIndex};
+use crate::hash::Hash;
+use crate::index::{Index, MemoryIndex, Space};
 use crate::transaction::Transaction;
 
 type State = BTreeMap<Vec<u8>, (Height, Vec<u8>)>;

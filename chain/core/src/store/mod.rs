@@ -1,7 +1,6 @@
 //! Where a chain lives: the block log, which is the truth, and the index over it.
 
 mod behind_log;
-mod error;
 mod open;
 mod tree;
 
@@ -9,22 +8,25 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
-pub use error::StoreError;
 
-use crate::block::{Block, Stamp};
+use crate::active_codebook::{self, Vocabulary};
+use crate::block::{Block, Stamp, Tip};
 use crate::block_places;
+use crate::changeset::BEGIN_WINDOW;
 use crate::dir::DataDir;
-use crate::encoding::{Decode, Encode};
+use crate::encoding::Encode;
+use crate::error::ChainError;
 use crate::genesis::ChainParams;
-use crate::head::Tip;
+use crate::head::Head;
 use crate::identity::{Identity, IdentityError};
 use crate::ids::{BlockHash, Height};
 use crate::index::{Index, IndexOp, MemoryIndex, Space};
 use crate::index_tip;
 use crate::log::{BlockLog, FileLog, Frame, MemoryLog, Scan, TornTail};
-use crate::opening::indexed_head;
 use crate::quarantine::{self, Divergence};
+use crate::recent::RecentDeltas;
 use crate::state::State;
+use crate::store_error::StoreError;
 
 /// The data of one chain, in memory or in a directory.
 ///
@@ -274,7 +276,7 @@ impl TensorStore {
     /// The block at a height, if there is one.
     pub(crate) fn block(&self, height: Height) -> Result<Option<Block>, StoreError> {
         let Some(log) = self.log() else { return Ok(None) };
-        self.frame(log, height)?.as_ref().map(decode).transpose()
+        self.frame(log, height)?.as_ref().map(block_places::decode).transpose()
     }
 
     fn frame(&self, log: &dyn BlockLog, height: Height) -> Result<Option<Frame>, StoreError> {
@@ -296,7 +298,7 @@ impl TensorStore {
         let scan = self.log().map(|log| Scan::new(log, offset));
         scan.into_iter().flatten().map(|frame| {
             let frame = frame?;
-            Ok((frame.offset, decode(&frame)?))
+            Ok((frame.offset, block_places::decode(&frame)?))
         })
     }
 
@@ -312,7 +314,7 @@ impl TensorStore {
         let Some(tip) = index_tip::get(&*self.index)? else { return Ok(None) };
         // The log has been checked when it was opened: an offset that cannot be read is not one of its own.
         let Ok(frame) = log.read(tip.offset) else { return Ok(None) };
-        let block = decode(&frame)?;
+        let block = block_places::decode(&frame)?;
         Ok((block.hash() == tip.hash).then_some((block, frame.end)))
     }
 }
@@ -323,7 +325,19 @@ impl Default for TensorStore {
     }
 }
 
-/// The block in a frame.
-pub(crate) fn decode(frame: &Frame) -> Result<Block, StoreError> {
-    Block::from_bytes(&frame.payload).map_err(|source| StoreError::Block { height: frame.height, source })
+/// The head where the index stands, and where in the log the next block would be.
+pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError> {
+    let Some((block, next)) = store.indexed()? else { return Ok(None) };
+    let tip = Tip::of(&block);
+    let mut recent = RecentDeltas::default();
+    for height in (tip.height.0.saturating_sub(BEGIN_WINDOW) + 1)..=tip.height.0 {
+        let height = Height(height);
+        recent.push(&store.block(height)?.ok_or(StoreError::Misplaced { height })?);
+    }
+    let codebook = active_codebook::stored_codebook(store.state()?)?
+        .as_ref()
+        .map(Vocabulary::of)
+        .transpose()?
+        .map(Arc::new);
+    Ok(Some((Head { tip, recent, codebook, tree: None }, next)))
 }

@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use super::behind_log::{BehindLog, Log};
-use super::{Source, StoreError, TensorStore};
+use super::{Source, TensorStore};
 use crate::dir::{DataDir, holds_chain};
 use crate::identity::Identity;
 use crate::index::{BufferedIndex, DiskIndex, Index, IndexError, MemoryIndex};
 use crate::index_tip;
 use crate::log::{BlockLog, FileLog, LOG_FILE_NAME, LogError, synced};
 use crate::quarantine;
+use crate::store_error::StoreError;
 
 impl TensorStore {
     /// The store in a directory, which is made where there is none. Nobody else can open it meanwhile. Its identity

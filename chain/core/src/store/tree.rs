@@ -1,8 +1,10 @@
 //! The state tree of a store's tip: the one that the index has, and the blocks that came since it was saved.
 
-use super::{Source, StoreError, TensorStore};
-use crate::head::{Head, Tip};
+use super::{Source, TensorStore};
+use crate::block::Tip;
+use crate::head::Head;
 use crate::state_tree::StateTree;
+use crate::store_error::StoreError;
 
 impl TensorStore {
     /// The tree of a tip that has been written.
