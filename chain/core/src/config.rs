@@ -7,9 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tensor_kernels::{Decimal, KernelError, Kernels, Thresholds, ThresholdsBuilder};
 
-use crate::changeset::MAX_BLOCK_TRANSACTIONS;
-use crate::encoder::DEFAULT_EMBEDDING_DIM;
-use crate::ids::{ChainId, NodeId};
+use crate::delta::encoder::DEFAULT_EMBEDDING_DIM;
+use crate::model::changeset::MAX_BLOCK_TRANSACTIONS;
+use crate::primitives::ids::{ChainId, NodeId};
 
 /// How a chain is made and run. Fields left out have their defaults.
 ///

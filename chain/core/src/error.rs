@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use tensor_kernels::KernelError;
 
-use crate::block_check::BlockFault;
-use crate::changeset::{ChangesetError, MAX_BLOCK_TRANSACTIONS};
 use crate::codebook::CodebookError;
-use crate::embedding::EmbeddingError;
-use crate::identity::IdentityError;
-use crate::ids::{Height, NodeId};
-use crate::index::IndexError;
-use crate::quarantine::Divergence;
-use crate::rejection::{ConflictCause, Rejection};
-use crate::store_error::StoreError;
-use crate::validation::RejectionReason;
+use crate::codebook::validator::RejectionReason;
+use crate::delta::embedding::EmbeddingError;
+use crate::model::block_check::BlockFault;
+use crate::model::changeset::{ChangesetError, MAX_BLOCK_TRANSACTIONS};
+use crate::model::rejection::{ConflictCause, Rejection};
+use crate::primitives::identity::IdentityError;
+use crate::primitives::ids::{Height, NodeId};
+use crate::storage::error::StoreError;
+use crate::storage::index::IndexError;
+use crate::storage::quarantine::Divergence;
 
 /// An error of [`TensorChain`](crate::TensorChain) and its workspaces. Cheap to clone: every committer of a
 /// batch that could not be written gets the same one.

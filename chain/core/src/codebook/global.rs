@@ -4,8 +4,8 @@ use tensor_kernels::{Codebook, Decimal, DenseView, KMeansOptions, Kernels, Metri
 
 use super::nearest::{cosine, cosine_at_least, distance_within, norm};
 use super::{CodebookError, check_dimension};
-use crate::hash::{Domain, Hash};
-use crate::shared_kernels::{kernel_span, shared_kernels};
+use crate::primitives::hash::{Domain, Hash};
+use crate::primitives::kernels::{kernel_span, shared_kernels};
 
 /// An entry's id is 16 bits wide.
 const MAX_ENTRIES: usize = 1 << 16;

@@ -5,7 +5,7 @@ use tensor_kernels::{Decimal, DenseView, KernelError, Kernels, Metric, Neighbor}
 use super::nearest::{nearest, nearest_above};
 use super::pruning::{PruningStrategy, Usage};
 use super::{CodebookError, check_dimension};
-use crate::shared_kernels::shared_kernels;
+use crate::primitives::kernels::shared_kernels;
 
 /// At most `max_entries` directions of residuals, moved towards what is observed by an exponential moving
 /// average (EMA). Counts its own learning steps instead of reading a clock.

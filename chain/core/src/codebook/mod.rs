@@ -1,19 +1,20 @@
 //! Codebooks: short lists of typical vectors. The *code* of a vector is the number of its nearest entry.
 //!
-//! Block headers code deltas by one (`codes.rs`); the validator holds states against one (`validation.rs`).
+//! Block headers code deltas by one (`apply/codebook_rules.rs`); the validator holds states against one (`validator.rs`).
 //! `save_global_codebook` makes the validator's the one for headers.
 //!
 //! The *global* codebook is fixed and shared by all nodes; its integer form alone decides anything nodes
 //! must agree on. A *local* codebook per domain learns, on one node, the residuals that the global one
 //! leaves; it refines what that node sees and never decides consensus.
 
-mod consensus;
 mod global;
+mod integer_form;
 mod local;
 mod manager;
 mod nearest;
 mod pruning;
 mod record;
+pub(crate) mod validator;
 
 pub use global::{CodebookEntry, GlobalCodebook};
 pub use local::{LocalCodebook, LocalCodebookStats};

@@ -2,7 +2,7 @@
 
 use tensor_kernels::{Decimal, DenseView, KernelError, Kernels, Metric, Neighbor, Wanted};
 
-use crate::shared_kernels::kernel_span;
+use crate::primitives::kernels::kernel_span;
 
 /// The nearest row to `v`, ties to the lower row; none where there are no rows.
 pub(super) fn nearest(

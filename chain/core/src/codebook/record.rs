@@ -3,7 +3,7 @@
 use tensor_kernels::{Decimal, Metric};
 
 use super::{CodebookError, GlobalCodebook};
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 /// Metric, epoch, radius, dimension, number of entries; for each entry its components and its label.
 impl Encode for GlobalCodebook {

@@ -6,13 +6,13 @@ use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
 use super::outcome::{Remembered, WriteOutcome};
 use super::sessions::{Admission, Sessions};
 use crate::apply::{self, Applied, Summary};
-use crate::block::{CommitReceipt, Omitted, Tip};
-use crate::changeset::Changeset;
-use crate::encoding::Encode;
 use crate::error::ChainError;
-use crate::index::{IndexOp, Space};
 use crate::ledger::Ledger;
-use crate::store_error::StoreError;
+use crate::model::block::{CommitReceipt, Omitted, Tip};
+use crate::model::changeset::Changeset;
+use crate::primitives::encoding::Encode;
+use crate::storage::error::StoreError;
+use crate::storage::index::{IndexOp, Space};
 
 /// The key of the record that says which entry was applied last.
 pub(super) const APPLIED: &[u8] = b"applied";

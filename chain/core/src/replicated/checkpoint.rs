@@ -2,10 +2,10 @@
 //!
 //! A node's id is the hash of its key, so a vote brings its key along and whoever knows the voters can check it.
 
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::hash::Domain;
-use crate::identity::{Identity, PublicIdentity};
-use crate::ids::{BlockHash, ChainId, Height, NodeId};
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::hash::Domain;
+use crate::primitives::identity::{Identity, PublicIdentity};
+use crate::primitives::ids::{BlockHash, ChainId, Height, NodeId};
 
 const CHECKPOINT_VOTE: Domain = Domain::new("checkpoint-vote");
 

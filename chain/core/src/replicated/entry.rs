@@ -3,13 +3,13 @@
 use std::sync::OnceLock;
 
 use super::checkpoint::CheckpointVote;
-use crate::block::{Stamp, decode_list, encode_list};
-use crate::changeset::{Changeset, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::genesis::ChainParams;
-use crate::hash::Hash;
-use crate::identity::Identity;
-use crate::ids::ChainId;
+use crate::model::block::{Stamp, decode_list, encode_list};
+use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
+use crate::model::genesis::ChainParams;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::hash::Hash;
+use crate::primitives::identity::Identity;
+use crate::primitives::ids::ChainId;
 
 /// Where an entry stands in the replicated log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -215,7 +215,7 @@ impl Decode for ReplicatedEntry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transaction::tests::any_transaction;
+    use crate::model::operation::tests::any_transaction;
     use proptest::prelude::*;
 
     proptest! {

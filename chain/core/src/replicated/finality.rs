@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checkpoint::{Checkpoint, CheckpointVote};
-use crate::block::{decode_list, encode_list};
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::ids::{ChainId, Height, NodeId};
+use crate::model::block::{decode_list, encode_list};
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::{ChainId, Height, NodeId};
 
 /// Checkpoints whose votes are kept. Of more the lowest goes, because a later one makes it final too.
 pub(super) const MAX_CHECKPOINTS: usize = 16;
@@ -222,8 +222,8 @@ impl Decode for Finality {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Identity;
-    use crate::ids::BlockHash;
+    use crate::primitives::identity::Identity;
+    use crate::primitives::ids::BlockHash;
     use proptest::prelude::*;
 
     const CHAIN: ChainId = ChainId([9; 32]);

@@ -11,7 +11,6 @@ mod checkpoint;
 mod entry;
 mod finality;
 mod outcome;
-mod rejection_encoding;
 mod sessions;
 mod snapshot;
 

@@ -1,9 +1,9 @@
 //! What applying an entry answers, and the part of it that is remembered for a client that asks again.
 
-use crate::block::CommitReceipt;
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::ids::Height;
-use crate::rejection::Rejection;
+use crate::model::block::CommitReceipt;
+use crate::model::rejection::Rejection;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::Height;
 
 /// What an entry came to.
 #[derive(Debug, Clone, PartialEq)]

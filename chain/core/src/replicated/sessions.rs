@@ -17,9 +17,9 @@ use std::ops::ControlFlow;
 
 use super::entry::SessionRequest;
 use super::outcome::Remembered;
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::index::{Index, IndexError, IndexOp, Space};
-use crate::store_error::StoreError;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::storage::error::StoreError;
+use crate::storage::index::{Index, IndexError, IndexOp, Space};
 
 /// Most clients that are known at a time.
 pub const MAX_SESSIONS: u64 = 1 << 16;
@@ -219,8 +219,8 @@ fn slot_key(SessionRequest { client, sequence }: SessionRequest) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Height;
-    use crate::index::MemoryIndex;
+    use crate::primitives::ids::Height;
+    use crate::storage::index::MemoryIndex;
 
     const CLIENT: u64 = 1;
 
@@ -284,10 +284,14 @@ mod tests {
         for sequence in [1, 5_121] {
             let request = SessionRequest { client: CLIENT, sequence };
             assert_eq!(sessions.admit(request).unwrap(), Admission::Fresh);
-            sessions.remember(request, Remembered::Rejected(crate::rejection::Rejection::DetailsForgotten));
+            sessions.remember(
+                request,
+                Remembered::Rejected(crate::model::rejection::Rejection::DetailsForgotten),
+            );
         }
         index.write(sessions.into_ops()).unwrap();
-        let forgotten = Admission::Known(Remembered::Rejected(crate::rejection::Rejection::DetailsForgotten));
+        let forgotten =
+            Admission::Known(Remembered::Rejected(crate::model::rejection::Rejection::DetailsForgotten));
         assert_eq!(ask(&index, 3, CLIENT, 5_121), forgotten, "of the same slot as 1");
         assert_eq!(rows(&index), 4);
     }

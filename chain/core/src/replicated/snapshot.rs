@@ -22,15 +22,15 @@ use super::apply::applied_op;
 use super::chain::{MEMBERSHIP, ReplicatedChain};
 use super::entry::LogPosition;
 use super::finality::Finality;
-use crate::block::Block;
-use crate::block_places;
 use crate::chain::TensorChain;
-use crate::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::error::ChainError;
-use crate::ids::{BlockHash, Height};
-use crate::index::{Entries, IndexOp, Space};
-use crate::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
-use crate::store_error::StoreError;
+use crate::model::block::Block;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::{BlockHash, Height};
+use crate::storage::error::StoreError;
+use crate::storage::index::{Entries, IndexOp, Space};
+use crate::storage::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
+use crate::storage::tables::blocks;
 
 const FORMAT: u16 = 4;
 /// Bytes of the digest with which a snapshot ends: no two snapshots have the same.
@@ -107,8 +107,8 @@ impl From<LogError> for SnapshotError {
     }
 }
 
-impl From<crate::index::IndexError> for SnapshotError {
-    fn from(error: crate::index::IndexError) -> Self {
+impl From<crate::storage::index::IndexError> for SnapshotError {
+    fn from(error: crate::storage::index::IndexError) -> Self {
         StoreError::from(error).into()
     }
 }
@@ -232,7 +232,7 @@ impl ReplicatedChain {
         for frame in &mut frames {
             last = Some(frame?);
         }
-        let hash = last.as_ref().map(block_places::decode).transpose()?.map(|block| block.hash());
+        let hash = last.as_ref().map(blocks::decode).transpose()?.map(|block| block.hash());
         let end = last.as_ref().map(|frame| (frame.height, frame.end));
         match (hash == Some(tip.hash) && end == Some((tip.height, tip.log_len)), frames.tail()) {
             (true, None) => Ok(()),
@@ -299,7 +299,7 @@ impl ReplicatedChain {
         if let Some(dir) = blocks {
             let log = LogReader::open_read_only(dir)?;
             let frames = log.frames_from(own_len);
-            self.append_up_to(tip, log.params(), frames.map(|frame| block_places::decode(&frame?)))?;
+            self.append_up_to(tip, log.params(), frames.map(|frame| blocks::decode(&frame?)))?;
         }
         match store.block(tip.height)?.map(|block| block.hash()) {
             Some(hash) if hash == tip.hash => Ok(()),

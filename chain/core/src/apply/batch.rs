@@ -1,0 +1,223 @@
+//! Which of the waiting changesets share the next block.
+//!
+//! Two may share a block when neither wrote a key that the other read or wrote, so that their order does not
+//! matter, and when deltas that their callers supplied may stand together. Auto-commits may share one whatever they
+//! write, but for codebooks: they are judged in their order. Of two that may not, the later one waits for another block.
+//! This only schedules: every changeset is judged by `apply` whatever it shares a block with.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tensor_kernels::KernelError;
+
+use crate::apply::active_codebook::CODEBOOK_KEY;
+use crate::delta::conflict_detector::DeltaJudge;
+use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES};
+
+/// What a block may hold.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BatchLimits {
+    pub(crate) changesets: usize,
+    pub(crate) transactions: usize,
+}
+
+/// Positions of the waiting changesets that share the next block, ascending. The first one, which has waited longest, is
+/// always among them, so that none waits for ever; and none overtakes another one that has a key in common with it.
+pub(crate) fn choose(
+    waiting: &[&Changeset],
+    limits: BatchLimits,
+    judge: &DeltaJudge,
+) -> Result<Vec<usize>, KernelError> {
+    let mut rows = apart_by_keys(&waiting[..count_fitting(waiting, limits)]);
+    // Only what began at a height can be rejected for its delta, and one of another dimension is rejected for that.
+    let compared = |&row: &usize| {
+        let delta = waiting[row].begin_height().and(waiting[row].supplied_delta());
+        delta.filter(|delta| delta.dim() == judge.dim()).map(|delta| (row, delta))
+    };
+    let (of_row, deltas): (Vec<_>, Vec<_>) = rows.iter().filter_map(compared).unzip();
+    let mut left_out = BTreeSet::new();
+    for (earlier, later) in judge.clashes_within(&deltas)? {
+        if !left_out.contains(&of_row[earlier as usize]) {
+            left_out.insert(of_row[later as usize]);
+        }
+    }
+    rows.retain(|row| !left_out.contains(row));
+    Ok(rows)
+}
+
+/// How many of the waiting, from the first on, one block has room for; at least one.
+fn count_fitting(waiting: &[&Changeset], limits: BatchLimits) -> usize {
+    let (mut transactions, mut bytes) = (0, 0);
+    let fits = |changeset: &&&Changeset| {
+        transactions += changeset.transactions().len();
+        bytes += changeset.encoded_len();
+        transactions <= limits.transactions && bytes <= MAX_BLOCK_BYTES
+    };
+    let count = waiting.iter().take(limits.changesets).take_while(fits).count();
+    count.max(waiting.len().min(1))
+}
+
+/// Those before a changeset that have a key in common with it.
+#[derive(Debug, Clone, Copy)]
+struct Sharers {
+    /// Whether one of them writes the key.
+    write: bool,
+    /// Whether all of them are auto-commits that are chosen.
+    chosen_auto_commits: bool,
+}
+
+/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook: of two the second follows
+/// the first, and has to see it.
+fn goes_in_order(changeset: &Changeset) -> bool {
+    let is_codebook = changeset.transactions().iter().any(|operation| operation.key() == CODEBOOK_KEY);
+    changeset.begin_height().is_none() && !is_codebook
+}
+
+/// Positions of those that no earlier one keeps from going by a key.
+fn apart_by_keys(waiting: &[&Changeset]) -> Vec<usize> {
+    if waiting.iter().copied().all(goes_in_order) {
+        return (0..waiting.len()).collect();
+    }
+    let mut seen = BTreeMap::<&str, Sharers>::new();
+    let mut rows = Vec::with_capacity(waiting.len());
+    for (row, changeset) in waiting.iter().enumerate() {
+        let is_auto_commit = goes_in_order(changeset);
+        let reads = || changeset.reads().iter().map(|key| (key.as_str(), false));
+        let writes = || changeset.transactions().iter().map(|transaction| (transaction.key(), true));
+        let is_blocked = |(key, writes): (&str, bool)| {
+            let apart = |sharers: &Sharers| writes || sharers.write;
+            seen.get(key)
+                .is_some_and(|sharers| apart(sharers) && !(is_auto_commit && sharers.chosen_auto_commits))
+        };
+        let goes = !reads().chain(writes()).any(is_blocked);
+        if goes {
+            rows.push(row);
+        }
+        for (key, write) in reads().chain(writes()) {
+            let sharers = seen.entry(key).or_insert(Sharers { write: false, chosen_auto_commits: true });
+            sharers.write |= write;
+            sharers.chosen_auto_commits &= is_auto_commit && goes;
+        }
+    }
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::operation::Transaction;
+    use crate::primitives::ids::Height;
+    use proptest::prelude::*;
+    use tensor_kernels::{DeltaVector, Kernels, SparseVec, Thresholds};
+
+    const LIMITS: BatchLimits = BatchLimits { changesets: 1_000, transactions: 1_000 };
+
+    fn changeset(begin: Option<u64>, reads: &[&str], writes: &[&str], delta: Option<&[f32]>) -> Changeset {
+        let delete = |key: &&str| Transaction::Delete { key: (*key).to_owned() };
+        let delta =
+            delta.map(|dense| DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap());
+        let reads = reads.iter().map(|key| (*key).to_owned()).collect();
+        Changeset::new(begin.map(Height), reads, writes.iter().map(delete).collect(), delta).unwrap()
+    }
+
+    fn chosen(waiting: &[Changeset], limits: BatchLimits) -> Vec<usize> {
+        let judge = DeltaJudge::new(Kernels::scalar().unwrap(), Thresholds::default(), 2);
+        choose(&waiting.iter().collect::<Vec<_>>(), limits, &judge).unwrap()
+    }
+
+    #[test]
+    fn writers_and_readers_of_one_key_go_apart_and_readers_go_together() {
+        let write = changeset(Some(0), &[], &["k"], None);
+        let read = changeset(Some(0), &["k"], &["a"], None);
+        let also_read = changeset(Some(0), &["k"], &["b"], None);
+        assert_eq!(chosen(&[write.clone(), write.clone()], LIMITS), [0]);
+        assert_eq!(chosen(&[write.clone(), read.clone()], LIMITS), [0]);
+        assert_eq!(chosen(&[read.clone(), write], LIMITS), [0]);
+        assert_eq!(chosen(&[read, also_read], LIMITS), [0, 1]);
+    }
+
+    #[test]
+    fn the_first_is_taken_even_where_more_could_go_without_it() {
+        let both = changeset(Some(0), &[], &["a", "b"], None);
+        let (a, b) = (changeset(Some(0), &[], &["a"], None), changeset(None, &[], &["b"], None));
+        assert_eq!(chosen(&[both, a, b], LIMITS), [0]);
+    }
+
+    #[test]
+    fn nobody_overtakes_one_who_waits_with_a_key_in_common() {
+        let write = |keys: &[&str]| changeset(Some(0), &[], keys, None);
+        assert_eq!(
+            chosen(&[write(&["a"]), write(&["a", "b"]), write(&["b"]), write(&["c"])], LIMITS),
+            [0, 3]
+        );
+        let read = changeset(Some(0), &["a", "b"], &["c"], None);
+        assert_eq!(chosen(&[write(&["a"]), read, write(&["b"]), write(&["d"])], LIMITS), [0, 3]);
+    }
+
+    #[test]
+    fn writes_that_are_based_on_no_state_go_together_unless_one_is_kept_between_them() {
+        let (free, based) = (changeset(None, &[], &["k"], None), changeset(Some(0), &[], &["k"], None));
+        let many = vec![free.clone(); 1_000];
+        assert_eq!(chosen(&many, LIMITS).len(), 1_000);
+        assert_eq!(chosen(&[free.clone(), based.clone(), free.clone()], LIMITS), [0]);
+        assert_eq!(chosen(&[based, free.clone(), free], LIMITS), [0]);
+        let codebook = changeset(None, &[], &[CODEBOOK_KEY], None);
+        assert_eq!(chosen(&[codebook.clone(), codebook], LIMITS), [0], "the second has to see the first");
+    }
+
+    #[test]
+    fn clashing_supplied_deltas_go_apart_and_auto_commits_are_not_asked() {
+        let with = |begin, key: &str, delta: &[f32]| changeset(begin, &[], &[key], Some(delta));
+        let rows = [
+            with(Some(0), "a", &[1.0, 0.0]),
+            with(Some(0), "b", &[2.0, 0.0]),
+            with(Some(0), "c", &[0.0, 1.0]),
+        ];
+        assert_eq!(chosen(&rows, LIMITS), [0, 2]);
+        let auto = [with(None, "a", &[1.0, 0.0]), with(None, "b", &[2.0, 0.0])];
+        assert_eq!(chosen(&auto, LIMITS), [0, 1]);
+        // The second is left out, so it stands in nobody's way.
+        let chain = [
+            with(Some(0), "a", &[1.0, 0.0]),
+            with(Some(0), "b", &[1.0, 1.0]),
+            with(Some(0), "c", &[0.0, 1.0]),
+        ];
+        assert_eq!(chosen(&chain, LIMITS), [0, 2]);
+        let wide = with(Some(0), "d", &[1.0, 0.0, 0.0]);
+        assert_eq!(chosen(&[rows[0].clone(), wide.clone(), wide, rows[2].clone()], LIMITS), [0, 1, 3]);
+    }
+
+    #[test]
+    fn what_is_chosen_fits_a_block() {
+        let rows: Vec<_> = ["a", "b", "c", "d"].map(|key| changeset(None, &[], &[key], None)).to_vec();
+        assert_eq!(chosen(&rows, BatchLimits { transactions: 3, ..LIMITS }), [0, 1, 2]);
+        assert_eq!(chosen(&rows, BatchLimits { changesets: 2, ..LIMITS }), [0, 1]);
+        assert_eq!(chosen(&[], LIMITS), [0; 0]);
+        let big = |key: &str| {
+            Changeset::single(Transaction::Put { key: key.to_owned(), data: vec![0; 400_000] }).unwrap()
+        };
+        assert_eq!(chosen(&[big("a"), big("b"), big("c")], LIMITS), [0, 1]);
+    }
+
+    proptest! {
+        #[test]
+        fn those_are_chosen_that_no_earlier_one_shares_a_written_key_with(
+            rows in proptest::collection::vec(("[a-e]{0,3}", "[a-e]{1,3}"), 1..12),
+        ) {
+            let split = |text: &str| text.split("").filter(|c| !c.is_empty()).map(str::to_owned).collect::<Vec<_>>();
+            let rows: Vec<_> = rows.iter().map(|(reads, writes)| {
+                let (reads, writes) = (split(reads), split(writes));
+                let writes: Vec<&str> = writes.iter().map(String::as_str).collect();
+                changeset(Some(0), &reads.iter().map(String::as_str).collect::<Vec<_>>(), &writes, None)
+            }).collect();
+            let chosen = chosen(&rows, LIMITS);
+            let clash = |a: &Changeset, b: &Changeset| {
+                let writes = a.writes();
+                !writes.is_disjoint(&b.writes()) || b.reads().iter().any(|key| writes.contains(key.as_str()))
+            };
+            for (row, changeset) in rows.iter().enumerate() {
+                let waits = rows[..row].iter().any(|earlier| clash(earlier, changeset) || clash(changeset, earlier));
+                prop_assert_eq!(chosen.contains(&row), !waits);
+            }
+        }
+    }
+}

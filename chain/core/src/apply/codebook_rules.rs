@@ -1,0 +1,54 @@
+//! The codebook in force, and the codes of a block's delta in it.
+//!
+//! A codebook enters the chain like any value: by a `Put` of its canonical bytes under its own key. From the
+//! next block on, headers carry the entry nearest to the block's delta, found by the codebook's integer form.
+//! Because the state holds the codebook, a replay knows which one was in force at every height.
+
+use tensor_kernels::{DeltaSum, KernelError, Metric};
+
+use crate::apply::abort::Refusal;
+use crate::apply::active_codebook::{CODEBOOK_KEY, Vocabulary, read};
+use crate::apply::head::{Head, Rules};
+use crate::model::operation::Transaction;
+use crate::model::rejection::{CodebookFault, Rejection};
+use crate::primitives::kernels::shared_kernels;
+
+/// Epoch of the codebook in force; 0 without one.
+pub(crate) fn epoch(head: &Head) -> u64 {
+    head.codebook.as_deref().map_or(0, Vocabulary::epoch)
+}
+
+/// The code of a block's delta in the codebook in force, if there is one.
+pub(crate) fn quantize(rules: &Rules, head: &Head, delta: &DeltaSum) -> Result<Vec<u16>, KernelError> {
+    let kernels = rules.delta_judge.kernels();
+    let code = head.codebook.as_deref().map(|vocabulary| vocabulary.quantize(kernels, delta)).transpose()?;
+    Ok(code.flatten().into_iter().collect())
+}
+
+/// A write to the codebook's key must put a codebook of the chain's dimension, of the next epoch.
+pub(crate) fn check_codebook_write(
+    transaction: &Transaction,
+    rules: &Rules,
+    head: &Head,
+) -> Result<(), Refusal> {
+    if transaction.key() != CODEBOOK_KEY {
+        return Ok(());
+    }
+    shared_kernels()?; // none can be read without them, which would be no fault of the write
+    let (dim, next) = (rules.params.embedding_dim.get() as usize, epoch(head).checked_add(1));
+    let fault = match read(transaction) {
+        None => CodebookFault::NotAPut,
+        Some(Err(error)) => CodebookFault::Record(error),
+        Some(Ok(book)) if book.dimension() != dim => {
+            CodebookFault::Dimension { got: book.dimension(), expected: dim }
+        }
+        Some(Ok(book)) if Some(book.epoch()) != next => {
+            CodebookFault::Epoch { got: book.epoch(), in_force: epoch(head) }
+        }
+        Some(Ok(book)) if book.metric() == Metric::Dot || Vocabulary::of(&book).is_err() => {
+            CodebookFault::NotForConsensus
+        }
+        Some(Ok(_)) => return Ok(()),
+    };
+    Err(Rejection::Codebook(fault).into())
+}

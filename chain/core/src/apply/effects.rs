@@ -1,0 +1,117 @@
+//! What a batch writes: the value every touched key ends up with, and a history row for every operation.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use crate::apply::abort::Refusal;
+use crate::model::changeset::Changeset;
+use crate::model::operation::Transaction;
+use crate::model::rejection::Rejection;
+use crate::primitives::ids::Height;
+use crate::storage::index::IndexOp;
+use crate::storage::tables::history;
+use crate::storage::tables::position::Place;
+use crate::storage::tables::state::{self, State};
+
+/// About how much the index writes for a block itself: its place, the tip, the position in a replicated log.
+const OPS_OF_A_BLOCK: usize = 8;
+
+/// Writes of the changesets that stand so far, over the state before the batch.
+#[derive(Debug)]
+pub(crate) struct Effects {
+    height: Height,
+    /// The operations of the block, each as its changeset and its number there.
+    operations: Vec<(Changeset, usize)>,
+    /// Of the first `sorted` of them, the last to work on each key. Plain puts never ask, so whoever does adds the others.
+    last: BTreeMap<String, usize>,
+    sorted: usize,
+}
+
+impl Effects {
+    /// No writes yet, for the block at `height`.
+    pub(crate) const fn new(height: Height) -> Self {
+        Self { height, operations: Vec::new(), last: BTreeMap::new(), sorted: 0 }
+    }
+
+    /// The height of the block.
+    pub(crate) const fn height(&self) -> Height {
+        self.height
+    }
+
+    /// Whether a changeset that stands has written the key.
+    pub(crate) fn touch(&mut self, key: &str) -> bool {
+        self.last_on(key).is_some()
+    }
+
+    /// Runs all operations of a changeset, or none of them where a condition fails.
+    pub(crate) fn run(&mut self, changeset: &Changeset, state: State<'_>) -> Result<(), Refusal> {
+        let transactions = changeset.transactions();
+        if transactions.iter().any(has_condition) {
+            self.check_conditions(transactions, state)?;
+        }
+        self.operations.extend((0..transactions.len()).map(|number| (changeset.clone(), number)));
+        Ok(())
+    }
+
+    /// Each operation sees those before it.
+    fn check_conditions(&mut self, transactions: &[Transaction], state: State<'_>) -> Result<(), Refusal> {
+        let mut staged = BTreeMap::<&str, usize>::new();
+        for (number, transaction) in transactions.iter().enumerate() {
+            let key = transaction.key();
+            let earlier = match staged.get(key) {
+                Some(&number) => transactions.get(number),
+                None => self.last_on(key),
+            };
+            match transaction {
+                Transaction::Update { .. } => {
+                    let is_live =
+                        earlier.map_or_else(|| state.has(key), |write| Ok(write.written().is_some()));
+                    if !is_live? {
+                        return Err(Rejection::KeyAbsent { key: key.to_owned() }.into());
+                    }
+                }
+                Transaction::CompareAndSwap { expected, .. } => {
+                    let found = match earlier {
+                        Some(write) => write.written().map(Cow::into_owned),
+                        None => state.get(key)?.map(|entry| entry.value.bytes),
+                    };
+                    if found != *expected {
+                        return Err(Rejection::value_differs(key, expected.as_deref(), found).into());
+                    }
+                }
+                _ => {}
+            }
+            staged.insert(key, number);
+        }
+        Ok(())
+    }
+
+    fn operation(&self, position: usize) -> Option<&Transaction> {
+        let (changeset, number) = self.operations.get(position)?;
+        changeset.transactions().get(*number)
+    }
+
+    /// The last operation on a key.
+    fn last_on(&mut self, key: &str) -> Option<&Transaction> {
+        while let Some(operation) = self.operation(self.sorted) {
+            self.last.insert(operation.key().to_owned(), self.sorted);
+            self.sorted += 1;
+        }
+        self.operation(*self.last.get(key)?)
+    }
+
+    /// Adds what the index has to write, in this order, for state and history, where the operations end at these bytes of
+    /// the block.
+    pub(crate) fn add_index_ops(&self, ends: &[u32], ops: &mut Vec<IndexOp>) {
+        ops.reserve(2 * ends.len() + OPS_OF_A_BLOCK);
+        let operations = (0..).map_while(|position| self.operation(position));
+        for ((position, operation), &end) in (0..).zip(operations).zip(ends) {
+            let place = Place { height: self.height, position };
+            ops.extend([state::effect(operation, place, end), history::put(operation.key(), place)]);
+        }
+    }
+}
+
+const fn has_condition(transaction: &Transaction) -> bool {
+    !matches!(transaction, Transaction::Put { .. } | Transaction::Delete { .. } | Transaction::Embed { .. })
+}

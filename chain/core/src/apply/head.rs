@@ -1,0 +1,95 @@
+//! What `apply` reads besides the index: the rules of the chain, fixed at genesis, and its head, which moves
+//! with every block.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use tensor_kernels::{DeltaVector, KernelError, Kernels};
+
+use crate::apply::active_codebook::{self, Vocabulary};
+use crate::apply::recent_deltas::RecentDeltas;
+use crate::delta::conflict_detector::DeltaJudge;
+use crate::delta::encoder::OperationEncoder;
+use crate::model::block::{Block, Tip};
+use crate::model::changeset::Changeset;
+use crate::model::genesis::ChainParams;
+use crate::model::operation::Transaction;
+use crate::storage::state_tree::StateTree;
+
+/// The delta of a shorter changeset is sooner made than fetched from the caches of another processor.
+const PREPARED_FROM_BYTES: usize = 256;
+
+/// What never changes during the life of a chain.
+#[derive(Debug, Clone)]
+pub(crate) struct Rules {
+    pub(crate) params: ChainParams,
+    pub(crate) delta_judge: DeltaJudge,
+    encoder: OperationEncoder,
+}
+
+impl Rules {
+    /// The rules of a chain with these parameters.
+    pub(crate) fn new(params: ChainParams, kernels: Kernels) -> Self {
+        let ChainParams { embedding_dim, thresholds, .. } = params;
+        let delta_judge = DeltaJudge::new(kernels, thresholds, embedding_dim.get());
+        Self { params, delta_judge, encoder: OperationEncoder::new(embedding_dim) }
+    }
+
+    /// The delta of a changeset: the caller's, or else the encoder's.
+    pub(crate) fn delta<'c>(&self, changeset: &'c Changeset) -> Result<Cow<'c, DeltaVector>, KernelError> {
+        // What was kept may be of another chain.
+        let kept = || changeset.encoded_delta().filter(|delta| delta.dim() == self.encoder.dim());
+        match changeset.supplied_delta().or_else(kept) {
+            Some(delta) => Ok(Cow::Borrowed(delta)),
+            None => self.encode(changeset).map(Cow::Owned),
+        }
+    }
+
+    /// Makes the delta of a long changeset that has none, which is better done by the thread of each caller than by the
+    /// one that writes for all of them.
+    pub(crate) fn prepare(&self, changeset: &Changeset) -> Result<(), KernelError> {
+        if changeset.supplied_delta().is_none() && changeset.encoded_len() >= PREPARED_FROM_BYTES {
+            changeset.keep_encoded_delta(self.encode(changeset)?);
+        }
+        Ok(())
+    }
+
+    fn encode(&self, changeset: &Changeset) -> Result<DeltaVector, KernelError> {
+        let operations = changeset.transactions();
+        let written: Vec<_> = operations.iter().map(|op| op.written().unwrap_or_default()).collect();
+        let keys = operations.iter().map(Transaction::key);
+        self.encoder.encode(keys.zip(written.iter().map(AsRef::as_ref)))
+    }
+}
+
+/// The tip and what `apply` remembers of the blocks up to it.
+#[derive(Debug)]
+pub(crate) struct Head {
+    pub(crate) tip: Tip,
+    pub(crate) recent: RecentDeltas,
+    pub(crate) codebook: Option<Arc<Vocabulary>>,
+    /// The state tree of the tip, if it is at hand. Whoever applies a block takes it, and brings back that of the block.
+    pub(crate) tree: Option<StateTree>,
+}
+
+impl Head {
+    /// The head of a chain of one block.
+    pub(crate) fn genesis(block: &Block) -> Self {
+        Self {
+            tip: Tip::of(block),
+            recent: RecentDeltas::default(),
+            codebook: None,
+            tree: Some(StateTree::default()),
+        }
+    }
+
+    /// Moves on to the next block, whose tip the caller has computed and whose effects the index has.
+    pub(crate) fn advance(&mut self, block: &Block, tip: Tip, tree: StateTree) {
+        self.tip = tip;
+        self.tree = Some(tree);
+        self.recent.push(block);
+        if let Some(codebook) = active_codebook::last_codebook(block) {
+            self.codebook = Some(Arc::new(codebook));
+        }
+    }
+}

@@ -1,0 +1,265 @@
+//! From a batch of changesets to a block: a pure function of the state before.
+//!
+//! [`judge`] decides which changesets stand, in order and each by itself, and collects what they write.
+//! [`link`] makes the block of those that stand. Neither reads a clock, draws a random number or asks
+//! anything but the index it is given, so every node and every replay comes to the same bytes.
+
+mod abort;
+pub(crate) mod active_codebook;
+pub(crate) mod batch;
+mod codebook_rules;
+mod delta_conflicts;
+mod effects;
+pub(crate) mod head;
+pub(crate) mod recent_deltas;
+pub(crate) mod replay;
+
+use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
+
+use crate::apply::abort::Refusal;
+use crate::apply::delta_conflicts::Clashes;
+use crate::apply::effects::Effects;
+use crate::apply::head::{Head, Rules};
+use crate::error::ApplyError;
+use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, tx_root};
+use crate::model::changeset::{BEGIN_WINDOW, Changeset};
+use crate::model::operation::Transaction;
+use crate::model::rejection::{ConflictCause, Rejection};
+use crate::primitives::ids::{Height, TxRoot};
+use crate::storage::index::{IndexOp, Lookup};
+use crate::storage::state_tree::StateTree;
+use crate::storage::tables::history;
+use crate::storage::tables::state::State;
+
+/// A batch after its judgement.
+#[derive(Debug)]
+pub(crate) struct Judged {
+    /// One verdict for each changeset of the batch, in its order.
+    pub(crate) verdicts: Vec<Result<(), Rejection>>,
+    /// The changesets that stand.
+    pub(crate) accepted: Vec<Changeset>,
+    /// What their proposer signed besides: nothing, unless the caller says so.
+    pub(crate) omitted: Vec<Omitted>,
+    /// What they write.
+    effects: Effects,
+}
+
+impl Judged {
+    /// The first verdict against a changeset, with its position.
+    pub(crate) fn first_rejection(&self) -> Option<(usize, &Rejection)> {
+        self.verdicts
+            .iter()
+            .enumerate()
+            .find_map(|(position, verdict)| Some((position, verdict.as_ref().err()?)))
+    }
+}
+
+/// A block, its canonical bytes, what the index has to write for it, and the state tree after it.
+#[derive(Debug)]
+pub(crate) struct Applied {
+    pub(crate) block: Block,
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) ops: Vec<IndexOp>,
+    pub(crate) tree: StateTree,
+}
+
+/// Judges every changeset of a batch against the state before it and against those before it that stand.
+pub(crate) fn judge(
+    rules: &Rules,
+    head: &Head,
+    state: State<'_>,
+    batch: Vec<Changeset>,
+) -> Result<Judged, ApplyError> {
+    let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
+    let clashes = Clashes::find(rules, head, &batch)?;
+    let mut stands = vec![false; batch.len()];
+    let mut effects = Effects::new(height);
+    let mut verdicts = Vec::with_capacity(batch.len());
+    for (row, changeset) in batch.iter().enumerate() {
+        let mut judge_one = || {
+            check_shape(rules, head, changeset)?;
+            check_keys(changeset, head.tip.height, &mut effects, state.index)?;
+            clashes.check(row, &stands, height)?;
+            effects.run(changeset, state)
+        };
+        verdicts.push(match judge_one() {
+            Ok(()) => {
+                stands[row] = true;
+                Ok(())
+            }
+            Err(Refusal::Rejected(rejection)) => Err(rejection),
+            Err(Refusal::Failed(error)) => return Err(error),
+        });
+    }
+    let accepted =
+        batch.into_iter().zip(stands).filter_map(|(changeset, stands)| stands.then_some(changeset));
+    Ok(Judged { verdicts, accepted: accepted.collect(), omitted: Vec::new(), effects })
+}
+
+/// A begin height within the window below the tip, a delta of the chain's dimension, a codebook that follows
+/// the one in force.
+fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), Refusal> {
+    let tip = head.tip.height;
+    match changeset.begin_height() {
+        Some(begin) if begin > tip => return Err(Rejection::BeginAboveTip { begin, tip }.into()),
+        Some(begin) if tip.0 - begin.0 > BEGIN_WINDOW => {
+            return Err(Rejection::BeginTooOld { begin, tip }.into());
+        }
+        _ => {}
+    }
+    let expected = rules.params.embedding_dim.get();
+    match changeset.supplied_delta().map(DeltaVector::dim) {
+        Some(got) if got != expected => return Err(Rejection::DeltaDimension { got, expected }.into()),
+        _ => {}
+    }
+    changeset
+        .transactions()
+        .iter()
+        .try_for_each(|transaction| codebook_rules::check_codebook_write(transaction, rules, head))
+}
+
+/// First committer wins: no key that a changeset with a begin height read or wrote may have been written since.
+fn check_keys(
+    changeset: &Changeset,
+    tip: Height,
+    effects: &mut Effects,
+    index: &dyn Lookup,
+) -> Result<(), Refusal> {
+    let Some(begin) = changeset.begin_height() else {
+        return Ok(()); // an auto-commit is based on no earlier state
+    };
+    let reads = changeset.reads().iter().map(String::as_str);
+    for key in changeset.transactions().iter().map(Transaction::key).chain(reads) {
+        let last_write = if effects.touch(key) {
+            Some(effects.height())
+        } else if begin == tip {
+            None // nothing can have been written since
+        } else {
+            history::last_write(index, key)?
+        };
+        if let Some(with) = last_write.filter(|&height| height > begin) {
+            let cause = ConflictCause::Key { key: key.to_owned() };
+            return Err(Rejection::Conflict { cause, with }.into());
+        }
+    }
+    Ok(())
+}
+
+/// What a header says of its changesets whatever the state is.
+#[derive(Debug, Clone)]
+pub(crate) struct Summary {
+    stamp: Stamp,
+    tx_root: TxRoot,
+    delta: DeltaSum,
+}
+
+impl Summary {
+    /// Of the changesets that stand, stamped by their proposer.
+    pub(crate) fn of(rules: &Rules, stamp: Stamp, accepted: &[Changeset]) -> Result<Self, KernelError> {
+        // One at a time, so that each is made in the memory that the one before has left.
+        let mut made = Ok(());
+        let deltas = accepted
+            .iter()
+            .map_while(|changeset| rules.delta(changeset).map_err(|error| made = Err(error)).ok());
+        let delta = DeltaSum::of(rules.params.embedding_dim.get(), deltas)?;
+        made.map(|()| Self { stamp, tx_root: tx_root(accepted), delta })
+    }
+}
+
+/// Makes the block of the changesets that stand, on top of the head. `tree` is the head's. Their summary is asked for
+/// when the tree is done, so another thread can make it meanwhile.
+pub(crate) fn link(
+    rules: &Rules,
+    head: &Head,
+    index: &dyn Lookup,
+    Judged { accepted, omitted, effects, .. }: Judged,
+    summary: impl FnOnce(&[Changeset]) -> Result<Summary, KernelError>,
+    tree: StateTree,
+) -> Result<Applied, ApplyError> {
+    let height = effects.height();
+    let mut tree = tree.apply(index, height, &accepted)?;
+    let Summary { stamp, tx_root, delta } = summary(&accepted)?;
+    let header = BlockHeader {
+        version: BLOCK_VERSION,
+        height,
+        prev_hash: head.tip.hash,
+        tx_root,
+        tx_count: accepted.len() as u32, // at most 1,000
+        state_root: tree.root(),
+        quantized_codes: codebook_rules::quantize(rules, head, &delta)?,
+        codebook_epoch: codebook_rules::epoch(head),
+        delta,
+        timestamp_ms: stamp.timestamp_ms,
+        proposer: stamp.proposer,
+        proposer_key: stamp.proposer_key,
+        signature: stamp.signature,
+    };
+    let block = Block { header, changesets: accepted, omitted, signatures: Vec::new() };
+    let (bytes, ends) = block.to_bytes_noting();
+    let mut ops = tree.save_if_due();
+    effects.add_index_ops(&ends, &mut ops);
+    Ok(Applied { block, bytes, ops, tree })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::genesis::ChainParams;
+    use crate::primitives::identity::Identity;
+    use crate::primitives::ids::ChainId;
+    use crate::storage::index::{Index, MemoryIndex};
+    use crate::storage::log::MemoryLog;
+    use tensor_kernels::{Kernels, SparseVec, Thresholds};
+
+    /// The rules and the head of a new chain whose deltas have two components.
+    fn new_chain() -> (Rules, Head) {
+        let (chain_id, thresholds) = (ChainId::default(), Thresholds::default());
+        let params = ChainParams { chain_id, embedding_dim: 2.try_into().unwrap(), thresholds };
+        let genesis = params.genesis(Stamp::sign(&Identity::from_bytes(&[1; 32]), chain_id, 0, &[]));
+        (Rules::new(params, Kernels::scalar().unwrap()), Head::genesis(&genesis))
+    }
+
+    fn changeset(transaction: Transaction, dense: [f32; 2]) -> Changeset {
+        let delta = DeltaVector::from_sparse(&SparseVec::from_dense(&dense).unwrap()).unwrap();
+        Changeset::new(Some(Height(0)), [].into(), vec![transaction], Some(delta)).unwrap()
+    }
+
+    fn delete(key: &str) -> Transaction {
+        Transaction::Delete { key: key.to_owned() }
+    }
+
+    #[test]
+    fn only_what_stands_counts_against_what_comes_after() {
+        let ((rules, head), index, log) = (new_chain(), MemoryIndex::new(), MemoryLog::default());
+        let fails = Transaction::Update { key: "absent".to_owned(), data: Vec::new() };
+        let batch = vec![
+            changeset(fails, [1.0, 0.0]),
+            changeset(delete("a"), [2.0, 0.0]), // like the first, which does not stand
+            changeset(delete("b"), [3.0, 0.0]), // like the second, which does
+            changeset(delete("c"), [0.0, 1.0]),
+        ];
+        let judged = judge(&rules, &head, State { index: &index, blocks: &log }, batch.clone()).unwrap();
+        assert!(matches!(judged.verdicts[0], Err(Rejection::KeyAbsent { .. })));
+        assert_eq!(judged.verdicts[1], Ok(()));
+        assert!(matches!(
+            judged.verdicts[2],
+            Err(Rejection::Conflict { cause: ConflictCause::Delta { .. }, with: Height(1) })
+        ));
+        assert_eq!(judged.verdicts[3], Ok(()));
+        assert_eq!(judged.accepted, [batch[1].clone(), batch[3].clone()]);
+    }
+
+    #[test]
+    fn the_same_batch_makes_the_same_block_and_nothing_is_written() {
+        let ((rules, head), index, log) = (new_chain(), MemoryIndex::new(), MemoryLog::default());
+        let stamp = || Stamp::sign(&Identity::from_bytes(&[1; 32]), ChainId::default(), 7, &[]);
+        let block = || {
+            let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
+            let judged = judge(&rules, &head, State { index: &index, blocks: &log }, batch).unwrap();
+            let summary = |accepted: &_| Summary::of(&rules, stamp(), accepted);
+            link(&rules, &head, &index, judged, summary, StateTree::default()).unwrap().block
+        };
+        assert_eq!(block(), block());
+        assert_eq!(index.entries(crate::storage::index::Space::State).unwrap().count(), 0);
+    }
+}

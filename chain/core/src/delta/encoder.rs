@@ -1,0 +1,279 @@
+//! Turns key writes into a delta vector when the caller has none, by signed feature hashing
+//! (Weinberger et al., *Feature Hashing for Large Scale Multitask Learning*, 2009).
+//!
+//! Operations that touch related keys or hold related words point in related directions, which is what
+//! similarity search and drift need. XXH3 picks bucket and sign, and everything after it is integer
+//! arithmetic but for the scaling at the end, which rounds each sum to f32 once, the same everywhere: equal
+//! operations give equal bytes on every machine. An encoded delta is a guess about meaning: it serves search
+//! and drift and is never a reason to reject a transaction, so nothing is lost where somebody makes features
+//! collide on purpose.
+
+use std::num::NonZeroU32;
+
+use tensor_kernels::{DeltaVector, KernelError, SparseVec};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::delta::tokenizer::for_each_word;
+
+/// Components of an embedding unless the chain is configured otherwise.
+pub const DEFAULT_EMBEDDING_DIM: NonZeroU32 = NonZeroU32::new(128).unwrap();
+
+/// Words of a value are taken from its first bytes only, so that cost is bounded.
+const WORDS_FROM: usize = 4_096;
+/// A normalised operation has length 1.0 in units of 2^-24.
+const UNIT_BITS: u32 = 24;
+
+/// Dimensions up to which every component has a counter of its own; more would not stay in the fastest cache.
+const MOST_COUNTERS: u32 = 2_048;
+
+/// What a feature says about its operation; equal bytes of different kinds are different features.
+#[derive(Clone, Copy)]
+enum Feature {
+    Key = 0,
+    KeyWord = 1,
+    Value = 2,
+    ValueWord = 3,
+}
+
+/// A deterministic map from operations to vectors of `dim` components.
+///
+/// ```
+/// use tensor_chain::OperationEncoder;
+/// let encoder = OperationEncoder::default();
+/// let ann = encoder.encode([("users:1", &b"name=Ann city=Oslo"[..])])?;
+/// let bob = encoder.encode([("users:2", &b"name=Bob city=Oslo"[..])])?;
+/// let log = encoder.encode([("metrics/cpu", &b"\x07\x00"[..])])?;
+/// let cosine = |a: &tensor_kernels::DeltaVector, b| a.to_sparse().cosine_similarity(b);
+/// assert!(cosine(&ann, &bob.to_sparse())? > cosine(&ann, &log.to_sparse())?);
+/// # Ok::<(), tensor_kernels::KernelError>(())
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OperationEncoder {
+    dim: NonZeroU32,
+}
+
+impl Default for OperationEncoder {
+    fn default() -> Self {
+        Self::new(DEFAULT_EMBEDDING_DIM)
+    }
+}
+
+impl OperationEncoder {
+    /// An encoder into `dim` components.
+    #[must_use]
+    pub const fn new(dim: NonZeroU32) -> Self {
+        Self { dim }
+    }
+
+    /// Components of every encoded vector.
+    #[must_use]
+    pub const fn dim(&self) -> u32 {
+        self.dim.get()
+    }
+
+    /// The sum of the operations' unit vectors; an operation is its key and the bytes written (none for a
+    /// deletion). The order of the operations does not matter, and no operations give the zero vector.
+    ///
+    /// Features of an operation are its whole key, the words of its key, its whole value and the words of
+    /// the first 4 KiB of its value; a word is a run of letters and digits. Each feature adds +1 or −1 to
+    /// one bucket, and the result is scaled to length 1.
+    ///
+    /// # Errors
+    /// More distinct buckets, or a greater sum, than a [`DeltaVector`] holds. Neither can happen to the
+    /// operations of one block.
+    pub fn encode<'a>(
+        &self,
+        operations: impl IntoIterator<Item = (&'a str, &'a [u8])>,
+    ) -> Result<DeltaVector, KernelError> {
+        let mut counts = Sums::new(self.dim());
+        let mut unit = |(key, value)| {
+            self.count_features(key, value, &mut counts);
+            // At most a few thousand features: the squared norm stays below 2^26, and shifted below 2^58.
+            let mut unit = counts.take();
+            let squared_norm: u64 = unit.iter().map(|(_, count)| count.unsigned_abs().pow(2)).sum();
+            let norm = i64::try_from((squared_norm << 32).isqrt()).unwrap_or(i64::MAX).max(1); // in units of 2^-16
+            unit.iter_mut().for_each(|(_, part)| *part = (*part << (UNIT_BITS + 16)) / norm);
+            unit
+        };
+        let mut operations = operations.into_iter();
+        let mut sum = operations.next().map(&mut unit).unwrap_or_default();
+        // Most changesets have one operation, and nothing to add up.
+        if let Some(second) = operations.next() {
+            let mut sums = Sums::new(self.dim());
+            let others = std::iter::once(second).chain(operations).flat_map(unit);
+            sum.into_iter().chain(others).for_each(|(bucket, part)| sums.add(bucket, part));
+            sum = sums.take();
+        }
+        // Rounding to f32 and scaling by a power of two are the same on every machine.
+        let scale = 1.0 / (1_u32 << UNIT_BITS) as f32;
+        let buckets = sum.iter().map(|&(bucket, _)| bucket).collect();
+        let values = sum.iter().map(|&(_, sum)| sum as f32 * scale).collect();
+        DeltaVector::from_sparse(&SparseVec::new(self.dim(), buckets, values)?)
+    }
+
+    /// Adds each feature of an operation, +1 or −1, to its bucket.
+    fn count_features(&self, key: &str, value: &[u8], counts: &mut Sums) {
+        let mut add = |kind, bytes: &[u8]| {
+            let (bucket, sign) = self.hash(kind, bytes);
+            counts.add(bucket, sign);
+        };
+        add(Feature::Key, key.as_bytes());
+        for_each_word(key.as_bytes(), |word| add(Feature::KeyWord, word));
+        if !value.is_empty() {
+            add(Feature::Value, value);
+            for_each_word(&value[..value.len().min(WORDS_FROM)], |word| add(Feature::ValueWord, word));
+        }
+    }
+
+    /// Bucket and sign of a feature, from the two ends of its hash.
+    fn hash(&self, kind: Feature, bytes: &[u8]) -> (u32, i64) {
+        let uniform = xxh3_64_with_seed(bytes, kind as u64);
+        // The high half of a 64 × 32 bit product: uniform over 0..dim, and below dim.
+        let bucket = ((u128::from(uniform) * u128::from(self.dim())) >> 64) as u32;
+        (bucket, if uniform & 1 == 0 { 1 } else { -1 })
+    }
+}
+
+/// What each bucket was given. A part is at most 2^24, so no real number of operations overflows.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "one or two on the stack, instead of an allocation for each write"
+)]
+enum Sums {
+    /// By bucket, and a bit for each that is not zero: a short write has a handful.
+    Counters { sums: Vec<i64>, used: [u64; MOST_COUNTERS as usize / 64] },
+    /// As they came, for dimensions of which few have a part.
+    Parts(Vec<(u32, i64)>),
+}
+
+impl Sums {
+    fn new(dim: u32) -> Self {
+        match dim {
+            ..=MOST_COUNTERS => Self::Counters { sums: vec![0; dim as usize], used: [0; _] },
+            _ => Self::Parts(Vec::new()),
+        }
+    }
+
+    fn add(&mut self, bucket: u32, part: i64) {
+        match self {
+            Self::Counters { sums, used } => {
+                // Every bucket is below the dimension.
+                let (sum, bits) = (&mut sums[bucket as usize], &mut used[bucket as usize / 64]);
+                *sum = sum.saturating_add(part);
+                *bits = *bits & !(1 << (bucket % 64)) | u64::from(*sum != 0) << (bucket % 64);
+            }
+            Self::Parts(parts) => parts.push((bucket, part)),
+        }
+    }
+
+    /// Each bucket that does not cancel, ascending, with its sum. All are zero afterwards.
+    fn take(&mut self) -> Vec<(u32, i64)> {
+        match self {
+            Self::Counters { sums, used } => {
+                let used = &mut used[..sums.len().div_ceil(64)];
+                let mut taken = Vec::with_capacity(used.iter().map(|bits| bits.count_ones() as usize).sum());
+                for (first, bits) in (0..).step_by(64).zip(used) {
+                    while *bits != 0 {
+                        let bucket = first + bits.trailing_zeros();
+                        taken.push((bucket, std::mem::take(&mut sums[bucket as usize])));
+                        *bits &= *bits - 1;
+                    }
+                }
+                taken
+            }
+            Self::Parts(parts) => {
+                parts.sort_unstable_by_key(|(bucket, _)| *bucket);
+                parts.dedup_by(|next, sum| {
+                    let same = next.0 == sum.0;
+                    sum.1 = if same { sum.1.saturating_add(next.1) } else { sum.1 };
+                    same
+                });
+                parts.retain(|(_, sum)| *sum != 0);
+                std::mem::take(parts)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeMap;
+
+    fn encode(operations: &[(&str, &[u8])]) -> DeltaVector {
+        OperationEncoder::default().encode(operations.iter().copied()).unwrap()
+    }
+
+    fn norm(delta: &DeltaVector) -> f64 {
+        delta.values().map(|value| f64::from(value).powi(2)).sum::<f64>().sqrt()
+    }
+
+    /// Pins the bytes: a change here breaks every chain that was ever written.
+    #[test]
+    fn known_answer() {
+        let delta = encode(&[("users:1", b"name=Joe")]);
+        // Buckets and signs as another implementation of XXH3 has them.
+        assert_eq!(delta.indices(), [21, 42, 54, 69, 93, 123]);
+        assert_eq!(delta.codes(), [-26_755, 26_755, 26_755, -26_755, -26_755, 26_755]); // 2^16 / √6
+        assert_eq!(delta.exponent(), -16);
+    }
+
+    #[test]
+    fn no_operations_and_empty_values_are_fine() {
+        assert!(encode(&[]).is_zero());
+        assert!(!encode(&[("k", b"")]).is_zero());
+    }
+
+    #[test]
+    fn kinds_are_distinct_features() {
+        assert_ne!(encode(&[("a", b"b")]), encode(&[("b", b"a")]));
+    }
+
+    #[test]
+    fn only_the_head_of_a_long_value_is_split_into_words() {
+        let long = "word ".repeat(300_000);
+        assert!((norm(&encode(&[("k", long.as_bytes())])) - 1.0).abs() < 1e-3);
+    }
+
+    proptest! {
+        #[test]
+        fn each_operation_has_length_one_or_zero(
+            key in ".{1,40}", value in proptest::collection::vec(any::<u8>(), 0..200), dim in 1u32..300,
+        ) {
+            let encoder = OperationEncoder::new(NonZeroU32::new(dim).unwrap());
+            let length = norm(&encoder.encode([(key.as_str(), &value[..])]).unwrap());
+            prop_assert!(length == 0.0 || (length - 1.0).abs() < 1e-2, "{length}");
+        }
+
+        #[test]
+        fn counting_and_sorting_come_to_the_same(
+            parts in proptest::collection::vec((0u32..40, -3i64..=3), 0..60),
+        ) {
+            let (mut counters, mut listed) = (Sums::new(40), Sums::Parts(Vec::new()));
+            // Twice: what has been taken is gone.
+            for parts in [&parts[..], &parts[..parts.len() / 2]] {
+                for &(bucket, part) in parts {
+                    counters.add(bucket, part);
+                    listed.add(bucket, part);
+                }
+                let mut expected = BTreeMap::<u32, i64>::new();
+                parts.iter().for_each(|&(bucket, part)| *expected.entry(bucket).or_default() += part);
+                expected.retain(|_, sum| *sum != 0);
+                let expected: Vec<_> = expected.into_iter().collect();
+                prop_assert_eq!(counters.take(), &expected[..]);
+                prop_assert_eq!(listed.take(), expected);
+            }
+        }
+
+        #[test]
+        fn order_of_operations_does_not_matter(
+            operations in proptest::collection::vec(("[a-c:]{1,6}", "[a-c ]{0,9}"), 0..8), turn in 0usize..8,
+        ) {
+            let parts: Vec<_> = operations.iter().map(|(k, v)| (k.as_str(), v.as_bytes())).collect();
+            let mut turned = parts.clone();
+            turned.rotate_left(turn.min(parts.len()));
+            prop_assert_eq!(encode(&parts), encode(&turned));
+        }
+    }
+}

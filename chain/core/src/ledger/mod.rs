@@ -1,0 +1,394 @@
+//! The chain at work: its store, its rules and its head, and the one place where blocks are written.
+
+mod background_worker;
+pub(crate) mod group_commit;
+pub(crate) mod recovery;
+pub(crate) mod store;
+
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock};
+
+use tensor_kernels::KernelError;
+
+use crate::apply::batch::{self, BatchLimits};
+use crate::apply::head::{Head, Rules};
+use crate::apply::{self, Applied, Summary, replay};
+use crate::config::Clock;
+use crate::error::{ChainError, TransactionFailure};
+use crate::ledger::background_worker::Assistant;
+use crate::ledger::group_commit::{BlockWriter, Outcome};
+use crate::ledger::store::TensorStore;
+use crate::model::block::{Block, BlockHeader, CommitReceipt, Stamp, Tip};
+use crate::model::block_check;
+use crate::model::changeset::Changeset;
+use crate::model::operation::Transaction;
+use crate::model::rejection::Rejection;
+use crate::primitives::encoding::Encode;
+use crate::primitives::identity::IdentityError;
+use crate::primitives::ids::Height;
+use crate::storage::error::StoreError;
+use crate::storage::log::BlockLog;
+use crate::storage::state_tree::{StateProof, StateTree};
+use crate::storage::tables::history;
+use crate::storage::tables::position::Place;
+use crate::storage::tables::state::Value;
+use crate::storage::tables::value_cache::ValueCache;
+
+/// Changesets of a block from which on its tree takes longer than waking the assistant.
+const ASSISTED_FROM: usize = 32;
+
+/// A chain with at least its genesis block.
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    store: Arc<TensorStore>,
+    rules: Arc<Rules>,
+    assistant: Assistant,
+    limits: BatchLimits,
+    clock: Arc<dyn Clock>,
+    /// What the next block is judged against. Held by whoever judges and writes it.
+    head: Mutex<Head>,
+    /// Held by whoever waits for `head`, so that one who writes block after block cannot take it back before them.
+    next_in_line: Mutex<()>,
+    /// Why a block could not be written: no other is then. Changed while `head` is held.
+    failure: Mutex<Option<ChainError>>,
+    /// What everyone else sees: moves when a block and its effects can be read.
+    tip: RwLock<Tip>,
+    values: ValueCache,
+}
+
+impl Ledger {
+    pub(crate) fn new(
+        store: Arc<TensorStore>,
+        rules: Rules,
+        head: Head,
+        limits: BatchLimits,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        let tip = RwLock::new(head.tip);
+        Self {
+            store,
+            rules: Arc::new(rules),
+            assistant: Assistant::default(),
+            limits,
+            clock,
+            head: Mutex::new(head),
+            next_in_line: Mutex::default(),
+            failure: Mutex::default(),
+            tip,
+            values: ValueCache::default(),
+        }
+    }
+
+    pub(crate) fn store(&self) -> &TensorStore {
+        &self.store
+    }
+
+    pub(crate) fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    pub(crate) fn embedding_dim(&self) -> u32 {
+        self.rules.params.embedding_dim.get()
+    }
+
+    pub(crate) fn tip(&self) -> Tip {
+        *self.tip.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The tip as an answer to a commit.
+    pub(crate) fn receipt(&self) -> CommitReceipt {
+        let Tip { height, hash, .. } = self.tip();
+        CommitReceipt { height, hash }
+    }
+
+    /// The value a key had when the block at `height` had been written.
+    pub(crate) fn value_at(&self, key: &str, height: Height) -> Result<Option<Value>, ChainError> {
+        if height > self.tip().height {
+            return Err(ChainError::BlockNotFound(height));
+        }
+        // The present value, if that has not been written since.
+        let present = self.store.state()?.get_through(Some(&self.values), key)?;
+        if let Some(entry) = present.filter(|entry| entry.place.height <= height) {
+            return Ok(Some(entry.value));
+        }
+        match history::last_at(self.store.index(), key, height)? {
+            Some(place) => Ok(Value::written_by(&self.operation(place)?)),
+            None => Ok(None),
+        }
+    }
+
+    /// The header of the tip, and a proof of what the state says of a key. No block is written meanwhile, because
+    /// the tree of the tip is the only one there is.
+    pub(crate) fn prove(&self, key: &str) -> Result<(BlockHeader, StateProof), ChainError> {
+        let mut head = self.lock_head();
+        let height = head.tip.height;
+        let mut prove = || {
+            let tip = self.store.block(height)?.ok_or(StoreError::Misplaced { height })?;
+            let present = self.store.state()?.get(key)?.map(|entry| (entry.place.height, entry.value.bytes));
+            let tree = self.store.take_tree(&mut head)?;
+            Ok((tip.header, head.tree.insert(tree).prove(self.store.index(), key.as_bytes(), present)?))
+        };
+        // The index may be that of a block that could not be written: then it is not to blame.
+        prove().map_err(|error| self.lock_failure().clone().unwrap_or(error))
+    }
+
+    /// Writes a block that another node has proposed, after checking everything about it.
+    pub(crate) fn append(&self, block: &Block) -> Outcome {
+        let mut head = self.writable_head()?;
+        // A block that is wrong spoils the tree at hand, and must not cost more than reading it again.
+        self.store.save_tree(&mut head)?;
+        let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
+        self.write_block(&mut head, Applied { block: block.clone(), bytes: block.to_bytes(), ops, tree })
+    }
+
+    /// As [`append`](Self::append) for a block that a replicated log has led to elsewhere: it is durable only after
+    /// the next sync, and what the log says besides is the caller's to write.
+    pub(crate) fn append_replicated(&self, block: &Block) -> Result<(), ChainError> {
+        let mut head = self.writable_head()?;
+        let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
+        let tip = Tip::of(block);
+        self.store.append_replicated(&block.to_bytes(), tip, ops)?;
+        self.advance(&mut head, block, tip, tree);
+        Ok(())
+    }
+
+    /// What a block from elsewhere does, if everything about it is right. Nothing is being written meanwhile.
+    fn check_and_replay(&self, head: &mut Head, block: &Block) -> Result<Applied, ChainError> {
+        let height = block.header.height;
+        block_check::check(block, Some(&head.tip), &self.rules.params)
+            .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
+        let tree = self.store.take_tree(head)?;
+        replay::replay(&self.rules, head, tree, self.store.state()?, block).map_err(|error| error.at(height))
+    }
+
+    /// The block that a batch would become, without writing it.
+    pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
+        let mut head = self.writable_head()?;
+        let judged = apply::judge(&self.rules, &head, self.store.state()?, batch)?;
+        if let Some((_, rejection)) = judged.first_rejection() {
+            return Err(rejection.clone().into());
+        }
+        let summary = self.summarize(&head, &judged.accepted)?;
+        // The head keeps its tree: the block is linked on another, read from the index.
+        self.store.save_tree(&mut head)?;
+        let tree = self.store.tree(head.tip)?;
+        let linked = apply::link(&self.rules, &head, self.store.index(), judged, |_| summary(), tree)?;
+        drop(head);
+        // What nobody would append is not handed out either.
+        let block = linked.block;
+        let height = block.header.height;
+        block_check::check_contents(&block, &self.rules.params)
+            .map_err(|fault| ChainError::ValidationFailed { height, fault })?;
+        Ok(block)
+    }
+
+    /// Judges a batch and writes the block of those that stand; no block where none does.
+    fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
+        let mut head = self.writable_head()?;
+        let mut judged = apply::judge(&self.rules, &head, self.store.state()?, batch)?;
+        let verdicts = std::mem::take(&mut judged.verdicts);
+        if judged.accepted.is_empty() {
+            return Ok(verdicts
+                .into_iter()
+                .filter_map(Result::err)
+                .map(|rejection| Err(rejection.into()))
+                .collect());
+        }
+        let summary = self.summarize(&head, &judged.accepted)?;
+        let tree = self.store.take_tree(&mut head)?;
+        let applied = apply::link(&self.rules, &head, self.store.index(), judged, |_| summary(), tree)?;
+        // Where that fails no verdict counts: those against one of the batch may be for the sake of another.
+        let receipt = self.write_block(&mut head, applied)?;
+        let answer = |verdict: Result<(), Rejection>| verdict.map(|()| receipt).map_err(Into::into);
+        Ok(verdicts.into_iter().map(answer).collect())
+    }
+
+    /// Begins the summary of changesets, with this node's stamp. Time never goes back, whatever the clock does.
+    fn summarize(
+        &self,
+        head: &Head,
+        changesets: &[Changeset],
+    ) -> Result<impl FnOnce() -> Result<Summary, KernelError> + use<>, IdentityError> {
+        let timestamp_ms = self.clock.now_ms().max(head.tip.timestamp_ms);
+        let (identity, rules, own) =
+            (Arc::clone(self.store.shared_identity()?), Arc::clone(&self.rules), changesets.to_vec());
+        let summary = Arc::new(LazyLock::new(move || {
+            Summary::of(&rules, Stamp::sign(&identity, rules.params.chain_id, timestamp_ms, &own), &own)
+        }));
+        if changesets.len() >= ASSISTED_FROM {
+            self.assistant.offer(&summary);
+        }
+        Ok(move || Result::clone(&summary))
+    }
+
+    /// Writes a block to log and index, and shows it. Where that fails, the log may hold the block or not: no other is
+    /// written until the chain is opened again.
+    fn write_block(&self, head: &mut Head, Applied { block, bytes, ops, tree }: Applied) -> Outcome {
+        let tip = Tip::of(&block);
+        // Said beforehand, in case this does not come to an end.
+        *self.lock_failure() = Some(TransactionFailure::WriterLost.into());
+        let written = self.store.append(&bytes, tip, ops).map_err(ChainError::from);
+        *self.lock_failure() = written.as_ref().err().cloned();
+        written?;
+        self.advance(head, &block, tip, tree);
+        Ok(CommitReceipt { height: tip.height, hash: tip.hash })
+    }
+
+    /// Moves on to a block that has been written: from now on it is the tip for everyone.
+    pub(crate) fn advance(&self, head: &mut Head, block: &Block, tip: Tip, tree: StateTree) {
+        head.advance(block, tip, tree);
+        *self.tip.write().unwrap_or_else(PoisonError::into_inner) = tip;
+    }
+
+    /// Leaves the store in good order. Nothing is being written then.
+    pub(crate) fn close(&self) -> Result<(), ChainError> {
+        let mut head = self.writable_head()?;
+        if head.tree.is_some() {
+            self.store.save_tree(&mut head)?;
+        }
+        let tip = self.tip();
+        match self.store.log().and_then(BlockLog::tip) == Some(tip.height) {
+            true => Ok(self.store.close(tip.hash)?),
+            // A cluster's node that has not come to the end of its own blocks again.
+            false => Ok(self.store.sync()?),
+        }
+    }
+
+    /// The operation at a place that the history index names.
+    pub(crate) fn operation(&self, place: Place) -> Result<Transaction, ChainError> {
+        let misplaced = || StoreError::Misplaced { height: place.height };
+        self.operations(place.height, &[place])?.pop().ok_or_else(|| misplaced().into())
+    }
+
+    /// The operations at places of one block, ascending. The block is read once.
+    pub(crate) fn operations(
+        &self,
+        height: Height,
+        places: &[Place],
+    ) -> Result<Vec<Transaction>, ChainError> {
+        let misplaced = || StoreError::Misplaced { height };
+        let block = self.store.block(height)?.ok_or_else(misplaced)?;
+        let mut operations = block.transactions().zip(0..);
+        let found = places.iter().map(|place| {
+            let operation = operations.find(|(_, position)| *position == place.position);
+            operation.map(|(operation, _)| operation.clone()).ok_or_else(|| misplaced().into())
+        });
+        found.collect()
+    }
+
+    /// Whatever fails leaves the head as it was, at worst without its tree: a poisoned lock says nothing about it.
+    pub(crate) fn lock_head(&self) -> MutexGuard<'_, Head> {
+        let _next = self.next_in_line.lock();
+        self.head.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The head, unless nothing may be written any more.
+    pub(crate) fn writable_head(&self) -> Result<MutexGuard<'_, Head>, ChainError> {
+        let head = self.lock_head();
+        self.lock_failure().clone().map_or(Ok(head), Err)
+    }
+
+    fn lock_failure(&self) -> MutexGuard<'_, Option<ChainError>> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl BlockWriter for Ledger {
+    fn choose(&self, waiting: &[&Changeset]) -> Result<Vec<usize>, ChainError> {
+        Ok(batch::choose(waiting, self.limits, &self.rules.delta_judge)?)
+    }
+
+    fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {
+        let count = batch.len();
+        self.write_batch(batch).unwrap_or_else(|error| (0..count).map(|_| Err(error.clone())).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::chain::TensorChain;
+    use crate::config::{AutoMergeConfig, ChainConfig};
+    use crate::error::ChainError;
+    use crate::ledger::store::TensorStore;
+    use crate::primitives::ids::Height;
+    use crate::storage::index::probe::IndexProbe;
+    use std::sync::Arc;
+    use std::sync::atomic::Ordering;
+    use std::thread;
+
+    #[test]
+    fn when_a_batch_cannot_be_written_everyone_in_it_is_told_and_nothing_follows_it() {
+        let probe = Arc::new(IndexProbe::default());
+        let auto_merge = AutoMergeConfig::default().with_window(60_000).with_max_batch(3);
+        let store = TensorStore::in_memory(Box::new(Arc::clone(&probe)));
+        let chain = TensorChain::with_config(store, ChainConfig { auto_merge, ..ChainConfig::default() });
+        chain.initialize().unwrap();
+        let commit_three = || {
+            thread::scope(|scope| {
+                let chain = &chain;
+                let commits = ["a", "b", "c"]
+                    .map(|key| scope.spawn(move || chain.put(key, "").map(|receipt| receipt.height)));
+                commits.map(|commit| commit.join().unwrap())
+            })
+        };
+        assert!(commit_three().iter().all(|outcome| matches!(outcome, Ok(Height(1)))));
+
+        probe.fail_writes.store(true, Ordering::Relaxed);
+        let is_storage = |outcome: &Result<_, _>| matches!(outcome, Err(ChainError::StorageError(_)));
+        assert!(commit_three().iter().all(is_storage));
+        // The log holds a block that the index does not know: no other may follow it.
+        probe.fail_writes.store(false, Ordering::Relaxed);
+        assert!(commit_three().iter().all(is_storage));
+        assert_eq!(chain.height(), Height(1));
+        assert_eq!(chain.get("a").unwrap(), Some(Vec::new()));
+    }
+
+    /// Returns once the log has the block above the tip, and the index does not.
+    fn await_logged(chain: &TensorChain) {
+        while chain.store().log().unwrap().tip() == Some(chain.height()) {
+            thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn a_block_that_is_being_written_is_seen_only_by_who_comes_after_it() {
+        let probe = Arc::new(IndexProbe::default());
+        let chain = &TensorChain::new(TensorStore::in_memory(Box::new(Arc::clone(&probe))), "node1");
+        chain.initialize().unwrap();
+        thread::scope(|scope| {
+            let held = probe.hold_writes.lock().unwrap();
+            let put = scope.spawn(|| chain.put("key", "first").unwrap().height);
+            await_logged(chain);
+            assert_eq!(chain.get("key").unwrap(), None);
+            let next = scope.spawn(|| chain.update("key", "second").unwrap().height);
+            drop(held);
+            assert_eq!(put.join().unwrap().next(), Some(next.join().unwrap()));
+        });
+        assert_eq!(chain.get("key").unwrap(), Some(b"second".to_vec()));
+    }
+
+    #[test]
+    fn nothing_is_written_after_a_block_that_failed() {
+        let probe = Arc::new(IndexProbe::default());
+        let chain = TensorChain::new(TensorStore::in_memory(Box::new(Arc::clone(&probe))), "node1");
+        chain.initialize().unwrap();
+        chain.put("a", "first").unwrap();
+        let held = probe.hold_writes.lock().unwrap();
+        probe.fail_writes.store(true, Ordering::Relaxed);
+        thread::scope(|scope| {
+            let fails = scope.spawn(|| chain.put("a", "second"));
+            await_logged(&chain);
+            let follows = scope.spawn(|| chain.put("b", ""));
+            drop(held);
+            for outcome in [fails, follows].map(|commit| commit.join().unwrap()) {
+                assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");
+            }
+        });
+        // Nor is anything turned down for what that block would have done.
+        let outcome = chain.update("absent", "");
+        assert!(matches!(outcome, Err(ChainError::StorageError(_))), "{outcome:?}");
+        assert_eq!(chain.height(), Height(1));
+        assert_eq!(chain.get("a").unwrap(), Some(b"first".to_vec()));
+        assert_eq!(chain.prove("a").unwrap().header().height, Height(1));
+        assert!(chain.close().is_err());
+    }
+}

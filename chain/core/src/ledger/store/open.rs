@@ -1,0 +1,121 @@
+//! Opening the store in a directory.
+
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use super::behind_log::{BehindLog, Log};
+use super::{Source, TensorStore};
+use crate::primitives::identity::Identity;
+use crate::storage::dir::{DataDir, holds_chain};
+use crate::storage::error::StoreError;
+use crate::storage::index::{BufferedIndex, DiskIndex, Index, IndexError, MemoryIndex};
+use crate::storage::log::{BlockLog, FileLog, LOG_FILE_NAME, LogError, synced};
+use crate::storage::quarantine;
+use crate::storage::tables::tip;
+
+impl TensorStore {
+    /// The store in a directory, which is made where there is none. Nobody else can open it meanwhile. Its identity
+    /// is the key that is kept there; a missing or damaged index is no loss, it is built anew from the log. The directory of
+    /// a cluster's node can be read like this while the node is not at work.
+    ///
+    /// # Errors
+    /// A directory that is in use or holds something else; a damaged log, or one that lost blocks which the index or the
+    /// marker of a clean close knows; a failure of the medium.
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
+        Self::open_in(DataDir::open(dir)?, false)
+    }
+
+    /// As [`open`](Self::open) for a chain that belongs to a cluster: from then on this directory takes no writes but
+    /// the cluster's. Blocks that came after the last [`sync`](crate::replicated::ReplicatedChain::sync) and that a power
+    /// loss damaged are taken away: the replicated log leads to them again.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open), a directory with a chain of its own, and one whose chain is known to be another than
+    /// the cluster's.
+    pub fn open_replicated(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
+        Self::open_in(replicated_dir(dir)?, true)
+    }
+
+    /// As [`open_replicated`](Self::open_replicated), for simulations: over an index that the caller keeps from one opening to
+    /// the next instead of the one in the directory. It is written as that one is, many blocks at a time and after they have
+    /// been synced, but no other thread and no clock has a say in when.
+    ///
+    /// # Errors
+    /// As [`open_replicated`](Self::open_replicated).
+    pub fn open_replicated_over(dir: impl AsRef<Path>, index: Box<dyn Index>) -> Result<Self, StoreError> {
+        Self::open_over(replicated_dir(dir)?, true, |_, log| {
+            Ok(Box::new(BufferedIndex::deterministic(BehindLog { index, log })))
+        })
+    }
+
+    fn open_in(dir: DataDir, is_led: bool) -> Result<Self, StoreError> {
+        Self::open_over(dir, is_led, |dir, log| {
+            let index = open_index(dir)?;
+            Ok(match is_led {
+                true => Box::new(BufferedIndex::new(BehindLog { index: Box::new(index), log })),
+                false => Box::new(BufferedIndex::new(index)),
+            })
+        })
+    }
+
+    fn open_over(
+        dir: DataDir,
+        is_led: bool,
+        index: impl FnOnce(&DataDir, Log) -> Result<Box<dyn Index>, IndexError>,
+    ) -> Result<Self, StoreError> {
+        let identity = Identity::load_or_create(dir.identity_path())?;
+        let (log, torn_tail) = match FileLog::open(dir.path()) {
+            Ok((log, torn_tail)) => (OnceLock::from(Box::new(log) as Box<dyn BlockLog>), torn_tail),
+            Err(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                (OnceLock::new(), None)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let log = Log::new(log);
+        let index = index(&dir, Log::clone(&log))?;
+        let source = match (dir.replicated_path().exists(), is_led) {
+            (false, _) => Source::Commits,
+            (true, true) => Source::Cluster,
+            (true, false) => Source::RestingNode,
+        };
+        if source == Source::Commits {
+            // A cluster's log may have lost blocks that were not synced: the replicated log leads to them again.
+            let file = dir.path().join(LOG_FILE_NAME);
+            tip::refuse_loss(&*index, log.get().map(AsRef::as_ref), &file)?;
+        }
+        let identity = OnceLock::from(Arc::new(identity));
+        let dir = Some(dir);
+        let store = Self { identity, log, torn_tail, index, source, divergence: OnceLock::new(), dir };
+        if source != Source::RestingNode || store.is_indexed() {
+            return Ok(store);
+        }
+        // The node will go on from where its index stands. What is read here is an index of its own.
+        tracing::info!("the node's index lags behind its block log: building one in memory");
+        Ok(Self { index: Box::new(MemoryIndex::new()), ..store })
+    }
+}
+
+/// The directory of a chain that belongs to a cluster.
+fn replicated_dir(dir: impl AsRef<Path>) -> Result<DataDir, StoreError> {
+    let dir = DataDir::open(dir)?;
+    quarantine::refuse(&dir)?;
+    if !dir.replicated_path().exists() {
+        if holds_chain(dir.path()) {
+            return Err(StoreError::NotReplicated { dir: dir.path().to_owned() });
+        }
+        synced::write(dir.path(), 0)?;
+    }
+    Ok(dir)
+}
+
+/// The index of a directory. One whose files are damaged is thrown away: the log has everything.
+fn open_index(dir: &DataDir) -> Result<DiskIndex, IndexError> {
+    match DiskIndex::open(dir.index_path()) {
+        Err(error) if error.needs_rebuild() => {
+            tracing::warn!("{error}: building the index anew");
+            DiskIndex::create_anew(dir.index_path())
+        }
+        opened => opened,
+    }
+}

@@ -1,0 +1,9 @@
+//! The data that is hashed and signed: operations, changesets, blocks, genesis and rejections.
+
+pub(crate) mod block;
+pub(crate) mod block_check;
+pub(crate) mod changeset;
+pub(crate) mod genesis;
+pub(crate) mod operation;
+pub(crate) mod rejection;
+mod rejection_encoding;

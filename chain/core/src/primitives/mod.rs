@@ -1,0 +1,10 @@
+//! Building blocks: canonical encoding, hashes, ids, keys, atomic file writes and the default kernel handle.
+
+pub mod atomic_io;
+pub mod encoding;
+pub mod hash;
+pub mod identity;
+pub mod ids;
+pub(crate) mod kernels;
+pub mod merkle;
+mod vector_encoding;

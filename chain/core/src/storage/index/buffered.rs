@@ -1,0 +1,459 @@
+//! An index whose writes are collected in memory and handed on many blocks at a time.
+//!
+//! The block log is the truth and an index may lag behind it, so nothing has to reach the disk with every
+//! block. Records that change with every block, such as where the index stands, are then written
+//! once instead of a hundred times. What is handed on is one atomic batch: the index below always stands at
+//! the end of some block. It is handed on by a thread of its own, while the next writes are collected.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use super::write_buffer::Lot;
+use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Lookup, Space, Visit, bounds};
+
+/// How old changes are that the next write hands on, however few: after a crash, the index shows that a log has lost blocks
+/// only as far as it knows them.
+const LOT_AGE: Duration = Duration::from_secs(10);
+
+// The following are low in tests, so that they see changes go.
+
+/// Bytes of changes that are handed on if the courier is free: enough for a table on disk, which is the cheapest way there.
+const LOT_BYTES: usize = if cfg!(test) { 32 } else { 32 << 20 };
+/// Bytes of changes from which on their writer waits for the courier.
+const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
+/// Changes of one write, such as a state tree that is saved, that take so long to collect that readers are not to wait.
+const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
+
+/// An [`Index`] over another one.
+#[derive(Debug)]
+pub(crate) struct BufferedIndex<I: Index + 'static> {
+    below: Arc<I>,
+    /// Not held while the index below writes them: who reads or writes meanwhile does not wait for the disk.
+    pending: RwLock<Pending>,
+    /// Whether the courier has the older changes. Held by whoever hands changes on; taken before `pending`.
+    on_their_way: Mutex<bool>,
+    courier: Option<Courier>,
+    /// See [`LOT_AGE`].
+    lot_age: Duration,
+}
+
+/// Changes that the index below need not have yet, the newest first.
+#[derive(Debug, Default)]
+struct Pending {
+    newest: Lot,
+    /// When the first of them was made.
+    since: Option<Instant>,
+    older: Arc<Lot>,
+}
+
+/// A thread that hands changes on, one lot after the other. One for all of them: what each of many threads allocates in
+/// the index below would stay with the allocator's arena for that thread.
+#[derive(Debug)]
+struct Courier {
+    lots: Sender<Arc<Lot>>,
+    results: Mutex<Receiver<Result<(), IndexError>>>,
+    thread: JoinHandle<()>,
+}
+
+impl Courier {
+    /// `None` where no thread can be had.
+    fn start(below: Arc<impl Index + 'static>) -> Option<Self> {
+        let (lots, waiting) = mpsc::channel::<Arc<Lot>>();
+        let (done, results) = mpsc::channel();
+        let work = move || {
+            for changes in waiting {
+                let written = below.write_sorted(&mut changes.sorted());
+                drop(changes);
+                if done.send(written).is_err() {
+                    return; // nobody asks any more
+                }
+            }
+        };
+        let thread = thread::Builder::new().name("index".to_owned()).spawn(work).ok()?;
+        Some(Self { lots, results: Mutex::new(results), thread })
+    }
+
+    /// What became of the lot before; `None` where the thread has panicked.
+    fn result(&self) -> Option<Result<(), IndexError>> {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner).recv().ok()
+    }
+
+    /// Returns when the thread is gone, and with it its share of the index below.
+    fn end(self) {
+        drop(self.lots);
+        // Whether it has panicked says nothing any more.
+        drop(self.thread.join());
+    }
+}
+
+impl Pending {
+    /// Whether the newest changes are to be handed on. The older ones are shared for as long as somebody writes them.
+    fn is_due(&self, lot_age: Duration) -> bool {
+        let is_courier_free = Arc::strong_count(&self.older) == 1;
+        // The state tree is saved when enough has happened that would have to be done again after a crash.
+        let is_worth_it = self.newest.bytes() >= LOT_BYTES
+            || self.newest.touches(Space::Tree)
+            || self.since.is_some_and(|since| since.elapsed() >= lot_age);
+        is_courier_free && is_worth_it || self.newest.bytes() >= MOST_BYTES
+    }
+
+    /// What has become of a key; `None` where only the index below knows.
+    fn change(&self, space: Space, key: &[u8]) -> Option<Option<&[u8]>> {
+        self.newest.get(space, key).or_else(|| self.older.get(space, key))
+    }
+
+    /// The greatest key of a range with a value.
+    fn last(&self, space: Space, range: KeyRange) -> Option<Entry> {
+        let older = self.older.last(space, range.clone(), |key| self.newest.get(space, key).is_none());
+        self.newest.last(space, range, |_| true).max(older)
+    }
+}
+
+impl<I: Index + 'static> BufferedIndex<I> {
+    /// Collects the writes to an index.
+    pub(crate) fn new(below: I) -> Self {
+        let mut index = Self::deterministic(below);
+        (index.courier, index.lot_age) = (Courier::start(Arc::clone(&index.below)), LOT_AGE);
+        index
+    }
+
+    /// One in which the writes alone decide when the index below gets what: their writer hands them on, and they never age.
+    pub(crate) fn deterministic(below: I) -> Self {
+        let (below, pending, on_their_way) = (Arc::new(below), RwLock::default(), Mutex::default());
+        Self { below, pending, on_their_way, courier: None, lot_age: Duration::MAX }
+    }
+
+    // Nothing that can panic runs under the write lock, so a poisoned lock says nothing about the maps.
+
+    fn read(&self) -> RwLockReadGuard<'_, Pending> {
+        self.pending.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn modify(&self) -> RwLockWriteGuard<'_, Pending> {
+        self.pending.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn handing_on(&self) -> MutexGuard<'_, bool> {
+        self.on_their_way.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns when the index below has the older changes. Where that fails they stay, and are handed on again.
+    fn settle(&self, on_their_way: &mut bool) -> Result<(), IndexError> {
+        let were = std::mem::take(on_their_way);
+        match self.courier.as_ref().filter(|_| were).and_then(Courier::result) {
+            Some(written) => written?,
+            None => {
+                let older = Arc::clone(&self.read().older);
+                if older.bytes() > 0 {
+                    self.below.write_sorted(&mut older.sorted())?;
+                }
+            }
+        }
+        let settled = std::mem::take(&mut self.modify().older);
+        drop(settled); // not under the lock
+        Ok(())
+    }
+
+    /// Makes the newest changes the older ones, once those have settled.
+    fn turn_over(&self) {
+        let mut pending = self.modify();
+        pending.older = Arc::new(std::mem::take(&mut pending.newest));
+        pending.since = None;
+    }
+
+    /// Returns when the index below has everything that was written before.
+    fn settle_all(&self) -> Result<(), IndexError> {
+        let mut on_their_way = self.handing_on();
+        self.settle(&mut on_their_way)?;
+        self.turn_over();
+        self.settle(&mut on_their_way)
+    }
+
+    /// Gives the courier the older changes.
+    fn send(&self, on_their_way: &mut bool) -> Result<(), IndexError> {
+        let lot = Arc::clone(&self.read().older);
+        *on_their_way = self.courier.as_ref().is_some_and(|courier| courier.lots.send(lot).is_ok());
+        if *on_their_way { Ok(()) } else { self.settle(on_their_way) }
+    }
+}
+
+impl<I: Index + 'static> Lookup for BufferedIndex<I> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+        let change = self.read().change(space, key).map(|value| value.map(<[u8]>::to_vec));
+        // What was not pending is below, and stays there until something newer comes.
+        change.map_or_else(|| self.below.get(space, key), Ok)
+    }
+
+    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+        let Some(range) = bounds(prefix, None, at_most) else { return Ok(None) };
+        // Under the lock, though it reads: what is pending and what is below must be of one moment.
+        let pending = self.read();
+        let below = self.below.last(space, prefix, at_most)?;
+        if below.as_ref().is_some_and(|(key, _)| pending.change(space, key) == Some(None)) {
+            // What was last below has been removed, and which one comes before it only the index below knows.
+            drop(pending);
+            self.settle_all()?;
+            return self.below.last(space, prefix, at_most);
+        }
+        // Of the same key the pending value is the newer one.
+        Ok(match (pending.last(space, range), below) {
+            (Some(pending), Some(below)) => Some(if pending.0 >= below.0 { pending } else { below }),
+            (pending, below) => pending.or(below),
+        })
+    }
+}
+
+impl<I: Index + 'static> Index for BufferedIndex<I> {
+    fn scan(
+        &self,
+        space: Space,
+        prefix: &[u8],
+        from: Option<&[u8]>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), IndexError> {
+        // Scans are questions of people, writes are work: the pending changes go first.
+        self.settle_all()?;
+        self.below.scan(space, prefix, from, visit)
+    }
+
+    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+        // A snapshot asks this between two blocks, so nothing is handed on first.
+        let pending = self.read();
+        let mut changes = BTreeMap::new();
+        for (key, value) in pending.older.changes(space).chain(pending.newest.changes(space)) {
+            changes.insert(key.to_vec(), value.map(<[u8]>::to_vec));
+        }
+        Ok(changed(self.below.entries(space)?, changes))
+    }
+
+    fn write(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
+        let mut pending;
+        if ops.len() >= MANY_CHANGES {
+            let lot = Lot::of(ops);
+            pending = self.modify();
+            pending.newest.append(lot);
+        } else {
+            pending = self.modify();
+            ops.iter().for_each(|op| pending.newest.add(op));
+        }
+        pending.since.get_or_insert_with(Instant::now);
+        if !pending.is_due(self.lot_age) {
+            return Ok(());
+        }
+        drop(pending);
+        let mut on_their_way = self.handing_on();
+        self.settle(&mut on_their_way)?;
+        self.turn_over();
+        self.send(&mut on_their_way)
+    }
+
+    fn clear(&self) -> Result<(), IndexError> {
+        let mut on_their_way = self.handing_on();
+        // Whether or not that goes well, nothing comes after the index below has been cleared.
+        drop(self.settle(&mut on_their_way));
+        let mut pending = self.modify();
+        *pending = Pending::default();
+        self.below.clear()
+    }
+
+    fn flush(&self) -> Result<(), IndexError> {
+        self.settle_all()?;
+        self.below.flush()
+    }
+}
+
+/// Entries as they are after changes.
+fn changed(entries: Entries, mut changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Entries {
+    let mut entries = entries.peekable();
+    Box::new(std::iter::from_fn(move || {
+        while let Some(change) = changes.first_entry() {
+            match entries.peek() {
+                Some(Ok((key, _))) if key == change.key() => drop(entries.next()),
+                Some(Ok((key, _))) if key > change.key() => {}
+                Some(_) => break,
+                None => {}
+            }
+            if let (key, Some(value)) = change.remove_entry() {
+                return Some(Ok((key, value)));
+            }
+        }
+        entries.next()
+    }))
+}
+
+impl<I: Index + 'static> Drop for BufferedIndex<I> {
+    /// Spares the next open the replay of the last blocks; where it fails, they are replayed.
+    fn drop(&mut self) {
+        if let Err(error) = self.settle_all() {
+            tracing::warn!(%error, "the index lags behind the block log and will be brought up to date");
+        }
+        self.courier.take().into_iter().for_each(Courier::end);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::ControlFlow;
+    use std::sync::atomic::Ordering;
+    use std::sync::mpsc;
+    use std::time::{Duration, Instant};
+
+    use super::*;
+    use crate::storage::index::probe::IndexProbe;
+
+    const SPACE: Space = Space::History;
+
+    fn put(key: &[u8], bytes: usize) -> IndexOp {
+        IndexOp::put(SPACE, key.to_vec(), vec![1; bytes])
+    }
+
+    fn last_key(index: &impl Index) -> Option<Vec<u8>> {
+        index.last(SPACE, b"", None).unwrap().map(|(key, _)| key)
+    }
+
+    #[test]
+    fn what_is_on_its_way_is_seen_and_what_came_later_counts() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::new(Arc::clone(&probe));
+        let held = probe.hold_writes.lock().unwrap();
+        index.write(vec![put(b"a", MOST_BYTES), put(b"b", 1), put(b"c", 1)]).unwrap();
+        index.write(vec![IndexOp::delete(SPACE, b"b".to_vec()), put(b"c", 2)]).unwrap();
+        index.write(vec![IndexOp::delete(SPACE, b"d".to_vec())]).unwrap();
+        assert_eq!(probe.get(SPACE, b"a").unwrap(), None);
+        let agrees = || {
+            let len = |key| index.get(SPACE, key).unwrap().map(|value| value.len());
+            assert_eq!([len(b"a"), len(b"b"), len(b"c"), len(b"d")], [Some(MOST_BYTES), None, Some(2), None]);
+            assert_eq!(last_key(&index), Some(b"c".to_vec()));
+            let lens = index.entries(SPACE).unwrap().map(|entry| entry.unwrap().1.len());
+            assert_eq!(lens.collect::<Vec<_>>(), [MOST_BYTES, 2]);
+            let before_c = index.last(SPACE, b"", Some(b"bb")).unwrap();
+            assert_eq!(before_c.map(|(key, _)| key), Some(b"a".to_vec()));
+        };
+        agrees();
+        drop(held);
+        agrees();
+        index.flush().unwrap();
+        agrees();
+    }
+
+    #[test]
+    fn nobody_waits_for_the_disk_but_who_wants_to_know() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::new(Arc::clone(&probe));
+        index.write(vec![put(b"a", 1)]).unwrap();
+        index.flush().unwrap();
+        thread::scope(|scope| {
+            let _held = probe.hold_writes.lock().unwrap();
+            scope.spawn(|| index.flush().unwrap());
+            while probe.flushes.load(Ordering::Relaxed) < 2 {
+                thread::yield_now();
+            }
+            let (told, answer) = mpsc::channel();
+            let index = &index;
+            scope.spawn(move || {
+                index.write(vec![put(b"b", 1)]).unwrap();
+                told.send(index.get(SPACE, b"a").unwrap().is_some())
+            });
+            assert_eq!(answer.recv_timeout(Duration::from_secs(60)), Ok(true));
+        });
+    }
+
+    #[test]
+    fn nobody_else_waits_while_a_question_has_everything_written() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::new(Arc::clone(&probe));
+        index.write(vec![put(b"a", 1)]).unwrap();
+        thread::scope(|scope| {
+            let _held = probe.hold_writes.lock().unwrap();
+            scope.spawn(|| index.scan(SPACE, b"", None, &mut |_, _| ControlFlow::Break(())).unwrap());
+            let (told, answer) = mpsc::channel();
+            let index = &index;
+            scope.spawn(move || {
+                let began = Instant::now();
+                while index.read().older.bytes() == 0 {
+                    assert!(began.elapsed() < Duration::from_secs(60), "nothing is being written");
+                    thread::yield_now();
+                }
+                index.write(vec![put(b"b", 1)]).unwrap();
+                told.send([b"a", b"b"].map(|key| index.get(SPACE, key).unwrap().is_some()))
+            });
+            assert_eq!(answer.recv_timeout(Duration::from_secs(60)), Ok([true; 2]));
+        });
+    }
+
+    #[test]
+    fn many_changes_come_after_what_was_written_before_them() {
+        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
+        index.write(vec![put(&[0], 1)]).unwrap();
+        index.write((0..MANY_CHANGES as u8).map(|key| put(&[key], 2)).collect()).unwrap();
+        index.write(vec![put(&[1], 3)]).unwrap();
+        let lens = || [0, 1, 2].map(|key| index.get(SPACE, &[key]).unwrap().unwrap().len());
+        assert_eq!(lens(), [2, 3, 2]);
+        index.flush().unwrap();
+        assert_eq!(lens(), [2, 3, 2]);
+    }
+
+    #[test]
+    fn a_saved_tree_takes_along_what_was_written_before_it_however_little() {
+        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
+        index.write(vec![put(b"a", 1)]).unwrap();
+        assert!(index.read().newest.touches(SPACE));
+        index.write(vec![IndexOp::put(Space::Tree, Vec::new(), Vec::new())]).unwrap();
+        assert_eq!(index.read().newest.bytes(), 0);
+    }
+
+    #[test]
+    fn old_changes_go_with_the_next_write_and_later_ones_wait_again() {
+        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
+        for _ in 0..2 {
+            index.write(vec![put(b"a", 1)]).unwrap();
+            assert!(index.read().newest.touches(SPACE));
+            *index.modify().since.as_mut().unwrap() -= LOT_AGE;
+            index.write(vec![put(b"b", 1)]).unwrap();
+            assert_eq!(index.read().newest.bytes(), 0);
+            index.flush().unwrap();
+        }
+    }
+
+    #[test]
+    fn a_deterministic_one_keeps_old_changes_and_has_handed_on_when_the_write_returns() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::deterministic(Arc::clone(&probe));
+        index.write(vec![put(b"a", 1)]).unwrap();
+        *index.modify().since.as_mut().unwrap() -= LOT_AGE;
+        index.write(vec![put(b"b", 1)]).unwrap();
+        assert_eq!(last_key(&probe), None);
+        index.write(vec![put(b"c", LOT_BYTES)]).unwrap();
+        assert_eq!(last_key(&probe), Some(b"c".to_vec()));
+    }
+
+    #[test]
+    fn what_is_handed_on_is_in_order() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::new(Arc::clone(&probe));
+        let changes =
+            (0..100_u8).flat_map(|n| [Space::Tree, Space::Meta].map(|space| (space, n.wrapping_mul(37))));
+        let put = |(space, key)| IndexOp::put(space, vec![key], Vec::new());
+        index.write(changes.map(put).collect()).unwrap();
+        index.flush().unwrap();
+        assert_eq!(probe.entries(Space::Tree).unwrap().count(), 100);
+    }
+
+    #[test]
+    fn what_could_not_be_handed_on_is_reported_and_stays() {
+        let probe = Arc::new(IndexProbe::default());
+        let index = BufferedIndex::new(Arc::clone(&probe));
+        probe.fail_writes.store(true, Ordering::Relaxed);
+        index.write(vec![put(b"a", MOST_BYTES)]).unwrap();
+        assert!(index.write(vec![put(b"b", MOST_BYTES)]).is_err());
+        assert!(index.flush().is_err());
+        assert_eq!(last_key(&index), Some(b"b".to_vec()));
+        assert!(index.get(SPACE, b"a").unwrap().is_some());
+        probe.fail_writes.store(false, Ordering::Relaxed);
+        index.flush().unwrap();
+        assert_eq!(probe.entries(SPACE).unwrap().count(), 2);
+    }
+}

@@ -1,0 +1,447 @@
+//! The index on disk: all spaces in one [database](super::database).
+//!
+//! Keys start with a byte for their space; values end with a CRC-32C of the key and the value, so that an entry
+//! that was damaged, or came to stand under another key, is noticed when it is read.
+
+use std::fmt;
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use super::database::{Database, classify};
+use super::{
+    Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds, end_of_prefix,
+};
+
+/// Longest key that fjall takes, the byte of the space included.
+const MAX_STORED_KEY_BYTES: usize = u16::MAX as usize;
+/// Bytes of the checksum behind each value.
+const CRC_BYTES: usize = 4;
+
+/// An [`Index`] in a directory of its own.
+pub struct DiskIndex {
+    dir: PathBuf,
+    /// `None` where it was to be made anew, and could not.
+    database: RwLock<Option<Arc<Database>>>,
+}
+
+impl DiskIndex {
+    /// Opens the index in a directory, or makes an empty one.
+    ///
+    /// # Errors
+    /// Damaged files, see [`IndexError::needs_rebuild`]; a failure of the medium.
+    pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Ok(Self::over(Database::open(path.as_ref())?, path.as_ref()))
+    }
+
+    /// Removes what is in a directory, readable or not, and makes an empty index there.
+    ///
+    /// # Errors
+    /// A failure of the medium.
+    pub fn create_anew(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Ok(Self::over(Database::create_anew(path.as_ref())?, path.as_ref()))
+    }
+
+    fn over(database: Database, dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), database: RwLock::new(Some(Arc::new(database))) }
+    }
+
+    fn database(&self) -> Result<Arc<Database>, IndexError> {
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner).clone();
+        database.ok_or(IndexError::Storage(fjall::Error::KeyspaceDeleted))
+    }
+}
+
+impl fmt::Debug for DiskIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DiskIndex").field("dir", &self.dir).finish_non_exhaustive()
+    }
+}
+
+impl Lookup for DiskIndex {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+        let stored_key = stored_key(space, key)?;
+        let stored = self.database()?.get(&stored_key)?;
+        stored.map(|stored| checked(space, &stored_key, &stored).map(<[u8]>::to_vec)).transpose()
+    }
+
+    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+        let at_most = at_most.map(|key| stored_key(space, key)).transpose()?;
+        let Some(range) = bounds(&stored_key(space, prefix)?, None, at_most.as_deref()) else {
+            return Ok(None);
+        };
+        let Some(last) = self.database()?.range(range).next_back() else { return Ok(None) };
+        let (key, stored) = last.into_inner().map_err(classify)?;
+        let value = checked(space, &key, &stored)?;
+        Ok(Some((without_space(&key).to_vec(), value.to_vec())))
+    }
+}
+
+impl Index for DiskIndex {
+    fn scan(
+        &self,
+        space: Space,
+        prefix: &[u8],
+        from: Option<&[u8]>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), IndexError> {
+        let from = from.map(|key| stored_key(space, key)).transpose()?;
+        let Some(range) = bounds(&stored_key(space, prefix)?, from.as_deref(), None) else { return Ok(()) };
+        for entry in self.database()?.range(range) {
+            let (key, stored) = entry.into_inner().map_err(classify)?;
+            let value = checked(space, &key, &stored)?;
+            if visit(without_space(&key), value).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+        let first = stored_key(space, &[])?;
+        let end = end_of_prefix(&first);
+        let entries = self.database()?.range((Bound::Included(first), end));
+        Ok(Box::new(entries.map(move |entry| {
+            let (key, stored) = entry.into_inner().map_err(classify)?;
+            let value = checked(space, &key, &stored)?;
+            Ok((without_space(&key).to_vec(), value.to_vec()))
+        })))
+    }
+
+    fn write(&self, mut ops: Vec<IndexOp>) -> Result<(), IndexError> {
+        // All entries of a fjall batch count as simultaneous, so only the last change of a key may be in it.
+        ops.reverse();
+        ops.sort_by(|a, b| (a.space, &a.key).cmp(&(b.space, &b.key)));
+        ops.dedup_by(|earlier, last| (earlier.space, &earlier.key) == (last.space, &last.key));
+
+        self.write_sorted(&mut ops.iter().map(|op| (op.space, op.key.as_slice(), op.value.as_deref())))
+    }
+
+    fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
+        let (mut stored, mut last) = (Vec::new(), None);
+        self.database()?.write(changes.map(|(space, key, value)| {
+            if last.replace((space, key)) >= Some((space, key)) {
+                return Err(IndexError::NotSorted);
+            }
+            stored.clear();
+            push_key(space, key, &mut stored)?;
+            let key_len = stored.len();
+            let value = value.map(|value| {
+                stored.extend(value);
+                stored.extend(checksum(&stored[..key_len], value));
+                stored[key_len..].into()
+            });
+            Ok((stored[..key_len].into(), value))
+        }))
+    }
+
+    /// Not by fjall's own `clear`. That stays in its journal and is done again at every opening, and with it go the tables
+    /// that were written past the journal since.
+    fn clear(&self) -> Result<(), IndexError> {
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        if !database.as_deref().is_some_and(Database::is_unused) {
+            *database = None; // closed before its files go
+            *database = Some(Arc::new(Database::create_anew(&self.dir)?));
+        }
+        Ok(())
+    }
+
+    fn flush(&self) -> Result<(), IndexError> {
+        self.database()?.sync()
+    }
+}
+
+/// The key that an entry has in fjall, which panics at longer ones even when it is only asked for them.
+fn stored_key(space: Space, key: &[u8]) -> Result<Vec<u8>, IndexError> {
+    let mut stored = Vec::with_capacity(1 + key.len());
+    push_key(space, key, &mut stored).map(|()| stored)
+}
+
+fn push_key(space: Space, key: &[u8], stored: &mut Vec<u8>) -> Result<(), IndexError> {
+    if key.len() >= MAX_STORED_KEY_BYTES {
+        return Err(IndexError::KeyTooLong { got: key.len() });
+    }
+    stored.push(space as u8);
+    stored.extend(key);
+    Ok(())
+}
+
+fn without_space(stored_key: &[u8]) -> &[u8] {
+    stored_key.get(1..).unwrap_or_default()
+}
+
+fn checksum(stored_key: &[u8], value: &[u8]) -> [u8; CRC_BYTES] {
+    crc32c::crc32c_append(crc32c::crc32c(stored_key), value).to_le_bytes()
+}
+
+/// The value that was stored under a key, if its checksum says so.
+fn checked<'v>(space: Space, stored_key: &[u8], stored: &'v [u8]) -> Result<&'v [u8], IndexError> {
+    match stored.split_last_chunk() {
+        Some((value, crc)) if *crc == checksum(stored_key, value) => Ok(value),
+        _ => Err(IndexError::Corrupt { space, key: without_space(stored_key).to_vec() }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::fs;
+    use std::ops::ControlFlow;
+    use std::os::unix::fs::FileExt;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::storage::index::database::LONG_BATCH;
+
+    const KEYS: u16 = 400;
+
+    fn value(key: u16) -> Vec<u8> {
+        vec![key as u8; usize::from(key % 50)]
+    }
+
+    fn fill(index: &DiskIndex) {
+        for key in 0..KEYS {
+            let key_bytes = key.to_be_bytes().to_vec();
+            index.write(vec![IndexOp::put(Space::State, key_bytes, value(key))]).unwrap();
+        }
+    }
+
+    fn puts(space: Space, count: usize) -> Vec<IndexOp> {
+        (0..count).map(|key| IndexOp::put(space, vec![key as u8], Vec::new())).collect()
+    }
+
+    fn all(index: &DiskIndex, space: Space) -> Result<Vec<Entry>, IndexError> {
+        let mut entries = Vec::new();
+        index.scan(space, &[], None, &mut |key, value| {
+            entries.push((key.to_vec(), value.to_vec()));
+            ControlFlow::Continue(())
+        })?;
+        Ok(entries)
+    }
+
+    fn expected() -> Vec<Entry> {
+        (0..KEYS).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect()
+    }
+
+    #[test]
+    fn entries_are_there_after_reopening() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = DiskIndex::open(dir.path()).unwrap();
+        fill(&index);
+        index.flush().unwrap();
+        drop(index);
+        let index = DiskIndex::open(dir.path()).unwrap();
+        assert_eq!(all(&index, Space::State).unwrap(), expected());
+        index.clear().unwrap();
+        index.write(vec![IndexOp::put(Space::Meta, vec![], vec![1])]).unwrap();
+        drop(index);
+        let index = DiskIndex::open(dir.path()).unwrap();
+        assert_eq!(all(&index, Space::State).unwrap(), []);
+        assert_eq!(index.get(Space::Meta, &[]).unwrap(), Some(vec![1]));
+    }
+
+    proptest! {
+        /// The journal is read again at each opening, and knows nothing of the tables that were written past it.
+        #[test]
+        fn short_and_long_batches_and_clearing_count_in_their_order_after_reopening(
+            steps in prop::collection::vec(
+                (prop::bool::weighted(0.2), prop::collection::vec(any::<bool>(), 1..2 * LONG_BATCH), any::<bool>()),
+                1..7,
+            ),
+        ) {
+            let dir = tempfile::tempdir().unwrap();
+            let open = || DiskIndex::open(dir.path()).unwrap();
+            let (mut index, mut map) = (open(), BTreeMap::new());
+            for (step, (clears, are_put, reopens)) in (0..).zip(steps) {
+                if clears {
+                    index.clear().unwrap();
+                    map.clear();
+                }
+                let changes = (0..).zip(are_put).map(|(key, is_put)| (vec![key], is_put.then(|| vec![step])));
+                map.extend(changes.clone());
+                index.write(changes.map(|(key, value)| IndexOp { space: Space::State, key, value }).collect()).unwrap();
+                if reopens {
+                    drop(index);
+                    index = open();
+                }
+                for (key, value) in &map {
+                    prop_assert_eq!(&index.get(Space::State, key).unwrap(), value);
+                }
+                let live = map.clone().into_iter().filter_map(|(key, value)| Some((key, value?)));
+                prop_assert_eq!(all(&index, Space::State).unwrap(), live.collect::<Vec<_>>());
+            }
+        }
+    }
+
+    #[test]
+    fn nothing_is_written_after_a_table_that_could_not_be() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = DiskIndex::open(dir.path()).unwrap();
+        let mut one_key = std::iter::repeat_n((Space::State, &b"k"[..], Some(&b""[..])), LONG_BATCH);
+        assert!(matches!(index.write_sorted(&mut one_key), Err(IndexError::NotSorted)));
+        assert!(index.write(puts(Space::State, 1)).is_err());
+        assert_eq!(all(&index, Space::State).unwrap(), []);
+    }
+
+    #[test]
+    fn an_index_made_anew_is_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        fill(&DiskIndex::create_anew(&path).unwrap());
+        let index = DiskIndex::create_anew(&path).unwrap();
+        assert_eq!(all(&index, Space::State).unwrap(), []);
+    }
+
+    #[test]
+    fn a_key_too_long_for_fjall_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = DiskIndex::open(dir.path()).unwrap();
+        let long = |len| vec![IndexOp::put(Space::Meta, vec![0; len], vec![])];
+        index.write(long(MAX_STORED_KEY_BYTES - 1)).unwrap();
+        let key = vec![0; MAX_STORED_KEY_BYTES];
+        let refused = [
+            index.write(long(key.len())),
+            index.get(Space::Meta, &key).map(drop),
+            index.last(Space::Meta, &key, None).map(drop),
+            index.last(Space::Meta, &[0], Some(&key)).map(drop),
+            index.scan(Space::Meta, &key, None, &mut |_, _| ControlFlow::Break(())),
+            index.scan(Space::Meta, &[0], Some(&key), &mut |_, _| ControlFlow::Break(())),
+        ];
+        let is_named =
+            |refused: &_| matches!(refused, Err(IndexError::KeyTooLong { got }) if *got == key.len());
+        assert!(refused.iter().all(is_named), "{refused:?}");
+    }
+
+    #[test]
+    fn a_value_without_its_checksum_is_corrupt() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = DiskIndex::open(dir.path()).unwrap();
+        fill(&index);
+        let key = stored_key(Space::State, &7_u16.to_be_bytes()).unwrap();
+        let database = index.database().unwrap();
+        let sound = database.get(&key).unwrap().unwrap().to_vec();
+        let elsewhere =
+            database.get(&stored_key(Space::State, &8_u16.to_be_bytes()).unwrap()).unwrap().unwrap();
+        let flips = (0..sound.len()).map(|position| {
+            let mut flipped = sound.clone();
+            flipped[position] ^= 4;
+            flipped
+        });
+        let cuts = (0..sound.len()).map(|len| sound[..len].to_vec());
+        for bad in flips.chain(cuts).chain([elsewhere.to_vec()]) {
+            database.write([Ok(((&key).into(), Some(bad.into())))].into_iter()).unwrap();
+            let is_named = |error| matches!(error, IndexError::Corrupt { space: Space::State, key } if key == 7_u16.to_be_bytes());
+            assert!(index.get(Space::State, &7_u16.to_be_bytes()).is_err_and(is_named));
+            assert!(all(&index, Space::State).is_err_and(is_named));
+            assert!(index.last(Space::State, &7_u16.to_be_bytes(), None).is_err_and(is_named));
+        }
+    }
+
+    fn files(dir: &Path) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(dir).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() { files.extend(self::files(&path)) } else { files.push(path) }
+        }
+        files
+    }
+
+    fn flip(path: &Path, position: u64) {
+        let file = fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
+        let mut byte = [0];
+        file.read_exact_at(&mut byte, position).unwrap();
+        file.write_all_at(&[byte[0] ^ 0x10], position).unwrap();
+    }
+
+    /// A few positions all over a file, or the start of it.
+    fn sample(file: &Path) -> impl Iterator<Item = u64> + use<> {
+        let len = fs::metadata(file).unwrap().len().min(10_000);
+        (0..len).step_by((len as usize / 8).max(1))
+    }
+
+    fn read_everything(path: &Path) -> Result<(), IndexError> {
+        let index = DiskIndex::open(path)?;
+        assert_eq!(all(&index, Space::State)?, expected());
+        for (key, value) in expected() {
+            assert_eq!(index.get(Space::State, &key)?, Some(value));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_flipped_byte_of_a_closed_index_is_noticed_and_a_rebuild_cures_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        let index = DiskIndex::open(&path).unwrap();
+        fill(&index);
+        index.write(puts(Space::Meta, LONG_BATCH)).unwrap(); // so that there are tables
+        drop(index);
+        let is_table = |file: &PathBuf| file.parent().unwrap().ends_with("tables");
+        let (tables, own): (Vec<_>, Vec<_>) = files(&path).into_iter().partition(is_table);
+        assert!(!tables.is_empty());
+        for file in own {
+            for position in sample(&file) {
+                flip(&file, position);
+                assert!(matches!(read_everything(&path), Err(IndexError::NotAsClosed)), "{}", file.display());
+                flip(&file, position);
+            }
+        }
+        // Some bytes of a table mean nothing; `read_everything` sees to it that no wrong value is returned.
+        let mut noticed = 0;
+        for file in tables {
+            for position in sample(&file) {
+                flip(&file, position);
+                if let Err(error) = read_everything(&path) {
+                    assert!(error.needs_rebuild(), "{error}");
+                    noticed += 1;
+                }
+                flip(&file, position);
+            }
+        }
+        assert!(noticed > 0);
+        read_everything(&path).unwrap();
+        flip(&path.join("fjall/version"), 0);
+        read_everything(&path).unwrap_err();
+        fill(&DiskIndex::create_anew(&path).unwrap());
+        read_everything(&path).unwrap();
+    }
+
+    #[test]
+    fn an_index_of_which_a_crash_left_some_files_is_made_anew() {
+        let dir = tempfile::tempdir().unwrap();
+        let whole = dir.path().join("whole");
+        drop(DiskIndex::open(&whole).unwrap());
+        for file in ["lock", "0.jnl", "version", "keyspaces/0/v0", "keyspaces/0/current"] {
+            let path = dir.path().join("index");
+            let left = path.join("fjall").join(file);
+            fs::create_dir_all(left.parent().unwrap()).unwrap();
+            fs::copy(whole.join("fjall").join(file), left).unwrap();
+            match DiskIndex::open(&path) {
+                Ok(index) => assert_eq!(all(&index, Space::State).unwrap(), [], "{file}"),
+                Err(error) => {
+                    assert!(error.needs_rebuild(), "{file}: {error}");
+                    fill(&DiskIndex::create_anew(&path).unwrap());
+                }
+            }
+            fs::remove_dir_all(path).unwrap();
+        }
+    }
+
+    #[test]
+    fn an_index_that_was_not_closed_is_recovered() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        let index = DiskIndex::open(&path).unwrap();
+        fill(&index);
+        // What a crash leaves: the files as they are now, and no seal.
+        let crashed = dir.path().join("crashed");
+        for file in files(&path) {
+            let copy = crashed.join(file.strip_prefix(&path).unwrap());
+            fs::create_dir_all(copy.parent().unwrap()).unwrap();
+            fs::copy(&file, copy).unwrap();
+        }
+        assert!(!crashed.join("SEAL").exists());
+        read_everything(&crashed).unwrap();
+    }
+}

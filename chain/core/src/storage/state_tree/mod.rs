@@ -1,0 +1,152 @@
+//! The state tree: a Merkle tree over every key and value, whose root a block commits to.
+//!
+//! A binary trie over the SHA-256 of the keys, compact: a subtree with one key is that key's leaf, one with none
+//! is empty. The root is therefore a function of the keys and values alone, never of the order in which they
+//! came. With `‖` for one after the other:
+//!
+//! ```text
+//! leaf    SHA-256(0x00 ‖ SHA-256(key) ‖ value hash)     value hash = SHA-256(tag ‖ height ‖ value)
+//! branch  SHA-256(0x01 ‖ left ‖ right)
+//! empty   32 zero bytes
+//! ```
+//!
+//! Only the tree of the tip is kept. It changes in memory and is saved to [`Space::Tree`](crate::storage::index::Space::Tree) now and then, with the height
+//! that it is of: the blocks above that height say what became of it since.
+
+mod nodes;
+mod page;
+mod path;
+mod proof;
+mod segments;
+#[cfg(test)]
+mod tests;
+mod update;
+
+pub use nodes::value_hash;
+use nodes::{Node, Nodes, Slot};
+use page::corrupt;
+use path::{Path, bit};
+pub use proof::{ProofError, StateProof};
+
+use crate::model::changeset::Changeset;
+use crate::primitives::hash::sha256;
+use crate::primitives::ids::{Height, StateRoot};
+use crate::storage::index::{IndexError, IndexOp, Lookup};
+
+// Both limits are low in debug builds, so that the tests of other crates, with their crashes, reach them too.
+
+/// Bytes of nodes from which on they are saved and forgotten: those of about 1.5 million keys.
+const MOST_BYTES: usize = match (cfg!(test), cfg!(debug_assertions)) {
+    (true, _) => 4 << 10,
+    (_, true) => 256 << 10,
+    _ => 256 << 20,
+};
+/// How far the saved tree may lag, in bytes of changesets: a few seconds of work after a crash.
+const MOST_LAG_BYTES: usize = if cfg!(any(test, debug_assertions)) { 16 << 10 } else { 256 << 20 };
+/// What an operation adds to the lag besides its bytes: its way through the tree takes as long as hashing so many.
+const OPERATION_BYTES: usize = 1_024;
+
+/// The tree after some block; by default after genesis. What it does not have in memory is in the index, as it was saved.
+#[derive(Debug, Default)]
+pub(crate) struct StateTree {
+    height: Height,
+    nodes: Nodes,
+    /// Pages that the index may have and the tree has lost since it was saved.
+    removed: Vec<Path>,
+    lag_bytes: usize,
+}
+
+impl StateTree {
+    /// The tree as it was saved last.
+    pub(crate) fn saved_in(index: &dyn Lookup) -> Result<Self, IndexError> {
+        let mut tree = Self::default();
+        tree.height = page::load_root(&mut tree.nodes, index)?;
+        Ok(tree)
+    }
+
+    /// The height of the last block that was applied to it.
+    pub(crate) const fn height(&self) -> Height {
+        self.height
+    }
+
+    pub(crate) fn root(&self) -> StateRoot {
+        StateRoot(*self.nodes.hash(Slot::ROOT))
+    }
+
+    /// This tree, if it has the root that a block has for it.
+    pub(crate) fn checked(self, root: StateRoot) -> Result<Self, IndexError> {
+        if self.root() == root { Ok(self) } else { Err(corrupt(page::ROOT_KEY.to_vec())) }
+    }
+
+    /// The tree after the next block, which has this height and these changesets.
+    pub(crate) fn apply(
+        mut self,
+        index: &dyn Lookup,
+        height: Height,
+        changesets: &[Changeset],
+    ) -> Result<Self, IndexError> {
+        let operations = changesets.iter().flat_map(Changeset::transactions);
+        let changes = operations.map(|operation| update::Change {
+            key_hash: sha256(&[operation.key().as_bytes()]),
+            value_hash: operation.written().map(|value| value_hash(height, &value)),
+        });
+        let changes: Vec<_> = changes.collect();
+        self.lag_bytes += changes.len() * OPERATION_BYTES;
+        self.lag_bytes += changesets.iter().map(Changeset::encoded_len).sum::<usize>();
+        self.removed.extend(update::apply(&mut self.nodes, index, changes)?);
+        self.height = height;
+        Ok(self)
+    }
+
+    /// What the index has to write, in one batch, to have this tree. Where it does not, the tree is of no use any more.
+    pub(crate) fn save(&mut self) -> Vec<IndexOp> {
+        if std::mem::take(&mut self.lag_bytes) == 0 {
+            return Vec::new();
+        }
+        // First, as there may be a new page where one was removed.
+        let mut ops: Vec<_> = self.removed.drain(..).map(page::delete).collect();
+        page::save(&mut self.nodes, self.height, &mut ops);
+        if self.nodes.bytes() >= MOST_BYTES {
+            self.nodes = self.nodes.root_alone();
+        }
+        ops
+    }
+
+    /// As [`save`](Self::save) where the tree in the index lags too far or this one takes too much memory; else nothing.
+    pub(crate) fn save_if_due(&mut self) -> Vec<IndexOp> {
+        let is_due = self.lag_bytes >= MOST_LAG_BYTES || self.nodes.bytes() >= MOST_BYTES;
+        if is_due { self.save() } else { Vec::new() }
+    }
+
+    /// Proves what the tree says of a key. `present` is the value the state has for it and the height of the block
+    /// that wrote it: a tree that says otherwise is corrupt.
+    pub(crate) fn prove(
+        &self,
+        index: &dyn Lookup,
+        key: &[u8],
+        present: Option<(Height, Vec<u8>)>,
+    ) -> Result<StateProof, IndexError> {
+        let key_hash = sha256(&[key]);
+        let (mut nodes, mut slot, mut siblings) = (&self.nodes, Slot::ROOT, Vec::new());
+        // A page that is read for a question is not kept.
+        let mut read;
+        let end = loop {
+            match nodes.node(slot) {
+                Node::Empty => break None,
+                Node::Leaf(leaf) => break Some(*nodes.leaf(leaf)),
+                Node::Branch { branch, .. } => {
+                    let goes_right = bit(&key_hash, siblings.len());
+                    siblings.push(*nodes.hash(branch.child(!goes_right)));
+                    slot = branch.child(goes_right);
+                }
+                Node::Saved => {
+                    read = Nodes::saved(*nodes.hash(slot));
+                    page::load(&mut read, Slot::ROOT, index, Path::above(&key_hash, siblings.len()))?;
+                    (nodes, slot) = (&read, Slot::ROOT);
+                }
+            }
+        };
+        let path = Path::above(&key_hash, siblings.len());
+        StateProof::new(end, key_hash, present, siblings).ok_or_else(|| corrupt(path.to_key()))
+    }
+}

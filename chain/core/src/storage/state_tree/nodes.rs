@@ -1,0 +1,212 @@
+//! The nodes of the state tree that are in memory.
+//!
+//! They lie in a few arrays and name each other by number. The way down to a key reads only the small array of what
+//! stands where, and on the way up the two hashes below a branch are one cache line.
+
+use super::segments::Segments;
+use crate::primitives::hash::{Domain, Hash, sha256_of_pair, sha256_of_pairs};
+use crate::primitives::ids::Height;
+
+const VALUE: Domain = Domain::new("state-value");
+const LEAF_TAG: u8 = 0x00;
+const BRANCH_TAG: u8 = 0x01;
+/// What stands for nothing where a hash is asked for.
+pub(super) const EMPTY_HASH: Hash = [0; 32];
+
+/// What the tree holds of a value: SHA-256(tag ‖ height ‖ value), with the height of the block that wrote it.
+#[must_use]
+pub fn value_hash(written_at: Height, value: &[u8]) -> Hash {
+    VALUE.hash(&[&written_at.0.to_le_bytes(), value])
+}
+
+/// Hash of a leaf from those of its key and value.
+pub(super) fn leaf_hash(key_hash: &Hash, value_hash: &Hash) -> Hash {
+    sha256_of_pair(LEAF_TAG, key_hash, value_hash)
+}
+
+/// Hash of a branch from those of its children.
+pub(super) fn branch_hash(left: &Hash, right: &Hash) -> Hash {
+    sha256_of_pair(BRANCH_TAG, left, right)
+}
+
+/// What stands in a [`Slot`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Node {
+    /// No key below.
+    Empty,
+    /// The only key below.
+    Leaf(LeafId),
+    /// Two keys or more below. `is_saved`: the index has all of it as it is here.
+    Branch { branch: BranchId, is_saved: bool },
+    /// A branch at the top of a page that only the index has.
+    Saved,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Leaf {
+    pub(super) key_hash: Hash,
+    pub(super) value_hash: Hash,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LeafId(u32);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct BranchId(u32);
+
+impl BranchId {
+    /// The slot to the left or right below this branch.
+    pub(super) const fn child(self, right: bool) -> Slot {
+        Slot(2 * self.0 + right as u32)
+    }
+}
+
+/// A place for a node and its hash.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Slot(u32);
+
+impl Slot {
+    /// The left one below a first branch that is no part of the tree.
+    pub(super) const ROOT: Self = Self(0);
+
+    /// The number of the branch above it, and its side.
+    const fn place(self) -> (u32, usize) {
+        (self.0 / 2, self.0 as usize % 2)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+#[repr(align(64))]
+struct ChildHashes([Hash; 2]);
+
+/// A root and nodes below it.
+#[derive(Debug)]
+pub(super) struct Nodes {
+    /// By branch.
+    children: Segments<[Node; 2]>,
+    /// By branch.
+    hashes: Segments<ChildHashes>,
+    leaves: Segments<Leaf>,
+    free_branches: Vec<BranchId>,
+    free_leaves: Vec<LeafId>,
+}
+
+/// The tree of no keys.
+impl Default for Nodes {
+    fn default() -> Self {
+        let mut nodes = Self {
+            children: Segments::new(),
+            hashes: Segments::new(),
+            leaves: Segments::new(),
+            free_branches: Vec::new(),
+            free_leaves: Vec::new(),
+        };
+        nodes.new_branch(); // above the root
+        nodes
+    }
+}
+
+impl Nodes {
+    /// A root that is a branch with this hash, of which nothing has been read.
+    pub(super) fn saved(hash: Hash) -> Self {
+        let mut nodes = Self::default();
+        nodes.set(Slot::ROOT, Node::Saved, hash);
+        nodes
+    }
+
+    /// The same tree, all of which has been saved, with nothing below its root in memory.
+    pub(super) fn root_alone(&self) -> Self {
+        let mut nodes = Self::default();
+        match self.node(Slot::ROOT) {
+            Node::Empty => {}
+            Node::Leaf(leaf) => nodes.set_leaf(Slot::ROOT, Some(*self.leaf(leaf))),
+            Node::Branch { .. } | Node::Saved => nodes.set(Slot::ROOT, Node::Saved, *self.hash(Slot::ROOT)),
+        }
+        nodes
+    }
+
+    /// Bytes that they take.
+    pub(super) fn bytes(&self) -> usize {
+        self.children.bytes() + self.hashes.bytes() + self.leaves.bytes()
+    }
+
+    pub(super) fn node(&self, slot: Slot) -> Node {
+        let (branch, side) = slot.place();
+        self.children[branch][side]
+    }
+
+    pub(super) fn hash(&self, slot: Slot) -> &Hash {
+        let (branch, side) = slot.place();
+        &self.hashes[branch].0[side]
+    }
+
+    pub(super) fn leaf(&self, leaf: LeafId) -> &Leaf {
+        &self.leaves[leaf.0]
+    }
+
+    /// Has the processor fetch slots that are about to be used. In a loop as short as this one it waits for all of them at
+    /// once instead of for one after the other.
+    pub(super) fn prefetch(&self, slots: impl Iterator<Item = Slot>) {
+        let touch = |sum, slot| sum ^ self.hash(slot)[0] ^ u8::from(matches!(self.node(slot), Node::Empty));
+        std::hint::black_box(slots.fold(0, touch));
+    }
+
+    pub(super) fn set(&mut self, slot: Slot, node: Node, hash: Hash) {
+        let (branch, side) = slot.place();
+        self.children[branch][side] = node;
+        self.hashes[branch].0[side] = hash;
+    }
+
+    /// Puts a leaf or nothing where a leaf or nothing is.
+    pub(super) fn set_leaf(&mut self, slot: Slot, leaf: Option<Leaf>) {
+        if let Node::Leaf(old) = self.node(slot) {
+            self.free_leaves.push(old);
+        }
+        let Some(leaf) = leaf else { return self.set(slot, Node::Empty, EMPTY_HASH) };
+        let id = self.free_leaves.pop().unwrap_or_else(|| LeafId(self.leaves.push(leaf)));
+        self.leaves[id.0] = leaf;
+        self.set(slot, Node::Leaf(id), leaf_hash(&leaf.key_hash, &leaf.value_hash));
+    }
+
+    /// A branch with nothing below it, which stands nowhere yet.
+    pub(super) fn new_branch(&mut self) -> BranchId {
+        self.free_branches.pop().unwrap_or_else(|| {
+            self.hashes.push(ChildHashes([EMPTY_HASH; 2]));
+            BranchId(self.children.push([Node::Empty; 2]))
+        })
+    }
+
+    /// Puts branches into slots, with the hashes of what is below them now. None is below another.
+    pub(super) fn set_branches<const N: usize>(&mut self, branches: [(Slot, BranchId); N]) {
+        let below = branches.map(|(_, branch)| self.hashes[branch.0].0.each_ref());
+        for (&(slot, branch), &hash) in branches.iter().zip(&sha256_of_pairs(BRANCH_TAG, below)) {
+            self.set(slot, Node::Branch { branch, is_saved: false }, hash);
+        }
+    }
+
+    /// Notes that the index has the branch in a slot.
+    pub(super) fn mark_saved(&mut self, slot: Slot) {
+        let (branch, side) = slot.place();
+        if let Node::Branch { is_saved, .. } = &mut self.children[branch][side] {
+            *is_saved = true;
+        }
+    }
+
+    /// Moves a node, and leaves nothing where it was.
+    pub(super) fn shift(&mut self, from: Slot, to: Slot) {
+        self.set(to, self.node(from), *self.hash(from));
+        self.set(from, Node::Empty, EMPTY_HASH);
+    }
+
+    /// Where one key or none is below a branch, puts that into the slot instead of the branch. Says whether it did.
+    pub(super) fn collapse(&mut self, slot: Slot, branch: BranchId) -> bool {
+        let right = match self.children[branch.0] {
+            [Node::Empty | Node::Leaf(_), Node::Empty] => false,
+            [Node::Empty, Node::Leaf(_)] => true,
+            _ => return false,
+        };
+        self.shift(branch.child(right), slot);
+        self.free_branches.push(branch);
+        true
+    }
+}

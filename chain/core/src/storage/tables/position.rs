@@ -1,0 +1,10 @@
+//! The position of an operation in the chain.
+
+use crate::primitives::ids::Height;
+
+/// Which operation: the block's height and the ordinal of the operation among all of its block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Place {
+    pub(crate) height: Height,
+    pub(crate) position: u32,
+}

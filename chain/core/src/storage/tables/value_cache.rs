@@ -1,0 +1,71 @@
+//! Long values that were read lately. They lie in the block log, and a system call takes longer than all else in a read.
+//!
+//! A value is kept under the operation that wrote it. That never changes, so nothing here is ever out of date.
+
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+
+use crate::storage::tables::position::Place;
+
+/// Bytes of all values together.
+const MOST_BYTES: usize = 8 << 20;
+/// Beside the copy of a longer value its system call does not count.
+const MOST_VALUE_BYTES: usize = 16 << 10;
+
+#[derive(Debug)]
+pub(crate) struct ValueCache(Cache<Place, Vec<u8>, Bytes>);
+
+#[derive(Clone)]
+struct Bytes;
+
+impl Weighter<Place, Vec<u8>> for Bytes {
+    fn weight(&self, _: &Place, value: &Vec<u8>) -> u64 {
+        (size_of::<(Place, Vec<u8>)>() + value.len()) as u64
+    }
+}
+
+impl Default for ValueCache {
+    fn default() -> Self {
+        Self(Cache::with_weighter(MOST_BYTES / 1_024, MOST_BYTES as u64, Bytes))
+    }
+}
+
+impl ValueCache {
+    /// The value that was written at a place: as it was kept, or else as `read` finds it.
+    pub(crate) fn get_or<E>(
+        &self,
+        place: Place,
+        read: impl FnOnce() -> Result<Vec<u8>, E>,
+    ) -> Result<Vec<u8>, E> {
+        if let Some(value) = self.0.get(&place) {
+            return Ok(value);
+        }
+        let value = read()?;
+        if value.len() <= MOST_VALUE_BYTES {
+            self.0.insert(place, value.clone());
+        }
+        Ok(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::primitives::ids::Height;
+
+    #[test]
+    fn what_was_read_is_kept_under_its_own_place_and_within_bounds() {
+        let cache = ValueCache::default();
+        let at = |height, position| Place { height: Height(height), position };
+        let read = |place, len| cache.get_or(place, || Ok::<_, ()>(vec![0; len])).unwrap().len();
+        let kept = |place| cache.get_or(place, || Err(())).map_or(0, |value| value.len());
+        let places = [at(1, 0), at(1, 1), at(2, 0), at(2, 1)];
+        for (place, len) in places.into_iter().zip([200, 300, 400, MOST_VALUE_BYTES + 1]) {
+            assert_eq!((kept(place), read(place, len)), (0, len));
+        }
+        assert_eq!(places.map(kept), [200, 300, 400, 0]);
+        let many = (0..2_000).map(|position| at(3, position));
+        assert!(many.clone().map(|place| read(place, MOST_VALUE_BYTES)).sum::<usize>() > MOST_BYTES);
+        assert!(many.map(kept).sum::<usize>() <= MOST_BYTES);
+    }
+}
