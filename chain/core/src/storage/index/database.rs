@@ -20,6 +20,7 @@ use fjall::{
 
 use super::seal::{self, SealOnDrop, Verdict};
 use super::{IndexError, KeyRange};
+use crate::storage::thresholds::StorageThresholds;
 
 /// The directory of fjall's files, and its name while they are removed.
 const FILES: &str = "fjall";
@@ -33,13 +34,8 @@ const CACHE_BYTES: u64 = 32 << 20;
 const MEMTABLE_BYTES: u64 = 32 << 20;
 /// Bytes of journal before old parts are dropped: the least that fjall allows.
 const JOURNAL_BYTES: u64 = 64 << 20;
-/// Changes from which on a batch is long. Low in debug builds, so that the tests of other crates, with their crashes, take
-/// both ways.
-pub(super) const LONG_BATCH: usize = match (cfg!(test), cfg!(debug_assertions)) {
-    (true, _) => 6,
-    (_, true) => 60,
-    _ => 50_000,
-};
+#[cfg(test)]
+pub(super) const LONG_BATCH: usize = StorageThresholds::UNIT_TESTS.long_batch;
 /// New tables that may wait to be merged. From there on every batch goes through the journal, where fjall slows writers down.
 const MOST_UNMERGED_TABLES: usize = 16;
 /// Ends each long batch. At an opening fjall reads its journal from the newest entry in a table on, and merging leaves nothing
@@ -133,7 +129,9 @@ impl Database {
         if self.is_poisoned.load(Ordering::Relaxed) {
             return Err(classify(fjall::Error::Poisoned));
         }
-        if changes.size_hint().0 >= LONG_BATCH && self.entries.l0_table_count() < MOST_UNMERGED_TABLES {
+        if changes.size_hint().0 >= StorageThresholds::get().long_batch
+            && self.entries.l0_table_count() < MOST_UNMERGED_TABLES
+        {
             self.write_table(changes).inspect_err(|_| self.is_poisoned.store(true, Ordering::Relaxed))
         } else {
             self.write_journal(changes)

@@ -32,17 +32,8 @@ use crate::model::changeset::Changeset;
 use crate::primitives::hash::sha256;
 use crate::primitives::ids::{Height, StateRoot};
 use crate::storage::index::{IndexError, IndexOp, Lookup};
+use crate::storage::thresholds::StorageThresholds;
 
-// Both limits are low in debug builds, so that the tests of other crates, with their crashes, reach them too.
-
-/// Bytes of nodes from which on they are saved and forgotten: those of about 1.5 million keys.
-const MOST_BYTES: usize = match (cfg!(test), cfg!(debug_assertions)) {
-    (true, _) => 4 << 10,
-    (_, true) => 256 << 10,
-    _ => 256 << 20,
-};
-/// How far the saved tree may lag, in bytes of changesets: a few seconds of work after a crash.
-const MOST_LAG_BYTES: usize = if cfg!(any(test, debug_assertions)) { 16 << 10 } else { 256 << 20 };
 /// What an operation adds to the lag besides its bytes: its way through the tree takes as long as hashing so many.
 const OPERATION_BYTES: usize = 1_024;
 
@@ -106,7 +97,7 @@ impl StateTree {
         // First, as there may be a new page where one was removed.
         let mut ops: Vec<_> = self.removed.drain(..).map(page::delete).collect();
         page::save(&mut self.nodes, self.height, &mut ops);
-        if self.nodes.bytes() >= MOST_BYTES {
+        if self.nodes.bytes() >= StorageThresholds::get().tree_bytes {
             self.nodes = self.nodes.root_alone();
         }
         ops
@@ -114,7 +105,8 @@ impl StateTree {
 
     /// As [`save`](Self::save) where the tree in the index lags too far or this one takes too much memory; else nothing.
     pub(crate) fn save_if_due(&mut self) -> Vec<IndexOp> {
-        let is_due = self.lag_bytes >= MOST_LAG_BYTES || self.nodes.bytes() >= MOST_BYTES;
+        let limits = StorageThresholds::get();
+        let is_due = self.lag_bytes >= limits.tree_lag_bytes || self.nodes.bytes() >= limits.tree_bytes;
         if is_due { self.save() } else { Vec::new() }
     }
 

@@ -52,7 +52,8 @@ impl Kept {
         }
         self.tree = std::mem::take(&mut self.tree).apply(&self.index, height, &changesets(batch)).unwrap();
         self.index.write(self.tree.save_if_due()).unwrap();
-        assert!(self.tree.nodes.bytes() < MOST_BYTES && self.tree.lag_bytes < MOST_LAG_BYTES);
+        let limits = StorageThresholds::UNIT_TESTS;
+        assert!(self.tree.nodes.bytes() < limits.tree_bytes && self.tree.lag_bytes < limits.tree_lag_bytes);
     }
 
     /// Goes on with what the index has once all is saved.
