@@ -5,18 +5,18 @@ use crate::model::rejection::Rejection;
 
 /// Why a changeset does not stand: a verdict against it, or a failure to come to one.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum Abort {
     Rejected(Rejection),
     Failed(ApplyError),
 }
 
-impl From<Rejection> for Refusal {
+impl From<Rejection> for Abort {
     fn from(rejection: Rejection) -> Self {
         Self::Rejected(rejection)
     }
 }
 
-impl<E: Into<ApplyError>> From<E> for Refusal {
+impl<E: Into<ApplyError>> From<E> for Abort {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }

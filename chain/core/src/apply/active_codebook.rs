@@ -15,12 +15,12 @@ pub const CODEBOOK_KEY: &str = "_codebook:global";
 
 /// The integer form of the codebook in force, and the metric by which it looks up.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Vocabulary {
+pub(crate) struct ActiveCodebook {
     pub(crate) metric: Metric,
     pub(crate) book: ConsensusCodebook,
 }
 
-impl Vocabulary {
+impl ActiveCodebook {
     /// # Errors
     /// A codebook without an integer form.
     pub(crate) fn of(codebook: &GlobalCodebook) -> Result<Self, CodebookError> {
@@ -46,9 +46,9 @@ impl Vocabulary {
 }
 
 /// The codebook that a block puts in force.
-pub(crate) fn last_codebook(block: &Block) -> Option<Vocabulary> {
+pub(crate) fn last_codebook(block: &Block) -> Option<ActiveCodebook> {
     let writes = block.transactions().filter(|transaction| transaction.key() == CODEBOOK_KEY);
-    Vocabulary::of(&read(writes.last()?)?.ok()?).ok()
+    ActiveCodebook::of(&read(writes.last()?)?.ok()?).ok()
 }
 
 /// The global codebook in the state.

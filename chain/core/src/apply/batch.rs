@@ -2,15 +2,15 @@
 //!
 //! Two may share a block when neither wrote a key that the other read or wrote, so that their order does not
 //! matter, and when deltas that their callers supplied may stand together. Auto-commits may share one whatever they
-//! write, but for codebooks: they are judged in their order. Of two that may not, the later one waits for another block.
-//! This only schedules: every changeset is judged by `apply` whatever it shares a block with.
+//! write, but for codebooks: they are validated in their order. Of two that may not, the later one waits for another block.
+//! This only schedules: every changeset is validated by `apply` whatever it shares a block with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tensor_kernels::KernelError;
 
 use crate::apply::active_codebook::CODEBOOK_KEY;
-use crate::delta::conflict_detector::DeltaJudge;
+use crate::delta::conflict_detector::DeltaConflictDetector;
 use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES};
 
 /// What a block may hold.
@@ -25,17 +25,17 @@ pub(crate) struct BatchLimits {
 pub(crate) fn choose(
     waiting: &[&Changeset],
     limits: BatchLimits,
-    judge: &DeltaJudge,
+    detector: &DeltaConflictDetector,
 ) -> Result<Vec<usize>, KernelError> {
     let mut rows = apart_by_keys(&waiting[..count_fitting(waiting, limits)]);
     // Only what began at a height can be rejected for its delta, and one of another dimension is rejected for that.
     let compared = |&row: &usize| {
         let delta = waiting[row].begin_height().and(waiting[row].supplied_delta());
-        delta.filter(|delta| delta.dim() == judge.dim()).map(|delta| (row, delta))
+        delta.filter(|delta| delta.dim() == detector.dim()).map(|delta| (row, delta))
     };
     let (of_row, deltas): (Vec<_>, Vec<_>) = rows.iter().filter_map(compared).unzip();
     let mut left_out = BTreeSet::new();
-    for (earlier, later) in judge.clashes_within(&deltas)? {
+    for (earlier, later) in detector.conflicts_within(&deltas)? {
         if !left_out.contains(&of_row[earlier as usize]) {
             left_out.insert(of_row[later as usize]);
         }
@@ -120,8 +120,8 @@ mod tests {
     }
 
     fn chosen(waiting: &[Changeset], limits: BatchLimits) -> Vec<usize> {
-        let judge = DeltaJudge::new(Kernels::scalar().unwrap(), Thresholds::default(), 2);
-        choose(&waiting.iter().collect::<Vec<_>>(), limits, &judge).unwrap()
+        let detector = DeltaConflictDetector::new(Kernels::scalar().unwrap(), Thresholds::default(), 2);
+        choose(&waiting.iter().collect::<Vec<_>>(), limits, &detector).unwrap()
     }
 
     #[test]
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn clashing_supplied_deltas_go_apart_and_auto_commits_are_not_asked() {
+    fn conflicting_deltas_get_separate_blocks_and_auto_commits_are_exempt() {
         let with = |begin, key: &str, delta: &[f32]| changeset(begin, &[], &[key], Some(delta));
         let rows = [
             with(Some(0), "a", &[1.0, 0.0]),
@@ -210,12 +210,12 @@ mod tests {
                 changeset(Some(0), &reads.iter().map(String::as_str).collect::<Vec<_>>(), &writes, None)
             }).collect();
             let chosen = chosen(&rows, LIMITS);
-            let clash = |a: &Changeset, b: &Changeset| {
+            let conflict = |a: &Changeset, b: &Changeset| {
                 let writes = a.writes();
                 !writes.is_disjoint(&b.writes()) || b.reads().iter().any(|key| writes.contains(key.as_str()))
             };
             for (row, changeset) in rows.iter().enumerate() {
-                let waits = rows[..row].iter().any(|earlier| clash(earlier, changeset) || clash(changeset, earlier));
+                let waits = rows[..row].iter().any(|earlier| conflict(earlier, changeset) || conflict(changeset, earlier));
                 prop_assert_eq!(chosen.contains(&row), !waits);
             }
         }

@@ -6,8 +6,8 @@
 
 use tensor_kernels::{DeltaSum, KernelError, Metric};
 
-use crate::apply::abort::Refusal;
-use crate::apply::active_codebook::{CODEBOOK_KEY, Vocabulary, read};
+use crate::apply::abort::Abort;
+use crate::apply::active_codebook::{ActiveCodebook, CODEBOOK_KEY, read};
 use crate::apply::head::{Head, Rules};
 use crate::model::operation::Transaction;
 use crate::model::rejection::{CodebookFault, Rejection};
@@ -15,13 +15,13 @@ use crate::primitives::kernels::shared_kernels;
 
 /// Epoch of the codebook in force; 0 without one.
 pub(crate) fn epoch(head: &Head) -> u64 {
-    head.codebook.as_deref().map_or(0, Vocabulary::epoch)
+    head.codebook.as_deref().map_or(0, ActiveCodebook::epoch)
 }
 
 /// The code of a block's delta in the codebook in force, if there is one.
 pub(crate) fn quantize(rules: &Rules, head: &Head, delta: &DeltaSum) -> Result<Vec<u16>, KernelError> {
-    let kernels = rules.delta_judge.kernels();
-    let code = head.codebook.as_deref().map(|vocabulary| vocabulary.quantize(kernels, delta)).transpose()?;
+    let kernels = rules.conflict_detector.kernels();
+    let code = head.codebook.as_deref().map(|book| book.quantize(kernels, delta)).transpose()?;
     Ok(code.flatten().into_iter().collect())
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn check_codebook_write(
     transaction: &Transaction,
     rules: &Rules,
     head: &Head,
-) -> Result<(), Refusal> {
+) -> Result<(), Abort> {
     if transaction.key() != CODEBOOK_KEY {
         return Ok(());
     }
@@ -45,7 +45,7 @@ pub(crate) fn check_codebook_write(
         Some(Ok(book)) if Some(book.epoch()) != next => {
             CodebookFault::Epoch { got: book.epoch(), in_force: epoch(head) }
         }
-        Some(Ok(book)) if book.metric() == Metric::Dot || Vocabulary::of(&book).is_err() => {
+        Some(Ok(book)) if book.metric() == Metric::Dot || ActiveCodebook::of(&book).is_err() => {
             CodebookFault::NotForConsensus
         }
         Some(Ok(_)) => return Ok(()),

@@ -1,4 +1,4 @@
-//! Which supplied deltas of a batch clash, with each other and with those committed lately: one question to the
+//! Which supplied deltas of a batch conflict, with each other and with those committed lately: one question to the
 //! kernels for the whole batch, unless there are very many.
 
 use std::collections::BTreeMap;
@@ -6,25 +6,25 @@ use std::collections::BTreeMap;
 use tensor_kernels::{DeltaVector, KernelError};
 
 use crate::apply::head::{Head, Rules};
-use crate::apply::recent_deltas::Portion;
+use crate::apply::recent_deltas::SegmentSlice;
 use crate::delta::conflict_detector::similarity;
 use crate::model::changeset::{BEGIN_WINDOW, Changeset};
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::primitives::ids::Height;
 
-/// Pairs of a row and a committed delta that are asked for at once: all may clash, and those that do are held in memory.
+/// Pairs of a row and a committed delta that are asked for at once: all may conflict, and those that do are held in memory.
 const MOST_PAIRS: usize = if cfg!(test) { 4 } else { 1 << 24 };
 
-/// For each row of a batch that may be rejected, what it clashes with.
+/// For each row of a batch that may be rejected, what it conflicts with.
 #[derive(Debug, Default)]
-pub(crate) struct Clashes<'b> {
-    /// The first committed delta that a row clashes with.
+pub(crate) struct DeltaConflicts<'b> {
+    /// The first committed delta that a row conflicts with.
     committed: BTreeMap<usize, Rejection>,
-    /// Rows before it that a row clashes with. They count only where they stand.
+    /// Rows before it that a row conflicts with. They count only where they stand.
     earlier: BTreeMap<usize, Vec<Earlier<'b>>>,
 }
 
-/// A row that a later one clashes with, and the deltas of both.
+/// A row that a later one conflicts with, and the deltas of both.
 #[derive(Debug)]
 struct Earlier<'b> {
     row: usize,
@@ -38,7 +38,7 @@ struct Supplied<'b> {
     delta: &'b DeltaVector,
 }
 
-impl<'b> Clashes<'b> {
+impl<'b> DeltaConflicts<'b> {
     /// Compares the deltas of the chain's dimension; rows with others are rejected for that.
     pub(crate) fn find(rules: &Rules, head: &Head, batch: &'b [Changeset]) -> Result<Self, KernelError> {
         let supplied: Vec<Supplied<'b>> = batch.iter().enumerate().filter_map(of_row(rules)).collect();
@@ -47,24 +47,24 @@ impl<'b> Clashes<'b> {
         let is_behind = |begin: Height| begin < tip && tip.0 - begin.0 <= BEGIN_WINDOW;
         let mut behind: Vec<_> = supplied.iter().filter(|row| row.begin.is_some_and(is_behind)).collect();
         let oldest = behind.iter().filter_map(|row| row.begin).min();
-        let portions: Vec<_> = oldest.into_iter().flat_map(|begin| head.recent.since(begin)).collect();
+        let slices: Vec<_> = oldest.into_iter().flat_map(|begin| head.recent.since(begin)).collect();
 
         let dim = rules.params.embedding_dim.get();
         let mut of_block: Vec<_> = supplied.iter().map(|row| row.delta).collect();
-        let (mut found, mut rest) = (Self::default(), &portions[..]);
+        let (mut found, mut rest) = (Self::default(), &slices[..]);
         loop {
             let some;
             (some, rest) = rest.split_at(count_at_once(rest, behind.len()));
             let left: Vec<_> = behind.iter().map(|row| row.delta).collect();
-            let right = some.iter().map(|portion| portion.packed(dim)).collect::<Result<Vec<_>, _>>()?;
+            let right = some.iter().map(|slice| slice.packed(dim)).collect::<Result<Vec<_>, _>>()?;
             let (within, across) =
-                rules.delta_judge.clashes(&std::mem::take(&mut of_block), &left, &right)?;
+                rules.conflict_detector.conflicts(&std::mem::take(&mut of_block), &left, &right)?;
             let pair =
                 |(earlier, later): (u32, u32)| (&supplied[earlier as usize], &supplied[later as usize]);
             found.note_earlier(within.into_iter().map(pair));
-            for (portion, clashes) in some.iter().zip(across) {
-                let beside = |(row, with): (u32, u32)| (behind[row as usize], &portion.deltas[with as usize]);
-                found.note_committed(clashes.into_iter().map(beside));
+            for (slice, conflicts) in some.iter().zip(across) {
+                let beside = |(row, with): (u32, u32)| (behind[row as usize], &slice.deltas[with as usize]);
+                found.note_committed(conflicts.into_iter().map(beside));
             }
             // Who is rejected needs no other reason.
             behind.retain(|row| !found.committed.contains_key(&row.row));
@@ -75,11 +75,11 @@ impl<'b> Clashes<'b> {
     }
 
     /// Of rows that stand before them.
-    fn note_earlier<'s>(&mut self, clashes: impl Iterator<Item = (&'s Supplied<'b>, &'s Supplied<'b>)>)
+    fn note_earlier<'s>(&mut self, conflicts: impl Iterator<Item = (&'s Supplied<'b>, &'s Supplied<'b>)>)
     where
         'b: 's,
     {
-        for (earlier, later) in clashes.filter(|(_, later)| later.begin.is_some()) {
+        for (earlier, later) in conflicts.filter(|(_, later)| later.begin.is_some()) {
             let deltas = [later.delta, earlier.delta];
             self.earlier.entry(later.row).or_default().push(Earlier { row: earlier.row, deltas });
         }
@@ -88,24 +88,24 @@ impl<'b> Clashes<'b> {
     /// Of committed deltas, those committed first before the others.
     fn note_committed<'s>(
         &mut self,
-        clashes: impl Iterator<Item = (&'s Supplied<'b>, &'s (Height, DeltaVector))>,
+        conflicts: impl Iterator<Item = (&'s Supplied<'b>, &'s (Height, DeltaVector))>,
     ) where
         'b: 's,
     {
-        for (row, &(with, ref other)) in clashes {
+        for (row, &(with, ref other)) in conflicts {
             if row.begin.is_some_and(|begin| begin < with) {
                 self.committed.entry(row.row).or_insert_with(|| conflict(row.delta, other, with));
             }
         }
     }
 
-    /// Rejects a row that clashes with a committed delta or with a row of its own block that stands.
-    pub(crate) fn check(&self, row: usize, stands: &[bool], block: Height) -> Result<(), Rejection> {
+    /// Rejects a row that conflicts with a committed delta or with a row of its own block that stands.
+    pub(crate) fn check(&self, row: usize, is_accepted: &[bool], block: Height) -> Result<(), Rejection> {
         if let Some(rejection) = self.committed.get(&row) {
             return Err(rejection.clone());
         }
         let earlier = self.earlier.get(&row).map_or(&[][..], Vec::as_slice);
-        match earlier.iter().find(|earlier| stands[earlier.row]) {
+        match earlier.iter().find(|earlier| is_accepted[earlier.row]) {
             Some(Earlier { deltas: [delta, other], .. }) => Err(conflict(delta, other, block)),
             None => Ok(()),
         }
@@ -120,14 +120,14 @@ fn of_row<'b>(rules: &Rules) -> impl Fn((usize, &'b Changeset)) -> Option<Suppli
     }
 }
 
-/// How many of the portions are compared with so many rows at once; one at least, if there is any.
-fn count_at_once(portions: &[Portion<'_>], rows: usize) -> usize {
+/// How many of the slices are compared with so many rows at once; one at least, if there is any.
+fn count_at_once(slices: &[SegmentSlice<'_>], rows: usize) -> usize {
     let mut pairs = 0usize;
-    let fits = |portion: &&Portion<'_>| {
-        pairs = pairs.saturating_add(rows.saturating_mul(portion.deltas.len()));
+    let fits = |slice: &&SegmentSlice<'_>| {
+        pairs = pairs.saturating_add(rows.saturating_mul(slice.deltas.len()));
         pairs <= MOST_PAIRS
     };
-    portions.iter().take_while(fits).count().max(portions.len().min(1))
+    slices.iter().take_while(fits).count().max(slices.len().min(1))
 }
 
 fn conflict(delta: &DeltaVector, other: &DeltaVector, with: Height) -> Rejection {
@@ -156,7 +156,7 @@ mod tests {
         };
         let rules = Rules::new(params, Kernels::scalar().unwrap());
         let mut head = Head::genesis(&block_of(0, []));
-        // The first block fills a stretch; what follows is asked for by itself.
+        // The first block fills a segment; what follows is asked for by itself.
         for (height, deltas) in
             [(1, vec![delta(0); 4_096]), (2, vec![delta(1)]), (3, vec![delta(0), delta(1)])]
         {
@@ -168,7 +168,7 @@ mod tests {
             Changeset::new(Some(Height(begin)), [].into(), vec![delete], Some(delta(axis))).unwrap()
         };
         let batch = [row(0, 1), row(0, 0), row(0, 2), row(2, 1), row(3, 1)];
-        let found = Clashes::find(&rules, &head, &batch).unwrap();
+        let found = DeltaConflicts::find(&rules, &head, &batch).unwrap();
         let with = |rejection: &Rejection| match rejection {
             Rejection::Conflict { with, .. } => with.0,
             _ => 0,

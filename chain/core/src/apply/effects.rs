@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::apply::abort::Refusal;
+use crate::apply::abort::Abort;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Transaction;
 use crate::model::rejection::Rejection;
 use crate::primitives::ids::Height;
 use crate::storage::index::IndexOp;
 use crate::storage::tables::history;
-use crate::storage::tables::position::Place;
+use crate::storage::tables::position::OpPosition;
 use crate::storage::tables::state::{self, State};
 
 /// About how much the index writes for a block itself: its place, the tip, the position in a replicated log.
@@ -44,7 +44,7 @@ impl Effects {
     }
 
     /// Runs all operations of a changeset, or none of them where a condition fails.
-    pub(crate) fn run(&mut self, changeset: &Changeset, state: State<'_>) -> Result<(), Refusal> {
+    pub(crate) fn run(&mut self, changeset: &Changeset, state: State<'_>) -> Result<(), Abort> {
         let transactions = changeset.transactions();
         if transactions.iter().any(has_condition) {
             self.check_conditions(transactions, state)?;
@@ -54,7 +54,7 @@ impl Effects {
     }
 
     /// Each operation sees those before it.
-    fn check_conditions(&mut self, transactions: &[Transaction], state: State<'_>) -> Result<(), Refusal> {
+    fn check_conditions(&mut self, transactions: &[Transaction], state: State<'_>) -> Result<(), Abort> {
         let mut staged = BTreeMap::<&str, usize>::new();
         for (number, transaction) in transactions.iter().enumerate() {
             let key = transaction.key();
@@ -106,7 +106,7 @@ impl Effects {
         ops.reserve(2 * ends.len() + OPS_OF_A_BLOCK);
         let operations = (0..).map_while(|position| self.operation(position));
         for ((position, operation), &end) in (0..).zip(operations).zip(ends) {
-            let place = Place { height: self.height, position };
+            let place = OpPosition { height: self.height, position };
             ops.extend([state::effect(operation, place, end), history::put(operation.key(), place)]);
         }
     }

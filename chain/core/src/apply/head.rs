@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use tensor_kernels::{DeltaVector, KernelError, Kernels};
 
-use crate::apply::active_codebook::{self, Vocabulary};
+use crate::apply::active_codebook::{self, ActiveCodebook};
 use crate::apply::recent_deltas::RecentDeltas;
-use crate::delta::conflict_detector::DeltaJudge;
+use crate::delta::conflict_detector::DeltaConflictDetector;
 use crate::delta::encoder::OperationEncoder;
 use crate::model::block::{Block, Tip};
 use crate::model::changeset::Changeset;
@@ -23,7 +23,7 @@ const PREPARED_FROM_BYTES: usize = 256;
 #[derive(Debug, Clone)]
 pub(crate) struct Rules {
     pub(crate) params: ChainParams,
-    pub(crate) delta_judge: DeltaJudge,
+    pub(crate) conflict_detector: DeltaConflictDetector,
     encoder: OperationEncoder,
 }
 
@@ -31,8 +31,8 @@ impl Rules {
     /// The rules of a chain with these parameters.
     pub(crate) fn new(params: ChainParams, kernels: Kernels) -> Self {
         let ChainParams { embedding_dim, thresholds, .. } = params;
-        let delta_judge = DeltaJudge::new(kernels, thresholds, embedding_dim.get());
-        Self { params, delta_judge, encoder: OperationEncoder::new(embedding_dim) }
+        let conflict_detector = DeltaConflictDetector::new(kernels, thresholds, embedding_dim.get());
+        Self { params, conflict_detector, encoder: OperationEncoder::new(embedding_dim) }
     }
 
     /// The delta of a changeset: the caller's, or else the encoder's.
@@ -67,7 +67,7 @@ impl Rules {
 pub(crate) struct Head {
     pub(crate) tip: Tip,
     pub(crate) recent: RecentDeltas,
-    pub(crate) codebook: Option<Arc<Vocabulary>>,
+    pub(crate) codebook: Option<Arc<ActiveCodebook>>,
     /// The state tree of the tip, if it is at hand. Whoever applies a block takes it, and brings back that of the block.
     pub(crate) tree: Option<StateTree>,
 }

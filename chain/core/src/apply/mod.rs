@@ -1,6 +1,6 @@
 //! From a batch of changesets to a block: a pure function of the state before.
 //!
-//! [`judge`] decides which changesets stand, in order and each by itself, and collects what they write.
+//! [`validate`] decides which changesets stand, in order and each by itself, and collects what they write.
 //! [`link`] makes the block of those that stand. Neither reads a clock, draws a random number or asks
 //! anything but the index it is given, so every node and every replay comes to the same bytes.
 
@@ -16,8 +16,8 @@ pub(crate) mod replay;
 
 use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
 
-use crate::apply::abort::Refusal;
-use crate::apply::delta_conflicts::Clashes;
+use crate::apply::abort::Abort;
+use crate::apply::delta_conflicts::DeltaConflicts;
 use crate::apply::effects::Effects;
 use crate::apply::head::{Head, Rules};
 use crate::error::ApplyError;
@@ -33,7 +33,7 @@ use crate::storage::tables::state::State;
 
 /// A batch after its judgement.
 #[derive(Debug)]
-pub(crate) struct Judged {
+pub(crate) struct Validated {
     /// One verdict for each changeset of the batch, in its order.
     pub(crate) verdicts: Vec<Result<(), Rejection>>,
     /// The changesets that stand.
@@ -44,7 +44,7 @@ pub(crate) struct Judged {
     effects: Effects,
 }
 
-impl Judged {
+impl Validated {
     /// The first verdict against a changeset, with its position.
     pub(crate) fn first_rejection(&self) -> Option<(usize, &Rejection)> {
         self.verdicts
@@ -63,42 +63,44 @@ pub(crate) struct Applied {
     pub(crate) tree: StateTree,
 }
 
-/// Judges every changeset of a batch against the state before it and against those before it that stand.
-pub(crate) fn judge(
+/// Validates every changeset of a batch against the state before it and against those before it that stand.
+pub(crate) fn validate(
     rules: &Rules,
     head: &Head,
     state: State<'_>,
     batch: Vec<Changeset>,
-) -> Result<Judged, ApplyError> {
+) -> Result<Validated, ApplyError> {
     let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
-    let clashes = Clashes::find(rules, head, &batch)?;
-    let mut stands = vec![false; batch.len()];
+    let conflicts = DeltaConflicts::find(rules, head, &batch)?;
+    let mut is_accepted = vec![false; batch.len()];
     let mut effects = Effects::new(height);
     let mut verdicts = Vec::with_capacity(batch.len());
     for (row, changeset) in batch.iter().enumerate() {
-        let mut judge_one = || {
+        let mut validate_one = || {
             check_shape(rules, head, changeset)?;
             check_keys(changeset, head.tip.height, &mut effects, state.index)?;
-            clashes.check(row, &stands, height)?;
+            conflicts.check(row, &is_accepted, height)?;
             effects.run(changeset, state)
         };
-        verdicts.push(match judge_one() {
+        verdicts.push(match validate_one() {
             Ok(()) => {
-                stands[row] = true;
+                is_accepted[row] = true;
                 Ok(())
             }
-            Err(Refusal::Rejected(rejection)) => Err(rejection),
-            Err(Refusal::Failed(error)) => return Err(error),
+            Err(Abort::Rejected(rejection)) => Err(rejection),
+            Err(Abort::Failed(error)) => return Err(error),
         });
     }
-    let accepted =
-        batch.into_iter().zip(stands).filter_map(|(changeset, stands)| stands.then_some(changeset));
-    Ok(Judged { verdicts, accepted: accepted.collect(), omitted: Vec::new(), effects })
+    let accepted = batch
+        .into_iter()
+        .zip(is_accepted)
+        .filter_map(|(changeset, is_accepted)| is_accepted.then_some(changeset));
+    Ok(Validated { verdicts, accepted: accepted.collect(), omitted: Vec::new(), effects })
 }
 
 /// A begin height within the window below the tip, a delta of the chain's dimension, a codebook that follows
 /// the one in force.
-fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), Refusal> {
+fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), Abort> {
     let tip = head.tip.height;
     match changeset.begin_height() {
         Some(begin) if begin > tip => return Err(Rejection::BeginAboveTip { begin, tip }.into()),
@@ -124,7 +126,7 @@ fn check_keys(
     tip: Height,
     effects: &mut Effects,
     index: &dyn Lookup,
-) -> Result<(), Refusal> {
+) -> Result<(), Abort> {
     let Some(begin) = changeset.begin_height() else {
         return Ok(()); // an auto-commit is based on no earlier state
     };
@@ -172,7 +174,7 @@ pub(crate) fn link(
     rules: &Rules,
     head: &Head,
     index: &dyn Lookup,
-    Judged { accepted, omitted, effects, .. }: Judged,
+    Validated { accepted, omitted, effects, .. }: Validated,
     summary: impl FnOnce(&[Changeset]) -> Result<Summary, KernelError>,
     tree: StateTree,
 ) -> Result<Applied, ApplyError> {
@@ -229,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_stands_counts_against_what_comes_after() {
+    fn only_accepted_changesets_conflict_with_later_ones() {
         let ((rules, head), index, log) = (new_chain(), MemoryIndex::new(), MemoryLog::default());
         let fails = Transaction::Update { key: "absent".to_owned(), data: Vec::new() };
         let batch = vec![
@@ -238,15 +240,16 @@ mod tests {
             changeset(delete("b"), [3.0, 0.0]), // like the second, which does
             changeset(delete("c"), [0.0, 1.0]),
         ];
-        let judged = judge(&rules, &head, State { index: &index, blocks: &log }, batch.clone()).unwrap();
-        assert!(matches!(judged.verdicts[0], Err(Rejection::KeyAbsent { .. })));
-        assert_eq!(judged.verdicts[1], Ok(()));
+        let validated =
+            validate(&rules, &head, State { index: &index, blocks: &log }, batch.clone()).unwrap();
+        assert!(matches!(validated.verdicts[0], Err(Rejection::KeyAbsent { .. })));
+        assert_eq!(validated.verdicts[1], Ok(()));
         assert!(matches!(
-            judged.verdicts[2],
+            validated.verdicts[2],
             Err(Rejection::Conflict { cause: ConflictCause::Delta { .. }, with: Height(1) })
         ));
-        assert_eq!(judged.verdicts[3], Ok(()));
-        assert_eq!(judged.accepted, [batch[1].clone(), batch[3].clone()]);
+        assert_eq!(validated.verdicts[3], Ok(()));
+        assert_eq!(validated.accepted, [batch[1].clone(), batch[3].clone()]);
     }
 
     #[test]
@@ -255,9 +258,9 @@ mod tests {
         let stamp = || Stamp::sign(&Identity::from_bytes(&[1; 32]), ChainId::default(), 7, &[]);
         let block = || {
             let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
-            let judged = judge(&rules, &head, State { index: &index, blocks: &log }, batch).unwrap();
+            let validated = validate(&rules, &head, State { index: &index, blocks: &log }, batch).unwrap();
             let summary = |accepted: &_| Summary::of(&rules, stamp(), accepted);
-            link(&rules, &head, &index, judged, summary, StateTree::default()).unwrap().block
+            link(&rules, &head, &index, validated, summary, StateTree::default()).unwrap().block
         };
         assert_eq!(block(), block());
         assert_eq!(index.entries(crate::storage::index::Space::State).unwrap().count(), 0);

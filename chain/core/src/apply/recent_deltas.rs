@@ -1,4 +1,4 @@
-//! The deltas that callers supplied in the last blocks: what an open workspace may still clash with.
+//! The deltas that callers supplied in the last blocks: what an open workspace may still conflict with.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -10,22 +10,22 @@ use crate::model::block::Block;
 use crate::model::changeset::{BEGIN_WINDOW, Changeset};
 use crate::primitives::ids::Height;
 
-/// Deltas after which a stretch is full.
-const STRETCH: usize = 4_096;
+/// Deltas after which a segment is full.
+const SEGMENT_DELTAS: usize = 4_096;
 
-/// Supplied deltas, oldest first, in stretches; blocks without any take no room.
+/// Supplied deltas, oldest first, in segments; blocks without any take no room.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RecentDeltas {
-    stretches: VecDeque<Stretch>,
+    segments: VecDeque<Segment>,
     /// No workspace can begin before this height any more.
     oldest: Height,
 }
 
 /// Deltas of consecutive blocks, each with the height of its own.
 #[derive(Debug, Clone, Default)]
-struct Stretch {
+struct Segment {
     deltas: Vec<(Height, DeltaVector)>,
-    /// The same as a batch, once the full stretch has been compared: it is packed, and sent to a device, only once.
+    /// The same as a batch, once the full segment has been compared: it is packed, and sent to a device, only once.
     packed: OnceLock<DeltaBatch>,
 }
 
@@ -34,32 +34,30 @@ impl RecentDeltas {
     pub(crate) fn push(&mut self, block: &Block) {
         let height = block.header.height;
         self.oldest = Height(height.0.saturating_sub(BEGIN_WINDOW));
-        while self.stretches.front().is_some_and(|stretch| stretch.after(self.oldest).is_empty()) {
-            self.stretches.pop_front();
+        while self.segments.front().is_some_and(|segment| segment.after(self.oldest).is_empty()) {
+            self.segments.pop_front();
         }
         let supplied = block.changesets.iter().filter_map(Changeset::supplied_delta);
         let mut supplied = supplied.map(|delta| (height, delta.clone())).peekable();
         if supplied.peek().is_some() {
-            match self.stretches.back_mut().filter(|stretch| !stretch.is_full()) {
-                Some(stretch) => stretch.deltas.extend(supplied),
-                None => {
-                    self.stretches.push_back(Stretch { deltas: supplied.collect(), ..Stretch::default() })
-                }
+            match self.segments.back_mut().filter(|segment| !segment.is_full()) {
+                Some(segment) => segment.deltas.extend(supplied),
+                None => self.segments.push_back(Segment { deltas: supplied.collect(), ..Segment::default() }),
             }
         }
     }
 
     /// Deltas of all blocks above `begin`, oldest first.
-    pub(crate) fn since(&self, begin: Height) -> impl DoubleEndedIterator<Item = Portion<'_>> {
+    pub(crate) fn since(&self, begin: Height) -> impl DoubleEndedIterator<Item = SegmentSlice<'_>> {
         let begin = begin.max(self.oldest);
-        let portion = move |stretch| Portion { stretch, deltas: Stretch::after(stretch, begin) };
-        self.stretches.iter().map(portion).filter(|portion| !portion.deltas.is_empty())
+        let slice = move |segment| SegmentSlice { segment, deltas: Segment::after(segment, begin) };
+        self.segments.iter().map(slice).filter(|slice| !slice.deltas.is_empty())
     }
 }
 
-impl Stretch {
+impl Segment {
     fn is_full(&self) -> bool {
-        self.deltas.len() >= STRETCH
+        self.deltas.len() >= SEGMENT_DELTAS
     }
 
     /// Those of blocks above a height.
@@ -68,22 +66,22 @@ impl Stretch {
     }
 }
 
-/// A stretch, or its end.
-pub(crate) struct Portion<'r> {
-    stretch: &'r Stretch,
+/// A segment, or its end.
+pub(crate) struct SegmentSlice<'r> {
+    segment: &'r Segment,
     pub(crate) deltas: &'r [(Height, DeltaVector)],
 }
 
-impl<'r> Portion<'r> {
+impl<'r> SegmentSlice<'r> {
     /// The deltas as a batch.
     ///
     /// # Errors
-    /// None for the dimension of the chain, which every block was judged by.
+    /// None for the dimension of the chain, which every block was validated by.
     pub(crate) fn packed(&self, dim: u32) -> Result<Cow<'r, DeltaBatch>, KernelError> {
-        let Stretch { deltas, packed } = self.stretch;
+        let Segment { deltas, packed } = self.segment;
         let pack = || DeltaBatch::pack(dim, self.deltas.iter().map(|(_, delta)| delta));
         match packed.get() {
-            _ if self.deltas.len() < deltas.len() || !self.stretch.is_full() => pack().map(Cow::Owned),
+            _ if self.deltas.len() < deltas.len() || !self.segment.is_full() => pack().map(Cow::Owned),
             Some(packed) => Ok(Cow::Borrowed(packed)),
             None => {
                 let batch = pack()?;
@@ -125,29 +123,28 @@ pub(crate) mod tests {
             recent.push(&block_of(height, (height % 2 == 0).then(|| DeltaVector::zero(4))));
         }
         let heights = |begin| {
-            let portions = recent.since(Height(begin));
-            portions.flat_map(|portion| portion.deltas).map(|(height, _)| height.0).collect::<Vec<_>>()
+            let slices = recent.since(Height(begin));
+            slices.flat_map(|slice| slice.deltas).map(|(height, _)| height.0).collect::<Vec<_>>()
         };
         assert_eq!(heights(1_994), [1_996, 1_998, 2_000]);
         assert_eq!(heights(2_000), [0; 0]);
-        // The oldest workspace that may commit began at 976 and can clash with whatever came after.
+        // The oldest workspace that may commit began at 976 and can conflict with whatever came after.
         assert_eq!(heights(2_000 - BEGIN_WINDOW).first(), Some(&978));
         assert_eq!(heights(0).first(), Some(&978));
     }
     #[test]
-    fn full_stretches_are_packed_once_and_their_ends_anew() {
+    fn full_segments_are_packed_once_and_their_suffixes_every_time() {
         let mut recent = RecentDeltas::default();
         let deltas = |count: usize| vec![DeltaVector::zero(4); count];
         for (height, count) in [(1, 4_000), (2, 200), (3, 5)] {
             recent.push(&block_of(height, deltas(count)));
         }
-        let portions = |begin| recent.since(Height(begin)).collect::<Vec<_>>();
-        let rows = |begin| {
-            portions(begin).iter().map(|portion| portion.packed(4).unwrap().rows()).collect::<Vec<_>>()
-        };
+        let slices = |begin| recent.since(Height(begin)).collect::<Vec<_>>();
+        let rows =
+            |begin| slices(begin).iter().map(|slice| slice.packed(4).unwrap().rows()).collect::<Vec<_>>();
         assert_eq!((rows(0), rows(1), rows(2), rows(3)), (vec![4_200, 5], vec![200, 5], vec![5], vec![]));
-        let is_kept = |portion: &Portion<'_>| matches!(portion.packed(4), Ok(Cow::Borrowed(_)));
-        assert_eq!(portions(0).iter().map(is_kept).collect::<Vec<_>>(), [true, false]);
-        assert_eq!(portions(1).iter().map(is_kept).collect::<Vec<_>>(), [false, false]);
+        let is_kept = |slice: &SegmentSlice<'_>| matches!(slice.packed(4), Ok(Cow::Borrowed(_)));
+        assert_eq!(slices(0).iter().map(is_kept).collect::<Vec<_>>(), [true, false]);
+        assert_eq!(slices(1).iter().map(is_kept).collect::<Vec<_>>(), [false, false]);
     }
 }

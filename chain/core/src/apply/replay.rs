@@ -15,7 +15,7 @@ use crate::storage::tables::state::State;
 pub(crate) enum ReplayError {
     /// The block is wrong.
     Fault(BlockFault),
-    /// The block could not be judged.
+    /// The block could not be validated.
     Failed(ApplyError),
 }
 
@@ -50,12 +50,12 @@ pub(crate) fn replay(
     state: State<'_>,
     block: &Block,
 ) -> Result<Applied, ReplayError> {
-    let judged = apply::judge(rules, head, state, block.changesets.clone())?;
-    if let Some((position, rejection)) = judged.first_rejection() {
+    let validated = apply::validate(rules, head, state, block.changesets.clone())?;
+    if let Some((position, rejection)) = validated.first_rejection() {
         return Err(BlockFault::Rejected { position, rejection: rejection.clone() }.into());
     }
     let summary = |accepted: &_| Summary::of(rules, block.stamp(), accepted);
-    let applied = apply::link(rules, head, state.index, judged, summary, tree)?;
+    let applied = apply::link(rules, head, state.index, validated, summary, tree)?;
     compare(block, &applied.block)?;
     Ok(applied)
 }

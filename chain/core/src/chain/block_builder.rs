@@ -39,7 +39,7 @@ impl BlockBuilder<'_> {
         self
     }
 
-    /// Judges the changesets on top of the tip and signs them as this node. Appends nothing.
+    /// Validates the changesets on top of the tip and signs them as this node. Appends nothing.
     ///
     /// # Errors
     /// The first changeset that does not stand, as [`TensorChain::commit`] would answer it;

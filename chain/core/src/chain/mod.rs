@@ -238,7 +238,7 @@ impl TensorChain {
     /// # Errors
     /// A chain that is not initialized.
     pub fn kernels(&self) -> Result<&Kernels, ChainError> {
-        Ok(self.ledger()?.rules().delta_judge.kernels())
+        Ok(self.ledger()?.rules().conflict_detector.kernels())
     }
 
     /// Open transactions.

@@ -72,7 +72,7 @@ impl fmt::Display for RejectionReason {
     }
 }
 
-/// Why a path is not valid, or could not be judged.
+/// Why a path is not valid, or could not be validated.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum PathError {
     /// The step from state `hop` to state `hop + 1` is not valid.
@@ -88,7 +88,7 @@ pub enum PathError {
     Codebook(#[from] CodebookError),
 }
 
-/// Judges transitions by the codebooks of one [`CodebookManager`].
+/// Validates transitions by the codebooks of one [`CodebookManager`].
 ///
 /// ```
 /// use std::sync::Arc;
@@ -127,7 +127,7 @@ impl TransitionValidator {
         self.manager.is_valid_state_at(domain, state, self.config.state_threshold)
     }
 
-    /// Judges the step from one state to another: both states (only the later one if not strict), then
+    /// Validates the step from one state to another: both states (only the later one if not strict), then
     /// the distance between them.
     ///
     /// # Errors
@@ -138,7 +138,7 @@ impl TransitionValidator {
         from: &[f32],
         to: &[f32],
     ) -> Result<TransitionValidation, CodebookError> {
-        self.judge(from, to, |state| self.validate_state(domain, state))
+        self.validate(from, to, |state| self.validate_state(domain, state))
     }
 
     /// As [`validate_transition`](Self::validate_transition), by the global codebook alone: what has been learned here
@@ -148,10 +148,10 @@ impl TransitionValidator {
     /// As [`validate_transition`](Self::validate_transition).
     pub fn validate_globally(&self, from: &[f32], to: &[f32]) -> Result<TransitionValidation, CodebookError> {
         let threshold = self.config.state_threshold;
-        self.judge(from, to, |state| self.manager.global().is_valid_state(state, threshold))
+        self.validate(from, to, |state| self.manager.global().is_valid_state(state, threshold))
     }
 
-    fn judge(
+    fn validate(
         &self,
         from: &[f32],
         to: &[f32],
@@ -179,7 +179,7 @@ impl TransitionValidator {
         })
     }
 
-    /// Judges each (from, to) pair on its own.
+    /// Validates each (from, to) pair on its own.
     ///
     /// # Errors
     /// As [`validate_state`](Self::validate_state), for the first pair that has one.
@@ -188,11 +188,11 @@ impl TransitionValidator {
         domain: &str,
         transitions: &[(S, S)],
     ) -> Result<Vec<TransitionValidation>, CodebookError> {
-        let judge = |(from, to): &(S, S)| self.validate_transition(domain, from.as_ref(), to.as_ref());
-        transitions.iter().map(judge).collect()
+        let validate = |(from, to): &(S, S)| self.validate_transition(domain, from.as_ref(), to.as_ref());
+        transitions.iter().map(validate).collect()
     }
 
-    /// Judges every step of a path, in order. A path of fewer than two states has none.
+    /// Validates every step of a path, in order. A path of fewer than two states has none.
     ///
     /// # Errors
     /// [`PathError::Hop`] naming the first step that is not valid; otherwise as

@@ -2,7 +2,7 @@
 //!
 //! All that a block has to be asked is one question, so that a device has one submission to make of it.
 //!
-//! Keys are not passed on: who shares a written key is turned down for that (`apply::judge`). So the vectors alone decide, no
+//! Keys are not passed on: who shares a written key is turned down for that (`apply::validate`). So the vectors alone decide, no
 //! two deltas are ever `Identical`, `Opposite` or `Ambiguous` here, and the answer is exact on every backend.
 
 use std::borrow::Cow;
@@ -15,13 +15,13 @@ use crate::primitives::kernels::kernel_span;
 
 /// Kernels, thresholds and dimension of one chain.
 #[derive(Debug, Clone)]
-pub(crate) struct DeltaJudge {
+pub(crate) struct DeltaConflictDetector {
     kernels: Kernels,
     thresholds: Thresholds,
     dim: u32,
 }
 
-impl DeltaJudge {
+impl DeltaConflictDetector {
     pub(crate) fn new(kernels: Kernels, thresholds: Thresholds, dim: u32) -> Self {
         Self { kernels, thresholds, dim }
     }
@@ -35,18 +35,18 @@ impl DeltaJudge {
     }
 
     /// Pairs (earlier, later) of one list that may not both stand, ascending.
-    pub(crate) fn clashes_within(&self, deltas: &[&DeltaVector]) -> Result<Vec<Clash>, KernelError> {
-        Ok(self.clashes(deltas, &[], &[])?.0)
+    pub(crate) fn conflicts_within(&self, deltas: &[&DeltaVector]) -> Result<Vec<Conflict>, KernelError> {
+        Ok(self.conflicts(deltas, &[], &[])?.0)
     }
 
-    /// As [`clashes_within`](Self::clashes_within); and for each of the batches `right` the pairs (left, right) that
+    /// As [`conflicts_within`](Self::clashes_within); and for each of the batches `right` the pairs (left, right) that
     /// may not both stand, ascending.
-    pub(crate) fn clashes(
+    pub(crate) fn conflicts(
         &self,
         deltas: &[&DeltaVector],
         left: &[&DeltaVector],
         right: &[Cow<'_, DeltaBatch>],
-    ) -> Result<(Vec<Clash>, Vec<Vec<Clash>>), KernelError> {
+    ) -> Result<(Vec<Conflict>, Vec<Vec<Conflict>>), KernelError> {
         if deltas.len() < 2 && (left.is_empty() || right.is_empty()) {
             return Ok(Default::default());
         }
@@ -57,8 +57,8 @@ impl DeltaJudge {
         }
         let _span = kernel_span("conflict_matrix", batch.rows() + left.rows());
         let lists = self.kernels.conflict_matrices(&inputs, &self.thresholds).value;
-        let mut clashes = lists.iter().map(rejected);
-        Ok((clashes.next().unwrap_or_default(), clashes.collect()))
+        let mut conflicts = lists.iter().map(rejected);
+        Ok((conflicts.next().unwrap_or_default(), conflicts.collect()))
     }
 
     fn pack(&self, deltas: &[&DeltaVector]) -> Result<DeltaBatch, KernelError> {
@@ -67,9 +67,9 @@ impl DeltaJudge {
 }
 
 /// Positions of two deltas that may not both stand.
-type Clash = (u32, u32);
+type Conflict = (u32, u32);
 
-fn rejected(list: &ConflictList) -> Vec<Clash> {
+fn rejected(list: &ConflictList) -> Vec<Conflict> {
     let rejected = list.pairs().iter().filter(|pair| pair.class.should_reject());
     rejected.map(|pair| (pair.left, pair.right)).collect()
 }
@@ -103,25 +103,25 @@ mod tests {
         DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap()
     }
 
-    fn judge() -> DeltaJudge {
-        DeltaJudge::new(Kernels::scalar().unwrap(), Thresholds::default(), 4)
+    fn detector() -> DeltaConflictDetector {
+        DeltaConflictDetector::new(Kernels::scalar().unwrap(), Thresholds::default(), 4)
     }
 
     #[test]
-    fn the_same_direction_clashes_and_another_does_not() {
+    fn the_same_direction_conflicts_and_another_does_not() {
         let (x, y, also_x) =
             (delta(&[1.0, 0.0, 0.0, 0.0]), delta(&[0.0, 1.0, 0.0, 0.0]), delta(&[9.0, 0.0, 0.0, 0.0]));
-        assert_eq!(judge().clashes_within(&[&x, &y, &also_x]).unwrap(), [(0, 2)]);
+        assert_eq!(detector().conflicts_within(&[&x, &y, &also_x]).unwrap(), [(0, 2)]);
         let right = [Cow::Owned(DeltaBatch::pack(4, [&also_x]).unwrap())];
-        let both = judge().clashes(&[&x, &y, &also_x], &[&y, &x], &right).unwrap();
+        let both = detector().conflicts(&[&x, &y, &also_x], &[&y, &x], &right).unwrap();
         assert_eq!(both, (vec![(0, 2)], vec![vec![(1, 0)]]));
-        assert_eq!(judge().clashes(&[&x], &[], &right).unwrap(), (vec![], vec![]));
+        assert_eq!(detector().conflicts(&[&x], &[], &right).unwrap(), (vec![], vec![]));
     }
 
     #[test]
     fn another_dimension_is_an_error() {
         let (x, wide) = (delta(&[1.0, 0.0, 0.0, 0.0]), delta(&[1.0; 5]));
-        assert!(judge().clashes_within(&[&x, &wide]).is_err());
+        assert!(detector().conflicts_within(&[&x, &wide]).is_err());
     }
 
     #[test]

@@ -8,10 +8,10 @@ type Work = Box<dyn FnOnce() + Send>;
 
 /// Starts with its first work, and ends when this is dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Assistant(OnceLock<SyncSender<Work>>);
+pub(crate) struct BackgroundWorker(OnceLock<SyncSender<Work>>);
 
-impl Assistant {
-    /// Has a value computed, if the assistant comes to it before somebody asks for it: nobody waits for work that has not
+impl BackgroundWorker {
+    /// Has a value computed, if the background worker comes to it before somebody asks for it: nobody waits for work that has not
     /// begun, be it that there is no processor or no thread to be had.
     pub(crate) fn offer<T, F>(&self, value: &Arc<LazyLock<T, F>>)
     where
@@ -20,8 +20,8 @@ impl Assistant {
     {
         let offers = self.0.get_or_init(|| {
             let (offers, offered) = mpsc::sync_channel::<Work>(1);
-            let assist = move || offered.into_iter().for_each(|work| work());
-            drop(thread::Builder::new().name("assistant".to_owned()).spawn(assist));
+            let run = move || offered.into_iter().for_each(|work| work());
+            drop(thread::Builder::new().name("block-worker".to_owned()).spawn(run));
             offers
         });
         let value = Arc::clone(value);
@@ -36,20 +36,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_is_done_unasked_and_by_whoever_asks_while_the_assistant_is_busy() {
-        let assistant = Assistant::default();
+    fn work_runs_in_the_background_or_on_the_caller_if_the_worker_is_busy() {
+        let worker = BackgroundWorker::default();
         let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel::<()>());
         let long = Arc::new(LazyLock::new(move || {
             begin.send(()).unwrap();
             let _ = ended.recv();
             thread::current().id()
         }));
-        assistant.offer(&long);
+        worker.offer(&long);
         begun.recv_timeout(Duration::from_secs(60)).unwrap();
         // More than may wait.
         for _ in 0..3 {
             let short = Arc::new(LazyLock::new(|| thread::current().id()));
-            assistant.offer(&short);
+            worker.offer(&short);
             assert_eq!(**short, thread::current().id());
         }
         drop(end);

@@ -1,11 +1,11 @@
 //! Group commit: whoever finds nobody writing writes for everyone who waits.
 //!
-//! A lone committer goes at once. Those that arrive while it writes form a cohort; when its turn comes, one of them
+//! A lone committer goes at once. Those that arrive while it writes form a group; when its turn comes, one of them
 //! wakes, takes those that may share a block, and writes it. Everyone gets an outcome of their own. That one is the
 //! thread that wrote last, whose caches and allocator are warm, if it has come again; else the first.
 //!
-//! The turn passes when the last of a cohort has woken, not when its block is on disk. Those who commit again at once have
-//! joined the next cohort by then, so under load one sync serves all who commit instead of half of them, without a timer.
+//! The turn passes when the last of a group has woken, not when its block is on disk. Those who commit again at once have
+//! joined the next group by then, so under load one sync serves all who commit instead of half of them, without a timer.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -41,17 +41,17 @@ pub(crate) struct Committer {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Whether some cohort has the turn.
+    /// Whether some group has the turn.
     writing: bool,
     last_writer: Option<ThreadId>,
-    /// The cohort that is taken up next.
+    /// The group that is taken up next.
     next: Forming,
 }
 
-/// A cohort that can be joined.
+/// A group that can be joined.
 #[derive(Debug, Default)]
 struct Forming {
-    cohort: Arc<Cohort>,
+    group: Arc<CommitGroup>,
     /// Its commits, those that have waited longest first.
     waiting: VecDeque<Waiting>,
     /// Who is given its turn.
@@ -69,16 +69,16 @@ struct Waiting {
 /// Those whose commits are taken up together. One leads: it writes when its turn comes. All others sleep
 /// until it has, and are woken by one call.
 #[derive(Debug, Default)]
-struct Cohort {
-    /// What each [`Candidate`] waits for. Of one that does not lead it is set after the fates.
+struct CommitGroup {
+    /// What each [`Candidate`] waits for. Of one that does not lead it is set after the decisions.
     turns: [OnceLock<()>; 2],
     /// What became of the commit of each seat.
-    fates: OnceLock<Vec<Fate>>,
-    /// How many have learnt of their fates.
+    decisions: OnceLock<Vec<Decision>>,
+    /// How many have learnt of their decisions.
     woken: AtomicUsize,
 }
 
-/// Who may have to lead a cohort.
+/// Who may have to lead a group.
 #[derive(Debug, Clone, Copy, Default)]
 enum Candidate {
     #[default]
@@ -86,37 +86,37 @@ enum Candidate {
     LastWriter,
 }
 
-/// A place in a cohort.
+/// A place in a group.
 #[derive(Debug, Clone)]
-struct Place {
-    cohort: Arc<Cohort>,
+struct Slot {
+    group: Arc<CommitGroup>,
     seat: usize,
     candidate: Option<Candidate>,
 }
 
-impl Place {
+impl Slot {
     /// Whether this one has to write now; where it may have to, waits until that is known.
     fn leads(&self) -> bool {
         self.candidate.is_some_and(|candidate| {
-            self.cohort.turns[candidate as usize].wait();
-            self.cohort.fates.get().is_none()
+            self.group.turns[candidate as usize].wait();
+            self.group.decisions.get().is_none()
         })
     }
 }
 
 #[derive(Debug, Clone)]
-enum Fate {
+enum Decision {
     Answer(Outcome),
-    /// It may not share a block with the others of its cohort, and goes on waiting in a later one.
-    Later(Place),
+    /// It may not share a block with the others of its group, and goes on waiting in a later one.
+    Later(Slot),
 }
 
 impl Forming {
     /// Takes the next seat; the commit waits behind so many others.
-    fn join(&mut self, behind: usize, due: Instant, changeset: Changeset) -> Place {
+    fn join(&mut self, behind: usize, due: Instant, changeset: Changeset) -> Slot {
         let seat = self.waiting.len();
         self.waiting.insert(behind, Waiting { seat, due, changeset });
-        Place { cohort: Arc::clone(&self.cohort), seat, candidate: (seat == 0).then_some(Candidate::First) }
+        Slot { group: Arc::clone(&self.group), seat, candidate: (seat == 0).then_some(Candidate::First) }
     }
 }
 
@@ -129,47 +129,47 @@ impl Committer {
     /// Returns when the changeset has been written or turned down. A panic of the writer on this thread goes on then,
     /// whatever has become of the changeset.
     pub(crate) fn commit(&self, changeset: Changeset, writer: &dyn BlockWriter) -> Outcome {
-        let mut place = self.enter(changeset);
+        let mut slot = self.enter(changeset);
         let mut written = Ok(());
         loop {
-            if place.leads() {
+            if slot.leads() {
                 // Until this commit is answered others may wait for this thread to lead them.
                 written = written.and(catch_unwind(AssertUnwindSafe(|| self.write_batch(writer))));
             }
-            let fates = place.cohort.fates.wait();
-            if place.cohort.woken.fetch_add(1, Ordering::Relaxed) + 1 == fates.len() {
+            let decisions = slot.group.decisions.wait();
+            if slot.group.woken.fetch_add(1, Ordering::Relaxed) + 1 == decisions.len() {
                 self.pass_turn();
             }
-            match &fates[place.seat] {
-                Fate::Answer(outcome) => match written {
+            match &decisions[slot.seat] {
+                Decision::Answer(outcome) => match written {
                     Ok(()) => return outcome.clone(),
                     Err(panic) => resume_unwind(panic),
                 },
-                Fate::Later(later) => place = later.clone(),
+                Decision::Later(later) => slot = later.clone(),
             }
         }
     }
 
     /// A seat for one who arrives; the turn as well where nobody writes.
-    fn enter(&self, changeset: Changeset) -> Place {
+    fn enter(&self, changeset: Changeset) -> Slot {
         let (due, thread) = (Instant::now() + self.window, thread::current().id());
         let mut queue = self.lock();
         let others = queue.next.waiting.len();
-        let mut place = queue.next.join(others, due, changeset);
+        let mut slot = queue.next.join(others, due, changeset);
         if queue.last_writer == Some(thread) {
             // Of no account where the turn has been given already.
-            queue.next.leader = *place.candidate.get_or_insert(Candidate::LastWriter);
+            queue.next.leader = *slot.candidate.get_or_insert(Candidate::LastWriter);
         }
         if others + 1 == self.full {
             self.arrived.notify_one();
         }
         if !std::mem::replace(&mut queue.writing, true) {
-            let _ = place.cohort.turns[Candidate::First as usize].set(());
+            let _ = slot.group.turns[Candidate::First as usize].set(());
         }
-        place
+        slot
     }
 
-    /// The cohort, when it has company or has waited long enough for it. Those that arrive later form the next one.
+    /// The group, when it has company or has waited long enough for it. Those that arrive later form the next one.
     fn gather(&self) -> Forming {
         let mut queue = self.lock();
         while queue.next.waiting.len() < self.full
@@ -184,25 +184,25 @@ impl Committer {
         std::mem::replace(&mut queue.next, Forming { waiting, ..Forming::default() })
     }
 
-    /// Gives the turn to the next cohort; where nobody waits, to whoever comes first.
+    /// Gives the turn to the next group; where nobody waits, to whoever comes first.
     fn pass_turn(&self) {
         let mut queue = self.lock();
         queue.writing = !queue.next.waiting.is_empty();
         if queue.writing {
-            let (next, leader) = (Arc::clone(&queue.next.cohort), queue.next.leader);
+            let (next, leader) = (Arc::clone(&queue.next.group), queue.next.leader);
             drop(queue);
             let _ = next.turns[leader as usize].set(());
         }
     }
 
-    /// Writes those of the cohort that may share a block; the others go on waiting.
+    /// Writes those of the group that may share a block; the others go on waiting.
     fn write_batch(&self, writer: &dyn BlockWriter) {
-        let Forming { cohort, waiting, .. } = self.gather();
-        let mut end = End { cohort, fates: vec![lost(); waiting.len()] };
+        let Forming { group, waiting, .. } = self.gather();
+        let mut end = End { group, decisions: vec![lost(); waiting.len()] };
         let changesets: Vec<&Changeset> = waiting.iter().map(|waiting| &waiting.changeset).collect();
         let chosen = match writer.choose(&changesets) {
             Ok(chosen) => chosen,
-            Err(error) => return end.fates.fill(Fate::Answer(Err(error))),
+            Err(error) => return end.decisions.fill(Decision::Answer(Err(error))),
         };
         let (mut chosen, mut left) = (chosen.into_iter().peekable(), Vec::new());
         let (mut seats, mut batch) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
@@ -216,10 +216,10 @@ impl Committer {
         }
         // Before those that came later, and due at once: they have waited for company already.
         for Waiting { seat, changeset, .. } in left.into_iter().rev() {
-            end.fates[seat] = Fate::Later(self.lock().next.join(0, Instant::now(), changeset));
+            end.decisions[seat] = Decision::Later(self.lock().next.join(0, Instant::now(), changeset));
         }
         for (seat, outcome) in seats.into_iter().zip(writer.write(batch)) {
-            end.fates[seat] = Fate::Answer(outcome);
+            end.decisions[seat] = Decision::Answer(outcome);
         }
     }
 
@@ -230,20 +230,20 @@ impl Committer {
 }
 
 /// What those learn whose writer did not come to an end.
-fn lost() -> Fate {
-    Fate::Answer(Err(ChainError::TransactionFailed(TransactionFailure::WriterLost)))
+fn lost() -> Decision {
+    Decision::Answer(Err(ChainError::TransactionFailed(TransactionFailure::WriterLost)))
 }
 
-/// The end of a cohort: told when dropped, even where the writer panicked.
+/// The end of a group: told when dropped, even where the writer panicked.
 struct End {
-    cohort: Arc<Cohort>,
-    fates: Vec<Fate>,
+    group: Arc<CommitGroup>,
+    decisions: Vec<Decision>,
 }
 
 impl Drop for End {
     fn drop(&mut self) {
-        let _ = self.cohort.fates.set(std::mem::take(&mut self.fates));
-        self.cohort.turns.iter().for_each(|turn| _ = turn.set(()));
+        let _ = self.group.decisions.set(std::mem::take(&mut self.decisions));
+        self.group.turns.iter().for_each(|turn| _ = turn.set(()));
     }
 }
 
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_turn_does_not_pass_while_one_of_a_cohort_has_not_woken() {
+    fn the_turn_does_not_pass_until_the_whole_group_has_woken() {
         let committer = Committer::new(Duration::from_secs(3600), 2);
         let (writer, starts, go) = slow();
         go.send(true).unwrap();
@@ -325,12 +325,7 @@ mod tests {
             committer.enter(changeset("sleeps on"));
             assert_eq!((leader.join().unwrap().unwrap(), starts.recv().unwrap()), (receipt(2), 2));
             assert!(
-                committer
-                    .enter(changeset("comes again"))
-                    .cohort
-                    .turns
-                    .iter()
-                    .all(|turn| turn.get().is_none())
+                committer.enter(changeset("comes again")).group.turns.iter().all(|turn| turn.get().is_none())
             );
         });
     }
@@ -341,7 +336,7 @@ mod tests {
         let [(own, own_starts, own_go), (other, other_starts, other_go)] = [slow(), slow()];
         [&own_go, &own_go, &other_go].into_iter().for_each(|go| go.send(true).unwrap());
         committer.commit(changeset("before"), &own).unwrap();
-        committer.lock().writing = true; // as if one of that cohort had not woken
+        committer.lock().writing = true; // as if one of that group had not woken
         thread::scope(|scope| {
             let first = scope.spawn(|| committer.commit(changeset("first"), &other));
             await_waiting(&committer, 1);

@@ -14,7 +14,7 @@ use crate::apply::head::{Head, Rules};
 use crate::apply::{self, Applied, Summary, replay};
 use crate::config::Clock;
 use crate::error::{ChainError, TransactionFailure};
-use crate::ledger::background_worker::Assistant;
+use crate::ledger::background_worker::BackgroundWorker;
 use crate::ledger::group_commit::{BlockWriter, Outcome};
 use crate::ledger::store::TensorStore;
 use crate::model::block::{Block, BlockHeader, CommitReceipt, Stamp, Tip};
@@ -29,22 +29,22 @@ use crate::storage::error::StoreError;
 use crate::storage::log::BlockLog;
 use crate::storage::state_tree::{StateProof, StateTree};
 use crate::storage::tables::history;
-use crate::storage::tables::position::Place;
+use crate::storage::tables::position::OpPosition;
 use crate::storage::tables::state::Value;
 use crate::storage::tables::value_cache::ValueCache;
 
-/// Changesets of a block from which on its tree takes longer than waking the assistant.
-const ASSISTED_FROM: usize = 32;
+/// Changesets of a block from which on its tree takes longer than waking the background worker.
+const BACKGROUND_FROM: usize = 32;
 
 /// A chain with at least its genesis block.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     store: Arc<TensorStore>,
     rules: Arc<Rules>,
-    assistant: Assistant,
+    worker: BackgroundWorker,
     limits: BatchLimits,
     clock: Arc<dyn Clock>,
-    /// What the next block is judged against. Held by whoever judges and writes it.
+    /// What the next block is validated against. Held by whoever validates and writes it.
     head: Mutex<Head>,
     /// Held by whoever waits for `head`, so that one who writes block after block cannot take it back before them.
     next_in_line: Mutex<()>,
@@ -67,7 +67,7 @@ impl Ledger {
         Self {
             store,
             rules: Arc::new(rules),
-            assistant: Assistant::default(),
+            worker: BackgroundWorker::default(),
             limits,
             clock,
             head: Mutex::new(head),
@@ -163,15 +163,15 @@ impl Ledger {
     /// The block that a batch would become, without writing it.
     pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
         let mut head = self.writable_head()?;
-        let judged = apply::judge(&self.rules, &head, self.store.state()?, batch)?;
-        if let Some((_, rejection)) = judged.first_rejection() {
+        let validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;
+        if let Some((_, rejection)) = validated.first_rejection() {
             return Err(rejection.clone().into());
         }
-        let summary = self.summarize(&head, &judged.accepted)?;
+        let summary = self.summarize(&head, &validated.accepted)?;
         // The head keeps its tree: the block is linked on another, read from the index.
         self.store.save_tree(&mut head)?;
         let tree = self.store.tree(head.tip)?;
-        let linked = apply::link(&self.rules, &head, self.store.index(), judged, |_| summary(), tree)?;
+        let linked = apply::link(&self.rules, &head, self.store.index(), validated, |_| summary(), tree)?;
         drop(head);
         // What nobody would append is not handed out either.
         let block = linked.block;
@@ -181,21 +181,21 @@ impl Ledger {
         Ok(block)
     }
 
-    /// Judges a batch and writes the block of those that stand; no block where none does.
+    /// Validates a batch and writes the block of those that stand; no block where none does.
     fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
         let mut head = self.writable_head()?;
-        let mut judged = apply::judge(&self.rules, &head, self.store.state()?, batch)?;
-        let verdicts = std::mem::take(&mut judged.verdicts);
-        if judged.accepted.is_empty() {
+        let mut validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;
+        let verdicts = std::mem::take(&mut validated.verdicts);
+        if validated.accepted.is_empty() {
             return Ok(verdicts
                 .into_iter()
                 .filter_map(Result::err)
                 .map(|rejection| Err(rejection.into()))
                 .collect());
         }
-        let summary = self.summarize(&head, &judged.accepted)?;
+        let summary = self.summarize(&head, &validated.accepted)?;
         let tree = self.store.take_tree(&mut head)?;
-        let applied = apply::link(&self.rules, &head, self.store.index(), judged, |_| summary(), tree)?;
+        let applied = apply::link(&self.rules, &head, self.store.index(), validated, |_| summary(), tree)?;
         // Where that fails no verdict counts: those against one of the batch may be for the sake of another.
         let receipt = self.write_block(&mut head, applied)?;
         let answer = |verdict: Result<(), Rejection>| verdict.map(|()| receipt).map_err(Into::into);
@@ -214,8 +214,8 @@ impl Ledger {
         let summary = Arc::new(LazyLock::new(move || {
             Summary::of(&rules, Stamp::sign(&identity, rules.params.chain_id, timestamp_ms, &own), &own)
         }));
-        if changesets.len() >= ASSISTED_FROM {
-            self.assistant.offer(&summary);
+        if changesets.len() >= BACKGROUND_FROM {
+            self.worker.offer(&summary);
         }
         Ok(move || Result::clone(&summary))
     }
@@ -254,7 +254,7 @@ impl Ledger {
     }
 
     /// The operation at a place that the history index names.
-    pub(crate) fn operation(&self, place: Place) -> Result<Transaction, ChainError> {
+    pub(crate) fn operation(&self, place: OpPosition) -> Result<Transaction, ChainError> {
         let misplaced = || StoreError::Misplaced { height: place.height };
         self.operations(place.height, &[place])?.pop().ok_or_else(|| misplaced().into())
     }
@@ -263,7 +263,7 @@ impl Ledger {
     pub(crate) fn operations(
         &self,
         height: Height,
-        places: &[Place],
+        places: &[OpPosition],
     ) -> Result<Vec<Transaction>, ChainError> {
         let misplaced = || StoreError::Misplaced { height };
         let block = self.store.block(height)?.ok_or_else(misplaced)?;
@@ -294,7 +294,7 @@ impl Ledger {
 
 impl BlockWriter for Ledger {
     fn choose(&self, waiting: &[&Changeset]) -> Result<Vec<usize>, ChainError> {
-        Ok(batch::choose(waiting, self.limits, &self.rules.delta_judge)?)
+        Ok(batch::choose(waiting, self.limits, &self.rules.conflict_detector)?)
     }
 
     fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {

@@ -18,7 +18,7 @@ pub enum Rejection {
         /// The block that holds the other commit.
         with: Height,
     },
-    /// It began too long ago to be judged.
+    /// It began too long ago to be validated.
     #[error("transaction began at height {begin}, more than {BEGIN_WINDOW} blocks below the tip {tip}")]
     BeginTooOld {
         /// Where it began.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use tensor_kernels::{DeltaSum, Metric};
 
-use crate::apply::active_codebook::{self, CODEBOOK_KEY, Vocabulary};
+use crate::apply::active_codebook::{self, ActiveCodebook, CODEBOOK_KEY};
 use crate::chain::TensorChain;
 use crate::codebook::GlobalCodebook;
 use crate::error::ChainError;
@@ -55,10 +55,10 @@ impl TensorChain {
         let (mut epochs, mut next) = (BTreeMap::new(), Some(Height::GENESIS));
         while let Some(from) = next {
             let page = self.history_page(CODEBOOK_KEY, from)?;
-            let read = |transaction| Vocabulary::of(&active_codebook::read(transaction)?.ok()?).ok();
-            let vocabularies = page.changes.iter().filter_map(|(_, transaction)| read(transaction));
-            let vocabularies = vocabularies.map(|vocabulary| (vocabulary.epoch(), vocabulary));
-            epochs.extend(vocabularies.filter(|(epoch, _)| wanted.contains(epoch)));
+            let read = |transaction| ActiveCodebook::of(&active_codebook::read(transaction)?.ok()?).ok();
+            let books = page.changes.iter().filter_map(|(_, transaction)| read(transaction));
+            let books = books.map(|book| (book.epoch(), book));
+            epochs.extend(books.filter(|(epoch, _)| wanted.contains(epoch)));
             next = page.next;
         }
         self.drift_by(start, end, |block| {
@@ -77,10 +77,10 @@ impl TensorChain {
         start: Height,
         end: Height,
     ) -> Result<Drift, ChainError> {
-        let vocabulary = Vocabulary::of(codebook)?;
+        let book = ActiveCodebook::of(codebook)?;
         let kernels = self.kernels()?;
         self.drift_by(start, end, |block| {
-            Ok(vocabulary.quantize(kernels, &block.header.delta)?.map(|code| (&vocabulary, code)))
+            Ok(book.quantize(kernels, &block.header.delta)?.map(|code| (&book, code)))
         })
     }
 
@@ -88,7 +88,7 @@ impl TensorChain {
         &self,
         start: Height,
         end: Height,
-        code: impl Fn(&Block) -> Result<Option<(&'v Vocabulary, u16)>, ChainError>,
+        code: impl Fn(&Block) -> Result<Option<(&'v ActiveCodebook, u16)>, ChainError>,
     ) -> Result<Drift, ChainError> {
         let tip = self.ledger()?.tip().height;
         if let Some(above) = [start, end].into_iter().find(|height| *height > tip) {
@@ -97,8 +97,8 @@ impl TensorChain {
         let mut blocks = Vec::new();
         for height in (start.0..=end.0).map(Height) {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-            if let Some((vocabulary, code)) = code(&block)? {
-                let error = vocabulary.error(code, &block.header.delta);
+            if let Some((book, code)) = code(&block)? {
+                let error = book.error(code, &block.header.delta);
                 blocks.extend(error.map(|error| BlockDrift { height, error }));
             }
         }
@@ -126,7 +126,7 @@ impl Drift {
     }
 }
 
-impl Vocabulary {
+impl ActiveCodebook {
     /// What a code misses of a delta, relative to the length of the delta; `None` for a zero delta or an unknown
     /// code.
     #[expect(clippy::cast_precision_loss, reason = "rounds once, the same on every machine")]

@@ -44,7 +44,8 @@ impl TensorChain {
             let block = block?;
             Ok(((block.header.height, block.hash()), block.header.delta.to_sparse()?))
         });
-        let found = nearest(self.ledger()?.rules().delta_judge.kernels(), self.dense_query(query)?, rows, k)?;
+        let found =
+            nearest(self.ledger()?.rules().conflict_detector.kernels(), self.dense_query(query)?, rows, k)?;
         Ok(found.into_iter().map(|((height, hash), score)| SimilarBlock { height, hash, score }).collect())
     }
 
@@ -67,7 +68,7 @@ impl TensorChain {
                 })
                 .collect(),
         });
-        let found = nearest(rules.delta_judge.kernels(), self.dense_query(query)?, rows, k)?;
+        let found = nearest(rules.conflict_detector.kernels(), self.dense_query(query)?, rows, k)?;
         let similar = |((height, position), score)| SimilarTransaction { height, position, score };
         Ok(found.into_iter().map(similar).collect())
     }

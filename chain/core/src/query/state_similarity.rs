@@ -6,7 +6,7 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::Height;
 
-/// Supplied deltas that are looked back on: no block is judged meanwhile.
+/// Supplied deltas that are looked back on: no block is validated meanwhile.
 const LATEST: usize = 1_024;
 
 impl TensorChain {
@@ -20,8 +20,8 @@ impl TensorChain {
         let dim = ledger.embedding_dim();
         let (there, here) = {
             let head = ledger.lock_head();
-            let portions = head.recent.since(Height::GENESIS).rev();
-            let latest = portions.flat_map(|portion| portion.deltas.iter().rev()).take(LATEST);
+            let slices = head.recent.since(Height::GENESIS).rev();
+            let latest = slices.flat_map(|slice| slice.deltas.iter().rev()).take(LATEST);
             let latest: Vec<_> = latest.collect();
             let up_to = |height| latest.iter().filter(move |(at, _)| *at <= height).map(|(_, delta)| delta);
             (DeltaSum::of(dim, up_to(height))?, DeltaSum::of(dim, up_to(head.tip.height))?)

@@ -22,7 +22,7 @@ pub(super) fn applied_op(position: LogPosition) -> IndexOp {
     IndexOp::put(Space::Meta, APPLIED.to_vec(), position.to_bytes())
 }
 
-/// Judges the writes of a batch, writes the block of those that stand, and remembers what each client is answered.
+/// Validates the writes of a batch, writes the block of those that stand, and remembers what each client is answered.
 /// Block, state, memory and position reach the index together.
 pub(super) fn apply_batch(
     ledger: &Ledger,
@@ -39,20 +39,20 @@ pub(super) fn apply_batch(
     let Admitted { fresh, mut outcomes, repeats } = admit(ledger, batch, &mut sessions)?;
 
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
-    let mut judged = apply::judge(rules, &head, store.state()?, changesets)?;
-    let verdicts = std::mem::take(&mut judged.verdicts);
-    let mut stands = vec![false; batch.writes().len()];
-    fresh.iter().zip(&verdicts).for_each(|((row, _), verdict)| stands[*row] = verdict.is_ok());
+    let mut validated = apply::validate(rules, &head, store.state()?, changesets)?;
+    let verdicts = std::mem::take(&mut validated.verdicts);
+    let mut is_accepted = vec![false; batch.writes().len()];
+    fresh.iter().zip(&verdicts).for_each(|((row, _), verdict)| is_accepted[*row] = verdict.is_ok());
     let (mut ops, mut written) = (Vec::new(), None);
-    if !judged.accepted.is_empty() {
-        judged.omitted = (0..) // of at most 1,000 writes
+    if !validated.accepted.is_empty() {
+        validated.omitted = (0..) // of at most 1,000 writes
             .zip(batch.writes())
-            .filter(|(row, _)| !stands[*row as usize])
+            .filter(|(row, _)| !is_accepted[*row as usize])
             .map(|(position, write)| Omitted { position, digest: write.changeset.digest() })
             .collect();
         let tree = store.take_tree(&mut head)?;
         let summary = |accepted: &_| Summary::of(rules, stamp.clone(), accepted);
-        let applied = apply::link(rules, &head, store.index(), judged, summary, tree)?;
+        let applied = apply::link(rules, &head, store.index(), validated, summary, tree)?;
         let Applied { block, bytes, ops: effects, tree } = applied;
         ops = effects;
         let tip = Tip::of(&block);
@@ -89,9 +89,9 @@ pub(super) fn apply_batch(
     Ok(outcomes.into_iter().flatten().collect())
 }
 
-/// What is to be judged, and what is answered without. Every row of the batch is in one of the three.
+/// What is to be validated, and what is answered without. Every row of the batch is in one of the three.
 struct Admitted<'b> {
-    /// Rows to be judged, ascending.
+    /// Rows to be validated, ascending.
     fresh: Vec<(usize, &'b Write)>,
     /// By row.
     outcomes: Vec<Option<WriteOutcome>>,

@@ -38,7 +38,7 @@ pub struct Write {
     pub session: Option<SessionRequest>,
 }
 
-/// Writes in the order they are to be judged, signed by the leader that proposed them. Fields are private: a batch
+/// Writes in the order they are to be validated, signed by the leader that proposed them. Fields are private: a batch
 /// that exists fits a block.
 #[derive(Debug, Clone)]
 pub struct ReplicatedBatch {

@@ -169,16 +169,16 @@ impl Decode for Epoch {
 }
 
 /// A vote and whose it is: found once, when it was counted.
-struct Counted(NodeId, CheckpointVote);
+struct CountedVote(NodeId, CheckpointVote);
 
-impl Encode for Counted {
+impl Encode for CountedVote {
     fn encode(&self, writer: &mut Writer) {
         self.0.encode(writer);
         self.1.encode(writer);
     }
 }
 
-impl Decode for Counted {
+impl Decode for CountedVote {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self(NodeId::decode(reader)?, CheckpointVote::decode(reader)?))
     }
@@ -192,7 +192,7 @@ impl Encode for Finality {
         }
         encode_list(&self.epochs, writer);
         let votes = self.votes.values().flatten();
-        let votes: Vec<_> = votes.map(|(voter, vote)| Counted(*voter, vote.clone())).collect();
+        let votes: Vec<_> = votes.map(|(voter, vote)| CountedVote(*voter, vote.clone())).collect();
         encode_list(&votes, writer);
     }
 }
@@ -204,15 +204,15 @@ impl Decode for Finality {
             false => None,
         };
         let epochs = decode_list::<Epoch>(reader)?;
-        let counted = decode_list::<Counted>(reader)?;
-        let place = |Counted(voter, vote): &Counted| (vote.checkpoint().height, *voter);
+        let counted = decode_list::<CountedVote>(reader)?;
+        let place = |CountedVote(voter, vote): &CountedVote| (vote.checkpoint().height, *voter);
         let ordered = epochs.is_sorted_by(|a, b| a.number < b.number)
             && counted.is_sorted_by(|a, b| place(a) < place(b));
         if !ordered {
             return Err(DecodeError::Invalid { what: "record of finality" });
         }
         let mut votes = BTreeMap::<_, BTreeMap<_, _>>::new();
-        for Counted(voter, vote) in counted {
+        for CountedVote(voter, vote) in counted {
             votes.entry(vote.checkpoint().height).or_default().insert(voter, vote);
         }
         Ok(Self { finalized, epochs, votes })

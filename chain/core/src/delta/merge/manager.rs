@@ -1,5 +1,5 @@
 //! Semantic conflict detection: how concurrent deltas stand to each other. For callers who compare and merge deltas
-//! themselves: nothing here is Raft, and commits ask `delta_judge.rs`.
+//! themselves: nothing here is Raft, and commits ask `conflict_detector.rs`.
 //!
 //! Every class comes from the kernels, which decide the nine rules of [`ConflictClass`] exactly; nothing
 //! here compares a float against a threshold. Cosines and overlaps in results are for people to read.

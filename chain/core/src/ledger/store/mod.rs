@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
 
-use crate::apply::active_codebook::{self, Vocabulary};
+use crate::apply::active_codebook::{self, ActiveCodebook};
 use crate::apply::head::Head;
 use crate::apply::recent_deltas::RecentDeltas;
 use crate::error::ChainError;
@@ -57,7 +57,7 @@ enum Source {
     /// From a cluster's log, which goes on from where the index stands.
     Cluster,
     /// From a cluster whose node is not at work: the store is only read.
-    RestingNode,
+    StoppedNode,
 }
 
 impl TensorStore {
@@ -335,7 +335,7 @@ pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, C
     }
     let codebook = active_codebook::stored_codebook(store.state()?)?
         .as_ref()
-        .map(Vocabulary::of)
+        .map(ActiveCodebook::of)
         .transpose()?
         .map(Arc::new);
     Ok(Some((Head { tip, recent, codebook, tree: None }, next)))

@@ -77,7 +77,7 @@ impl TensorStore {
         let source = match (dir.replicated_path().exists(), is_led) {
             (false, _) => Source::Commits,
             (true, true) => Source::Cluster,
-            (true, false) => Source::RestingNode,
+            (true, false) => Source::StoppedNode,
         };
         if source == Source::Commits {
             // A cluster's log may have lost blocks that were not synced: the replicated log leads to them again.
@@ -87,7 +87,7 @@ impl TensorStore {
         let identity = OnceLock::from(Arc::new(identity));
         let dir = Some(dir);
         let store = Self { identity, log, torn_tail, index, source, divergence: OnceLock::new(), dir };
-        if source != Source::RestingNode || store.is_indexed() {
+        if source != Source::StoppedNode || store.is_indexed() {
             return Ok(store);
         }
         // The node will go on from where its index stands. What is read here is an index of its own.

@@ -28,7 +28,7 @@ impl TensorStore {
 
     /// Brings the tree in the index up to a head, unless the store is only read.
     pub(crate) fn save_tree(&self, head: &mut Head) -> Result<(), StoreError> {
-        if self.source == Source::RestingNode {
+        if self.source == Source::StoppedNode {
             return Ok(());
         }
         let mut tree = self.take_tree(head)?;

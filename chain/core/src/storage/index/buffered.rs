@@ -11,18 +11,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::write_buffer::Lot;
+use super::write_buffer::WriteBuffer;
 use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Lookup, Space, Visit, bounds};
 
 /// How old changes are that the next write hands on, however few: after a crash, the index shows that a log has lost blocks
 /// only as far as it knows them.
-const LOT_AGE: Duration = Duration::from_secs(10);
+const FLUSH_AGE: Duration = Duration::from_secs(10);
 
 // The following are low in tests, so that they see changes go.
 
-/// Bytes of changes that are handed on if the courier is free: enough for a table on disk, which is the cheapest way there.
-const LOT_BYTES: usize = if cfg!(test) { 32 } else { 32 << 20 };
-/// Bytes of changes from which on their writer waits for the courier.
+/// Bytes of changes that are handed on if the flush thread is free: enough for a table on disk, which is the cheapest way there.
+const FLUSH_BYTES: usize = if cfg!(test) { 32 } else { 32 << 20 };
+/// Bytes of changes from which on their writer waits for the flush thread.
 const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
 /// Changes of one write, such as a state tree that is saved, that take so long to collect that readers are not to wait.
 const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
@@ -33,35 +33,35 @@ pub(crate) struct BufferedIndex<I: Index + 'static> {
     below: Arc<I>,
     /// Not held while the index below writes them: who reads or writes meanwhile does not wait for the disk.
     pending: RwLock<Pending>,
-    /// Whether the courier has the older changes. Held by whoever hands changes on; taken before `pending`.
-    on_their_way: Mutex<bool>,
-    courier: Option<Courier>,
-    /// See [`LOT_AGE`].
-    lot_age: Duration,
+    /// Whether the flush thread has the older changes. Held by whoever hands changes on; taken before `pending`.
+    in_flight: Mutex<bool>,
+    flush_thread: Option<FlushThread>,
+    /// See [`FLUSH_AGE`].
+    flush_age: Duration,
 }
 
 /// Changes that the index below need not have yet, the newest first.
 #[derive(Debug, Default)]
 struct Pending {
-    newest: Lot,
+    newest: WriteBuffer,
     /// When the first of them was made.
     since: Option<Instant>,
-    older: Arc<Lot>,
+    older: Arc<WriteBuffer>,
 }
 
-/// A thread that hands changes on, one lot after the other. One for all of them: what each of many threads allocates in
+/// A thread that hands changes on, one buffer after the other. One for all of them: what each of many threads allocates in
 /// the index below would stay with the allocator's arena for that thread.
 #[derive(Debug)]
-struct Courier {
-    lots: Sender<Arc<Lot>>,
+struct FlushThread {
+    buffers: Sender<Arc<WriteBuffer>>,
     results: Mutex<Receiver<Result<(), IndexError>>>,
     thread: JoinHandle<()>,
 }
 
-impl Courier {
+impl FlushThread {
     /// `None` where no thread can be had.
     fn start(below: Arc<impl Index + 'static>) -> Option<Self> {
-        let (lots, waiting) = mpsc::channel::<Arc<Lot>>();
+        let (buffers, waiting) = mpsc::channel::<Arc<WriteBuffer>>();
         let (done, results) = mpsc::channel();
         let work = move || {
             for changes in waiting {
@@ -73,17 +73,17 @@ impl Courier {
             }
         };
         let thread = thread::Builder::new().name("index".to_owned()).spawn(work).ok()?;
-        Some(Self { lots, results: Mutex::new(results), thread })
+        Some(Self { buffers, results: Mutex::new(results), thread })
     }
 
-    /// What became of the lot before; `None` where the thread has panicked.
+    /// What became of the buffer before; `None` where the thread has panicked.
     fn result(&self) -> Option<Result<(), IndexError>> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).recv().ok()
     }
 
     /// Returns when the thread is gone, and with it its share of the index below.
     fn end(self) {
-        drop(self.lots);
+        drop(self.buffers);
         // Whether it has panicked says nothing any more.
         drop(self.thread.join());
     }
@@ -91,13 +91,13 @@ impl Courier {
 
 impl Pending {
     /// Whether the newest changes are to be handed on. The older ones are shared for as long as somebody writes them.
-    fn is_due(&self, lot_age: Duration) -> bool {
-        let is_courier_free = Arc::strong_count(&self.older) == 1;
+    fn is_due(&self, flush_age: Duration) -> bool {
+        let is_flush_thread_idle = Arc::strong_count(&self.older) == 1;
         // The state tree is saved when enough has happened that would have to be done again after a crash.
-        let is_worth_it = self.newest.bytes() >= LOT_BYTES
+        let is_worth_it = self.newest.bytes() >= FLUSH_BYTES
             || self.newest.touches(Space::Tree)
-            || self.since.is_some_and(|since| since.elapsed() >= lot_age);
-        is_courier_free && is_worth_it || self.newest.bytes() >= MOST_BYTES
+            || self.since.is_some_and(|since| since.elapsed() >= flush_age);
+        is_flush_thread_idle && is_worth_it || self.newest.bytes() >= MOST_BYTES
     }
 
     /// What has become of a key; `None` where only the index below knows.
@@ -116,14 +116,14 @@ impl<I: Index + 'static> BufferedIndex<I> {
     /// Collects the writes to an index.
     pub(crate) fn new(below: I) -> Self {
         let mut index = Self::deterministic(below);
-        (index.courier, index.lot_age) = (Courier::start(Arc::clone(&index.below)), LOT_AGE);
+        (index.flush_thread, index.flush_age) = (FlushThread::start(Arc::clone(&index.below)), FLUSH_AGE);
         index
     }
 
     /// One in which the writes alone decide when the index below gets what: their writer hands them on, and they never age.
     pub(crate) fn deterministic(below: I) -> Self {
-        let (below, pending, on_their_way) = (Arc::new(below), RwLock::default(), Mutex::default());
-        Self { below, pending, on_their_way, courier: None, lot_age: Duration::MAX }
+        let (below, pending, in_flight) = (Arc::new(below), RwLock::default(), Mutex::default());
+        Self { below, pending, in_flight, flush_thread: None, flush_age: Duration::MAX }
     }
 
     // Nothing that can panic runs under the write lock, so a poisoned lock says nothing about the maps.
@@ -136,14 +136,14 @@ impl<I: Index + 'static> BufferedIndex<I> {
         self.pending.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn handing_on(&self) -> MutexGuard<'_, bool> {
-        self.on_their_way.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_flush(&self) -> MutexGuard<'_, bool> {
+        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns when the index below has the older changes. Where that fails they stay, and are handed on again.
-    fn settle(&self, on_their_way: &mut bool) -> Result<(), IndexError> {
-        let were = std::mem::take(on_their_way);
-        match self.courier.as_ref().filter(|_| were).and_then(Courier::result) {
+    fn settle(&self, in_flight: &mut bool) -> Result<(), IndexError> {
+        let were = std::mem::take(in_flight);
+        match self.flush_thread.as_ref().filter(|_| were).and_then(FlushThread::result) {
             Some(written) => written?,
             None => {
                 let older = Arc::clone(&self.read().older);
@@ -166,17 +166,18 @@ impl<I: Index + 'static> BufferedIndex<I> {
 
     /// Returns when the index below has everything that was written before.
     fn settle_all(&self) -> Result<(), IndexError> {
-        let mut on_their_way = self.handing_on();
-        self.settle(&mut on_their_way)?;
+        let mut in_flight = self.lock_flush();
+        self.settle(&mut in_flight)?;
         self.turn_over();
-        self.settle(&mut on_their_way)
+        self.settle(&mut in_flight)
     }
 
-    /// Gives the courier the older changes.
-    fn send(&self, on_their_way: &mut bool) -> Result<(), IndexError> {
-        let lot = Arc::clone(&self.read().older);
-        *on_their_way = self.courier.as_ref().is_some_and(|courier| courier.lots.send(lot).is_ok());
-        if *on_their_way { Ok(()) } else { self.settle(on_their_way) }
+    /// Gives the flush thread the older changes.
+    fn send(&self, in_flight: &mut bool) -> Result<(), IndexError> {
+        let buffer = Arc::clone(&self.read().older);
+        *in_flight =
+            self.flush_thread.as_ref().is_some_and(|flush_thread| flush_thread.buffers.send(buffer).is_ok());
+        if *in_flight { Ok(()) } else { self.settle(in_flight) }
     }
 }
 
@@ -232,28 +233,28 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
     fn write(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
         let mut pending;
         if ops.len() >= MANY_CHANGES {
-            let lot = Lot::of(ops);
+            let buffer = WriteBuffer::of(ops);
             pending = self.modify();
-            pending.newest.append(lot);
+            pending.newest.append(buffer);
         } else {
             pending = self.modify();
             ops.iter().for_each(|op| pending.newest.add(op));
         }
         pending.since.get_or_insert_with(Instant::now);
-        if !pending.is_due(self.lot_age) {
+        if !pending.is_due(self.flush_age) {
             return Ok(());
         }
         drop(pending);
-        let mut on_their_way = self.handing_on();
-        self.settle(&mut on_their_way)?;
+        let mut in_flight = self.lock_flush();
+        self.settle(&mut in_flight)?;
         self.turn_over();
-        self.send(&mut on_their_way)
+        self.send(&mut in_flight)
     }
 
     fn clear(&self) -> Result<(), IndexError> {
-        let mut on_their_way = self.handing_on();
+        let mut in_flight = self.lock_flush();
         // Whether or not that goes well, nothing comes after the index below has been cleared.
-        drop(self.settle(&mut on_their_way));
+        drop(self.settle(&mut in_flight));
         let mut pending = self.modify();
         *pending = Pending::default();
         self.below.clear()
@@ -290,7 +291,7 @@ impl<I: Index + 'static> Drop for BufferedIndex<I> {
         if let Err(error) = self.settle_all() {
             tracing::warn!(%error, "the index lags behind the block log and will be brought up to date");
         }
-        self.courier.take().into_iter().for_each(Courier::end);
+        self.flush_thread.take().into_iter().for_each(FlushThread::end);
     }
 }
 
@@ -411,7 +412,7 @@ mod tests {
         for _ in 0..2 {
             index.write(vec![put(b"a", 1)]).unwrap();
             assert!(index.read().newest.touches(SPACE));
-            *index.modify().since.as_mut().unwrap() -= LOT_AGE;
+            *index.modify().since.as_mut().unwrap() -= FLUSH_AGE;
             index.write(vec![put(b"b", 1)]).unwrap();
             assert_eq!(index.read().newest.bytes(), 0);
             index.flush().unwrap();
@@ -423,10 +424,10 @@ mod tests {
         let probe = Arc::new(IndexProbe::default());
         let index = BufferedIndex::deterministic(Arc::clone(&probe));
         index.write(vec![put(b"a", 1)]).unwrap();
-        *index.modify().since.as_mut().unwrap() -= LOT_AGE;
+        *index.modify().since.as_mut().unwrap() -= FLUSH_AGE;
         index.write(vec![put(b"b", 1)]).unwrap();
         assert_eq!(last_key(&probe), None);
-        index.write(vec![put(b"c", LOT_BYTES)]).unwrap();
+        index.write(vec![put(b"c", FLUSH_BYTES)]).unwrap();
         assert_eq!(last_key(&probe), Some(b"c".to_vec()));
     }
 

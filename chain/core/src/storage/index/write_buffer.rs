@@ -1,6 +1,6 @@
-//! A lot: the changes of many blocks, collected until they are handed on.
+//! A buffer: the changes of many blocks, collected until they are handed on.
 //!
-//! Keys and values lie one after the other in one buffer a space. A change costs a copy and no allocation, and a lot that
+//! Keys and values lie one after the other in one buffer a space. A change costs a copy and no allocation, and a buffer that
 //! has been handed on is freed at once.
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ const ORDERED_AT_ONCE: usize = if cfg!(test) { 2 } else { 8_192 };
 
 /// The last change of each key of each space.
 #[derive(Debug, Default)]
-pub(super) struct Lot {
+pub(super) struct WriteBuffer {
     spaces: [OfSpace; Space::ALL.len()],
 }
 
@@ -43,23 +43,23 @@ struct Row {
     value: Option<Range<usize>>,
 }
 
-impl Lot {
+impl WriteBuffer {
     /// Of these changes. Room is made once: they may be a hundred megabytes.
     pub(super) fn of(ops: Vec<IndexOp>) -> Self {
-        let mut lot = Self::default();
+        let mut buffer = Self::default();
         let mut room = [(0, 0); Space::ALL.len()];
         for IndexOp { space, key, value } in &ops {
             let (rows, bytes) = &mut room[*space as usize];
             *rows += 1;
             *bytes += key.len() + value.as_ref().map_or(0, Vec::len);
         }
-        for (space, (rows, bytes)) in lot.spaces.iter_mut().zip(room) {
+        for (space, (rows, bytes)) in buffer.spaces.iter_mut().zip(room) {
             space.bytes = Vec::with_capacity(bytes);
             space.rows = Vec::with_capacity(rows);
             space.by_hash = HashTable::with_capacity(rows);
         }
-        ops.into_iter().for_each(|op| lot.add(&op));
-        lot
+        ops.into_iter().for_each(|op| buffer.add(&op));
+        buffer
     }
 
     /// Bytes that it takes in memory, about; 0 only where it is empty.
@@ -169,7 +169,7 @@ impl OfSpace {
         let row = self.find(hash, key).unwrap_or_else(|| {
             let (row, key) = (self.rows.len(), self.append(key));
             self.rows.push(Row { key, value: None });
-            // A lot has a few million rows at the very most.
+            // A buffer has a few million rows at the very most.
             self.by_hash.insert_unique(widened(hash), (hash, row as u32), |&(hash, _)| widened(hash));
             row
         });
@@ -203,10 +203,10 @@ mod tests {
             keys in prop::collection::vec((0..20_usize, prop::collection::vec(0..3_u8, 0..4)), 0..50),
         ) {
             let mut keys: Vec<_> = keys.into_iter().map(|(alike, end)| [vec![1; alike], end].concat()).collect();
-            let lot = Lot::of(keys.iter().map(|key| IndexOp::delete(Space::State, key.clone())).collect());
+            let buffer = WriteBuffer::of(keys.iter().map(|key| IndexOp::delete(Space::State, key.clone())).collect());
             keys.sort();
             keys.dedup();
-            prop_assert_eq!(lot.sorted().map(|(_, key, _)| key).collect::<Vec<_>>(), keys);
+            prop_assert_eq!(buffer.sorted().map(|(_, key, _)| key).collect::<Vec<_>>(), keys);
         }
     }
 }

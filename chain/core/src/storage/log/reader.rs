@@ -1,4 +1,4 @@
-//! Reads a log file from front to back and judges its end, without ever writing.
+//! Reads a log file from front to back and validates its end, without ever writing.
 //!
 //! A block is appended by one write that is synced before the next begins, so a crash can leave at most the last
 //! block incomplete. Hence the rule: a bad piece with a sound frame header anywhere behind it is corruption; a

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use crate::model::operation::is_key;
 use crate::primitives::ids::Height;
 use crate::storage::index::{Index, IndexError, IndexOp, Lookup, Space};
-use crate::storage::tables::position::Place;
+use crate::storage::tables::position::OpPosition;
 
 /// Rows of one key share this prefix, and no other key's rows do: the length comes first.
 fn prefix(key: &str) -> Vec<u8> {
@@ -24,30 +24,34 @@ fn prefix(key: &str) -> Vec<u8> {
 /// Bytes of a row after the prefix: height and position, big-endian, so that rows sort by place.
 const PLACE_BYTES: usize = 12;
 
-fn row(key: &str, place: Place) -> Vec<u8> {
+fn row(key: &str, place: OpPosition) -> Vec<u8> {
     let mut row = prefix(key);
     row.extend(place.height.0.to_be_bytes());
     row.extend(place.position.to_be_bytes());
     row
 }
 
-fn place_of(row: &[u8]) -> Option<Place> {
+fn place_of(row: &[u8]) -> Option<OpPosition> {
     let (height, position) = row.last_chunk::<PLACE_BYTES>()?.split_first_chunk()?;
     let position = u32::from_be_bytes(position.try_into().ok()?);
-    Some(Place { height: Height(u64::from_be_bytes(*height)), position })
+    Some(OpPosition { height: Height(u64::from_be_bytes(*height)), position })
 }
 
 /// Notes an operation.
-pub(crate) fn put(key: &str, place: Place) -> IndexOp {
+pub(crate) fn put(key: &str, place: OpPosition) -> IndexOp {
     IndexOp::put(Space::History, row(key, place), Vec::new())
 }
 
 /// Where the key was last written at or below a height.
-pub(crate) fn last_at(index: &dyn Lookup, key: &str, height: Height) -> Result<Option<Place>, IndexError> {
+pub(crate) fn last_at(
+    index: &dyn Lookup,
+    key: &str,
+    height: Height,
+) -> Result<Option<OpPosition>, IndexError> {
     if !is_key(key) {
         return Ok(None);
     }
-    let at_most = row(key, Place { height, position: u32::MAX });
+    let at_most = row(key, OpPosition { height, position: u32::MAX });
     let found = index.last(Space::History, &prefix(key), Some(&at_most))?;
     Ok(found.and_then(|(row, _)| place_of(&row)))
 }
@@ -58,7 +62,7 @@ pub(crate) fn last_write(index: &dyn Lookup, key: &str) -> Result<Option<Height>
 }
 
 /// All places that wrote the key, ascending.
-pub(crate) fn of_key(index: &dyn Index, key: &str) -> Result<Vec<Place>, IndexError> {
+pub(crate) fn of_key(index: &dyn Index, key: &str) -> Result<Vec<OpPosition>, IndexError> {
     of_key_from(index, key, Height::GENESIS, usize::MAX)
 }
 
@@ -68,12 +72,12 @@ pub(crate) fn of_key_from(
     key: &str,
     from: Height,
     limit: usize,
-) -> Result<Vec<Place>, IndexError> {
+) -> Result<Vec<OpPosition>, IndexError> {
     let mut places = Vec::new();
     if !is_key(key) {
         return Ok(places);
     }
-    let first = row(key, Place { height: from, position: 0 });
+    let first = row(key, OpPosition { height: from, position: 0 });
     index.scan(Space::History, &prefix(key), Some(&first), &mut |row, _| {
         if places.len() >= limit {
             return ControlFlow::Break(());
@@ -92,7 +96,7 @@ mod tests {
     #[test]
     fn rows_of_one_key_sort_by_place_and_keep_apart_from_other_keys() {
         let index = MemoryIndex::new();
-        let place = |height, position| Place { height: Height(height), position };
+        let place = |height, position| OpPosition { height: Height(height), position };
         let mine = [place(1, 0), place(255, 7), place(256, 0), place(256, 2)];
         index.write(mine.iter().rev().map(|&place| put("key", place)).collect()).unwrap();
         // Keys of which one begins with the other, and with bytes like those of a place.

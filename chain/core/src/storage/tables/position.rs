@@ -4,7 +4,7 @@ use crate::primitives::ids::Height;
 
 /// Which operation: the block's height and the ordinal of the operation among all of its block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
+pub(crate) struct OpPosition {
     pub(crate) height: Height,
     pub(crate) position: u32,
 }

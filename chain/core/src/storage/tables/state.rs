@@ -9,13 +9,13 @@ use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, Lookup, Space};
 use crate::storage::log::BlockBytes;
 use crate::storage::tables::blocks;
-use crate::storage::tables::position::Place;
+use crate::storage::tables::position::OpPosition;
 use crate::storage::tables::value_cache::ValueCache;
 
 /// A live key's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Entry {
-    pub(crate) place: Place,
+    pub(crate) place: OpPosition,
     pub(crate) value: Value,
 }
 
@@ -45,7 +45,7 @@ const MOST_BYTES_HERE: usize = 128;
 /// What the index keeps of a live key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Record {
-    place: Place,
+    place: OpPosition,
     is_vector: bool,
     value: Kept,
 }
@@ -84,7 +84,7 @@ impl Encode for Record {
 
 impl Decode for Record {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let place = Place { height: Height(reader.u64()?), position: reader.u32()? };
+        let place = OpPosition { height: Height(reader.u64()?), position: reader.u32()? };
         let is_vector = reader.bool()?;
         let value = match reader.u8()? {
             0 => Kept::Here(reader.bytes()?.to_vec()),
@@ -152,7 +152,7 @@ impl State<'_> {
 }
 
 /// What an operation leaves of a key, for the index. `end` is where the operation ends in its block's canonical bytes.
-pub(crate) fn effect(transaction: &Transaction, place: Place, end: u32) -> IndexOp {
+pub(crate) fn effect(transaction: &Transaction, place: OpPosition, end: u32) -> IndexOp {
     let key = transaction.key();
     let Some(bytes) = transaction.written() else { return delete(key) };
     // The value is the last that an operation encodes to.
@@ -215,7 +215,7 @@ mod tests {
         let index = MemoryIndex::new();
         index.write(vec![blocks::put(HEIGHT, 0)]).unwrap();
         for ((position, end), transaction) in (0..).zip(ends).zip(changeset.transactions()) {
-            index.write(vec![effect(transaction, Place { height: HEIGHT, position }, end)]).unwrap();
+            index.write(vec![effect(transaction, OpPosition { height: HEIGHT, position }, end)]).unwrap();
         }
         (writer.into_bytes(), index)
     }
@@ -253,7 +253,7 @@ mod tests {
             let (payload, index) = written(transactions.clone());
             let state = State { index: &index, blocks: &log(&payload) };
             for (transaction, position) in transactions.iter().zip(0..) {
-                let (place, value) = (Place { height: HEIGHT, position }, Value::written_by(transaction));
+                let (place, value) = (OpPosition { height: HEIGHT, position }, Value::written_by(transaction));
                 prop_assert_eq!(state.has(transaction.key()).unwrap(), value.is_some());
                 prop_assert_eq!(state.get(transaction.key()).unwrap(), value.map(|value| Entry { place, value }));
             }

@@ -5,7 +5,7 @@
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
-use crate::storage::tables::position::Place;
+use crate::storage::tables::position::OpPosition;
 
 /// Bytes of all values together.
 const MOST_BYTES: usize = 8 << 20;
@@ -13,14 +13,14 @@ const MOST_BYTES: usize = 8 << 20;
 const MOST_VALUE_BYTES: usize = 16 << 10;
 
 #[derive(Debug)]
-pub(crate) struct ValueCache(Cache<Place, Vec<u8>, Bytes>);
+pub(crate) struct ValueCache(Cache<OpPosition, Vec<u8>, Bytes>);
 
 #[derive(Clone)]
 struct Bytes;
 
-impl Weighter<Place, Vec<u8>> for Bytes {
-    fn weight(&self, _: &Place, value: &Vec<u8>) -> u64 {
-        (size_of::<(Place, Vec<u8>)>() + value.len()) as u64
+impl Weighter<OpPosition, Vec<u8>> for Bytes {
+    fn weight(&self, _: &OpPosition, value: &Vec<u8>) -> u64 {
+        (size_of::<(OpPosition, Vec<u8>)>() + value.len()) as u64
     }
 }
 
@@ -34,7 +34,7 @@ impl ValueCache {
     /// The value that was written at a place: as it was kept, or else as `read` finds it.
     pub(crate) fn get_or<E>(
         &self,
-        place: Place,
+        place: OpPosition,
         read: impl FnOnce() -> Result<Vec<u8>, E>,
     ) -> Result<Vec<u8>, E> {
         if let Some(value) = self.0.get(&place) {
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn what_was_read_is_kept_under_its_own_place_and_within_bounds() {
         let cache = ValueCache::default();
-        let at = |height, position| Place { height: Height(height), position };
+        let at = |height, position| OpPosition { height: Height(height), position };
         let read = |place, len| cache.get_or(place, || Ok::<_, ()>(vec![0; len])).unwrap().len();
         let kept = |place| cache.get_or(place, || Err(())).map_or(0, |value| value.len());
         let places = [at(1, 0), at(1, 1), at(2, 0), at(2, 1)];
