@@ -1,4 +1,4 @@
-//! How a chain is made and run.
+//! The configuration of a chain.
 
 use std::fmt::Debug;
 use std::num::NonZeroU32;
@@ -11,7 +11,7 @@ use crate::delta::encoder::DEFAULT_EMBEDDING_DIM;
 use crate::model::changeset::MAX_BLOCK_TRANSACTIONS;
 use crate::primitives::ids::{ChainId, NodeId};
 
-/// How a chain is made and run. Fields left out have their defaults.
+/// The configuration for creating and running a chain.
 ///
 /// ```
 /// use tensor_chain::{AutoMergeConfig, ChainConfig};
@@ -23,27 +23,28 @@ use crate::primitives::ids::{ChainId, NodeId};
 /// ```
 #[derive(Debug, Clone)]
 pub struct ChainConfig {
-    /// What this node is called in its logs; its identity is the key that is kept with the data.
+    /// The node's name in log messages. Its identity is the key stored with the data.
     pub node_name: String,
-    /// The node that the key must belong to. Default: any.
+    /// If set, the stored key must belong to this node. Default: not checked.
     pub node_id: Option<NodeId>,
-    /// Most operations of a block, 1 to [`MAX_BLOCK_TRANSACTIONS`]. Default 1,000.
+    /// Maximum operations per block, 1 to [`MAX_BLOCK_TRANSACTIONS`]. Default 1,000.
     pub max_txs_per_block: usize,
-    /// How commits that arrive together share a block.
+    /// Group commit settings.
     pub auto_merge: AutoMergeConfig,
-    /// Where timestamps come from. Default: the system's clock.
+    /// The source of block timestamps. Default: the system clock.
     pub clock: Arc<dyn Clock>,
-    /// Kernels to compute with. Default: the fastest of this machine.
+    /// The kernels to use. Default: the fastest on this machine.
     pub kernels: Option<Kernels>,
 
-    /// Tells a new chain from every other. Default: drawn at random. This and the fields below are written
-    /// into the genesis of a new chain; a chain that exists keeps its own.
+    /// The unique id of a new chain. Default: random. This field and those below are fixed at genesis; an existing
+    /// chain keeps its own values.
     pub chain_id: Option<ChainId>,
-    /// Components of every delta, at most 65,536. Default 128.
+    /// Dimension of deltas, at most 65,536. Default 128.
     pub embedding_dim: NonZeroU32,
-    /// |cosine| at or above which two supplied deltas conflict. Default 0.7.
+    /// Two caller-supplied deltas conflict if their |cosine similarity| is at least this. Default 0.7.
     pub conflict_threshold: Decimal,
-    /// Jaccard index of their positions at or above which two supplied deltas conflict. Default 0.5.
+    /// Two caller-supplied deltas conflict if the Jaccard index of their non-zero positions is at least this. Default
+    /// 0.5.
     pub structural_threshold: Decimal,
 }
 
@@ -66,17 +67,17 @@ impl Default for ChainConfig {
 }
 
 impl ChainConfig {
-    /// The defaults, for a node of this name.
+    /// The default configuration with the given node name.
     #[must_use]
     pub fn new(node_name: impl Into<String>) -> Self {
         Self { node_name: node_name.into(), ..Self::default() }
     }
 
-    /// The thresholds of a new chain. Those that are not configured tell apart deltas on equal keys, which
-    /// never come to be compared: the key rules decide about them first.
+    /// The conflict thresholds for a new chain. The thresholds that cannot be configured only distinguish deltas on the
+    /// same keys, which are never compared because the key conflict check comes first.
     ///
     /// # Errors
-    /// Thresholds out of order.
+    /// The thresholds are out of order.
     pub fn thresholds(&self) -> Result<Thresholds, KernelError> {
         ThresholdsBuilder {
             orthogonal: self.auto_merge.orthogonal_threshold,
@@ -88,17 +89,18 @@ impl ChainConfig {
     }
 }
 
-/// How commits that arrive together share a block. Only commits that have been asked for are ever merged.
+/// Group commit settings: how concurrent commits are batched into one block. Open transactions are never merged, only
+/// those whose commit has been requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AutoMergeConfig {
-    /// Whether they share blocks at all. Default true.
+    /// Whether commits can share a block. Default true.
     pub enabled: bool,
-    /// |cosine| below which two deltas are orthogonal; written into the genesis of a new chain. Default 0.1.
+    /// Two deltas are orthogonal if their |cosine similarity| is below this. Fixed at genesis. Default 0.1.
     pub orthogonal_threshold: Decimal,
-    /// Most commits that share a block. Default 1,000.
+    /// Maximum commits per block. Default 1,000.
     pub max_merge_batch: usize,
-    /// How long a commit waits for others to join it. Default 0: it goes at once, and those that arrive while
-    /// it is being written share the next block.
+    /// How long a commit waits for others to join its block. Default 0: it is written at once, and commits that arrive
+    /// meanwhile share the next block.
     pub merge_window_ms: u64,
 }
 
@@ -114,32 +116,32 @@ impl Default for AutoMergeConfig {
 }
 
 impl AutoMergeConfig {
-    /// Every commit has a block of its own.
+    /// Disables group commit: each commit gets its own block.
     #[must_use]
     pub fn disabled() -> Self {
         Self { enabled: false, ..Self::default() }
     }
 
-    /// With at most this many commits a block.
+    /// Sets the maximum number of commits per block.
     #[must_use]
     pub fn with_max_batch(self, max_merge_batch: usize) -> Self {
         Self { max_merge_batch, ..self }
     }
 
-    /// With a wait for others to join.
+    /// Sets how long a commit waits for others, in milliseconds.
     #[must_use]
     pub fn with_window(self, merge_window_ms: u64) -> Self {
         Self { merge_window_ms, ..self }
     }
 }
 
-/// Where timestamps come from.
+/// A source of timestamps.
 pub trait Clock: Debug + Send + Sync {
     /// Milliseconds since 1970-01-01 UTC.
     fn now_ms(&self) -> u64;
 }
 
-/// The clock of the system.
+/// The system clock.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemClock;
 

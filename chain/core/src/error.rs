@@ -1,4 +1,4 @@
-//! What a chain answers when it cannot do what was asked.
+//! The errors returned by a chain and its transactions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,20 +17,20 @@ use crate::storage::error::StoreError;
 use crate::storage::index::IndexError;
 use crate::storage::quarantine::Divergence;
 
-/// An error of [`TensorChain`](crate::TensorChain) and its workspaces. Cheap to clone: every committer of a
-/// batch that could not be written gets the same one.
+/// An error from [`TensorChain`](crate::TensorChain) or a transaction. Cheap to clone, because all commits of a failed
+/// batch receive the same error.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ChainError {
     /// The chain has no genesis block yet: call `initialize` first.
     #[error("the chain is not initialized")]
     NotInitialized,
-    /// The chain belongs to a cluster and grows by what the cluster decides.
-    #[error("the chain is replicated: it takes no writes of its own")]
+    /// The chain belongs to a cluster, so writes must go through the cluster.
+    #[error("the chain is replicated: writes must go through its cluster")]
     Replicated,
-    /// Somebody else committed first, and both cannot stand. Begin again and retry.
+    /// A conflicting transaction committed first. Begin a new transaction and retry.
     #[error("conflict with the block at height {with}: {cause}")]
     ConflictDetected {
-        /// What the two commits have in common.
+        /// The cause of the conflict.
         cause: ConflictCause,
         /// The block that holds the other commit.
         with: Height,
@@ -38,43 +38,43 @@ pub enum ChainError {
     /// The transaction cannot be committed as it is.
     #[error("transaction failed: {0}")]
     TransactionFailed(TransactionFailure),
-    /// The codebook does not know the states that the transaction leads from or to.
+    /// The transition between the transaction's embeddings failed the codebook check.
     #[error("invalid transition: {reason}")]
     InvalidTransition {
-        /// What the validator says.
+        /// The check that failed.
         reason: RejectionReason,
     },
-    /// An embedding or delta that is no valid vector, or of another dimension than the chain's.
+    /// An embedding or delta is not a valid vector, or its dimension differs from the chain's.
     #[error("invalid embedding: {0}")]
     InvalidEmbedding(#[from] EmbeddingError),
-    /// A block that does not belong at its place in the chain.
+    /// A block failed validation.
     #[error("block at height {height}: {fault}")]
     ValidationFailed {
-        /// The block's place.
+        /// Height of the block.
         height: Height,
-        /// What is wrong with it.
+        /// The check that failed.
         fault: BlockFault,
     },
-    /// A height above the tip.
+    /// The height is above the tip.
     #[error("there is no block at height {0}")]
     BlockNotFound(Height),
-    /// A log without even a genesis block.
+    /// The log has no blocks, not even genesis.
     #[error("the chain has no blocks")]
     EmptyChain,
-    /// A codebook refused what was asked of it.
+    /// A codebook operation failed.
     #[error(transparent)]
     CodebookError(#[from] CodebookError),
-    /// The data could not be read or written. After a failed commit the outcome is unknown until the chain
-    /// is opened anew; nothing further is accepted until then.
+    /// Data could not be read or written. After a failed commit, its outcome is unknown and further writes are refused
+    /// until the chain is reopened.
     #[error("storage: {0}")]
     StorageError(Arc<StoreError>),
-    /// A configured number of operations that no block may have at most.
+    /// `max_txs_per_block` is out of range.
     #[error("max_txs_per_block is {got}: expected 1 to {MAX_BLOCK_TRANSACTIONS}")]
     BlockLimit {
         /// The configured number.
         got: usize,
     },
-    /// The store holds the key of another node than the configured one.
+    /// The key in the store does not belong to the configured node.
     #[error("the store belongs to node {actual}, the configuration says {expected}")]
     NodeIdMismatch {
         /// The configured node.
@@ -82,10 +82,10 @@ pub enum ChainError {
         /// The node whose key the store holds.
         actual: NodeId,
     },
-    /// The voters of the cluster have signed another block than the one that is here. The store takes no more entries.
+    /// The cluster's voters signed a different block than this node has. The store accepts no more entries.
     #[error(transparent)]
     Diverged(#[from] Divergence),
-    /// The kernels refused their input or could not be started.
+    /// The kernels rejected their input or could not be started.
     #[error("kernels: {0}")]
     Kernel(#[from] KernelError),
 }
@@ -93,34 +93,34 @@ pub enum ChainError {
 /// Why a transaction cannot be committed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum TransactionFailure {
-    /// The workspace has been committed or rolled back already.
-    #[error("not active: the workspace is {state}")]
+    /// The transaction is already committed or rolled back.
+    #[error("the transaction is not active: it is {state}")]
     NotActive {
-        /// What it is instead.
+        /// Its current state.
         state: WorkspaceState,
     },
-    /// The workspace belongs to another chain.
-    #[error("the workspace was begun on another chain")]
+    /// The transaction belongs to a different chain.
+    #[error("the transaction belongs to a different chain")]
     OtherChain,
-    /// More operations than this node puts into a block.
-    #[error("{got} operations: this node puts at most {limit} into a block")]
+    /// The transaction has more operations than this node allows in a block.
+    #[error("{got} operations exceed this node's limit of {limit} per block")]
     TooManyOperations {
-        /// How many.
+        /// Number of operations.
         got: usize,
-        /// The limit of this node.
+        /// This node's limit.
         limit: usize,
     },
-    /// Operations that no block may hold together.
+    /// The operations exceed a limit or are invalid.
     #[error(transparent)]
     Changeset(#[from] ChangesetError),
-    /// A verdict of `apply`, other than a conflict.
+    /// The changeset was rejected for a reason other than a conflict.
     #[error(transparent)]
     Rejected(Rejection),
-    /// The chain has as many blocks as can be counted.
-    #[error("no height is left above the tip")]
+    /// The chain has reached the maximum height.
+    #[error("the chain has reached the maximum height")]
     HeightExhausted,
-    /// Writing this batch for all its committers panicked before it was done.
-    #[error("the writer of the batch was lost")]
+    /// The thread that was writing this batch panicked before it finished.
+    #[error("the thread writing this batch panicked")]
     WriterLost,
 }
 
@@ -173,17 +173,17 @@ impl From<IndexError> for ChainError {
     }
 }
 
-/// A failure that says nothing about any changeset: the index or the kernels could not answer.
+/// A failure of the index or the kernels while applying a batch. It says nothing about the validity of any changeset.
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
     /// The index, or a record in it, could not be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The kernels refused their input.
+    /// The kernels rejected their input.
     #[error(transparent)]
     Kernel(#[from] KernelError),
-    /// The chain has as many blocks as can be counted.
-    #[error("no height is left above the tip")]
+    /// The chain has reached the maximum height.
+    #[error("the chain has reached the maximum height")]
     HeightExhausted,
 }
 
@@ -193,18 +193,18 @@ impl From<IndexError> for ApplyError {
     }
 }
 
-/// Where a workspace stands.
+/// The lifecycle state of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum WorkspaceState {
-    /// Takes operations.
+    /// Open and accepting operations.
     Active,
-    /// Waits for its outcome.
+    /// The commit is in progress.
     Committing,
-    /// In a block.
+    /// Committed.
     Committed,
-    /// Discarded.
+    /// Rolled back.
     RolledBack,
-    /// Turned down.
+    /// The commit failed.
     Failed,
 }
 

@@ -1,22 +1,29 @@
-//! The embedded chain: blocks, workspaces, conflict rules, codebooks, history and proofs.
+//! An embedded, hash-chained key-value store with transactions, conflict detection, codebooks, history and proofs.
 //!
-//! Synchronous and usable inside any program: no network, no async runtime. The append-only block log is
-//! the truth; everything else is an index over it that can be rebuilt.
+//! The crate is synchronous and needs no network or async runtime. The append-only block log is the source of truth;
+//! everything else is an index that can be rebuilt from it.
 //!
-//! Begin with [`TensorChain`]. To follow one transaction through the source, read
+//! Start with [`TensorChain`]. To follow one transaction through the source, read:
 //!
-//! 1. `chain/mod.rs`: `begin`, `commit` and every question,
-//! 2. `transaction/workspace.rs`: what a client collects between the two,
-//! 3. `ledger/group_commit.rs` and `apply/batch.rs`: how commits that arrive together come to share a block,
-//! 4. `ledger/mod.rs`: the one place where blocks are written,
-//! 5. `apply/mod.rs`: which changesets stand, and what block they make,
-//! 6. `model/block.rs`: what a block says and how it is named,
-//! 7. `ledger/store/`: how it becomes durable and readable.
+//! 1. `chain/mod.rs`: `begin` and `commit`;
+//! 2. `transaction/workspace.rs`: the reads and writes of an open transaction;
+//! 3. `ledger/group_commit.rs` and `apply/batch.rs`: how concurrent commits are batched into one block;
+//! 4. `ledger/mod.rs`: the single writer of blocks;
+//! 5. `apply/mod.rs`: which changesets are accepted, and the block they produce;
+//! 6. `model/block.rs`: the contents and the hash of a block;
+//! 7. `ledger/store/`: how a block becomes durable and readable.
 //!
-//! Words: a *transaction* is what lies between `begin` and `commit`, a workspace. What it commits is a *changeset*:
-//! *operations* that are applied together or not at all. The type of one operation is called [`Transaction`], and
-//! `max_txs_per_block` counts those; a block's `tx_root` and `tx_count` are over changesets. An *auto-commit*, such as a
-//! `put`, is a changeset without a begin height. A changeset *stands* if it becomes part of the block.
+//! # Terms
+//!
+//! - An *operation* is one write to one key. Its type is [`Operation`], also named [`Transaction`].
+//!   `max_txs_per_block` counts operations.
+//! - A *transaction* runs from `begin` to `commit`. Its type is [`TransactionWorkspace`].
+//! - A *changeset* is what a transaction commits: an atomic write batch with its read set. A block's `tx_root` and
+//!   `tx_count` cover changesets. A changeset is either *accepted* into a block or *rejected*.
+//! - An *auto-commit*, such as `put`, is a changeset without a begin height. It never conflicts.
+//! - A *delta* is a vector that describes the change a changeset makes. The caller supplies it, or it is computed
+//!   from the operations.
+//! - The *tip* is the latest block.
 #![forbid(unsafe_code)]
 
 pub mod replicated;
@@ -51,24 +58,27 @@ pub use codebook::{
 pub use config::{AutoMergeConfig, ChainConfig, Clock, SystemClock};
 pub use delta::embedding::{Computed, EmbeddingError, EmbeddingState, Initial, Stage};
 pub use delta::encoder::{DEFAULT_EMBEDDING_DIM, OperationEncoder};
-pub use delta::merge::config::ConsensusConfig;
+pub use delta::merge::config::{ConflictDetectorConfig, ConsensusConfig};
 pub use delta::merge::keyed_delta::KeyedDelta;
 pub use delta::merge::manager::{
-    BatchConflict, ConflictResult, ConsensusError, ConsensusManager, MergeAction,
+    BatchConflict, ConflictDetector, ConflictResult, ConsensusError, ConsensusManager, MergeAction,
 };
 pub use delta::merge::{MergeRejection, MergeResult, RejectedPair};
 pub use error::{ApplyError, ChainError, TransactionFailure, WorkspaceState};
 pub use ledger::store::TensorStore;
 pub use model::block::{
-    BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, Stamp, Tip, ValidatorSignature,
+    BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, ProposerSignature, RejectedDigest, Stamp, Tip,
+    ValidatorSignature,
 };
 pub use model::block_check::BlockFault;
 pub use model::changeset::{
     BEGIN_WINDOW, Changeset, ChangesetError, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS,
 };
 pub use model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
-pub use model::operation::{MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Transaction, TransactionError};
-pub use model::rejection::{CodebookFault, ConflictCause, MAX_TOLD_BYTES, Rejection};
+pub use model::operation::{
+    MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, Transaction, TransactionError,
+};
+pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};
 pub use primitives::identity::{Identity, PublicIdentity};
 pub use primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
 pub use query::drift::{BlockDrift, Drift};

@@ -295,7 +295,7 @@ fn a_path_names_the_hop_that_fails() {
     assert_eq!(validator.validate_path("d", &path[..2]), Ok(()));
     let failed = validator.validate_path("d", &path).unwrap_err();
     assert_eq!(failed, PathError::Hop { hop: 1, reason: RejectionReason::InvalidTo });
-    assert_eq!(failed.to_string(), "hop 1: the state after is near no codebook entry");
+    assert_eq!(failed.to_string(), "hop 1: the target state is not near any codebook entry");
     assert_eq!(validator.compute_path_drift(&path[..3]).unwrap(), 3.5);
     let (index, deviation) = validator.find_max_deviation(&path).unwrap().unwrap();
     assert_eq!(index, 2);

@@ -3,7 +3,7 @@
 use crate::error::ApplyError;
 use crate::model::rejection::Rejection;
 
-/// Why a changeset does not stand: a verdict against it, or a failure to come to one.
+/// Why a changeset is not applied: it was rejected, or validation itself failed.
 #[derive(Debug)]
 pub(crate) enum Abort {
     Rejected(Rejection),

@@ -10,10 +10,10 @@ use crate::primitives::kernels::kernel_span;
 use crate::storage::error::StoreError;
 use crate::storage::tables::state::{Entry, State};
 
-/// The key under which the state holds the global codebook.
+/// The key under which the global codebook is stored.
 pub const CODEBOOK_KEY: &str = "_codebook:global";
 
-/// The integer form of the codebook in force, and the metric by which it looks up.
+/// The integer form of the active codebook, and its lookup metric.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ActiveCodebook {
     pub(crate) metric: Metric,
@@ -45,7 +45,7 @@ impl ActiveCodebook {
     }
 }
 
-/// The codebook that a block puts in force.
+/// The codebook that a block activates.
 pub(crate) fn last_codebook(block: &Block) -> Option<ActiveCodebook> {
     let writes = block.transactions().filter(|transaction| transaction.key() == CODEBOOK_KEY);
     ActiveCodebook::of(&read(writes.last()?)?.ok()?).ok()

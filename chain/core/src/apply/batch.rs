@@ -1,9 +1,9 @@
-//! Which of the waiting changesets share the next block.
+//! Chooses which queued changesets go into the next block.
 //!
-//! Two may share a block when neither wrote a key that the other read or wrote, so that their order does not
-//! matter, and when deltas that their callers supplied may stand together. Auto-commits may share one whatever they
-//! write, but for codebooks: they are validated in their order. Of two that may not, the later one waits for another block.
-//! This only schedules: every changeset is validated by `apply` whatever it shares a block with.
+//! Two changesets can share a block if neither writes a key that the other reads or writes, so their order does not
+//! matter, and their caller-supplied deltas do not conflict. Auto-commits can always share a block because they are
+//! applied in order, unless they write the codebook. If two cannot share a block, the later one waits for another. This
+//! is only scheduling: `apply` validates every changeset regardless.
 
 use std::collections::{BTreeMap, BTreeSet};
 

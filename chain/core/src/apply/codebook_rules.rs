@@ -1,8 +1,8 @@
-//! The codebook in force, and the codes of a block's delta in it.
+//! The rules for replacing the active codebook, and for quantizing a block's delta with it.
 //!
-//! A codebook enters the chain like any value: by a `Put` of its canonical bytes under its own key. From the
-//! next block on, headers carry the entry nearest to the block's delta, found by the codebook's integer form.
-//! Because the state holds the codebook, a replay knows which one was in force at every height.
+//! A codebook is stored like any other value, by a `Put` of its canonical bytes under a reserved key. From the next
+//! block on, each header holds the id of the entry nearest to the block's delta, found with the codebook's integer
+//! form. Because the codebook is part of the state, a replay knows which one was active at every height.
 
 use tensor_kernels::{DeltaSum, KernelError, Metric};
 
@@ -13,12 +13,12 @@ use crate::model::operation::Transaction;
 use crate::model::rejection::{CodebookFault, Rejection};
 use crate::primitives::kernels::shared_kernels;
 
-/// Epoch of the codebook in force; 0 without one.
+/// Epoch of the active codebook; 0 if there is none.
 pub(crate) fn epoch(head: &Head) -> u64 {
     head.codebook.as_deref().map_or(0, ActiveCodebook::epoch)
 }
 
-/// The code of a block's delta in the codebook in force, if there is one.
+/// The code of a block's delta in the active codebook, if there is one.
 pub(crate) fn quantize(rules: &Rules, head: &Head, delta: &DeltaSum) -> Result<Vec<u16>, KernelError> {
     let kernels = rules.conflict_detector.kernels();
     let code = head.codebook.as_deref().map(|book| book.quantize(kernels, delta)).transpose()?;

@@ -1,5 +1,5 @@
-//! Which supplied deltas of a batch conflict, with each other and with those committed lately: one question to the
-//! kernels for the whole batch, unless there are very many.
+//! Finds the caller-supplied deltas of a batch that conflict with each other or with recent commits. One kernel call
+//! covers the whole batch, unless there are very many pairs.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,19 @@ use crate::model::changeset::{BEGIN_WINDOW, Changeset};
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::primitives::ids::Height;
 
-/// Pairs of a row and a committed delta that are asked for at once: all may conflict, and those that do are held in memory.
+/// Maximum (row, committed delta) pairs per kernel call. All of them may conflict, and conflicts are held in memory.
 const MOST_PAIRS: usize = if cfg!(test) { 4 } else { 1 << 24 };
 
-/// For each row of a batch that may be rejected, what it conflicts with.
+/// The conflicts of each row of a batch that can be rejected.
 #[derive(Debug, Default)]
 pub(crate) struct DeltaConflicts<'b> {
     /// The first committed delta that a row conflicts with.
     committed: BTreeMap<usize, Rejection>,
-    /// Rows before it that a row conflicts with. They count only where they stand.
+    /// The earlier rows that a row conflicts with. They count only if they are accepted.
     earlier: BTreeMap<usize, Vec<Earlier<'b>>>,
 }
 
-/// A row that a later one conflicts with, and the deltas of both.
+/// An earlier row that a later one conflicts with, and both deltas.
 #[derive(Debug)]
 struct Earlier<'b> {
     row: usize,
@@ -74,7 +74,7 @@ impl<'b> DeltaConflicts<'b> {
         }
     }
 
-    /// Of rows that stand before them.
+    /// Records conflicts between rows of the batch.
     fn note_earlier<'s>(&mut self, conflicts: impl Iterator<Item = (&'s Supplied<'b>, &'s Supplied<'b>)>)
     where
         'b: 's,
@@ -85,7 +85,7 @@ impl<'b> DeltaConflicts<'b> {
         }
     }
 
-    /// Of committed deltas, those committed first before the others.
+    /// Records conflicts with committed deltas, oldest first.
     fn note_committed<'s>(
         &mut self,
         conflicts: impl Iterator<Item = (&'s Supplied<'b>, &'s (Height, DeltaVector))>,
@@ -99,7 +99,7 @@ impl<'b> DeltaConflicts<'b> {
         }
     }
 
-    /// Rejects a row that conflicts with a committed delta or with a row of its own block that stands.
+    /// Rejects a row that conflicts with a committed delta or with an accepted row of its own block.
     pub(crate) fn check(&self, row: usize, is_accepted: &[bool], block: Height) -> Result<(), Rejection> {
         if let Some(rejection) = self.committed.get(&row) {
             return Err(rejection.clone());
@@ -120,7 +120,7 @@ fn of_row<'b>(rules: &Rules) -> impl Fn((usize, &'b Changeset)) -> Option<Suppli
     }
 }
 
-/// How many of the slices are compared with so many rows at once; one at least, if there is any.
+/// How many of the slices are compared with `rows` rows in one call; at least one, if there is any.
 fn count_at_once(slices: &[SegmentSlice<'_>], rows: usize) -> usize {
     let mut pairs = 0usize;
     let fits = |slice: &&SegmentSlice<'_>| {

@@ -1,4 +1,4 @@
-//! What a batch writes: the value every touched key ends up with, and a history row for every operation.
+//! The writes of a batch: the final value of each key it touches, and a history row for each operation.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::storage::tables::state::{self, State};
 /// About how much the index writes for a block itself: its place, the tip, the position in a replicated log.
 const OPS_OF_A_BLOCK: usize = 8;
 
-/// Writes of the changesets that stand so far, over the state before the batch.
+/// The writes of the changesets accepted so far, on top of the state before the batch.
 #[derive(Debug)]
 pub(crate) struct Effects {
     height: Height,
@@ -38,7 +38,7 @@ impl Effects {
         self.height
     }
 
-    /// Whether a changeset that stands has written the key.
+    /// Whether an accepted changeset has written the key.
     pub(crate) fn touch(&mut self, key: &str) -> bool {
         self.last_on(key).is_some()
     }

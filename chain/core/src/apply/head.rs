@@ -1,5 +1,4 @@
-//! What `apply` reads besides the index: the rules of the chain, fixed at genesis, and its head, which moves
-//! with every block.
+//! The inputs of `apply` besides the index: the rules fixed at genesis, and the head, which advances with each block.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! From a batch of changesets to a block: a pure function of the state before.
+//! The deterministic state transition: turns a batch of changesets into a block.
 //!
-//! [`validate`] decides which changesets stand, in order and each by itself, and collects what they write.
-//! [`link`] makes the block of those that stand. Neither reads a clock, draws a random number or asks
-//! anything but the index it is given, so every node and every replay comes to the same bytes.
+//! [`validate`] accepts or rejects each changeset in order and collects the writes. [`link`] builds the block from the
+//! accepted ones. Neither reads a clock, a random number or anything but the given index, so every node and every
+//! replay produces the same bytes.
 
 mod abort;
 pub(crate) mod active_codebook;
@@ -31,21 +31,21 @@ use crate::storage::state_tree::StateTree;
 use crate::storage::tables::history;
 use crate::storage::tables::state::State;
 
-/// A batch after its judgement.
+/// A validated batch.
 #[derive(Debug)]
 pub(crate) struct Validated {
     /// One verdict for each changeset of the batch, in its order.
     pub(crate) verdicts: Vec<Result<(), Rejection>>,
-    /// The changesets that stand.
+    /// The accepted changesets.
     pub(crate) accepted: Vec<Changeset>,
-    /// What their proposer signed besides: nothing, unless the caller says so.
+    /// Digests of rejected changesets that the proposer signed. Empty unless the caller fills it in.
     pub(crate) omitted: Vec<Omitted>,
     /// What they write.
     effects: Effects,
 }
 
 impl Validated {
-    /// The first verdict against a changeset, with its position.
+    /// The first rejection, with its position.
     pub(crate) fn first_rejection(&self) -> Option<(usize, &Rejection)> {
         self.verdicts
             .iter()
@@ -63,7 +63,7 @@ pub(crate) struct Applied {
     pub(crate) tree: StateTree,
 }
 
-/// Validates every changeset of a batch against the state before it and against those before it that stand.
+/// Validates each changeset against the state before the batch and the changesets accepted before it.
 pub(crate) fn validate(
     rules: &Rules,
     head: &Head,
@@ -98,8 +98,8 @@ pub(crate) fn validate(
     Ok(Validated { verdicts, accepted: accepted.collect(), omitted: Vec::new(), effects })
 }
 
-/// A begin height within the window below the tip, a delta of the chain's dimension, a codebook that follows
-/// the one in force.
+/// Requires a begin height within the window below the tip, a delta of the chain's dimension, and that a new codebook
+/// has the next epoch.
 fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), Abort> {
     let tip = head.tip.height;
     match changeset.begin_height() {
@@ -147,7 +147,7 @@ fn check_keys(
     Ok(())
 }
 
-/// What a header says of its changesets whatever the state is.
+/// The header fields that depend only on the changesets, not on the state.
 #[derive(Debug, Clone)]
 pub(crate) struct Summary {
     stamp: Stamp,
@@ -156,7 +156,7 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Of the changesets that stand, stamped by their proposer.
+    /// Summarizes the accepted changesets, with their proposer's stamp.
     pub(crate) fn of(rules: &Rules, stamp: Stamp, accepted: &[Changeset]) -> Result<Self, KernelError> {
         // One at a time, so that each is made in the memory that the one before has left.
         let mut made = Ok(());
@@ -168,8 +168,8 @@ impl Summary {
     }
 }
 
-/// Makes the block of the changesets that stand, on top of the head. `tree` is the head's. Their summary is asked for
-/// when the tree is done, so another thread can make it meanwhile.
+/// Builds the block of the accepted changesets on top of the head. `tree` is the head's state tree. `summary` is called
+/// after the tree is updated, so another thread can compute it meanwhile.
 pub(crate) fn link(
     rules: &Rules,
     head: &Head,

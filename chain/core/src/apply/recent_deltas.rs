@@ -1,4 +1,4 @@
-//! The deltas that callers supplied in the last blocks: what an open workspace may still conflict with.
+//! The caller-supplied deltas of recent blocks, which open transactions can still conflict with.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -10,10 +10,10 @@ use crate::model::block::Block;
 use crate::model::changeset::{BEGIN_WINDOW, Changeset};
 use crate::primitives::ids::Height;
 
-/// Deltas after which a segment is full.
+/// Number of deltas at which a segment is full.
 const SEGMENT_DELTAS: usize = 4_096;
 
-/// Supplied deltas, oldest first, in segments; blocks without any take no room.
+/// Supplied deltas in segments, oldest first. Blocks without any take no space.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RecentDeltas {
     segments: VecDeque<Segment>,
@@ -25,7 +25,7 @@ pub(crate) struct RecentDeltas {
 #[derive(Debug, Clone, Default)]
 struct Segment {
     deltas: Vec<(Height, DeltaVector)>,
-    /// The same as a batch, once the full segment has been compared: it is packed, and sent to a device, only once.
+    /// The deltas as a batch, cached when the full segment is first compared, so it is packed and uploaded only once.
     packed: OnceLock<DeltaBatch>,
 }
 
@@ -66,7 +66,7 @@ impl Segment {
     }
 }
 
-/// A segment, or its end.
+/// A whole segment, or a suffix of one.
 pub(crate) struct SegmentSlice<'r> {
     segment: &'r Segment,
     pub(crate) deltas: &'r [(Height, DeltaVector)],
@@ -76,7 +76,7 @@ impl<'r> SegmentSlice<'r> {
     /// The deltas as a batch.
     ///
     /// # Errors
-    /// None for the dimension of the chain, which every block was validated by.
+    /// None for the chain's dimension, which every block was validated against.
     pub(crate) fn packed(&self, dim: u32) -> Result<Cow<'r, DeltaBatch>, KernelError> {
         let Segment { deltas, packed } = self.segment;
         let pack = || DeltaBatch::pack(dim, self.deltas.iter().map(|(_, delta)| delta));

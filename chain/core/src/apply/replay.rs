@@ -1,5 +1,5 @@
-//! Applies blocks that exist already and holds every field of theirs against what comes out: for blocks from
-//! elsewhere, for rebuilding an index, and for verification in full.
+//! Re-applies existing blocks and checks their derived header fields against the result. Used for blocks from other
+//! nodes, index rebuilds and full verification.
 
 use crate::apply::head::{Head, Rules};
 use crate::apply::{self, Applied, Summary};
@@ -15,7 +15,7 @@ use crate::storage::tables::state::State;
 pub(crate) enum ReplayError {
     /// The block is wrong.
     Fault(BlockFault),
-    /// The block could not be validated.
+    /// Validation itself failed.
     Failed(ApplyError),
 }
 

@@ -1,4 +1,4 @@
-//! A copy of a chain while it is in use.
+//! Online backup of a chain.
 
 use std::io;
 use std::path::Path;
@@ -12,13 +12,13 @@ use crate::storage::log::{BlockLog, FileLog, LogError, Scan};
 use crate::storage::tables::blocks;
 
 impl TensorChain {
-    /// Copies the chain, as it is at this moment, into a new data directory: all of it or nothing. Commits go on
-    /// meanwhile. The copy has no key: whoever opens it becomes a node of its own.
+    /// Atomically copies the chain, as of this call, into a new data directory. Commits can continue meanwhile. The
+    /// node's key is not copied: the copy gets a new identity when it is opened.
     ///
     /// Returns the height of the copy's last block.
     ///
     /// # Errors
-    /// A directory that holds something already; a log that cannot be read; a failure of either medium.
+    /// The target directory is not empty, the log cannot be read, or an I/O error occurs on either side.
     pub fn backup(&self, to: impl AsRef<Path>) -> Result<Height, ChainError> {
         self.ledger()?;
         let log = self.store().log().ok_or(StoreError::NoLog)?;

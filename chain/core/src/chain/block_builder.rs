@@ -1,4 +1,4 @@
-//! Blocks from elsewhere: proposing one, and appending one that somebody proposed.
+//! Building a block without committing it, and appending a block built elsewhere.
 
 use crate::chain::TensorChain;
 use crate::error::ChainError;
@@ -13,17 +13,18 @@ pub struct BlockBuilder<'c> {
 }
 
 impl TensorChain {
-    /// A block on top of the tip, to be given to [`append_block`](Self::append_block) of this chain or of a copy of it.
+    /// Starts a block on top of the tip. Pass the result to [`append_block`](Self::append_block) of this chain or of a
+    /// copy of it.
     #[must_use]
     pub const fn new_block(&self) -> BlockBuilder<'_> {
         BlockBuilder { chain: self, changesets: Vec::new() }
     }
 
-    /// Appends a block after checking everything about it: height, previous hash, sizes, transaction root, time,
-    /// signature, every verdict, state root, delta and codes.
+    /// Appends a block after checking its height, previous hash, sizes, transaction root, timestamp, signature, state
+    /// root, delta and codes, and that every changeset is accepted.
     ///
     /// # Errors
-    /// [`ValidationFailed`](ChainError::ValidationFailed), naming what is wrong;
+    /// [`ValidationFailed`](ChainError::ValidationFailed) with the check that failed, or
     /// [`StorageError`](ChainError::StorageError).
     pub fn append_block(&self, block: &Block) -> Result<CommitReceipt, ChainError> {
         self.refuse_replicated()?;
@@ -39,11 +40,11 @@ impl BlockBuilder<'_> {
         self
     }
 
-    /// Validates the changesets on top of the tip and signs them as this node. Appends nothing.
+    /// Validates the changesets against the tip and signs the block with this node's key. Does not append it.
     ///
     /// # Errors
-    /// The first changeset that does not stand, as [`TensorChain::commit`] would answer it;
-    /// [`ValidationFailed`](ChainError::ValidationFailed) where there are none, or more than a block may hold.
+    /// The error that [`TensorChain::commit`] would return for the first rejected changeset, or
+    /// [`ValidationFailed`](ChainError::ValidationFailed) if there are no changesets or more than fit in a block.
     pub fn build(self) -> Result<Block, ChainError> {
         self.chain.ledger()?.propose(self.changesets)
     }

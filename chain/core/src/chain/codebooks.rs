@@ -1,4 +1,4 @@
-//! The codebooks of a chain: the global one that the state holds, and the manager and validator that use it.
+//! The codebook API of a chain: saving and loading the global codebook, and access to the manager and validator.
 
 use crate::apply::active_codebook::{self, CODEBOOK_KEY};
 use crate::chain::TensorChain;
@@ -12,8 +12,8 @@ use crate::model::operation::Transaction;
 use crate::primitives::encoding::Encode;
 
 impl TensorChain {
-    /// A chain whose commits are held against a codebook: where a workspace knows its embedding before and after,
-    /// the step must satisfy `validation_config` by the global codebook alone, whatever local ones have learned.
+    /// Creates a chain that validates commits against a codebook. If a transaction sets its embedding both before and
+    /// after, that transition must satisfy `validation_config`. Only the global codebook is used, never the local ones.
     #[must_use]
     pub fn with_codebook(
         store: TensorStore,
@@ -30,22 +30,22 @@ impl TensorChain {
         Self::with_setup(store, config, Some(setup))
     }
 
-    /// Opens the chain in a store, or makes one, with the global codebook that was saved in it, if any.
+    /// Opens the chain in `store`, or creates one, and loads its saved global codebook if there is one.
     ///
     /// # Errors
-    /// As [`initialize`](Self::initialize).
+    /// Same as [`initialize`](Self::initialize).
     pub fn load_or_create(store: TensorStore, config: ChainConfig) -> Result<Self, ChainError> {
         let chain = Self::with_config(store, config);
         chain.initialize()?;
         Ok(chain)
     }
 
-    /// Commits the global codebook to the chain, as the next epoch, and returns the number of its entries. Headers
-    /// of later blocks carry codes of it.
+    /// Commits the global codebook as the next epoch and returns its number of entries. Later block headers carry codes
+    /// from it.
     ///
     /// # Errors
-    /// A codebook of another dimension than the chain's deltas, without an integer form, or too large for a
-    /// block; otherwise as [`auto_commit`](Self::auto_commit).
+    /// The codebook's dimension differs from the chain's, it has no integer form, or it is too large for a block.
+    /// Otherwise the same as [`auto_commit`](Self::auto_commit).
     pub fn save_global_codebook(&self) -> Result<usize, ChainError> {
         let global = self.codebook_manager()?.global().clone();
         let epoch = self.load_global_codebook()?.map_or(0, |codebook| codebook.epoch());
@@ -55,26 +55,26 @@ impl TensorChain {
         Ok(entries)
     }
 
-    /// The global codebook that was saved last, if any.
+    /// The most recently saved global codebook, if any.
     ///
     /// # Errors
-    /// A chain that is not initialized; storage that cannot be read.
+    /// The chain is not initialized, or storage cannot be read.
     pub fn load_global_codebook(&self) -> Result<Option<GlobalCodebook>, ChainError> {
         Ok(active_codebook::stored_codebook(self.ledger()?.store().state()?)?)
     }
 
-    /// The codebooks in use.
+    /// The manager of this chain's codebooks.
     ///
     /// # Errors
-    /// A chain that is not initialized.
+    /// The chain is not initialized.
     pub fn codebook_manager(&self) -> Result<&CodebookManager, ChainError> {
         Ok(&self.running()?.codebooks.manager)
     }
 
-    /// The validator over them.
+    /// The transition validator that uses this chain's codebooks.
     ///
     /// # Errors
-    /// A chain that is not initialized.
+    /// The chain is not initialized.
     pub fn transition_validator(&self) -> Result<&TransitionValidator, ChainError> {
         Ok(&self.running()?.codebooks.validator)
     }

@@ -1,4 +1,4 @@
-//! The front door: a chain of blocks in a store, and the transactions that make it grow.
+//! [`TensorChain`], the entry point of the crate: opening a chain and committing to it.
 
 mod backup;
 pub(crate) mod block_builder;
@@ -29,7 +29,8 @@ use crate::primitives::kernels::shared_kernels;
 use crate::transaction::manager::TransactionManager;
 use crate::transaction::workspace::TransactionWorkspace;
 
-/// A chain. Synchronous; share it between threads behind an [`Arc`].
+/// A transactional key-value store whose commits form a chain of blocks. Synchronous; share it between threads in an
+/// [`Arc`].
 ///
 /// ```
 /// use tensor_chain::{TensorChain, TensorStore, Transaction};
@@ -62,14 +63,14 @@ pub(crate) struct Running {
 }
 
 impl TensorChain {
-    /// A chain over a store, with the defaults. The node's name is for its logs; its identity is the key that
-    /// the store holds.
+    /// Creates a chain on `store` with the default configuration. `node_name` is used only in log messages; the node's
+    /// identity is the key in the store.
     #[must_use]
     pub fn new(store: TensorStore, node_name: impl Into<String>) -> Self {
         Self::with_config(store, ChainConfig::new(node_name))
     }
 
-    /// A chain over a store. Nothing is read or written before [`initialize`](Self::initialize).
+    /// Creates a chain on `store`. Nothing is read or written until [`initialize`](Self::initialize).
     #[must_use]
     pub fn with_config(store: TensorStore, config: ChainConfig) -> Self {
         Self::with_setup(store, config, None)
@@ -80,12 +81,12 @@ impl TensorChain {
         Self { config, setup, store: Arc::new(store), running, initializing }
     }
 
-    /// Opens the chain that the store holds, or makes one: writes the genesis block where there is none, and
-    /// brings the index up to the log. Calling it again changes nothing.
+    /// Opens the chain in the store, or creates one: writes the genesis block if there is none, and brings the index up
+    /// to date with the log. Idempotent.
     ///
     /// # Errors
-    /// A configuration that makes no sense or is another node's; a log that is damaged or that cannot be
-    /// written; kernels that cannot be started.
+    /// The configuration is invalid or names another node, the log is corrupt or cannot be written, or the kernels
+    /// cannot be started.
     pub fn initialize(&self) -> Result<(), ChainError> {
         let _one_at_a_time = self.initializing.lock().unwrap_or_else(PoisonError::into_inner);
         if self.running.get().is_none() {
@@ -97,24 +98,23 @@ impl TensorChain {
         Ok(())
     }
 
-    /// Begins a transaction that sees the state as it is now. Costs the same however large the chain is.
+    /// Begins a transaction on a snapshot of the current state. The cost does not depend on the size of the chain.
     ///
     /// # Errors
-    /// A chain that is not initialized.
+    /// The chain is not initialized.
     pub fn begin(&self) -> Result<Arc<TransactionWorkspace>, ChainError> {
         let running = self.running()?;
         Ok(running.transactions.begin(&running.ledger))
     }
 
-    /// Commits a transaction: its operations become part of a block together, or none does. Transactions
-    /// that are committed at the same time share a block where they may; each has its own outcome. Without
-    /// operations this changes nothing and answers with the tip.
+    /// Commits a transaction atomically. Concurrent commits share a block where possible, and each succeeds or fails on
+    /// its own. A transaction without operations changes nothing and returns the tip.
     ///
     /// # Errors
-    /// [`ConflictDetected`](ChainError::ConflictDetected) where another commit came first;
-    /// [`TransactionFailed`](ChainError::TransactionFailed) where the operations cannot be applied;
-    /// [`InvalidTransition`](ChainError::InvalidTransition) where the codebook does not know the states;
-    /// [`StorageError`](ChainError::StorageError) where the block could not be written.
+    /// - [`ConflictDetected`](ChainError::ConflictDetected): a conflicting transaction committed first.
+    /// - [`TransactionFailed`](ChainError::TransactionFailed): the operations cannot be applied.
+    /// - [`InvalidTransition`](ChainError::InvalidTransition): the embeddings failed the codebook check.
+    /// - [`StorageError`](ChainError::StorageError): the block could not be written.
     pub fn commit(&self, workspace: Arc<TransactionWorkspace>) -> Result<CommitReceipt, ChainError> {
         let running = self.running()?;
         workspace.start_commit(&running.ledger)?;
@@ -123,27 +123,27 @@ impl TensorChain {
         outcome
     }
 
-    /// Discards a transaction. Nothing that others see was ever touched by it.
+    /// Discards a transaction. Its writes were never visible to others.
     ///
     /// # Errors
-    /// A transaction that has been committed or rolled back already.
+    /// The transaction is already committed or rolled back.
     pub fn rollback(&self, workspace: Arc<TransactionWorkspace>) -> Result<(), ChainError> {
         workspace.roll_back()
     }
 
-    /// Commits one operation that is based on no earlier state: operations on one key are applied in the order
-    /// they arrive, and none is refused for another.
+    /// Commits one operation that depends on no earlier read. Operations on a key are applied in arrival order and
+    /// never rejected as conflicts.
     ///
     /// # Errors
-    /// As [`commit`](Self::commit), without conflicts.
+    /// Same as [`commit`](Self::commit), except that there are no conflicts.
     pub fn auto_commit(&self, transaction: Transaction) -> Result<CommitReceipt, ChainError> {
         self.submit(self.running()?, Changeset::single(transaction)?)
     }
 
-    /// Commits a changeset that was put together elsewhere, as by a client that began at a height it was told.
+    /// Commits a changeset that was built elsewhere, for example by a remote client that was given a begin height.
     ///
     /// # Errors
-    /// As [`commit`](Self::commit).
+    /// Same as [`commit`](Self::commit).
     pub fn commit_changeset(&self, changeset: Changeset) -> Result<CommitReceipt, ChainError> {
         self.submit(self.running()?, changeset)
     }
@@ -151,7 +151,7 @@ impl TensorChain {
     /// Commits a [`Transaction::Put`].
     ///
     /// # Errors
-    /// As [`auto_commit`](Self::auto_commit).
+    /// Same as [`auto_commit`](Self::auto_commit).
     pub fn put(&self, key: impl Into<String>, data: impl Into<Vec<u8>>) -> Result<CommitReceipt, ChainError> {
         self.auto_commit(Transaction::Put { key: key.into(), data: data.into() })
     }
@@ -159,7 +159,7 @@ impl TensorChain {
     /// Commits a [`Transaction::Delete`].
     ///
     /// # Errors
-    /// As [`auto_commit`](Self::auto_commit).
+    /// Same as [`auto_commit`](Self::auto_commit).
     pub fn delete(&self, key: impl Into<String>) -> Result<CommitReceipt, ChainError> {
         self.auto_commit(Transaction::Delete { key: key.into() })
     }
@@ -167,7 +167,7 @@ impl TensorChain {
     /// Commits a [`Transaction::Update`].
     ///
     /// # Errors
-    /// As [`auto_commit`](Self::auto_commit); fails where the key is absent.
+    /// The key does not exist. Otherwise the same as [`auto_commit`](Self::auto_commit).
     pub fn update(
         &self,
         key: impl Into<String>,
@@ -179,8 +179,8 @@ impl TensorChain {
     /// Commits a [`Transaction::CompareAndSwap`].
     ///
     /// # Errors
-    /// As [`auto_commit`](Self::auto_commit); fails, naming what was found, where the key does not have the
-    /// expected value.
+    /// The key does not have the expected value; the error reports the value found. Otherwise the same as
+    /// [`auto_commit`](Self::auto_commit).
     pub fn compare_and_swap(
         &self,
         key: impl Into<String>,
@@ -190,18 +190,17 @@ impl TensorChain {
         self.auto_commit(Transaction::CompareAndSwap { key: key.into(), expected, new: new.into() })
     }
 
-    /// Ends the use of a chain. In a directory this leaves a note of the tip, so that the next open and every
-    /// verification notice if anything is changed or lost in between. A chain that is dropped instead loses
-    /// nothing either, but its last block could be taken for one that a crash cut off, and the next open has to
-    /// bring the state tree up to date.
+    /// Closes the chain cleanly. On disk this writes a marker with the tip, so that the next open and any verification
+    /// detect changes or losses in between. Dropping a chain instead loses no data, but damage to its last block could
+    /// be mistaken for a torn write, and the next open has to bring the state tree up to date.
     ///
     /// # Errors
-    /// Storage that cannot be written.
+    /// Storage cannot be written.
     pub fn close(self) -> Result<(), ChainError> {
         self.running.get().map_or(Ok(()), |running| running.ledger.close())
     }
 
-    /// The tip, all of it at one moment.
+    /// The height, hash, state root and timestamp of the latest block, read atomically.
     #[must_use]
     pub fn tip(&self) -> Tip {
         self.running.get().map_or_else(Tip::default, |running| running.ledger.tip())
@@ -219,32 +218,32 @@ impl TensorChain {
         self.tip().hash
     }
 
-    /// Root of the state after the tip; all zeros before the chain is initialized.
+    /// State root at the tip; all zeros before the chain is initialized.
     #[must_use]
     pub fn state_root(&self) -> StateRoot {
         self.tip().state_root
     }
 
-    /// The parameters that the chain was made with.
+    /// The parameters that the chain was created with.
     ///
     /// # Errors
-    /// A chain that is not initialized.
+    /// The chain is not initialized.
     pub fn params(&self) -> Result<&ChainParams, ChainError> {
         Ok(&self.running()?.ledger.rules().params)
     }
 
-    /// The kernels that it computes with.
+    /// The kernels that the chain uses.
     ///
     /// # Errors
-    /// A chain that is not initialized.
+    /// The chain is not initialized.
     pub fn kernels(&self) -> Result<&Kernels, ChainError> {
         Ok(self.ledger()?.rules().conflict_detector.kernels())
     }
 
-    /// Open transactions.
+    /// The registry of open transactions.
     ///
     /// # Errors
-    /// A chain that is not initialized.
+    /// The chain is not initialized.
     pub fn transaction_manager(&self) -> Result<&TransactionManager, ChainError> {
         Ok(&self.running()?.transactions)
     }
@@ -255,7 +254,7 @@ impl TensorChain {
         self.running.get().map_or(0, |running| running.transactions.active().len())
     }
 
-    /// Where the chain lives.
+    /// The chain's storage.
     #[must_use]
     pub fn store(&self) -> &TensorStore {
         &self.store

@@ -1,4 +1,4 @@
-//! The fixed codebook that every node shares.
+//! The immutable codebook that all nodes share.
 
 use tensor_kernels::{Codebook, Decimal, DenseView, KMeansOptions, Kernels, Metric, residual};
 
@@ -13,11 +13,10 @@ const MAX_ENTRIES: usize = 1 << 16;
 const SEED: u64 = 42;
 const HASH: Domain = Domain::new("codebook");
 
-/// Known-good states, and the metric by which a state finds its nearest.
+/// A set of centroids that represent known-good states, and the metric used to find the nearest one.
 ///
-/// Looking something up changes nothing, so a codebook is a value: equal contents, equal
-/// [`hash`](Self::hash). The f32 centroids here serve analysis; what nodes must agree on is decided by the
-/// integer form of [`to_consensus`](Self::to_consensus).
+/// Lookups do not modify a codebook, and equal contents give an equal [`hash`](Self::hash). The f32 centroids are for
+/// analysis. Anything that nodes must agree on uses the integer form from [`to_consensus`](Self::to_consensus).
 ///
 /// ```
 /// use tensor_chain::GlobalCodebook;
@@ -40,35 +39,35 @@ pub struct GlobalCodebook {
 /// One entry of a [`GlobalCodebook`].
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CodebookEntry<'a> {
-    /// Its position in the codebook.
+    /// Index of the entry in the codebook.
     pub id: u16,
-    /// Its components.
+    /// The centroid vector.
     pub centroid: &'a [f32],
-    /// ‖centroid‖.
+    /// Euclidean norm of the centroid.
     pub magnitude: f64,
-    /// What people call it.
+    /// Human-readable name, if any.
     pub label: Option<&'a str>,
 }
 
 impl GlobalCodebook {
-    /// Trains `k` centroids of unit length by spherical k-means, for lookup by cosine. Equal vectors train
-    /// equal codebooks on every machine.
+    /// Trains `k` unit-length centroids with spherical k-means, for lookup by cosine similarity. The same vectors give
+    /// the same codebook on every machine.
     ///
-    /// Fewer than `k` distinct directions give fewer entries; no vectors, or a `k` of 0, give an empty
-    /// codebook.
+    /// If there are fewer than `k` distinct directions, the codebook has fewer entries. It is empty if there are no
+    /// vectors or `k` is 0.
     ///
     /// # Errors
-    /// Vectors of different dimension; a NaN or infinite component; more than 65,536 entries; kernels that
-    /// cannot be started.
+    /// The vectors differ in dimension, a component is NaN or infinite, there are more than 65,536 entries, or the
+    /// kernels cannot be started.
     pub fn from_kmeans(vectors: &[Vec<f32>], k: usize, max_iterations: usize) -> Result<Self, CodebookError> {
         Self::train(vectors, k, max_iterations, Metric::Cosine, shared_kernels()?)
     }
 
-    /// As [`from_kmeans`](Self::from_kmeans), by any metric and on particular kernels. The metric that
-    /// trains is the one that looks up.
+    /// Like [`from_kmeans`](Self::from_kmeans), with the given metric and kernels. The metric is used for both training
+    /// and lookup.
     ///
     /// # Errors
-    /// As [`from_kmeans`](Self::from_kmeans), and a metric that cannot train.
+    /// The metric does not support training. Otherwise the same as [`from_kmeans`](Self::from_kmeans).
     pub fn train(
         vectors: &[Vec<f32>],
         k: usize,
@@ -88,20 +87,20 @@ impl GlobalCodebook {
         Self::build(trained, labels, kernels)
     }
 
-    /// A codebook of given centroids without labels, for lookup by cosine; ids are their positions.
+    /// Creates an unlabelled codebook from centroids, for lookup by cosine similarity. An entry's id is its index.
     ///
     /// # Errors
-    /// Centroids of different dimension; a NaN or infinite component; more than 65,536 centroids; kernels
-    /// that cannot be started.
+    /// The centroids differ in dimension, a component is NaN or infinite, there are more than 65,536 centroids, or the
+    /// kernels cannot be started.
     pub fn from_centroids(centroids: Vec<Vec<f32>>) -> Result<Self, CodebookError> {
         let labels = vec![None; centroids.len()];
         Self::from_parts(centroids, labels)
     }
 
-    /// As [`from_centroids`](Self::from_centroids), with one label for each.
+    /// Like [`from_centroids`](Self::from_centroids), with one label per centroid.
     ///
     /// # Errors
-    /// As [`from_centroids`](Self::from_centroids), and another number of labels than of centroids.
+    /// The numbers of labels and centroids differ. Otherwise the same as [`from_centroids`](Self::from_centroids).
     pub fn from_centroids_with_labels(
         centroids: Vec<Vec<f32>>,
         labels: Vec<String>,
@@ -118,10 +117,10 @@ impl GlobalCodebook {
         Self::build(book, labels, shared_kernels()?)
     }
 
-    /// A codebook without entries, to which no state is near.
+    /// Creates a codebook without entries. No state is valid against it.
     ///
     /// # Errors
-    /// Kernels that cannot be started.
+    /// The kernels cannot be started.
     pub fn empty(dim: usize) -> Result<Self, CodebookError> {
         Self::build(Codebook::new(Metric::Cosine, 0, dim, Vec::new())?, Vec::new(), shared_kernels()?)
     }
@@ -140,33 +139,33 @@ impl GlobalCodebook {
         Ok(Self { kernels, book, labels, radius: None, epoch: 0 })
     }
 
-    /// The same entries looked up by another metric.
+    /// Returns the codebook with a different lookup metric.
     ///
     /// # Errors
-    /// None that these entries have not passed before.
+    /// None in practice: the entries were validated when the codebook was created.
     pub fn with_metric(self, metric: Metric) -> Result<Self, CodebookError> {
         let book = Codebook::new(metric, self.len(), self.dimension(), self.book.centroids().to_vec())?;
         Ok(Self { book, ..self })
     }
 
-    /// Requires valid states to lie within `radius` of their nearest entry: cosine alone accepts any
-    /// multiple of a centroid.
+    /// Requires valid states to lie within `radius` of their nearest entry. Without a radius, cosine similarity accepts
+    /// any multiple of a centroid.
     #[must_use]
     pub fn with_radius(self, radius: Decimal) -> Self {
         Self { radius: Some(radius), ..self }
     }
 
-    /// Numbers the vocabulary: how many times it has been replaced.
+    /// Sets the epoch, which counts how many times the codebook has been replaced.
     #[must_use]
     pub fn with_epoch(self, epoch: u64) -> Self {
         Self { epoch, ..self }
     }
 
-    /// Id of the nearest entry by the codebook's metric, ties to the lower id, and the cosine between `v`
-    /// and its centroid.
+    /// Returns the id of the entry nearest to `v` by the codebook's metric, and its cosine similarity to `v`. Ties go
+    /// to the lower id.
     ///
     /// # Errors
-    /// An empty codebook; another dimension; a NaN or infinite component.
+    /// The codebook is empty, the dimension is wrong, or a component is NaN or infinite.
     pub fn quantize(&self, v: &[f32]) -> Result<(u16, f64), CodebookError> {
         check_dimension(v.len(), self.dimension())?;
         let rows = DenseView::new(v, 1, v.len())?;
@@ -181,20 +180,20 @@ impl GlobalCodebook {
         Ok((id, similarity))
     }
 
-    /// Id of the nearest entry and `v − centroid`, each component rounded to f32 once.
+    /// Returns the id of the nearest entry and the residual `v − centroid`, each component rounded to f32 once.
     ///
     /// # Errors
-    /// As [`quantize`](Self::quantize), and a difference that overflows.
+    /// The difference overflows. Otherwise the same as [`quantize`](Self::quantize).
     pub fn compute_residual(&self, v: &[f32]) -> Result<(u16, Vec<f32>), CodebookError> {
         let (id, _) = self.quantize(v)?;
         Ok((id, self.residual(v, id)?))
     }
 
-    /// Whether the cosine between `v` and its nearest entry is ≥ `threshold`, and `v` lies within the
-    /// radius if there is one. Decided exactly. Nothing is near an empty codebook.
+    /// Whether `v` has a cosine similarity of at least `threshold` to its nearest entry and lies within the radius, if
+    /// one is set. The comparison is exact. Always false for an empty codebook.
     ///
     /// # Errors
-    /// Another dimension; a NaN or infinite component.
+    /// The dimension is wrong, or a component is NaN or infinite.
     pub fn is_valid_state(&self, v: &[f32], threshold: Decimal) -> Result<bool, CodebookError> {
         if self.is_empty() {
             return Ok(false);
@@ -217,7 +216,7 @@ impl GlobalCodebook {
         }
     }
 
-    /// Components of every entry.
+    /// Dimension of the entries.
     #[must_use]
     pub const fn dimension(&self) -> usize {
         self.book.dim()
@@ -235,19 +234,19 @@ impl GlobalCodebook {
         self.book.is_empty()
     }
 
-    /// The metric that trained the codebook and looks up in it.
+    /// The metric used for training and lookup.
     #[must_use]
     pub const fn metric(&self) -> Metric {
         self.book.metric()
     }
 
-    /// How far a valid state may lie from its nearest entry.
+    /// Maximum distance of a valid state from its nearest entry.
     #[must_use]
     pub const fn radius(&self) -> Option<Decimal> {
         self.radius
     }
 
-    /// How many times the vocabulary has been replaced.
+    /// How many times the codebook has been replaced.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
@@ -266,8 +265,7 @@ impl GlobalCodebook {
         (0..=u16::MAX).map_while(|id| self.get(id))
     }
 
-    /// SHA-256 of everything that decides a lookup: metric, epoch, radius and centroids. Labels are for
-    /// people and do not count.
+    /// SHA-256 of everything that affects a lookup: metric, epoch, radius and centroids. Labels are not included.
     #[must_use]
     pub fn hash(&self) -> Hash {
         let radius = self.radius.map_or(i64::MIN, |radius| i64::from(radius.ten_thousandths()));
@@ -299,7 +297,7 @@ impl GlobalCodebook {
     }
 }
 
-/// Equal entries, labels, metric, radius and epoch; which kernels look up does not matter.
+/// Compares entries, labels, metric, radius and epoch, but not the kernels.
 impl PartialEq for GlobalCodebook {
     fn eq(&self, other: &Self) -> bool {
         (&self.book, &self.labels, self.radius, self.epoch)

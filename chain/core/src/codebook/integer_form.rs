@@ -1,4 +1,4 @@
-//! The integer form of a global codebook, by which nodes agree.
+//! The int8 form of a global codebook, which gives identical results on every node.
 
 use tensor_kernels::{ConsensusCodebook, KernelError, MAX_EXPONENT, MIN_EXPONENT, Metric};
 
@@ -7,15 +7,14 @@ use super::{CodebookError, GlobalCodebook};
 const MAX_CODE: f64 = ConsensusCodebook::MAX_CODE as f64;
 
 impl GlobalCodebook {
-    /// The codebook as small integers, equal on every machine: each component is rounded to the nearest
-    /// code, half to even.
+    /// Quantizes the codebook to int8, identically on every machine. Components are rounded to nearest, ties to even.
     ///
-    /// For lookup by cosine every centroid is first scaled so that its greatest component becomes ±127:
-    /// length means nothing there, and short centroids would lose their direction. Otherwise all centroids
-    /// share the smallest power of two by which they fit.
+    /// For cosine lookup, each centroid is first scaled so that its largest component is ±127: length does not matter
+    /// there, and short centroids would otherwise lose their direction. For other metrics, all centroids share the
+    /// smallest power-of-two scale that fits them.
     ///
     /// # Errors
-    /// A dimension of 0 or above 65,536; components too great for the range of deltas.
+    /// The dimension is 0 or above 65,536, or a component exceeds the range of deltas.
     pub fn to_consensus(&self) -> Result<ConsensusCodebook, CodebookError> {
         let width = self.dimension();
         let dim = u32::try_from(width).map_err(|_| KernelError::TooLarge {

@@ -1,4 +1,4 @@
-//! A codebook that learns on one node: the residuals of one domain, within a fixed amount of memory.
+//! A node-local codebook that learns the residuals of one domain in bounded memory.
 
 use tensor_kernels::{Decimal, DenseView, KernelError, Kernels, Metric, Neighbor};
 
@@ -7,8 +7,8 @@ use super::pruning::{PruningStrategy, Usage};
 use super::{CodebookError, check_dimension};
 use crate::primitives::kernels::shared_kernels;
 
-/// At most `max_entries` directions of residuals, moved towards what is observed by an exponential moving
-/// average (EMA). Counts its own learning steps instead of reading a clock.
+/// A codebook of at most `max_entries` residual directions, each updated by an exponential moving average (EMA) of the
+/// observations near it. Age is counted in learning steps, not in time.
 ///
 /// ```
 /// use tensor_chain::LocalCodebook;
@@ -44,27 +44,27 @@ struct Entry {
     usage: Usage,
 }
 
-/// What a local codebook has done so far.
+/// Counters of a local codebook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LocalCodebookStats {
-    /// Entries held now.
+    /// Current number of entries.
     pub entry_count: usize,
-    /// Times an entry was moved towards an observation.
+    /// Number of EMA updates.
     pub total_updates: u64,
-    /// Times an observation was looked up in order to learn from it.
+    /// Number of lookups made while learning.
     pub total_lookups: u64,
-    /// Entries dropped to make room.
+    /// Number of entries evicted.
     pub total_prunes: u64,
-    /// Entries ever inserted.
+    /// Number of entries ever inserted.
     pub total_insertions: u64,
 }
 
 impl LocalCodebook {
-    /// An empty codebook of `dim` components for `domain`. An update moves an entry to
+    /// Creates an empty codebook of dimension `dim` for `domain`. An update moves an entry to
     /// `alpha · observation + (1 − alpha) · entry`.
     ///
     /// # Errors
-    /// `max_entries` of 0; `alpha` outside 0.0001..=1; a dimension of 0; kernels that cannot be started.
+    /// `max_entries` or `dim` is 0, `alpha` is outside 0.0001..=1, or the kernels cannot be started.
     pub fn new(
         domain: impl Into<String>,
         dim: usize,
@@ -77,7 +77,7 @@ impl LocalCodebook {
     /// As [`new`](Self::new), on particular kernels.
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// Same as [`new`](Self::new).
     pub(super) fn with_kernels(
         domain: impl Into<String>,
         dim: usize,
@@ -117,26 +117,27 @@ impl LocalCodebook {
         Ok(())
     }
 
-    /// Chooses what makes room from now on.
+    /// Sets the eviction policy.
     pub fn set_pruning_strategy(&mut self, strategy: PruningStrategy) {
         self.strategy = strategy;
     }
 
-    /// Id of the entry nearest to `residual` by cosine and that cosine, ties to the older entry; none where
-    /// there are no entries. Changes nothing.
+    /// Returns the id of the entry with the highest cosine similarity to `residual`, and that similarity; `None` if the
+    /// codebook is empty. Ties go to the older entry. Read-only.
     ///
     /// # Errors
-    /// Another dimension; a NaN or infinite component.
+    /// The dimension is wrong, or a component is NaN or infinite.
     pub fn quantize(&self, residual: &[f32]) -> Result<Option<(u64, f64)>, CodebookError> {
         check_dimension(residual.len(), self.dim)?;
         let found = nearest(&self.kernels, self.rows()?, residual, Metric::Cosine)?;
         Ok(found.and_then(|found| self.id_and_score(found)))
     }
 
-    /// As [`quantize`](Self::quantize), but only an entry of cosine ≥ `threshold`, decided exactly.
+    /// Like [`quantize`](Self::quantize), but only returns an entry whose similarity is at least `threshold`. The
+    /// comparison is exact.
     ///
     /// # Errors
-    /// As [`quantize`](Self::quantize).
+    /// Same as [`quantize`](Self::quantize).
     pub fn quantize_above(
         &self,
         residual: &[f32],
@@ -147,12 +148,13 @@ impl LocalCodebook {
         Ok(found.and_then(|found| self.id_and_score(found)))
     }
 
-    /// Learns from `residual`: moves the nearest entry towards it if their cosine is ≥ `threshold`,
-    /// otherwise inserts it as a new entry, dropping one if the codebook is full. Returns the entry's id
-    /// and the cosine before the update, 1 for a new entry. Ids are never used again.
+    /// Learns from `residual`. If its cosine similarity to the nearest entry is at least `threshold`, that entry moves
+    /// towards it. Otherwise it is inserted as a new entry, evicting one if the codebook is full.
+    ///
+    /// Returns the entry's id and the similarity before the update, which is 1 for a new entry. Ids are never reused.
     ///
     /// # Errors
-    /// Another dimension; a NaN or infinite component; the zero vector.
+    /// The dimension is wrong, a component is NaN or infinite, or `residual` is zero.
     pub fn quantize_and_update(
         &mut self,
         residual: &[f32],
@@ -172,7 +174,7 @@ impl LocalCodebook {
     /// Moves entry `id` to `alpha · observation + (1 − alpha) · entry`, each component rounded to f32 once.
     ///
     /// # Errors
-    /// No such entry; another dimension; a NaN or infinite component.
+    /// The entry does not exist, the dimension is wrong, or a component is NaN or infinite.
     pub fn ema_update(&mut self, id: u64, observation: &[f32]) -> Result<(), CodebookError> {
         check_dimension(observation.len(), self.dim)?;
         DenseView::new(observation, 1, self.dim)?;
@@ -190,13 +192,13 @@ impl LocalCodebook {
         Ok(())
     }
 
-    /// Centroid of entry `id`; none where there is no such entry any more.
+    /// The centroid of entry `id`; `None` if it does not exist or was evicted.
     #[must_use]
     pub fn get(&self, id: u64) -> Option<&[f32]> {
         self.position(id).map(|position| &self.centroids[position * self.dim..(position + 1) * self.dim])
     }
 
-    /// What the codebook has done so far.
+    /// The codebook's counters.
     #[must_use]
     pub const fn stats(&self) -> LocalCodebookStats {
         LocalCodebookStats {
@@ -214,7 +216,7 @@ impl LocalCodebook {
         &self.domain
     }
 
-    /// Components of every entry.
+    /// Dimension of the entries.
     #[must_use]
     pub const fn dimension(&self) -> usize {
         self.dim

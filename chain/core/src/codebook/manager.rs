@@ -1,4 +1,4 @@
-//! The one owner of all codebooks: the global one and a local one for each domain.
+//! Two-stage quantization: owns the global codebook and one local codebook per domain.
 
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
@@ -8,18 +8,18 @@ use tensor_kernels::Decimal;
 use super::nearest::{distance_within, norm};
 use super::{CodebookError, GlobalCodebook, LocalCodebook, LocalCodebookStats};
 
-/// How codebooks are used. Fields left out have their defaults.
+/// Settings of a [`CodebookManager`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CodebookConfig {
-    /// Most entries of each local codebook. Default 256.
+    /// Maximum entries of each local codebook. Default 256.
     pub local_capacity: usize,
-    /// Weight of a new observation in a local entry. Default 0.1.
+    /// EMA weight of a new observation in a local entry. Default 0.1.
     pub ema_alpha: Decimal,
-    /// Cosine from which a residual moves a local entry instead of becoming one. Default 0.9.
+    /// Minimum cosine similarity at which a residual updates a local entry instead of being inserted. Default 0.9.
     pub similarity_threshold: Decimal,
-    /// Residuals must be longer than this to reach the local codebook. Default 0.05.
+    /// A residual is passed to the local codebook only if its norm exceeds this. Default 0.05.
     pub residual_threshold: Decimal,
-    /// Cosine from which a state is valid. Default 0.8.
+    /// Minimum cosine similarity of a valid state to its nearest entry. Default 0.8.
     pub validity_threshold: Decimal,
 }
 
@@ -35,16 +35,16 @@ impl Default for CodebookConfig {
     }
 }
 
-/// A state as entries of the global and perhaps of a local codebook.
+/// The result of quantizing a state: a global entry and, optionally, a local entry for the residual.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HierarchicalQuantization {
     /// The nearest global entry.
     pub global_entry_id: u16,
-    /// Cosine between the state and that entry.
+    /// Cosine similarity of the state and that entry.
     pub global_similarity: f64,
-    /// The local entry nearest to the residual, where the residual is long enough and there is one.
+    /// The local entry nearest to the residual, if the residual exceeds the threshold and there is such an entry.
     pub local_entry_id: Option<u64>,
-    /// Cosine between the residual and that entry.
+    /// Cosine similarity of the residual and that entry.
     pub local_similarity: Option<f64>,
     /// The ids: global, then local if there is one.
     pub codes: Vec<u64>,
@@ -62,10 +62,10 @@ impl HierarchicalQuantization {
     }
 }
 
-/// Quantises states by the global codebook and, domain by domain, their residuals by local ones.
+/// Quantizes states with the global codebook, and their residuals with a local codebook per domain.
 ///
-/// Only [`learn`](Self::learn) changes anything. Verdicts here may rest on what this node has learned, so
-/// they are advice: nothing that nodes must agree on may use them.
+/// Only [`learn`](Self::learn) modifies anything. Results can depend on what this node has learned, so they are
+/// advisory: do not use them for anything that nodes must agree on.
 ///
 /// ```
 /// use tensor_chain::{CodebookConfig, CodebookManager, GlobalCodebook};
@@ -85,10 +85,10 @@ pub struct CodebookManager {
 }
 
 impl CodebookManager {
-    /// A manager that has learned nothing yet.
+    /// Creates a manager without local codebooks.
     ///
     /// # Errors
-    /// A configuration that no local codebook accepts.
+    /// `local_capacity` is 0, or `ema_alpha` is outside 0.0001..=1.
     pub fn new(global: GlobalCodebook, config: CodebookConfig) -> Result<Self, CodebookError> {
         LocalCodebook::check(config.local_capacity, config.ema_alpha)?;
         Ok(Self { global, config, locals: RwLock::default() })
@@ -100,22 +100,22 @@ impl CodebookManager {
         &self.global
     }
 
-    /// How the codebooks are used.
+    /// The manager's settings.
     #[must_use]
     pub const fn config(&self) -> &CodebookConfig {
         &self.config
     }
 
-    /// What the local codebook of `domain` has done; none where nothing was learned there.
+    /// The counters of the local codebook of `domain`; `None` if that domain has learned nothing.
     #[must_use]
     pub fn local_stats(&self, domain: &str) -> Option<LocalCodebookStats> {
         self.locals().get(domain).map(LocalCodebook::stats)
     }
 
-    /// Nearest entries of both stages. Changes nothing.
+    /// Returns the nearest entry of each stage. Read-only.
     ///
     /// # Errors
-    /// An empty global codebook; another dimension; a NaN or infinite component.
+    /// The global codebook is empty, the dimension is wrong, or a component is NaN or infinite.
     pub fn quantize(&self, domain: &str, state: &[f32]) -> Result<HierarchicalQuantization, CodebookError> {
         let global = self.global.quantize(state)?;
         let residual = self.global.residual(state, global.0)?;
@@ -126,10 +126,10 @@ impl CodebookManager {
         Ok(HierarchicalQuantization::new(global, local))
     }
 
-    /// As [`quantize`](Self::quantize), and teaches the residual to the local codebook of `domain`.
+    /// Like [`quantize`](Self::quantize), and also updates the local codebook of `domain` with the residual.
     ///
     /// # Errors
-    /// As [`quantize`](Self::quantize).
+    /// Same as [`quantize`](Self::quantize).
     pub fn learn(&self, domain: &str, state: &[f32]) -> Result<HierarchicalQuantization, CodebookError> {
         let global = self.global.quantize(state)?;
         let residual = self.global.residual(state, global.0)?;
@@ -149,15 +149,15 @@ impl CodebookManager {
     /// validity threshold.
     ///
     /// # Errors
-    /// Another dimension than the global codebook's; a NaN or infinite component.
+    /// The dimension differs from the global codebook's, or a component is NaN or infinite.
     pub fn is_valid_state(&self, domain: &str, state: &[f32]) -> Result<bool, CodebookError> {
         self.is_valid_state_at(domain, state, self.config.validity_threshold)
     }
 
-    /// As [`is_valid_state`](Self::is_valid_state), at another threshold.
+    /// Like [`is_valid_state`](Self::is_valid_state), with the given threshold.
     ///
     /// # Errors
-    /// As [`is_valid_state`](Self::is_valid_state).
+    /// Same as [`is_valid_state`](Self::is_valid_state).
     pub fn is_valid_state_at(
         &self,
         domain: &str,
@@ -173,10 +173,10 @@ impl CodebookManager {
         Ok(self.global.is_within_radius(state, id)? && local.quantize_above(&residual, threshold)?.is_some())
     }
 
-    /// Whether both states are valid and ‖to − from‖ ≤ `max_distance`, decided exactly.
+    /// Whether both states are valid and ‖to − from‖ ≤ `max_distance`. The comparison is exact.
     ///
     /// # Errors
-    /// As [`is_valid_state`](Self::is_valid_state).
+    /// Same as [`is_valid_state`](Self::is_valid_state).
     pub fn is_valid_transition(
         &self,
         domain: &str,

@@ -1,11 +1,11 @@
-//! Codebooks: short lists of typical vectors. The *code* of a vector is the number of its nearest entry.
+//! Codebooks for vector quantization: short lists of typical vectors. A vector's *code* is the id of its nearest entry.
 //!
-//! Block headers code deltas by one (`apply/codebook_rules.rs`); the validator holds states against one (`validator.rs`).
-//! `save_global_codebook` makes the validator's the one for headers.
+//! Block headers use a codebook to quantize deltas (`apply/codebook_rules.rs`), and the validator checks states against
+//! one (`validator.rs`). `save_global_codebook` makes the validator's codebook the one used for headers.
 //!
-//! The *global* codebook is fixed and shared by all nodes; its integer form alone decides anything nodes
-//! must agree on. A *local* codebook per domain learns, on one node, the residuals that the global one
-//! leaves; it refines what that node sees and never decides consensus.
+//! The *global* codebook is immutable and shared by all nodes. Only its integer form is used for anything that nodes
+//! must agree on. A *local* codebook per domain learns the residuals of the global one on a single node. It refines
+//! that node's results and never affects consensus.
 
 mod global;
 mod integer_form;
@@ -25,21 +25,21 @@ pub(crate) use nearest::{cosine, distance, distance_within};
 
 use tensor_kernels::{Decimal, KernelError};
 
-/// What a codebook refuses.
+/// An error from a codebook.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum CodebookError {
-    /// A codebook without entries has no nearest one.
+    /// The codebook has no entries, so there is no nearest one.
     #[error("the codebook is empty")]
     Empty,
-    /// A vector of another dimension than the codebook.
+    /// The vector's dimension differs from the codebook's.
     #[error("dimension mismatch: got {got}, the codebook has {expected}")]
     DimensionMismatch {
-        /// Components of the vector.
+        /// Dimension of the vector.
         got: usize,
-        /// Components of the codebook's entries.
+        /// Dimension of the codebook.
         expected: usize,
     },
-    /// A number of labels other than the number of centroids.
+    /// The numbers of labels and centroids differ.
     #[error("{got} labels for {expected} centroids")]
     LabelCount {
         /// Labels given.
@@ -47,7 +47,7 @@ pub enum CodebookError {
         /// Centroids given.
         expected: usize,
     },
-    /// More entries than ids, which are 16 bits wide.
+    /// There are more entries than 16-bit ids can address.
     #[error("{got} entries exceed the limit of {limit}")]
     TooManyEntries {
         /// Entries given.
@@ -55,25 +55,25 @@ pub enum CodebookError {
         /// The limit.
         limit: usize,
     },
-    /// No entry of this id, or none any more.
-    #[error("no entry {id} in the local codebook")]
+    /// The entry does not exist or was evicted.
+    #[error("codebook entry {id} does not exist")]
     UnknownEntry {
-        /// The id as given.
+        /// The requested id.
         id: u64,
     },
-    /// The zero vector has no direction to learn.
-    #[error("the zero vector has no direction to learn")]
+    /// The observation is the zero vector, which has no direction.
+    #[error("cannot learn from a zero vector: it has no direction")]
     ZeroObservation,
-    /// A local codebook that could hold nothing.
-    #[error("a local codebook needs room for at least one entry")]
+    /// The capacity of a local codebook is 0.
+    #[error("the capacity of a local codebook must be at least 1")]
     ZeroCapacity,
-    /// A weight of new observations outside 0.0001..=1.
-    #[error("EMA weight {got} must lie above 0 and be at most 1")]
+    /// The EMA weight is outside 0.0001..=1.
+    #[error("EMA weight {got} must be greater than 0 and at most 1")]
     BadAlpha {
         /// The weight as given.
         got: Decimal,
     },
-    /// Values that no kernel accepts.
+    /// The kernels rejected the input.
     #[error(transparent)]
     Kernel(#[from] KernelError),
 }

@@ -1,4 +1,4 @@
-//! The few questions a codebook asks the kernels, for one vector at a time.
+//! Single-vector kernel calls for codebooks: nearest neighbour, distance and cosine similarity.
 
 use tensor_kernels::{Decimal, DenseView, KernelError, Kernels, Metric, Neighbor, Wanted};
 

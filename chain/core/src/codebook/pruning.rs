@@ -1,16 +1,15 @@
-//! Which entry of a full local codebook makes room for a new one.
+//! Eviction policies for a full local codebook.
 
-/// How the least valuable entry is chosen; ties go to the entry used longest ago, then to the lowest id.
+/// Which entry a full local codebook evicts. Ties go to the least recently used entry, then to the lowest id.
 ///
-/// Age is counted in the codebook's own learning steps, not in time, so that the same observations prune
-/// the same entries on every machine.
+/// Age is counted in learning steps, not in time, so the same observations evict the same entries on every machine.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum PruningStrategy {
-    /// The entry used longest ago.
+    /// The least recently used entry.
     LRU,
-    /// The entry used least often.
+    /// The least frequently used entry.
     LFU,
-    /// The entry of least `recency_weight / (1 + age) + frequency_weight · ln(1 + uses)`.
+    /// The entry with the lowest `recency_weight / (1 + age) + frequency_weight · ln(1 + uses)`.
     Hybrid {
         /// Weight of recent use.
         recency_weight: f64,

@@ -1,4 +1,4 @@
-//! Canonical bytes of a global codebook: what the chain's state holds.
+//! The canonical encoding of a global codebook, as stored in the chain's state.
 
 use tensor_kernels::{Decimal, Metric};
 

@@ -1,7 +1,6 @@
-//! Checks that states and the steps between them stay near what the codebooks know.
+//! Validates states, and transitions between them, against the codebooks.
 //!
-//! The validator owns no codebook of its own: what is learned through it, or through the manager it
-//! shares, is known to both.
+//! The validator has no codebooks of its own. It shares them with its manager, so both see what either has learned.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,14 +9,14 @@ use tensor_kernels::Decimal;
 
 use crate::codebook::{self, CodebookError, CodebookManager};
 
-/// What a transition must satisfy.
+/// The conditions that a valid transition must satisfy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ValidationConfig {
-    /// Cosine to a codebook entry from which a state is valid. Default 0.8.
+    /// Minimum cosine similarity of a valid state to a codebook entry. Default 0.8.
     pub state_threshold: Decimal,
-    /// Greatest distance between the states of one transition. Default 1.
+    /// Maximum distance between the two states of a transition. Default 1.
     pub max_transition_magnitude: Decimal,
-    /// Whether the state before must be valid too, not only the one after. Default true.
+    /// Whether the source state must be valid as well as the target state. Default true.
     pub strict_transition: bool,
 }
 
@@ -31,31 +30,31 @@ impl Default for ValidationConfig {
     }
 }
 
-/// What was found about one transition.
+/// The result of validating one transition.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TransitionValidation {
-    /// Whether nothing speaks against it.
+    /// Whether every check passed.
     pub is_valid: bool,
     /// ‖to − from‖.
     pub magnitude: f64,
-    /// Cosine of the angle between the states; 0 where either is zero.
+    /// Cosine similarity of the two states; 0 if either is zero.
     pub direction_similarity: f64,
-    /// The first thing that speaks against it.
+    /// The first check that failed.
     pub rejection_reason: Option<RejectionReason>,
 }
 
 /// Why a transition is not valid.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum RejectionReason {
-    /// The state before is near no codebook entry.
+    /// The source state is not near any codebook entry.
     InvalidFrom,
-    /// The state after is near no codebook entry.
+    /// The target state is not near any codebook entry.
     InvalidTo,
     /// The states are too far apart.
     TooFar {
         /// Their distance.
         magnitude: f64,
-        /// The greatest allowed.
+        /// The maximum allowed distance.
         limit: Decimal,
     },
 }
@@ -63,8 +62,8 @@ pub enum RejectionReason {
 impl fmt::Display for RejectionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::InvalidFrom => f.write_str("the state before is near no codebook entry"),
-            Self::InvalidTo => f.write_str("the state after is near no codebook entry"),
+            Self::InvalidFrom => f.write_str("the source state is not near any codebook entry"),
+            Self::InvalidTo => f.write_str("the target state is not near any codebook entry"),
             Self::TooFar { magnitude, limit } => {
                 write!(f, "the states are {magnitude:.4} apart, more than {limit}")
             }
@@ -72,23 +71,23 @@ impl fmt::Display for RejectionReason {
     }
 }
 
-/// Why a path is not valid, or could not be validated.
+/// Why a path is invalid or could not be validated.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum PathError {
     /// The step from state `hop` to state `hop + 1` is not valid.
     #[error("hop {hop}: {reason}")]
     Hop {
-        /// Index of the state the step begins at.
+        /// Index of the step's source state.
         hop: usize,
-        /// What speaks against the step.
+        /// Why the step is invalid.
         reason: RejectionReason,
     },
-    /// A state that the codebooks refuse.
+    /// A state is not valid input for the codebooks.
     #[error(transparent)]
     Codebook(#[from] CodebookError),
 }
 
-/// Validates transitions by the codebooks of one [`CodebookManager`].
+/// Validates transitions against the codebooks of one [`CodebookManager`].
 ///
 /// ```
 /// use std::sync::Arc;
@@ -107,13 +106,13 @@ pub struct TransitionValidator {
 }
 
 impl TransitionValidator {
-    /// A validator over the codebooks of `manager`.
+    /// Creates a validator that uses the codebooks of `manager`.
     #[must_use]
     pub const fn new(manager: Arc<CodebookManager>, config: ValidationConfig) -> Self {
         Self { manager, config }
     }
 
-    /// What transitions must satisfy.
+    /// The validator's settings.
     #[must_use]
     pub const fn config(&self) -> &ValidationConfig {
         &self.config
@@ -122,16 +121,16 @@ impl TransitionValidator {
     /// Whether `state` is near a global entry, or its residual near a local one of `domain`.
     ///
     /// # Errors
-    /// Another dimension than the codebook's; a NaN or infinite component.
+    /// The dimension differs from the codebook's, or a component is NaN or infinite.
     pub fn validate_state(&self, domain: &str, state: &[f32]) -> Result<bool, CodebookError> {
         self.manager.is_valid_state_at(domain, state, self.config.state_threshold)
     }
 
-    /// Validates the step from one state to another: both states (only the later one if not strict), then
-    /// the distance between them.
+    /// Validates a transition: first both states (only the target unless `strict_transition` is set), then the distance
+    /// between them.
     ///
     /// # Errors
-    /// As [`validate_state`](Self::validate_state).
+    /// Same as [`validate_state`](Self::validate_state).
     pub fn validate_transition(
         &self,
         domain: &str,
@@ -141,11 +140,11 @@ impl TransitionValidator {
         self.validate(from, to, |state| self.validate_state(domain, state))
     }
 
-    /// As [`validate_transition`](Self::validate_transition), by the global codebook alone: what has been learned here
-    /// is known to nobody else, so nothing that others see may hang on it.
+    /// Like [`validate_transition`](Self::validate_transition), but uses only the global codebook. Other nodes do not
+    /// know what this node has learned, so nothing visible to them may depend on it.
     ///
     /// # Errors
-    /// As [`validate_transition`](Self::validate_transition).
+    /// Same as [`validate_transition`](Self::validate_transition).
     pub fn validate_globally(&self, from: &[f32], to: &[f32]) -> Result<TransitionValidation, CodebookError> {
         let threshold = self.config.state_threshold;
         self.validate(from, to, |state| self.manager.global().is_valid_state(state, threshold))
@@ -179,10 +178,10 @@ impl TransitionValidator {
         })
     }
 
-    /// Validates each (from, to) pair on its own.
+    /// Validates each (from, to) pair independently.
     ///
     /// # Errors
-    /// As [`validate_state`](Self::validate_state), for the first pair that has one.
+    /// The first error of [`validate_state`](Self::validate_state) for any pair.
     pub fn validate_batch<S: AsRef<[f32]>>(
         &self,
         domain: &str,
@@ -192,11 +191,10 @@ impl TransitionValidator {
         transitions.iter().map(validate).collect()
     }
 
-    /// Validates every step of a path, in order. A path of fewer than two states has none.
+    /// Validates each step of a path in order. A path of fewer than two states is valid.
     ///
     /// # Errors
-    /// [`PathError::Hop`] naming the first step that is not valid; otherwise as
-    /// [`validate_state`](Self::validate_state).
+    /// [`PathError::Hop`] for the first invalid step. Otherwise the same as [`validate_state`](Self::validate_state).
     pub fn validate_path(&self, domain: &str, states: &[impl AsRef<[f32]>]) -> Result<(), PathError> {
         for (hop, pair) in states.windows(2).enumerate() {
             let verdict = self.validate_transition(domain, pair[0].as_ref(), pair[1].as_ref())?;
@@ -210,7 +208,7 @@ impl TransitionValidator {
     /// Length of a path: the sum of the distances between successive states.
     ///
     /// # Errors
-    /// States of different dimension; a NaN or infinite component.
+    /// The states differ in dimension, or a component is NaN or infinite.
     pub fn compute_path_drift(&self, states: &[impl AsRef<[f32]>]) -> Result<f64, CodebookError> {
         let kernels = self.manager.global().kernels();
         let mut drift = 0.0;
@@ -220,11 +218,11 @@ impl TransitionValidator {
         Ok(drift)
     }
 
-    /// Index of the state farthest from the global codebook and its deviation, 1 − cosine to the nearest
-    /// entry; the first of equals. None for no states.
+    /// Returns the index of the state farthest from the global codebook and its deviation, which is 1 − cosine
+    /// similarity to the nearest entry. Ties go to the first state. `None` if there are no states.
     ///
     /// # Errors
-    /// An empty codebook; another dimension; a NaN or infinite component.
+    /// The codebook is empty, the dimension is wrong, or a component is NaN or infinite.
     pub fn find_max_deviation(
         &self,
         states: &[impl AsRef<[f32]>],
@@ -240,11 +238,11 @@ impl TransitionValidator {
         Ok(farthest)
     }
 
-    /// Teaches states to the local codebook of `domain`.
+    /// Updates the local codebook of `domain` with each state.
     ///
     /// # Errors
-    /// An empty codebook; another dimension; a NaN or infinite component. States before the one in error
-    /// have been learned.
+    /// The codebook is empty, the dimension is wrong, or a component is NaN or infinite. The states before the failing
+    /// one have been learned.
     pub fn learn_from_states(&self, domain: &str, states: &[impl AsRef<[f32]>]) -> Result<(), CodebookError> {
         states.iter().try_for_each(|state| self.manager.learn(domain, state.as_ref()).map(drop))
     }

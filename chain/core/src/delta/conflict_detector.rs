@@ -1,9 +1,9 @@
-//! The chain's questions to the kernels: which supplied deltas may not stand together.
+//! Detects conflicts between caller-supplied deltas, using the kernels.
 //!
-//! All that a block has to be asked is one question, so that a device has one submission to make of it.
+//! All comparisons for a block go into one kernel call, so a GPU needs only one submission.
 //!
-//! Keys are not passed on: who shares a written key is turned down for that (`apply::validate`). So the vectors alone decide, no
-//! two deltas are ever `Identical`, `Opposite` or `Ambiguous` here, and the answer is exact on every backend.
+//! Keys are not passed to the kernels, because `apply::validate` already rejects key conflicts. The vectors alone
+//! decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous` here, and the result is exact on every backend.
 
 use std::borrow::Cow;
 
@@ -34,13 +34,13 @@ impl DeltaConflictDetector {
         self.dim
     }
 
-    /// Pairs (earlier, later) of one list that may not both stand, ascending.
+    /// The conflicting pairs (earlier, later) within one list, ascending.
     pub(crate) fn conflicts_within(&self, deltas: &[&DeltaVector]) -> Result<Vec<Conflict>, KernelError> {
         Ok(self.conflicts(deltas, &[], &[])?.0)
     }
 
-    /// As [`conflicts_within`](Self::clashes_within); and for each of the batches `right` the pairs (left, right) that
-    /// may not both stand, ascending.
+    /// Like [`conflicts_within`](Self::conflicts_within), and also the conflicting pairs (left, right) for each batch
+    /// in `right`, ascending.
     pub(crate) fn conflicts(
         &self,
         deltas: &[&DeltaVector],
@@ -66,7 +66,7 @@ impl DeltaConflictDetector {
     }
 }
 
-/// Positions of two deltas that may not both stand.
+/// Positions of two conflicting deltas.
 type Conflict = (u32, u32);
 
 fn rejected(list: &ConflictList) -> Vec<Conflict> {

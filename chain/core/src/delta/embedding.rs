@@ -1,8 +1,7 @@
-//! The life of an embedding inside a transaction, as a typestate: first only the state *before* is known,
-//! then the state *after* and with it the delta.
+//! A transaction's embedding as a typestate: first only the state *before* is known, then also the state *after* and
+//! the delta.
 //!
-//! Computing consumes the initial state, so an embedding cannot be computed twice: that is a compile
-//! error, not a run-time one.
+//! Computing consumes the initial state, so computing an embedding twice is a compile error.
 //!
 //! ```compile_fail,E0382
 //! # use tensor_chain::EmbeddingState;
@@ -24,30 +23,30 @@ use tensor_kernels::{KernelError, SparseVec};
 /// Why an embedding could not be computed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum EmbeddingError {
-    /// The states before and after have different numbers of components.
+    /// The states before and after differ in dimension.
     #[error("dimension mismatch: before has {before} components, after has {after}")]
     DimensionMismatch {
-        /// Components before.
+        /// Dimension of the state before.
         before: u32,
-        /// Components after.
+        /// Dimension of the state after.
         after: u32,
     },
-    /// A threshold that is negative or not a number.
-    #[error("threshold {got} is not a finite number at or above zero")]
+    /// The threshold is negative or not finite.
+    #[error("threshold {got} must be finite and not negative")]
     BadThreshold {
         /// The threshold as given.
         got: f32,
     },
-    /// A state that is not a finite vector, or a difference that overflows.
+    /// A state has a NaN or infinite component, or the difference overflows.
     #[error(transparent)]
     Vector(#[from] KernelError),
 }
 
-/// Stage of an [`EmbeddingState`] that knows the state before only.
+/// The stage of an [`EmbeddingState`] in which only the state before is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Initial;
 
-/// Stage of an [`EmbeddingState`] that knows the state after and the delta as well.
+/// The stage of an [`EmbeddingState`] in which the state after and the delta are also known.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Computed {
     after: SparseVec,
@@ -56,7 +55,7 @@ pub struct Computed {
 
 /// [`Initial`] or [`Computed`].
 pub trait Stage: sealed::Sealed {
-    /// The computed part, if this is that stage.
+    /// The computed values; `None` in the initial stage.
     fn computed(&self) -> Option<&Computed>;
 }
 
@@ -96,16 +95,16 @@ pub struct EmbeddingState<S = Initial> {
 }
 
 impl EmbeddingState<Initial> {
-    /// An embedding that is `before` when the transaction begins.
+    /// Creates an embedding with the state `before` the transaction.
     #[must_use]
     pub const fn new(before: SparseVec) -> Self {
         Self { before, stage: Initial }
     }
 
-    /// As [`new`](Self::new), from all components.
+    /// Like [`new`](Self::new), from a dense vector.
     ///
     /// # Errors
-    /// A NaN or infinite component.
+    /// A component is NaN or infinite.
     pub fn from_dense(before: &[f32]) -> Result<Self, EmbeddingError> {
         Ok(Self::new(SparseVec::from_dense(before)?))
     }
@@ -116,29 +115,29 @@ impl EmbeddingState<Initial> {
         Self::new(SparseVec::zero(dim))
     }
 
-    /// Learns the state after, and keeps every difference.
+    /// Sets the state after and computes the delta, keeping every non-zero difference.
     ///
     /// # Errors
-    /// Another dimension than before; a difference that overflows f32. The initial state is gone either
-    /// way; clone it first to try again.
+    /// The dimension differs from the state before, or a difference overflows f32. `self` is consumed either way; clone
+    /// it first to retry.
     pub fn compute(self, after: SparseVec) -> Result<EmbeddingState<Computed>, EmbeddingError> {
         let delta = self.difference(&after)?;
         Ok(self.with(after, delta))
     }
 
-    /// As [`compute`](Self::compute), from all components.
+    /// Like [`compute`](Self::compute), from a dense vector.
     ///
     /// # Errors
-    /// As [`compute`](Self::compute), and a NaN or infinite component.
+    /// A component is NaN or infinite. Otherwise the same as [`compute`](Self::compute).
     pub fn compute_from_dense(self, after: &[f32]) -> Result<EmbeddingState<Computed>, EmbeddingError> {
         self.compute(SparseVec::from_dense(after)?)
     }
 
-    /// As [`compute_from_dense`](Self::compute_from_dense), but only differences of magnitude greater than
-    /// `threshold` are kept in the delta. The state after is kept as given.
+    /// Like [`compute_from_dense`](Self::compute_from_dense), but the delta keeps only differences whose magnitude
+    /// exceeds `threshold`. The state after is stored unchanged.
     ///
     /// # Errors
-    /// As [`compute_from_dense`](Self::compute_from_dense), and a threshold that is negative or not finite.
+    /// The threshold is negative or not finite. Otherwise the same as [`compute_from_dense`](Self::compute_from_dense).
     pub fn compute_with_threshold(
         self,
         after: &[f32],
@@ -178,19 +177,19 @@ impl<S: Stage> EmbeddingState<S> {
         self.stage.computed().map(|computed| &computed.after)
     }
 
-    /// What changed, once computed.
+    /// The delta, once computed.
     #[must_use]
     pub fn delta(&self) -> Option<&SparseVec> {
         self.stage.computed().map(|computed| &computed.delta)
     }
 
-    /// What changed, or the zero vector while that is unknown.
+    /// The delta, or the zero vector if it is not computed yet.
     #[must_use]
     pub fn delta_or_zero(&self) -> SparseVec {
         self.delta().cloned().unwrap_or_else(|| SparseVec::zero(self.dimension()))
     }
 
-    /// ‖delta‖, or 0 while it is unknown.
+    /// The norm of the delta, or 0 if it is not computed yet.
     #[must_use]
     pub fn delta_magnitude(&self) -> f64 {
         self.delta().map_or(0.0, SparseVec::magnitude)
@@ -202,7 +201,7 @@ impl<S: Stage> EmbeddingState<S> {
         self.stage.computed().is_some()
     }
 
-    /// Number of components.
+    /// Dimension of the embedding.
     #[must_use]
     pub const fn dimension(&self) -> u32 {
         self.before.dim()

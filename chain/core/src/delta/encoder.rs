@@ -1,12 +1,10 @@
-//! Turns key writes into a delta vector when the caller has none, by signed feature hashing
-//! (Weinberger et al., *Feature Hashing for Large Scale Multitask Learning*, 2009).
+//! Computes a delta vector from key writes when the caller supplies none, by signed feature hashing (Weinberger et al.,
+//! *Feature Hashing for Large Scale Multitask Learning*, 2009).
 //!
-//! Operations that touch related keys or hold related words point in related directions, which is what
-//! similarity search and drift need. XXH3 picks bucket and sign, and everything after it is integer
-//! arithmetic but for the scaling at the end, which rounds each sum to f32 once, the same everywhere: equal
-//! operations give equal bytes on every machine. An encoded delta is a guess about meaning: it serves search
-//! and drift and is never a reason to reject a transaction, so nothing is lost where somebody makes features
-//! collide on purpose.
+//! Operations with related keys or words get similar vectors, which is what similarity search and drift need. XXH3
+//! picks the bucket and sign. The rest is integer arithmetic, except for a final scaling that rounds each sum to f32
+//! once, so equal operations give equal bytes on every machine. A computed delta is only a heuristic. It is used for
+//! search and drift and never to reject a transaction, so deliberate hash collisions do no harm.
 
 use std::num::NonZeroU32;
 
@@ -15,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::delta::tokenizer::for_each_word;
 
-/// Components of an embedding unless the chain is configured otherwise.
+/// The default dimension of a chain's embeddings.
 pub const DEFAULT_EMBEDDING_DIM: NonZeroU32 = NonZeroU32::new(128).unwrap();
 
 /// Words of a value are taken from its first bytes only, so that cost is bounded.
@@ -35,7 +33,7 @@ enum Feature {
     ValueWord = 3,
 }
 
-/// A deterministic map from operations to vectors of `dim` components.
+/// Deterministically maps operations to vectors of dimension `dim`.
 ///
 /// ```
 /// use tensor_chain::OperationEncoder;
@@ -59,28 +57,28 @@ impl Default for OperationEncoder {
 }
 
 impl OperationEncoder {
-    /// An encoder into `dim` components.
+    /// Creates an encoder for vectors of dimension `dim`.
     #[must_use]
     pub const fn new(dim: NonZeroU32) -> Self {
         Self { dim }
     }
 
-    /// Components of every encoded vector.
+    /// Dimension of the encoded vectors.
     #[must_use]
     pub const fn dim(&self) -> u32 {
         self.dim.get()
     }
 
-    /// The sum of the operations' unit vectors; an operation is its key and the bytes written (none for a
-    /// deletion). The order of the operations does not matter, and no operations give the zero vector.
+    /// Returns the sum of the operations' unit vectors. Each operation is a key and the bytes written (empty for a
+    /// deletion). Order does not matter, and an empty input gives the zero vector.
     ///
-    /// Features of an operation are its whole key, the words of its key, its whole value and the words of
-    /// the first 4 KiB of its value; a word is a run of letters and digits. Each feature adds +1 or −1 to
-    /// one bucket, and the result is scaled to length 1.
+    /// The features of an operation are its whole key, the words of the key, its whole value, and the words in the
+    /// first 4 KiB of the value. A word is a run of letters and digits. Each feature adds +1 or −1 to one bucket, and
+    /// the result is normalized to length 1.
     ///
     /// # Errors
-    /// More distinct buckets, or a greater sum, than a [`DeltaVector`] holds. Neither can happen to the
-    /// operations of one block.
+    /// The sum has more non-zero buckets, or larger values, than a [`DeltaVector`] can hold. Neither can happen with
+    /// the operations of one block.
     pub fn encode<'a>(
         &self,
         operations: impl IntoIterator<Item = (&'a str, &'a [u8])>,

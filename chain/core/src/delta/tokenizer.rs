@@ -1,5 +1,5 @@
-//! The words of a key or a value: maximal runs of ASCII letters and digits and of non-ASCII bytes, which is where UTF-8
-//! letters lie.
+//! Splits a key or value into words: maximal runs of ASCII letters, digits and non-ASCII bytes, which cover UTF-8
+//! letters.
 
 use wide::u8x16;
 

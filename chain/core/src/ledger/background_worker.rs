@@ -1,4 +1,5 @@
-//! A thread that takes work off the one that writes a block: all who commit are asleep meanwhile, and processors idle.
+//! A background thread that signs a block while the writer updates the state tree. Committers are blocked then, so a
+//! core is free.
 
 use std::sync::mpsc::{self, SyncSender};
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -11,8 +12,8 @@ type Work = Box<dyn FnOnce() + Send>;
 pub(crate) struct BackgroundWorker(OnceLock<SyncSender<Work>>);
 
 impl BackgroundWorker {
-    /// Has a value computed, if the background worker comes to it before somebody asks for it: nobody waits for work that has not
-    /// begun, be it that there is no processor or no thread to be had.
+    /// Computes `value` in the background if the worker gets to it first. Otherwise whoever needs the value computes
+    /// it, so nobody waits for work that has not started, even if no core or thread is available.
     pub(crate) fn offer<T, F>(&self, value: &Arc<LazyLock<T, F>>)
     where
         T: Send + Sync + 'static,

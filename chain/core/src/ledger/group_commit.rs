@@ -1,11 +1,13 @@
-//! Group commit: whoever finds nobody writing writes for everyone who waits.
+//! Group commit: a committer that finds no write in progress becomes the leader and writes all queued commits.
 //!
-//! A lone committer goes at once. Those that arrive while it writes form a group; when its turn comes, one of them
-//! wakes, takes those that may share a block, and writes it. Everyone gets an outcome of their own. That one is the
-//! thread that wrote last, whose caches and allocator are warm, if it has come again; else the first.
+//! A lone committer writes at once. Committers that arrive during a write form the next group. When its turn comes, its
+//! leader wakes, picks the commits that can share a block, and writes it; each commit gets its own outcome. The leader
+//! is the thread that wrote last if it is in the group, since its caches and allocator are warm, and otherwise the
+//! first to arrive.
 //!
-//! The turn passes when the last of a group has woken, not when its block is on disk. Those who commit again at once have
-//! joined the next group by then, so under load one sync serves all who commit instead of half of them, without a timer.
+//! The turn passes when the last member of a group has woken, not when the block is on disk. Threads that commit again
+//! at once have joined the next group by then, so under load one fsync serves all committers instead of half of them,
+//! without a timer.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -66,15 +68,15 @@ struct Waiting {
     changeset: Changeset,
 }
 
-/// Those whose commits are taken up together. One leads: it writes when its turn comes. All others sleep
-/// until it has, and are woken by one call.
+/// Commits that are processed together. The leader writes when the group's turn comes. The others sleep until then and
+/// are woken by one call.
 #[derive(Debug, Default)]
 struct CommitGroup {
-    /// What each [`Candidate`] waits for. Of one that does not lead it is set after the decisions.
+    /// What each [`Candidate`] waits for. For a candidate that does not lead, it is set after the decisions.
     turns: [OnceLock<()>; 2],
-    /// What became of the commit of each seat.
+    /// The decision for each seat's commit.
     decisions: OnceLock<Vec<Decision>>,
-    /// How many have learnt of their decisions.
+    /// How many members have read their decision.
     woken: AtomicUsize,
 }
 
@@ -86,7 +88,7 @@ enum Candidate {
     LastWriter,
 }
 
-/// A place in a group.
+/// A committer's slot in a group.
 #[derive(Debug, Clone)]
 struct Slot {
     group: Arc<CommitGroup>,
@@ -126,8 +128,8 @@ impl Committer {
         Self { queue: Mutex::default(), arrived: Condvar::new(), window, full }
     }
 
-    /// Returns when the changeset has been written or turned down. A panic of the writer on this thread goes on then,
-    /// whatever has become of the changeset.
+    /// Returns when the changeset has been written or rejected. If the writer panicked on this thread, the panic
+    /// resumes then, whatever the outcome.
     pub(crate) fn commit(&self, changeset: Changeset, writer: &dyn BlockWriter) -> Outcome {
         let mut slot = self.enter(changeset);
         let mut written = Ok(());

@@ -1,4 +1,4 @@
-//! The chain at work: its store, its rules and its head, and the one place where blocks are written.
+//! The single writer of a chain: owns the store, the rules and the head, and writes every block.
 
 mod background_worker;
 pub(crate) mod group_commit;
@@ -33,7 +33,7 @@ use crate::storage::tables::position::OpPosition;
 use crate::storage::tables::state::Value;
 use crate::storage::tables::value_cache::ValueCache;
 
-/// Changesets of a block from which on its tree takes longer than waking the background worker.
+/// Minimum changesets in a block for which updating the tree takes longer than waking the background worker.
 const BACKGROUND_FROM: usize = 32;
 
 /// A chain with at least its genesis block.
@@ -44,7 +44,7 @@ pub(crate) struct Ledger {
     worker: BackgroundWorker,
     limits: BatchLimits,
     clock: Arc<dyn Clock>,
-    /// What the next block is validated against. Held by whoever validates and writes it.
+    /// What the next block is validated against. Held while a block is validated and written.
     head: Mutex<Head>,
     /// Held by whoever waits for `head`, so that one who writes block after block cannot take it back before them.
     next_in_line: Mutex<()>,
@@ -181,7 +181,7 @@ impl Ledger {
         Ok(block)
     }
 
-    /// Validates a batch and writes the block of those that stand; no block where none does.
+    /// Validates a batch and writes a block of the accepted changesets; no block if none is accepted.
     fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
         let mut head = self.writable_head()?;
         let mut validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;

@@ -1,5 +1,5 @@
-//! What happens when a chain is opened: its parameters come from the log, its head from the index where that
-//! fits the log, and else from applying every block of the log again.
+//! Opening and recovery: reads the parameters from the log, and restores the head from the index if that matches the
+//! log, or else by replaying every block.
 
 use tensor_kernels::KernelError;
 
@@ -51,8 +51,8 @@ pub(crate) fn open_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
     }
     match resume(store, rules) {
         Ok(Some(head)) => return Ok(head),
-        Ok(None) => tracing::info!("no index of this log: building one"),
-        Err(error) if blames_index(&error) => tracing::warn!("{error}: building the index anew"),
+        Ok(None) => tracing::info!("no index matches the block log: building one"),
+        Err(error) if blames_index(&error) => tracing::warn!("{error}: rebuilding the index"),
         Err(error) => return Err(error),
     }
     rebuild(store, rules)
@@ -63,13 +63,13 @@ pub(crate) fn open_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
 fn open_replicated_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
     match head_with_tree(store) {
         Ok(Some((head, _))) => return Ok(head),
-        Ok(None) if !store.has_indexed_tip()? => tracing::info!("no index of this log yet"),
+        Ok(None) if !store.has_indexed_tip()? => tracing::info!("the block log has no index yet"),
         Ok(None) => {
-            tracing::warn!("the index does not fit the block log: it is dropped");
+            tracing::warn!("the index does not match the block log: discarding it");
             store.index().clear()?;
         }
         Err(error) if blames_index(&error) => {
-            tracing::warn!("{error}: the index is dropped");
+            tracing::warn!("{error}: discarding the index");
             store.index().clear()?;
         }
         Err(error) => return Err(error),

@@ -1,10 +1,10 @@
-//! Blocks: a signed header over a batch of changesets.
+//! Blocks: a signed header and a batch of changesets.
 //!
-//! The header's hash names the block. It covers every field, and through `tx_root`, `state_root` and
-//! `prev_hash` the changesets, the whole state after them and all earlier blocks. The proposer's
-//! signature covers what the proposer chose (changesets, their order and the time), not what everyone
-//! derives from it. Where a replicated log carries the batch, some of it may be turned down when it is applied:
-//! the block holds what stands, and of the rest the digests, without which the signature could not be checked.
+//! The header's hash identifies the block. It covers every header field and, through `tx_root`, `state_root` and
+//! `prev_hash`, the changesets, the resulting state and all earlier blocks. The proposer signs only what it chose (the
+//! changesets, their order and the timestamp), not what every node derives from that. In a cluster, some changesets of
+//! a signed batch can be rejected when it is applied. The block then holds the accepted changesets and the digests of
+//! the rejected ones, which are needed to check the signature.
 
 use tensor_kernels::DeltaSum;
 
@@ -19,14 +19,14 @@ use crate::primitives::merkle;
 /// Version of the block format, part of every header.
 pub const BLOCK_VERSION: u16 = 3;
 
-/// What a block's hash covers.
+/// The header of a block: the fields that its hash covers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockHeader {
     /// Version of the format, [`BLOCK_VERSION`].
     pub version: u16,
-    /// Blocks before this one; 0 for the genesis block.
+    /// Number of blocks before this one; 0 for genesis.
     pub height: Height,
-    /// Hash of the block before; for the genesis block the hash of the chain's parameters.
+    /// Hash of the previous block; for genesis, the hash of the chain parameters.
     pub prev_hash: BlockHash,
     /// Root of the Merkle tree over the changesets.
     pub tx_root: TxRoot,
@@ -36,11 +36,11 @@ pub struct BlockHeader {
     pub state_root: StateRoot,
     /// Exact sum of the changesets' deltas.
     pub delta: DeltaSum,
-    /// The delta in the vocabulary of the codebook in force; empty without one.
+    /// The code of `delta` in the active codebook; empty if there is no codebook.
     pub quantized_codes: Vec<u16>,
-    /// Epoch of the codebook in force; 0 without one.
+    /// Epoch of the active codebook; 0 if there is none.
     pub codebook_epoch: u64,
-    /// Milliseconds since 1970-01-01 UTC, never less than the block before.
+    /// Milliseconds since 1970-01-01 UTC, never less than the previous block's.
     pub timestamp_ms: u64,
     /// The node that proposed the batch: the hash of `proposer_key`.
     pub proposer: NodeId,
@@ -50,39 +50,43 @@ pub struct BlockHeader {
     pub signature: [u8; 64],
 }
 
-/// A header and the changesets under it.
+/// A header and its changesets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
-    /// What the hash covers.
+    /// The header, which the block hash covers.
     pub header: BlockHeader,
     /// The changesets, in the order they are applied.
     pub changesets: Vec<Changeset>,
-    /// What the proposer signed besides, and what was turned down, positions ascending. They never enter a hash.
+    /// Changesets of the signed batch that were rejected, by ascending position. The block hash does not cover this
+    /// list.
     pub omitted: Vec<Omitted>,
-    /// Room for validators' signatures over the hash, which they would not enter. Nobody makes or checks any yet, so a
-    /// block that has some is refused.
+    /// Reserved for validator signatures over the block hash, which does not cover them. They are not produced or
+    /// checked yet, so a block that has any is rejected.
     pub signatures: Vec<ValidatorSignature>,
 }
 
-/// A changeset of the proposed batch that is not part of the block.
+/// The digest of a changeset that was in the proposed batch but was rejected. Also named [`RejectedDigest`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Omitted {
     /// Its position in the batch.
     pub position: u32,
-    /// The leaf that it would have under `tx_root`.
+    /// The leaf hash that it would have had under `tx_root`.
     pub digest: Hash,
 }
+
+/// The digest of a rejected changeset: an alias of [`Omitted`].
+pub type RejectedDigest = Omitted;
 
 /// A validator's signature over a block hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatorSignature {
-    /// Who signed.
+    /// The signer.
     pub validator: NodeId,
     /// Ed25519 signature over the block hash.
     pub signature: [u8; 64],
 }
 
-/// What the proposer of a batch adds to it: when, who, and a signature over both and the changesets.
+/// A proposer's identity and timestamp, and its signature over those and a batch. Also named [`ProposerSignature`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stamp {
     /// Milliseconds since 1970-01-01 UTC.
@@ -94,6 +98,9 @@ pub struct Stamp {
     /// Its signature over chain id and batch digest.
     pub signature: [u8; 64],
 }
+
+/// A proposer's signature and timestamp: an alias of [`Stamp`].
+pub type ProposerSignature = Stamp;
 
 const HEADER: Domain = Domain::new("header");
 const BATCH: Domain = Domain::new("batch");
@@ -147,14 +154,14 @@ impl BlockHeader {
 }
 
 impl Block {
-    /// What its proposer added to the batch.
+    /// The proposer's identity, timestamp and signature.
     #[must_use]
     pub const fn stamp(&self) -> Stamp {
         let BlockHeader { timestamp_ms, proposer, proposer_key, signature, .. } = self.header;
         Stamp { timestamp_ms, proposer, proposer_key, signature }
     }
 
-    /// The block's name.
+    /// The hash that identifies the block.
     #[must_use]
     pub fn hash(&self) -> BlockHash {
         self.header.hash()
@@ -187,14 +194,14 @@ impl Block {
         encode_list(&self.signatures, writer);
     }
 
-    /// Root of the Merkle tree whose leaves are the canonical changesets, as `tx_root` must be.
+    /// Computes the Merkle root of the canonically encoded changesets. A valid header has it as `tx_root`.
     #[must_use]
     pub fn compute_tx_root(&self) -> TxRoot {
         tx_root(&self.changesets)
     }
 
-    /// Whether the proposer signed exactly these changesets and those that were left out of its batch, at this
-    /// time, for this chain.
+    /// Whether the proposer signed exactly this batch, including its rejected changesets, with this timestamp and for
+    /// this chain.
     #[must_use]
     pub fn is_signed(&self, chain: ChainId) -> bool {
         self.omits_in_order() && self.stamp().is_over(chain, &self.batch_digests())
@@ -230,7 +237,7 @@ pub(crate) fn tx_root(changesets: &[Changeset]) -> TxRoot {
     TxRoot(merkle::root_of_hashes(digests(changesets)))
 }
 
-/// The fields in the order of their declaration.
+/// Encodes the fields in declaration order.
 impl Encode for BlockHeader {
     fn encode(&self, writer: &mut Writer) {
         writer.u16(self.version);
@@ -318,7 +325,7 @@ impl Decode for Omitted {
     }
 }
 
-/// The fields in the order of their declaration.
+/// Encodes the fields in declaration order.
 impl Encode for Stamp {
     fn encode(&self, writer: &mut Writer) {
         writer.u64(self.timestamp_ms);
@@ -361,7 +368,7 @@ pub(crate) fn decode_list<T: Decode>(reader: &mut Reader<'_>) -> Result<Vec<T>, 
     (0..reader.count(1)?).map(|_| T::decode(reader)).collect()
 }
 
-/// The tip of the chain; all zeros before the chain begins.
+/// The latest block of a chain; all zeros before genesis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Tip {
     /// Height of the block.
@@ -382,10 +389,10 @@ impl Tip {
     }
 }
 
-/// Where a commit went.
+/// Identifies the block that contains a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitReceipt {
-    /// The block that holds it; the tip for a commit without operations.
+    /// Height of the block; of the tip for a commit without operations.
     pub height: Height,
     /// That block's hash.
     pub hash: BlockHash,

@@ -1,4 +1,4 @@
-//! What can be checked about a block without any state: its place, its roots, its time and its signature.
+//! Stateless block checks: height, previous hash, sizes, transaction root, timestamp and signature.
 
 use crate::model::block::{BLOCK_VERSION, Block, Tip};
 use crate::model::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
@@ -6,32 +6,32 @@ use crate::model::genesis::ChainParams;
 use crate::model::rejection::Rejection;
 use crate::primitives::ids::{BlockHash, Height, NodeId, StateRoot, TxRoot};
 
-/// What is wrong with a block.
+/// Why a block is invalid.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum BlockFault {
-    /// Another format.
+    /// The format version is not supported.
     #[error("version {got}, expected {BLOCK_VERSION}")]
     Version {
         /// The block's version.
         got: u16,
     },
-    /// Not the height that follows.
+    /// The height does not follow the previous block's.
     #[error("height {got}, expected {expected}")]
     Height {
         /// The block's height.
         got: Height,
-        /// The height that follows.
+        /// The expected height.
         expected: Height,
     },
-    /// Not linked to the block before, or genesis not bound to the chain's parameters.
+    /// `prev_hash` is not the hash of the previous block or, for genesis, of the chain parameters.
     #[error("previous hash {actual}, expected {expected}")]
     InvalidHash {
-        /// The hash it should name.
+        /// The expected hash.
         expected: BlockHash,
-        /// The hash it names.
+        /// The hash in the header.
         actual: BlockHash,
     },
-    /// The changesets are not those the header names.
+    /// `tx_root` does not match the changesets.
     #[error("transaction root {actual}, expected {expected}")]
     TxRoot {
         /// The root of the changesets.
@@ -39,77 +39,77 @@ pub enum BlockFault {
         /// The root in the header.
         actual: TxRoot,
     },
-    /// Another number of changesets than the header names.
+    /// `tx_count` does not match the number of changesets.
     #[error("{got} changesets, the header says {stated}")]
     TxCount {
-        /// How many there are.
+        /// The actual number.
         got: usize,
-        /// How many the header says.
+        /// The number in the header.
         stated: u32,
     },
-    /// No changesets, or more than a block may hold.
-    #[error("{changesets} changesets of {transactions} operations and {bytes} bytes")]
+    /// The block has no changesets, or exceeds a size limit.
+    #[error("invalid block size: {changesets} changesets, {transactions} operations, {bytes} bytes")]
     Size {
         /// Number of changesets.
         changesets: usize,
         /// Number of operations in them.
         transactions: usize,
-        /// Bytes they encode to.
+        /// Their encoded size in bytes.
         bytes: usize,
     },
-    /// Older than the block before.
-    #[error("time {got} ms, the block before has {parent} ms")]
+    /// The timestamp is earlier than the previous block's.
+    #[error("timestamp {got} ms is earlier than the previous block's {parent} ms")]
     Timestamp {
-        /// The block's time.
+        /// The block's timestamp.
         got: u64,
-        /// The time of the block before.
+        /// The previous block's timestamp.
         parent: u64,
     },
-    /// The signature is not the proposer's over these changesets.
-    #[error("the signature is not that of proposer {proposer} over these changesets")]
+    /// The proposer's signature does not match the changesets.
+    #[error("invalid signature of proposer {proposer} for these changesets")]
     Signature {
         /// The proposer that the header names.
         proposer: NodeId,
     },
-    /// Changesets are said to have been left out at places that no batch has.
-    #[error("{omitted} changesets left out of a batch with {changesets} others: too many, or out of order")]
+    /// The positions of the rejected changesets are out of order or out of range.
+    #[error("{omitted} rejected changesets beside {changesets} accepted ones: too many, or out of order")]
     Omitted {
         /// Number of changesets in the block.
         changesets: usize,
-        /// Number of those that were left out.
+        /// Number of rejected changesets.
         omitted: usize,
     },
-    /// Signatures of validators, which nobody can check yet.
-    #[error("{got} signatures of validators: there are none yet that could be checked")]
+    /// The block has validator signatures, which are not supported yet.
+    #[error("the block has {got} validator signatures, which are not supported yet")]
     ValidatorSignatures {
-        /// How many.
+        /// Number of signatures.
         got: usize,
     },
-    /// A changeset that does not stand.
+    /// The block contains a changeset that must be rejected.
     #[error("changeset {position}: {rejection}")]
     Rejected {
         /// Its position in the block.
         position: usize,
-        /// The verdict against it.
+        /// Why it is rejected.
         rejection: Rejection,
     },
-    /// Not the state that the changesets lead to.
+    /// `state_root` does not match the result of applying the changesets.
     #[error("state root {actual}, expected {expected}")]
     StateRoot {
-        /// The root that the changesets lead to.
+        /// The computed root.
         expected: StateRoot,
         /// The root in the header.
         actual: StateRoot,
     },
-    /// Not the sum of the changesets' deltas.
+    /// `delta` is not the sum of the changesets' deltas.
     #[error("the delta is not the sum of the changesets' deltas")]
     Delta,
-    /// Not the codes of the delta in the codebook in force, or another codebook.
+    /// The codes or the epoch do not match the active codebook.
     #[error(
         "quantized codes {actual:?} of epoch {actual_epoch}, expected {expected:?} of epoch {expected_epoch}"
     )]
     Codes {
-        /// Codes by the codebook in force.
+        /// The codes computed with the active codebook.
         expected: Vec<u16>,
         /// Its epoch.
         expected_epoch: u64,

@@ -1,4 +1,4 @@
-//! What one `commit` asks for: operations in order, what they were based on, and the delta that came with them.
+//! The unit of commit: a write batch with its read set, begin height and optional delta.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -11,16 +11,16 @@ use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
 use crate::primitives::merkle;
 
-/// How many blocks a workspace may be behind the tip when it commits.
+/// Maximum number of blocks between a transaction's begin height and the tip when it commits.
 pub const BEGIN_WINDOW: u64 = 1_024;
-/// Most operations of a block, and so of a changeset.
+/// Maximum operations in a block, and therefore in a changeset.
 pub const MAX_BLOCK_TRANSACTIONS: usize = 1_000;
-/// Most bytes that the changesets of a block encode to.
+/// Maximum encoded size of a block's changesets, in bytes.
 pub const MAX_BLOCK_BYTES: usize = 1 << 20;
 
-/// Operations that are applied together or not at all.
+/// An atomic write batch with its read set.
 ///
-/// Fields are private: a changeset that exists is within every limit. Clones share what it holds.
+/// The constructors enforce every limit, so a `Changeset` is always within them. Clones share their data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changeset(Arc<Parts>);
 
@@ -49,33 +49,33 @@ impl PartialEq for Parts {
 
 impl Eq for Parts {}
 
-/// Operations that no block may hold together.
+/// Why operations do not form a valid changeset.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangesetError {
-    /// No operations, or too many.
+    /// There are no operations, or too many.
     #[error("changeset of {got} operations: expected 1 to {MAX_BLOCK_TRANSACTIONS}")]
     TransactionCount {
-        /// How many.
+        /// Number of operations.
         got: usize,
     },
-    /// More bytes than a block has room for.
-    #[error("changeset of {got} bytes: at most {MAX_BLOCK_BYTES} fit a block")]
+    /// The changeset is larger than a block.
+    #[error("changeset of {got} bytes: at most {MAX_BLOCK_BYTES} fit in a block")]
     TooLarge {
         /// Its encoded length.
         got: usize,
     },
-    /// An operation, or a key that was read, that is out of range.
+    /// An operation, or a key in the read set, exceeds a limit.
     #[error(transparent)]
     Transaction(#[from] TransactionError),
 }
 
 impl Changeset {
-    /// A changeset. `begin_height` is the height whose state the operations were based on, `None` where
-    /// they are based on none; `reads` are keys looked at; `delta` is the caller's own delta vector.
+    /// Creates a changeset. `begin_height` is the height of the snapshot that the operations are based on, or `None`
+    /// for an auto-commit. `reads` is the read set, and `delta` is the caller's own delta vector.
     ///
     /// # Errors
-    /// No or more than [`MAX_BLOCK_TRANSACTIONS`] operations, one that
-    /// [`Transaction::check`] refuses, or more than [`MAX_BLOCK_BYTES`] in all.
+    /// There are no operations or more than [`MAX_BLOCK_TRANSACTIONS`], an operation fails [`Transaction::check`], or
+    /// the encoded size exceeds [`MAX_BLOCK_BYTES`].
     pub fn new(
         begin_height: Option<Height>,
         reads: BTreeSet<String>,
@@ -115,27 +115,27 @@ impl Changeset {
         }
     }
 
-    /// One operation that is based on no earlier state and is applied in the order it arrives.
+    /// Creates an auto-commit: one operation that depends on no earlier read and is applied in arrival order.
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// Same as [`new`](Self::new).
     pub fn single(transaction: Transaction) -> Result<Self, ChangesetError> {
         Self::new(None, BTreeSet::new(), vec![transaction], None)
     }
 
-    /// Height whose state the operations were based on; `None` for an auto-commit.
+    /// Height of the snapshot that the operations are based on; `None` for an auto-commit.
     #[must_use]
     pub fn begin_height(&self) -> Option<Height> {
         self.0.begin_height
     }
 
-    /// Keys that were looked at, ascending.
+    /// The read set, ascending.
     #[must_use]
     pub fn reads(&self) -> &BTreeSet<String> {
         &self.0.reads
     }
 
-    /// Keys that the operations work on, ascending.
+    /// The write set, ascending.
     #[must_use]
     pub fn writes(&self) -> BTreeSet<&str> {
         self.0.transactions.iter().map(Transaction::key).collect()
@@ -147,8 +147,7 @@ impl Changeset {
         &self.0.transactions
     }
 
-    /// The delta that the caller supplied. Without one the deterministic encoder supplies it, and a delta
-    /// of the encoder never rejects anything.
+    /// The caller-supplied delta. Without one, the delta is computed from the operations and never causes a conflict.
     #[must_use]
     pub fn supplied_delta(&self) -> Option<&DeltaVector> {
         self.0.delta.as_ref()
@@ -165,7 +164,7 @@ impl Changeset {
         self.0.encoded_delta.get()
     }
 
-    /// Length of the canonical bytes.
+    /// Size of the canonical encoding in bytes.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         self.0.encoded_len

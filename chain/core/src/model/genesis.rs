@@ -1,4 +1,4 @@
-//! What a chain is made with: parameters that never change, and the first block, which is bound to them.
+//! A chain's immutable parameters, and the genesis block that commits to them.
 
 use std::num::NonZeroU32;
 
@@ -9,24 +9,24 @@ use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::Domain;
 use crate::primitives::ids::{BlockHash, ChainId, Height, StateRoot};
 
-/// Most components of a chain's deltas.
+/// Maximum dimension of a chain's deltas.
 pub const MAX_EMBEDDING_DIM: u32 = 1 << 16;
 
 const PARAMS: Domain = Domain::new("chain-params");
 
-/// What every verdict of a chain depends on. The genesis block names these parameters by their hash.
+/// The immutable parameters that validation depends on. The genesis block contains their hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChainParams {
-    /// Tells this chain from every other.
+    /// The chain's unique id.
     pub chain_id: ChainId,
-    /// Components of every delta, 1 to [`MAX_EMBEDDING_DIM`].
+    /// Dimension of deltas, 1 to [`MAX_EMBEDDING_DIM`].
     pub embedding_dim: NonZeroU32,
-    /// When two deltas conflict.
+    /// The thresholds for delta conflicts.
     pub thresholds: Thresholds,
 }
 
 impl ChainParams {
-    /// What the genesis block has for a previous hash.
+    /// The hash of the parameters, which is the genesis block's `prev_hash`.
     #[must_use]
     pub fn hash(&self) -> BlockHash {
         BlockHash(PARAMS.hash(&[&self.to_bytes()]))

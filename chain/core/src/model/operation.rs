@@ -1,4 +1,4 @@
-//! One operation on one key: what a workspace collects and a block lists.
+//! Operations: the single-key writes that transactions collect and blocks record.
 
 use std::borrow::Cow;
 
@@ -6,22 +6,23 @@ use tensor_kernels::DeltaVector;
 
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// Longest key in bytes of UTF-8.
+/// Maximum key length in bytes of UTF-8.
 pub const MAX_KEY_BYTES: usize = 4_096;
 /// Whether a key is one that an operation may have.
 pub(crate) const fn is_key(key: &str) -> bool {
     matches!(key.len(), 1..=MAX_KEY_BYTES)
 }
 
-/// Longest value. It leaves 16 KiB of a block of 1 MiB for its key and a delta.
+/// Maximum value length in bytes. It leaves 16 KiB of a 1 MiB block for the key and a delta.
 pub const MAX_VALUE_BYTES: usize = (1 << 20) - (16 << 10);
-/// Most components of an embedded vector.
+/// Maximum dimension of a stored vector.
 pub const MAX_EMBED_DIM: u32 = 1 << 20;
 
-/// An operation on one key.
+/// One write to one key. Also named [`Operation`]; a whole transaction is a
+/// [`TransactionWorkspace`](crate::TransactionWorkspace).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Transaction {
-    /// Writes a value, whether or not the key has one.
+    /// Inserts or overwrites a value.
     Put {
         /// Key, 1 to 4,096 bytes.
         key: String,
@@ -33,7 +34,7 @@ pub enum Transaction {
         /// Key, 1 to 4,096 bytes.
         key: String,
     },
-    /// Writes a value where the key has one; fails where it has none.
+    /// Overwrites an existing value; fails if the key does not exist.
     Update {
         /// Key, 1 to 4,096 bytes.
         key: String,
@@ -47,7 +48,7 @@ pub enum Transaction {
         /// New value.
         vector: DeltaVector,
     },
-    /// Writes a value where the key's present value is the expected one; fails otherwise.
+    /// Writes a value if the current value equals the expected one; fails otherwise.
     CompareAndSwap {
         /// Key, 1 to 4,096 bytes.
         key: String,
@@ -58,22 +59,25 @@ pub enum Transaction {
     },
 }
 
-/// An operation that no block may hold.
+/// One write to one key: an alias of [`Transaction`].
+pub type Operation = Transaction;
+
+/// Why an operation is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
-    /// A key that is empty or too long.
+    /// The key is empty or too long.
     #[error("key of {got} bytes: expected 1 to {MAX_KEY_BYTES}")]
     KeyLength {
         /// Its length in bytes.
         got: usize,
     },
-    /// A value, or an expected value, that is too long.
+    /// The value, or the expected value, is too long.
     #[error("value of {got} bytes: at most {MAX_VALUE_BYTES} are allowed")]
     ValueLength {
         /// Its length in bytes.
         got: usize,
     },
-    /// An embedded vector of too many components.
+    /// The vector's dimension is too large.
     #[error("vector of {got} components: at most {MAX_EMBED_DIM} are allowed")]
     VectorDim {
         /// Its dimension.
@@ -82,7 +86,7 @@ pub enum TransactionError {
 }
 
 impl Transaction {
-    /// The key it works on.
+    /// The key that the operation writes.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -94,7 +98,7 @@ impl Transaction {
         }
     }
 
-    /// The value the key has afterwards: an embedded vector as its canonical bytes, `None` for a deletion.
+    /// The key's value after the operation: the canonical encoding for a vector, `None` for a deletion.
     #[must_use]
     pub fn written(&self) -> Option<Cow<'_, [u8]>> {
         match self {
@@ -118,10 +122,10 @@ impl Transaction {
         }
     }
 
-    /// Checks every length. Done where an operation enters: in a workspace and in a decoder.
+    /// Checks all length limits. Transactions and decoders call this for every operation they receive.
     ///
     /// # Errors
-    /// The first length that is out of range.
+    /// A length is out of range; the first one is reported.
     pub fn check(&self) -> Result<(), TransactionError> {
         if !is_key(self.key()) {
             return Err(TransactionError::KeyLength { got: self.key().len() });

@@ -1,121 +1,124 @@
-//! Why `apply` turned a changeset down. Part of the outcome that every node computes alike.
+//! Why `apply` rejected a changeset. Every node computes the same rejections.
 
 use crate::model::changeset::BEGIN_WINDOW;
 use crate::primitives::encoding::DecodeError;
 use crate::primitives::ids::Height;
 
-/// Most bytes of values that a verdict repeats: a block may have a thousand verdicts, and each is kept for its client.
+/// Maximum value bytes echoed in a rejection. A block can have 1,000 rejections, each cached for client retries. Also
+/// named [`MAX_ECHOED_BYTES`].
 pub const MAX_TOLD_BYTES: usize = 2 << 10;
+/// Maximum value bytes echoed in a rejection: an alias of [`MAX_TOLD_BYTES`].
+pub const MAX_ECHOED_BYTES: usize = MAX_TOLD_BYTES;
 
-/// A verdict against one changeset; the rest of its batch is not concerned.
+/// Why one changeset was rejected. The rest of its batch is unaffected.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Rejection {
-    /// Someone else's commit since it began cannot stand together with it.
+    /// It conflicts with a commit made since it began.
     #[error("conflict with the block at height {with}: {cause}")]
     Conflict {
-        /// What the two have in common.
+        /// The cause of the conflict.
         cause: ConflictCause,
         /// The block that holds the other commit.
         with: Height,
     },
-    /// It began too long ago to be validated.
+    /// It began more than [`BEGIN_WINDOW`] blocks ago, too long to check for conflicts.
     #[error("transaction began at height {begin}, more than {BEGIN_WINDOW} blocks below the tip {tip}")]
     BeginTooOld {
-        /// Where it began.
+        /// Its begin height.
         begin: Height,
-        /// The tip.
+        /// Height of the tip.
         tip: Height,
     },
-    /// It claims to have begun at a height that does not exist yet.
+    /// Its begin height is above the tip.
     #[error("transaction began at height {begin}, above the tip {tip}")]
     BeginAboveTip {
-        /// Where it claims to have begun.
+        /// Its begin height.
         begin: Height,
-        /// The tip.
+        /// Height of the tip.
         tip: Height,
     },
-    /// An `Update` of a key that has no value.
-    #[error("update of key {key:?}, which is absent")]
+    /// An `Update` of a key that does not exist.
+    #[error("cannot update key {key:?}: it does not exist")]
     KeyAbsent {
         /// The key.
         key: String,
     },
-    /// A `CompareAndSwap` that found another value.
+    /// A `CompareAndSwap` found a different value.
     #[error("key {key:?} holds {}, expected {}", describe(found), describe(expected))]
     ValueDiffers {
         /// The key.
         key: String,
-        /// The value it should have; `None` means absent.
+        /// The expected value; `None` means absent.
         expected: Option<Vec<u8>>,
-        /// The value it has.
+        /// The actual value; `None` means absent.
         found: Option<Vec<u8>>,
     },
-    /// As [`ValueDiffers`](Self::ValueDiffers), where the two values have more than [`MAX_TOLD_BYTES`] together.
-    #[error("key {key:?} holds another value than expected; they are too long to be told")]
+    /// Like [`ValueDiffers`](Self::ValueDiffers), when the two values together exceed [`MAX_TOLD_BYTES`].
+    #[error("key {key:?} does not hold the expected value; the values are too long to show")]
     LongValueDiffers {
         /// The key.
         key: String,
     },
-    /// A write to the codebook's key that puts no codebook in force.
+    /// An invalid write to the codebook's key.
     #[error("codebook: {0}")]
     Codebook(CodebookFault),
-    /// Its delta has another dimension than the chain's deltas.
-    #[error("delta of {got} components: this chain has {expected}")]
+    /// Its delta's dimension differs from the chain's.
+    #[error("the delta has dimension {got}, but this chain uses {expected}")]
     DeltaDimension {
-        /// Components of the delta.
+        /// Dimension of the delta.
         got: u32,
-        /// Components of the chain's deltas.
+        /// Dimension of the chain.
         expected: u32,
     },
-    /// What a client is told that asks again after the details, which were long, have been forgotten.
-    #[error("it was turned down before; the details were too long to be remembered")]
+    /// Returned for a retried request whose original rejection was too large to cache.
+    #[error("the request was rejected earlier; the details were too large to cache")]
     DetailsForgotten,
 }
 
-/// What a rejected changeset has in common with one that stands.
+/// Why a changeset conflicts with an accepted one.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ConflictCause {
-    /// A key that the rejected one read or wrote was written.
+    /// A key in its read or write set was written since it began.
     #[error("key {key:?} was written since the transaction began")]
     Key {
         /// The key.
         key: String,
     },
-    /// Their deltas are too close.
+    /// Their deltas are too similar.
     #[error("the deltas conflict (similarity {similarity:.4})")]
     Delta {
-        /// Cosine of the two deltas; deltas that occupy the same positions conflict at any cosine.
+        /// Cosine similarity of the deltas. Deltas with the same non-zero positions conflict at any similarity.
         similarity: f64,
     },
 }
 
-/// Why a write to the codebook's key puts no codebook in force.
+/// Why a write to the codebook's key is invalid.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum CodebookFault {
     /// An operation other than `Put`.
-    #[error("only a put may write it")]
+    #[error("its key can only be written with a put")]
     NotAPut,
-    /// Bytes that are no codebook.
+    /// The value cannot be decoded as a codebook.
     #[error(transparent)]
     Record(DecodeError),
-    /// Entries of another dimension than the chain's deltas.
-    #[error("entries of {got} components: this chain has {expected}")]
+    /// The codebook's dimension differs from the chain's.
+    #[error("the entries have dimension {got}, but this chain uses {expected}")]
     Dimension {
-        /// Components of the entries.
+        /// Dimension of the codebook.
         got: usize,
-        /// Components of the chain's deltas.
+        /// Dimension of the chain.
         expected: usize,
     },
-    /// Not the epoch after the one in force.
-    #[error("epoch {got} does not follow {in_force}")]
+    /// The epoch is not the active epoch plus one.
+    #[error("epoch {got} does not follow the active epoch {in_force}")]
     Epoch {
         /// Epoch of the codebook.
         got: u64,
-        /// Epoch in force, 0 without a codebook.
+        /// The active epoch; 0 if there is no codebook.
         in_force: u64,
     },
-    /// Entries beyond the range of deltas, or a metric that has no nearest entry.
-    #[error("it has no integer form to agree on")]
+    /// The entries exceed the range of deltas, or the metric does not define a nearest entry.
+    #[error("it has no integer form: its values are too large, or its metric is the dot product")]
     NotForConsensus,
 }
 

@@ -1,7 +1,7 @@
-//! Canonical bytes of rejections, for the memory of what clients were answered.
+//! The canonical encoding of rejections, which are cached for client retries.
 //!
-//! That memory is bounded: what would take more than [`MAX_BYTES`], long values above all, is remembered as
-//! [`Rejection::DetailsForgotten`]. So are faults of a codebook's record, which are texts of this program.
+//! The cache is bounded: a rejection larger than [`MAX_BYTES`], usually because of long values, is stored as
+//! [`Rejection::DetailsForgotten`]. So are codebook decoding errors, which contain this program's message texts.
 
 use crate::model::rejection::{CodebookFault, ConflictCause, Rejection};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};

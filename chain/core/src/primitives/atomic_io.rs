@@ -1,7 +1,7 @@
-//! All-or-nothing file writes: after a crash a file holds its old content or its new content, never a mixture.
+//! Atomic file writes: after a crash, a file has its old content or its new content, never a mixture.
 //!
-//! Content goes to a temporary file `.{filename}.tmp.{uuid}` in the same directory, is synced, takes the final
-//! name by a rename, and the directory is synced so that the rename itself survives a power loss.
+//! The content is written to a temporary file `.{filename}.tmp.{uuid}` in the same directory, synced, and renamed. The
+//! directory is then synced so that the rename survives a power loss.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
@@ -14,21 +14,21 @@ use uuid::Uuid;
 /// Why a file was not written.
 #[derive(Debug, thiserror::Error)]
 pub enum AtomicIoError {
-    /// An operation failed; the file has its old content. A full medium shows in the error's kind.
+    /// An I/O operation failed; the file has its old content. The error kind shows whether the disk is full.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The medium could not promise durability; the file has its old or its new content.
+    /// An fsync failed; the file has either its old or its new content.
     #[error("sync failed: {0}")]
     Fsync(io::Error),
-    /// The path names no file in a directory.
+    /// The path has no file name or no parent directory.
     #[error("{} has no parent directory", .0.display())]
     NoParentDir(PathBuf),
 }
 
-/// What these functions return.
+/// The result type of this module.
 pub type Result<T> = std::result::Result<T, AtomicIoError>;
 
-/// Replaces the content of a file, which need not exist; missing parent directories are made.
+/// Atomically creates or replaces a file. Missing parent directories are created.
 ///
 /// # Errors
 /// See [`AtomicIoError`].
@@ -38,7 +38,7 @@ pub fn atomic_write(path: impl AsRef<Path>, data: &[u8]) -> Result<()> {
     writer.commit()
 }
 
-/// Empties a file.
+/// Atomically truncates a file to zero length.
 ///
 /// # Errors
 /// See [`AtomicIoError`].
@@ -46,7 +46,8 @@ pub fn atomic_truncate(path: impl AsRef<Path>) -> Result<()> {
     atomic_write(path, &[])
 }
 
-/// Collects content that takes its place all at once. Dropped without a commit, it leaves no trace.
+/// A writer whose content atomically replaces a file on commit. If dropped without a commit, it removes its temporary
+/// file.
 ///
 /// ```
 /// use std::io::Write;
@@ -72,7 +73,7 @@ pub struct AtomicWriter {
 }
 
 impl AtomicWriter {
-    /// Starts new content for a file; missing parent directories are made.
+    /// Starts writing new content for `path`. Missing parent directories are created.
     ///
     /// # Errors
     /// See [`AtomicIoError`].
@@ -80,7 +81,7 @@ impl AtomicWriter {
         Self::with_mode(path.as_ref(), 0o666) // what `File::create` asks for; the umask takes away from it
     }
 
-    /// Starts new content for a file that only its owner may read and write.
+    /// Like [`new`](Self::new), for a file that only its owner can read and write (mode 600).
     ///
     /// # Errors
     /// See [`AtomicIoError`].
@@ -107,7 +108,7 @@ impl AtomicWriter {
         })
     }
 
-    /// Makes the content so far durable where it is until then, and says where: to look at it before it takes its place.
+    /// Syncs the temporary file and returns its path, so that the content can be inspected before the commit.
     ///
     /// # Errors
     /// See [`AtomicIoError`].
@@ -117,7 +118,7 @@ impl AtomicWriter {
         Ok(&self.temporary)
     }
 
-    /// Puts the content in place, durably.
+    /// Atomically and durably replaces the file with the written content.
     ///
     /// # Errors
     /// See [`AtomicIoError`].
@@ -128,7 +129,7 @@ impl AtomicWriter {
         sync_dir(&self.dir)
     }
 
-    /// Gives the content up; the file stays as it was.
+    /// Discards the written content and leaves the file unchanged.
     pub fn abort(self) {}
 }
 
@@ -152,8 +153,8 @@ impl Drop for AtomicWriter {
     }
 }
 
-/// Removes the temporary files that a crash left in a directory and returns their number. Nobody may be writing
-/// there.
+/// Removes the temporary files that a crash left in `dir` and returns how many there were. Must not run concurrently
+/// with writes to that directory.
 ///
 /// # Errors
 /// See [`AtomicIoError`].
@@ -169,7 +170,10 @@ pub fn sweep_orphans(dir: impl AsRef<Path>) -> Result<usize> {
     Ok(removed)
 }
 
-/// Makes the names in a directory durable.
+/// Syncs a directory, so that the files created, renamed or removed in it stay so after a power loss.
+///
+/// # Errors
+/// [`AtomicIoError::Io`] if the directory cannot be opened, [`AtomicIoError::Fsync`] if the sync fails.
 pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
     File::open(dir)?.sync_all().map_err(AtomicIoError::Fsync)
 }
@@ -189,9 +193,8 @@ pub(crate) fn create_dirs(dir: &Path) -> Result<()> {
     }
 }
 
-/// Makes a directory where there is none, and makes durable what a process that was killed may have left undone: its
-/// name, and the names in it. Whoever opens a directory goes by the names that it sees, and a power loss could take
-/// those back that were never synced.
+/// Creates `dir` if needed, then syncs it and its parent. Call this before relying on a directory's entries: a killed
+/// process may have left some unsynced, and a power loss could undo those.
 ///
 /// # Errors
 /// See [`AtomicIoError`].

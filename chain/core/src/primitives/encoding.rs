@@ -1,20 +1,20 @@
-//! Canonical bytes: the one encoding of everything that is hashed, signed or stored.
+//! The canonical binary encoding of everything that is hashed, signed or stored.
 //!
-//! Encoding cannot fail. Every value has exactly one encoding, so decoders refuse all others: varints that
-//! are longer than needed, flags other than 0 and 1, bytes left over. A [`Reader`] checks every declared
-//! length against the bytes that are there *before* anything is allocated for it.
+//! Encoding cannot fail. Each value has exactly one encoding, and decoders reject any other: overlong varints, flags
+//! other than 0 and 1, and trailing bytes. A [`Reader`] checks each declared length against the remaining input
+//! *before* allocating.
 
 #[cfg(test)]
 mod tests;
 
 use tensor_kernels::KernelError;
 
-/// A value with canonical bytes.
+/// A value with a canonical encoding.
 pub trait Encode {
     /// Appends the canonical bytes.
     fn encode(&self, writer: &mut Writer);
 
-    /// About how many bytes there will be: with as many at hand, nothing is copied while they are collected.
+    /// An estimate of the encoded size, used to preallocate the buffer.
     fn size_hint(&self) -> usize {
         0
     }
@@ -27,18 +27,18 @@ pub trait Encode {
     }
 }
 
-/// A value that can be read back from its canonical bytes.
+/// A value that can be decoded from its canonical encoding.
 pub trait Decode: Sized {
-    /// Reads one value and leaves the reader behind it.
+    /// Decodes one value and advances the reader past it.
     ///
     /// # Errors
-    /// Bytes that are no canonical encoding of a value.
+    /// The input is not a canonical encoding of this type.
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 
-    /// Reads a value that fills `bytes` exactly.
+    /// Decodes a value that spans all of `bytes`.
     ///
     /// # Errors
-    /// As [`decode`](Self::decode); also bytes left over.
+    /// There are trailing bytes. Otherwise the same as [`decode`](Self::decode).
     fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let value = Self::decode(&mut reader)?;
@@ -47,49 +47,49 @@ pub trait Decode: Sized {
     }
 }
 
-/// Bytes that are not the canonical encoding of what was to be read.
+/// Why input is not a valid canonical encoding.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum DecodeError {
-    /// The bytes end too early, or a declared length exceeds them.
-    #[error("{needed} bytes needed, {left} left")]
+    /// The input ends too early, or a declared length exceeds it.
+    #[error("unexpected end of input: {needed} bytes needed, {left} left")]
     UnexpectedEnd {
-        /// Bytes that what was declared takes at least.
+        /// Minimum number of bytes needed.
         needed: u64,
-        /// Bytes that were left.
+        /// Number of bytes remaining.
         left: usize,
     },
-    /// Bytes follow where the value ends.
+    /// There are bytes after the end of the value.
     #[error("{left} bytes left over")]
     TrailingBytes {
-        /// How many.
+        /// Number of trailing bytes.
         left: usize,
     },
     /// A variable-length integer is longer than needed or too large for its type.
     #[error("variable-length integer is not minimal or out of range")]
     Varint,
-    /// A byte that names an alternative names none.
+    /// A tag byte matches no variant.
     #[error("{what}: unknown tag {got}")]
     UnknownTag {
-        /// What was to be read.
+        /// What was being decoded.
         what: &'static str,
         /// The byte found.
         got: u8,
     },
-    /// Text that is not UTF-8.
+    /// A string is not valid UTF-8.
     #[error("text is not UTF-8")]
     NotUtf8,
-    /// A well-formed value that breaks a rule of its type.
+    /// The value is well-formed but violates an invariant of its type.
     #[error("invalid {what}")]
     Invalid {
         /// Which value.
         what: &'static str,
     },
-    /// A vector that the kernels refuse.
+    /// The kernels rejected a decoded vector.
     #[error("vector: {0}")]
     Vector(#[from] KernelError),
 }
 
-/// Collects canonical bytes. Fixed-width integers are little-endian.
+/// A buffer for writing canonical encodings. Fixed-width integers are little-endian.
 #[derive(Debug, Clone, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
@@ -111,7 +111,7 @@ impl Writer {
         Self { bytes: Vec::new() }
     }
 
-    /// An empty writer that takes so many bytes without growing.
+    /// An empty writer with capacity for `bytes` bytes.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes) }
@@ -145,7 +145,7 @@ impl Writer {
         self.bytes(text.as_bytes());
     }
 
-    /// Appends bytes whose number the reader knows.
+    /// Appends bytes without a length prefix.
     pub fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
@@ -156,7 +156,7 @@ impl Writer {
         &self.bytes
     }
 
-    /// The bytes.
+    /// Consumes the writer and returns its bytes.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
@@ -171,7 +171,7 @@ impl Writer {
     }
 }
 
-/// Reads canonical bytes front to back, never past their end.
+/// A bounds-checked cursor for reading canonical encodings.
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     left: &'a [u8],
@@ -198,7 +198,7 @@ impl<'a> Reader<'a> {
     /// Reads a flag.
     ///
     /// # Errors
-    /// A byte other than 0 and 1; no byte.
+    /// The byte is neither 0 nor 1, or the input has ended.
     pub fn bool(&mut self) -> Result<bool, DecodeError> {
         match self.u8()? {
             0 => Ok(false),
@@ -210,7 +210,7 @@ impl<'a> Reader<'a> {
     /// Reads an unsigned LEB128 integer.
     ///
     /// # Errors
-    /// More bytes than the value needs, or more bits than 64; too few bytes.
+    /// The encoding is overlong, exceeds 64 bits, or is truncated.
     pub fn varint(&mut self) -> Result<u64, DecodeError> {
         u64::try_from(self.leb128()?).map_err(|_| DecodeError::Varint)
     }
@@ -218,17 +218,17 @@ impl<'a> Reader<'a> {
     /// Reads a signed zigzag LEB128 integer.
     ///
     /// # Errors
-    /// More bytes than the value needs, or more bits than 128; too few bytes.
+    /// The encoding is overlong, exceeds 128 bits, or is truncated.
     pub fn zigzag(&mut self) -> Result<i128, DecodeError> {
         let value = self.leb128()?;
         Ok((value >> 1).cast_signed() ^ -(value & 1).cast_signed())
     }
 
-    /// Reads the number of items that follow, each of which takes at least `min_item_bytes`: what a decoder
-    /// may reserve room for.
+    /// Reads the number of items that follow, each at least `min_item_bytes` long. The count is checked against the
+    /// remaining input, so it is safe to allocate for.
     ///
     /// # Errors
-    /// More items than the bytes that are left can hold; a bad varint.
+    /// The remaining input is too short for that many items, or the varint is invalid.
     pub fn count(&mut self, min_item_bytes: usize) -> Result<usize, DecodeError> {
         let declared = self.varint()?;
         let needed = declared.saturating_mul(min_item_bytes as u64);
@@ -241,7 +241,7 @@ impl<'a> Reader<'a> {
     /// Reads length-prefixed bytes, without copying them.
     ///
     /// # Errors
-    /// A length beyond the bytes that are left; a bad varint.
+    /// The length exceeds the remaining input, or the varint is invalid.
     pub fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let len = self.count(1)?;
         self.raw(len)
@@ -250,7 +250,7 @@ impl<'a> Reader<'a> {
     /// Reads length-prefixed UTF-8 text, without copying it.
     ///
     /// # Errors
-    /// As [`bytes`](Self::bytes); also bytes that are not UTF-8.
+    /// The bytes are not UTF-8. Otherwise the same as [`bytes`](Self::bytes).
     pub fn str(&mut self) -> Result<&'a str, DecodeError> {
         std::str::from_utf8(self.bytes()?).map_err(|_| DecodeError::NotUtf8)
     }
@@ -258,7 +258,7 @@ impl<'a> Reader<'a> {
     /// Reads `len` bytes, without copying them.
     ///
     /// # Errors
-    /// Too few bytes.
+    /// The input is too short.
     pub fn raw(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
         let end = DecodeError::UnexpectedEnd { needed: len as u64, left: self.left.len() };
         let (read, left) = self.left.split_at_checked(len).ok_or(end)?;
@@ -266,10 +266,10 @@ impl<'a> Reader<'a> {
         Ok(read)
     }
 
-    /// Reads as many bytes as the array holds.
+    /// Reads `N` bytes into an array.
     ///
     /// # Errors
-    /// Too few bytes.
+    /// The input is too short.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let end = DecodeError::UnexpectedEnd { needed: N as u64, left: self.left.len() };
         let (read, left) = self.left.split_first_chunk().ok_or(end)?;
@@ -283,10 +283,10 @@ impl<'a> Reader<'a> {
         self.left.len()
     }
 
-    /// Ends reading.
+    /// Checks that all input was consumed.
     ///
     /// # Errors
-    /// Bytes left over.
+    /// There are trailing bytes.
     pub const fn finish(self) -> Result<(), DecodeError> {
         match self.left.len() {
             0 => Ok(()),

@@ -1,7 +1,7 @@
-//! SHA-256, plain and with a domain tag.
+//! SHA-256, with and without domain separation.
 //!
-//! Whatever is hashed or signed starts with the name of what it is, so that bytes made for one purpose are
-//! never accepted for another.
+//! Hashed and signed messages start with a tag that names their purpose, so bytes produced for one purpose are never
+//! accepted for another.
 
 use sha2::block_api::compress256;
 use sha2::{Digest, Sha256};
@@ -9,26 +9,26 @@ use sha2::{Digest, Sha256};
 /// A SHA-256 digest.
 pub type Hash = [u8; 32];
 
-/// What a digest or a signature is for: hashed in front of the content as `tensor-chain/v1/<name>\0`.
+/// A domain separation tag, prepended to a message as `tensor-chain/v1/<name>\0`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Domain(&'static str);
 
 impl Domain {
-    /// The domain called `name`, which must be unique in the program and hold no zero byte.
+    /// Creates the domain `name`, which must be unique in the program and contain no zero byte.
     #[must_use]
     pub const fn new(name: &'static str) -> Self {
         Self(name)
     }
 
-    /// SHA-256 of the tag and the parts, one after the other. Parts carry no lengths: at most one may vary in
-    /// length, or the parts must be self-delimiting.
+    /// SHA-256 of the tag followed by the concatenated parts. Parts are not length-prefixed, so at most one may vary in
+    /// length, unless they are self-delimiting.
     #[must_use]
     pub fn hash(self, parts: &[&[u8]]) -> Hash {
         let tagged = Sha256::new().chain_update(PREFIX).chain_update(self.0).chain_update([0]);
         parts.iter().fold(tagged, Digest::chain_update).finalize().into()
     }
 
-    /// The tag followed by `message`: what is signed.
+    /// The bytes to sign: the tag followed by `message`.
     #[must_use]
     pub fn message(self, message: &[u8]) -> Vec<u8> {
         [PREFIX, self.0.as_bytes(), &[0], message].concat()
@@ -37,14 +37,14 @@ impl Domain {
 
 const PREFIX: &[u8] = b"tensor-chain/v1/";
 
-/// SHA-256 of the parts, one after the other, without a tag: for keys and for trees that bring tags of their own.
+/// SHA-256 of the concatenated parts, without a tag. For keys, and for trees that use their own tags.
 #[must_use]
 pub fn sha256(parts: &[&[u8]]) -> Hash {
     parts.iter().fold(Sha256::new(), Digest::chain_update).finalize().into()
 }
 
-/// SHA-256 of a tag and two hashes, one after the other: what most nodes of a tree are. The same as [`sha256`] of the
-/// three; as the length is known, so is the padding.
+/// SHA-256 of a tag byte followed by two hashes, as in most tree nodes. Equal to [`sha256`] of the three, with the
+/// padding precomputed for the fixed length.
 #[must_use]
 pub fn sha256_of_pair(tag: u8, left: &Hash, right: &Hash) -> Hash {
     let [hash] = sha256_of_pairs(tag, [[left, right]]);

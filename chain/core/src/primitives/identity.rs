@@ -1,7 +1,7 @@
-//! Who signs: Ed25519 keys, and the node ids that follow from them.
+//! Ed25519 signing keys, and the node ids derived from them.
 //!
-//! What is signed always starts with a [`Domain`]; verification is strict, so that a signature has one form and
-//! weak keys are refused. The secret half never leaves this module except into its file.
+//! Signed messages start with a [`Domain`] tag. Verification is strict: it rejects malleable signatures and weak keys.
+//! The secret key leaves this module only to be written to its file.
 
 use std::fmt;
 use std::fs;
@@ -24,36 +24,36 @@ const HANDSHAKE_PREFIX: [u8; 64] = [b' '; 64];
 /// Secret key, then public key: each vouches for the other when the file is read.
 const FILE_BYTES: usize = 64;
 
-/// A key pair. The secret half is wiped from memory when this is dropped.
+/// An Ed25519 key pair. The secret key is zeroed on drop.
 pub struct Identity {
     key: SigningKey,
 }
 
-/// The public half of an [`Identity`].
+/// The public key of an [`Identity`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PublicIdentity {
     key: VerifyingKey,
 }
 
-/// What can go wrong with keys and signatures.
+/// An error with a key or a signature.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// The system gave no random bytes.
-    #[error("no random bytes for a key: {0}")]
+    /// The system's random number generator failed.
+    #[error("the random number generator failed: {0}")]
     Random(getrandom::Error),
-    /// Bytes that are no public key.
+    /// The bytes are not a valid public key.
     #[error("not an Ed25519 public key")]
     PublicKey,
-    /// A signature that is not of this key and message.
-    #[error("the signature is not of this key and message")]
+    /// The signature does not match the key and message.
+    #[error("the signature does not match the key and message")]
     Signature,
-    /// A key file that does not hold a key pair.
+    /// The key file does not contain a valid key pair.
     #[error("{} does not hold a key pair", file.display())]
     CorruptFile {
         /// The file.
         file: PathBuf,
     },
-    /// A key file that others than its owner may read or write.
+    /// The key file is accessible to users other than its owner.
     #[error("{} has mode {mode:03o}: expected 600", file.display())]
     FileMode {
         /// The file.
@@ -61,37 +61,38 @@ pub enum IdentityError {
         /// Its permission bits.
         mode: u32,
     },
-    /// A key file that could not be read or written.
+    /// The key file could not be read or written.
     #[error("{}: {source}", file.display())]
     Io {
         /// The file.
         file: PathBuf,
-        /// What went wrong.
+        /// The underlying error.
         source: AtomicIoError,
     },
 }
 
 impl Identity {
-    /// A new key pair.
+    /// Generates a random key pair.
     ///
     /// # Errors
-    /// No random bytes.
+    /// The system's random number generator failed.
     pub fn generate() -> Result<Self, IdentityError> {
         let mut secret = Zeroizing::new([0; 32]);
         getrandom::fill(secret.as_mut()).map_err(IdentityError::Random)?;
         Ok(Self::from_bytes(&secret))
     }
 
-    /// The key pair of a secret key. Every 32 bytes are one.
+    /// Derives the key pair from a secret key. Any 32 bytes are valid.
     #[must_use]
     pub fn from_bytes(secret: &[u8; 32]) -> Self {
         Self { key: SigningKey::from_bytes(secret) }
     }
 
-    /// The key pair in a file; where there is none a new one is made and kept there, for its owner's eyes only.
+    /// Loads the key pair from a file. If the file does not exist, generates a key pair and saves it with mode 600.
     ///
     /// # Errors
-    /// A file that others may read or that holds no key pair; a failure of the medium; no random bytes.
+    /// The file is accessible to other users or holds no valid key pair, an I/O error occurs, or the random number
+    /// generator fails.
     pub fn load_or_create(path: impl AsRef<Path>) -> Result<Self, IdentityError> {
         let path = path.as_ref();
         match fs::File::open(path) {
@@ -139,22 +140,22 @@ impl Identity {
         self.public().to_bytes()
     }
 
-    /// The public half.
+    /// The public identity, for verifying signatures.
     #[must_use]
     pub fn public(&self) -> PublicIdentity {
         PublicIdentity { key: self.key.verifying_key() }
     }
 
-    /// Signature over the domain's tag and the message.
+    /// Signs the domain tag followed by the message.
     #[must_use]
     pub fn sign(&self, domain: Domain, message: &[u8]) -> [u8; 64] {
         self.key.sign(&domain.message(message)).to_bytes()
     }
 
-    /// Signature over what an endpoint of TLS 1.3 signs, or nothing for any other message.
+    /// Signs a TLS 1.3 handshake message; returns `None` for any other message.
     ///
-    /// Such a message begins with 64 spaces, which are to TLS what a [`Domain`] is here: no tag begins with a
-    /// space, so a signature made for a handshake can stand for nothing else.
+    /// Handshake messages start with 64 spaces, which act as their [`Domain`]. No domain tag starts with a space, so a
+    /// handshake signature cannot be reused for anything else.
     #[must_use]
     pub fn sign_handshake(&self, message: &[u8]) -> Option<[u8; 64]> {
         message.starts_with(&HANDSHAKE_PREFIX).then(|| self.key.sign(message).to_bytes())
@@ -173,10 +174,10 @@ impl fmt::Debug for Identity {
 }
 
 impl PublicIdentity {
-    /// The identity of a public key.
+    /// Parses a public key.
     ///
     /// # Errors
-    /// Bytes that are no public key.
+    /// The bytes are not a valid public key.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, IdentityError> {
         let key = VerifyingKey::from_bytes(bytes).map_err(|_| IdentityError::PublicKey)?;
         Ok(Self { key })
@@ -197,7 +198,7 @@ impl PublicIdentity {
     /// Checks a signature over the domain's tag and the message.
     ///
     /// # Errors
-    /// A signature of another key, domain or message, or not of the one canonical form.
+    /// The signature does not match the key, domain and message, or is not in canonical form.
     pub fn verify(&self, domain: Domain, message: &[u8], signature: &[u8; 64]) -> Result<(), IdentityError> {
         let signature = Signature::from_bytes(signature);
         let verdict = self.key.verify_strict(&domain.message(message), &signature);
@@ -206,10 +207,10 @@ impl PublicIdentity {
 }
 
 impl ChainId {
-    /// An id that no other chain has.
+    /// Generates a random chain id.
     ///
     /// # Errors
-    /// No random bytes.
+    /// The system's random number generator failed.
     pub fn random() -> Result<Self, IdentityError> {
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(IdentityError::Random)?;

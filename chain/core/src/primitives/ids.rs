@@ -1,4 +1,4 @@
-//! Names of things: heights and 32-byte identifiers, one type each, so that none stands in for another.
+//! Block heights and 32-byte identifiers, each a distinct type so that they cannot be mixed up.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +13,7 @@ impl Height {
     /// Height of the first block.
     pub const GENESIS: Self = Self(0);
 
-    /// The height above, unless this is the highest there is.
+    /// The next height; `None` on overflow.
     #[must_use]
     pub const fn next(self) -> Option<Self> {
         match self.0.checked_add(1) {
@@ -22,7 +22,7 @@ impl Height {
         }
     }
 
-    /// The height below, unless this is genesis.
+    /// The previous height; `None` for genesis.
     #[must_use]
     pub const fn previous(self) -> Option<Self> {
         match self.0.checked_sub(1) {
@@ -50,19 +50,19 @@ impl Decode for Height {
     }
 }
 
-/// Text that is not 64 hexadecimal digits.
+/// Why a string is not an id of 64 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ParseIdError {
     /// Too few or too many characters.
-    #[error("{got} bytes of text: expected 64 hexadecimal digits")]
+    #[error("expected 64 hexadecimal digits, got {got} bytes")]
     Length {
         /// Length of the text in bytes.
         got: usize,
     },
-    /// A character that is no hexadecimal digit.
-    #[error("no hexadecimal digit at position {position}")]
+    /// A character is not a hexadecimal digit.
+    #[error("invalid hexadecimal digit at position {position}")]
     Digit {
-        /// Where, in bytes.
+        /// Its byte offset.
         position: usize,
     },
 }
@@ -125,15 +125,15 @@ macro_rules! ids {
 }
 
 ids! {
-    /// Hash of a block header: the name of a block.
+    /// The hash of a block header, which identifies the block.
     BlockHash
     /// Root of the Merkle tree over a block's changesets.
     TxRoot
     /// Root of the sparse Merkle tree over all keys and values.
     StateRoot
-    /// Hash of a node's public key: the name of a node.
+    /// The hash of a node's public key, which identifies the node.
     NodeId
-    /// Drawn when a chain is made: tells it from every other.
+    /// The unique id of a chain, chosen at random when it is created.
     ChainId
 }
 

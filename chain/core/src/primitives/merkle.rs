@@ -1,9 +1,9 @@
-//! Merkle trees over lists, as RFC 6962 defines them.
+//! Merkle trees over lists, as defined by RFC 6962.
 //!
-//! Leaves and branches are hashed with different tags and no leaf is ever duplicated, so that no two lists have
-//! the same root. With `‖` for one after the other: leaf = SHA-256(0x00 ‖ bytes), branch =
-//! SHA-256(0x01 ‖ left ‖ right), the tree of no leaves = SHA-256 of nothing; the left side of a branch holds
-//! the largest power of two of leaves that leaves the right side some.
+//! Leaves and branches are hashed with different tags and no leaf is duplicated, so different lists have different
+//! roots. With `‖` for concatenation: leaf = SHA-256(0x00 ‖ bytes), branch = SHA-256(0x01 ‖ left ‖ right), and the
+//! empty tree is the SHA-256 of the empty string. The left subtree of a branch with n leaves holds the largest power of
+//! two below n.
 
 use crate::primitives::hash::{Hash, sha256, sha256_of_pair};
 
@@ -21,8 +21,8 @@ pub(crate) fn root_of_hashes(mut level: Vec<Hash>) -> Hash {
     level.first().copied().unwrap_or_else(|| sha256(&[]))
 }
 
-/// Proof that the leaf at `index` is in the tree over `leaves`: the hashes beside its way to the root, from the
-/// leaf upwards. `None` where there is no such leaf.
+/// Returns the inclusion proof for the leaf at `index`: the sibling hashes from the leaf up to the root. `None` if
+/// `index` is out of range.
 #[must_use]
 pub fn prove<L: AsRef<[u8]>>(leaves: &[L], index: usize) -> Option<Vec<Hash>> {
     if index >= leaves.len() {
@@ -37,7 +37,7 @@ pub fn prove<L: AsRef<[u8]>>(leaves: &[L], index: usize) -> Option<Vec<Hash>> {
     Some(proof)
 }
 
-/// Whether `proof` proves that the tree of `count` leaves with this root holds `leaf` at `index`.
+/// Whether `proof` shows that `leaf` is at `index` in the tree of `count` leaves with this root.
 #[must_use]
 pub fn verify(root: &Hash, leaf: &[u8], index: usize, count: usize, proof: &[Hash]) -> bool {
     if index >= count {

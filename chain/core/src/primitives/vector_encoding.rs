@@ -1,4 +1,4 @@
-//! Canonical bytes of the kernels' integer vectors: indices as gaps, codes as they are.
+//! The canonical encoding of the kernels' integer vectors: gap-encoded indices, followed by the values.
 
 use tensor_kernels::{DeltaSum, DeltaVector};
 

@@ -1,8 +1,8 @@
-//! Drift: how much of each block's delta its codebook entry misses, and whether that grows.
+//! Drift: the quantization error of each block's delta, and its trend.
 //!
-//! For a block with delta x ≠ 0 and nearest entry c, e = ‖x − s·c‖ / ‖x‖. A codebook that looks up by distance is
-//! held to its entries' lengths (s = 1); one that looks up by cosine knows directions only, so there s·c is the
-//! multiple of c nearest to x, and e is the sine of the angle between the two.
+//! For a block with delta x ≠ 0 and nearest entry c, the error is e = ‖x − s·c‖ / ‖x‖. If the codebook looks up by
+//! distance, s = 1. If it looks up by cosine, only directions matter: s·c is the multiple of c nearest to x, and e is
+//! the sine of the angle between them.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,12 @@ use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::primitives::ids::Height;
 
-/// What the codebook misses of one block's delta.
+/// The quantization error of one block's delta.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct BlockDrift {
-    /// The block.
+    /// Height of the block.
     pub height: Height,
-    /// e, relative to the length of the delta.
+    /// Distance from the delta to its codebook entry, relative to the norm of the delta.
     pub error: f64,
 }
 
@@ -31,20 +31,20 @@ pub struct Drift {
     pub blocks: Vec<BlockDrift>,
     /// Sum of their errors.
     pub total: f64,
-    /// Mean error; 0 without blocks.
+    /// Mean error; 0 if there are no blocks.
     pub mean: f64,
-    /// Greatest error; 0 without blocks.
+    /// Maximum error; 0 if there are no blocks.
     pub max: f64,
-    /// Slope of the least-squares line of the error over the height: growth of the error per block.
+    /// Least-squares slope of error against height: the growth of the error per block.
     pub slope: f64,
 }
 
 impl TensorChain {
-    /// Drift of the blocks from `start` to `end`, both included, by the codes in their headers: of none where `start`
-    /// is above `end`. Blocks from before there was a codebook have no codes and are left out.
+    /// Computes the drift of the blocks `start..=end` from the codes in their headers. The range is empty if `start` is
+    /// above `end`. Blocks from before the first codebook have no codes and are skipped.
     ///
     /// # Errors
-    /// [`BlockNotFound`](ChainError::BlockNotFound) where either is above the tip; storage that cannot be read.
+    /// [`BlockNotFound`](ChainError::BlockNotFound) if either height is above the tip, or a storage error.
     pub fn drift(&self, start: Height, end: Height) -> Result<Drift, ChainError> {
         let epoch_at = |height| {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
@@ -67,10 +67,10 @@ impl TensorChain {
         })
     }
 
-    /// As [`drift`](Self::drift), with codes of any codebook instead of those in the headers.
+    /// Like [`drift`](Self::drift), but quantizes with `codebook` instead of using the codes in the headers.
     ///
     /// # Errors
-    /// As [`drift`](Self::drift); a codebook of another dimension or without an integer form.
+    /// The codebook has the wrong dimension or no integer form. Otherwise the same as [`drift`](Self::drift).
     pub fn drift_from(
         &self,
         codebook: &GlobalCodebook,
@@ -127,8 +127,7 @@ impl Drift {
 }
 
 impl ActiveCodebook {
-    /// What a code misses of a delta, relative to the length of the delta; `None` for a zero delta or an unknown
-    /// code.
+    /// The quantization error of a delta, relative to its norm; `None` for a zero delta or an unknown code.
     #[expect(clippy::cast_precision_loss, reason = "rounds once, the same on every machine")]
     fn error(&self, code: u16, delta: &DeltaSum) -> Option<f64> {
         let entry = self.book.entry(usize::from(code)).filter(|_| !delta.is_zero())?;

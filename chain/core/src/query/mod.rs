@@ -1,4 +1,4 @@
-//! Questions to a chain: its blocks, and the values and history of its keys.
+//! Read queries: blocks, current and past values, and key history.
 
 pub(crate) mod drift;
 pub(crate) mod proof;
@@ -18,16 +18,16 @@ use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::tables::{history, state};
 
-/// Most blocks that [`TensorChain::get_blocks`] returns at once.
+/// Maximum blocks returned by one call of [`TensorChain::get_blocks`].
 pub const MAX_BLOCKS_PER_CALL: u64 = 1_000;
-/// Operations after which [`TensorChain::history_page`] begins no further block.
+/// Number of operations after which [`TensorChain::history_page`] starts no further block.
 pub const MAX_HISTORY_PER_CALL: usize = 1_000;
 
 impl TensorChain {
     /// The block at a height; `None` above the tip.
     ///
     /// # Errors
-    /// A chain that is not initialized; storage that cannot be read.
+    /// The chain is not initialized, or storage cannot be read.
     pub fn get_block(&self, height: Height) -> Result<Option<Block>, ChainError> {
         let ledger = self.ledger()?;
         if height > ledger.tip().height {
@@ -39,7 +39,7 @@ impl TensorChain {
     /// The last block.
     ///
     /// # Errors
-    /// As [`get_block`](Self::get_block).
+    /// Same as [`get_block`](Self::get_block).
     pub fn get_tip(&self) -> Result<Option<Block>, ChainError> {
         self.get_block(self.ledger()?.tip().height)
     }
@@ -47,16 +47,15 @@ impl TensorChain {
     /// The first block.
     ///
     /// # Errors
-    /// As [`get_block`](Self::get_block).
+    /// Same as [`get_block`](Self::get_block).
     pub fn get_genesis(&self) -> Result<Option<Block>, ChainError> {
         self.get_block(Height::GENESIS)
     }
 
-    /// The blocks from `start` to `end`, both included, as far as they exist: none where `start` is above `end`,
-    /// and never more than [`MAX_BLOCKS_PER_CALL`].
+    /// The existing blocks in `start..=end`, at most [`MAX_BLOCKS_PER_CALL`]. Empty if `start` is above `end`.
     ///
     /// # Errors
-    /// As [`get_block`](Self::get_block).
+    /// Same as [`get_block`](Self::get_block).
     pub fn get_blocks(&self, start: Height, end: Height) -> Result<Vec<Block>, ChainError> {
         let last =
             end.0.min(self.ledger()?.tip().height.0).min(start.0.saturating_add(MAX_BLOCKS_PER_CALL - 1));
@@ -64,27 +63,27 @@ impl TensorChain {
         blocks.flatten().collect()
     }
 
-    /// All blocks from genesis to the present tip; none before the chain is initialized.
+    /// Iterates over all blocks from genesis to the current tip. Empty before the chain is initialized.
     #[must_use]
     pub fn iter(&self) -> ChainIterator<'_> {
         let ledger = self.ledger().ok().map(AsRef::as_ref);
         ChainIterator { ledger, heights: 0..ledger.map_or(0, |ledger| ledger.tip().height.0 + 1) }
     }
 
-    /// The value of a key, if it has one. A vector written by [`Transaction::Embed`] reads as its canonical
-    /// bytes; see [`get_embedding`](Self::get_embedding).
+    /// The current value of a key, if any. A vector written by [`Transaction::Embed`] is returned in its canonical
+    /// encoding; use [`get_embedding`](Self::get_embedding) to decode it.
     ///
     /// # Errors
-    /// A chain that is not initialized; storage that cannot be read.
+    /// The chain is not initialized, or storage cannot be read.
     pub fn get(&self, key: &str) -> Result<Option<Vec<u8>>, ChainError> {
         let entry = self.ledger()?.store().state()?.get(key)?;
         Ok(entry.map(|entry| entry.value.bytes))
     }
 
-    /// The vector that a key holds, if an [`Transaction::Embed`] wrote it last.
+    /// The vector stored under a key, if its last write was a [`Transaction::Embed`].
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub fn get_embedding(&self, key: &str) -> Result<Option<DeltaVector>, ChainError> {
         let entry = self.ledger()?.store().state()?.get(key)?;
         let vector = entry
@@ -94,27 +93,27 @@ impl TensorChain {
         Ok(vector.map_err(|source| StoreError::State { key: key.to_owned(), source })?)
     }
 
-    /// The value that a key had when the block at `height` had been written.
+    /// The value of a key as of the block at `height`.
     ///
     /// # Errors
-    /// A height above the tip; otherwise as [`get`](Self::get).
+    /// The height is above the tip. Otherwise the same as [`get`](Self::get).
     pub fn get_at(&self, key: &str, height: Height) -> Result<Option<Vec<u8>>, ChainError> {
         Ok(self.ledger()?.value_at(key, height)?.map(|value| value.bytes))
     }
 
-    /// Keys with a value that start with `prefix`, ascending: at most `limit` of them, above `after`.
+    /// Lists up to `limit` existing keys that start with `prefix` and sort after `after`, ascending.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Vec<String>, ChainError> {
         Ok(state::list(self.ledger()?.store().index(), prefix, after, limit)?)
     }
 
-    /// Every operation on a key with the height of its block, in order. What this costs follows the key's own
-    /// history, not the length of the chain.
+    /// Every operation on a key with its block height, oldest first. The cost depends on the length of the key's
+    /// history, not of the chain.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub fn history(&self, key: &str) -> Result<Vec<(Height, Transaction)>, ChainError> {
         let ledger = self.ledger()?;
         let places = history::of_key(ledger.store().index(), key)?;
@@ -127,11 +126,11 @@ impl TensorChain {
         Ok(changes)
     }
 
-    /// The history of a key from the block at `from` on, in parts of bounded size: whole blocks, and no further one
-    /// once [`MAX_HISTORY_PER_CALL`] operations or [`MAX_BLOCK_BYTES`] of values are reached.
+    /// One page of a key's history, starting at the block `from`. A page holds whole blocks, and ends once it reaches
+    /// [`MAX_HISTORY_PER_CALL`] operations or [`MAX_BLOCK_BYTES`] of values.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub fn history_page(&self, key: &str, from: Height) -> Result<HistoryPage, ChainError> {
         let ledger = self.ledger()?;
         // A block may reach the limit alone; the place after it tells whether there is more.
@@ -152,16 +151,16 @@ impl TensorChain {
     }
 }
 
-/// A part of a key's history.
+/// One page of a key's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryPage {
     /// Operations with the heights of their blocks, in order.
     pub changes: Vec<(Height, Transaction)>,
-    /// Where the next part begins, if there is one.
+    /// The height at which the next page starts; `None` on the last page.
     pub next: Option<Height>,
 }
 
-/// Blocks of a chain in order, up to the tip it had when this was made.
+/// An iterator over a chain's blocks, up to the tip at the time it was created.
 #[derive(Debug, Clone)]
 pub struct ChainIterator<'c> {
     ledger: Option<&'c Ledger>,

@@ -1,4 +1,4 @@
-//! Proofs that a chain says something of a key, for whoever knows nothing but a block hash.
+//! Inclusion and exclusion proofs for a key, verifiable with only a block hash.
 
 use crate::chain::TensorChain;
 use crate::error::ChainError;
@@ -7,7 +7,7 @@ use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::state_tree::{ProofError, StateProof};
 
-/// The header of a block, and what the state after it says of one key.
+/// A block header, with a proof of one key's value or absence in the state after that block.
 ///
 /// ```
 /// use tensor_chain::{TensorChain, TensorStore};
@@ -26,27 +26,27 @@ pub struct KeyProof {
     state: StateProof,
 }
 
-/// Why a proof proves nothing.
+/// Why a proof failed verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyProofError {
-    /// The proof is about another block.
-    #[error("the proof is about block {got}, expected {expected}")]
+    /// The proof is for a different block.
+    #[error("the proof is for block {got}, expected {expected}")]
     OtherBlock {
-        /// The block it is about.
+        /// Hash of the block in the proof.
         got: BlockHash,
-        /// The block it was checked against.
+        /// The hash that it was checked against.
         expected: BlockHash,
     },
-    /// The state of that block says something else.
+    /// The proof does not match the block's state root.
     #[error(transparent)]
     State(#[from] ProofError),
 }
 
 impl TensorChain {
-    /// Proves what the state at the tip says of a key: its value, or that it has none.
+    /// Proves the value or absence of a key at the tip.
     ///
     /// # Errors
-    /// A chain that is not initialized; storage that cannot be read.
+    /// The chain is not initialized, or storage cannot be read.
     pub fn prove(&self, key: &str) -> Result<KeyProof, ChainError> {
         let (header, state) = self.ledger()?.prove(key)?;
         Ok(KeyProof { header, state })
@@ -54,17 +54,17 @@ impl TensorChain {
 }
 
 impl KeyProof {
-    /// The header of the block whose state this speaks of.
+    /// The header of the block that the proof is for.
     #[must_use]
     pub const fn header(&self) -> &BlockHeader {
         &self.header
     }
 
-    /// What the state after the block `hash` says of a key: the height that wrote its value and the value, or
-    /// `None` where it has none.
+    /// Verifies the proof against the block `hash`. Returns the height at which the key was last written and its value,
+    /// or `None` if the key is absent.
     ///
     /// # Errors
-    /// A proof of another block or key, or one that was tampered with.
+    /// The proof is for a different block or key, or was tampered with.
     pub fn verify(&self, hash: &BlockHash, key: &str) -> Result<Option<(Height, &[u8])>, KeyProofError> {
         let (got, expected) = (self.header.hash(), *hash);
         if got != expected {

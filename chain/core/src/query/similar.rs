@@ -1,4 +1,4 @@
-//! Which past changes were most like a given one: exact search over the deltas of blocks and transactions.
+//! Exact nearest-neighbour search over the deltas of past blocks and transactions.
 
 use tensor_kernels::{DenseView, Kernels, Metric, SparseVec, Wanted};
 
@@ -18,7 +18,7 @@ pub struct SimilarBlock {
     pub height: Height,
     /// Its hash.
     pub hash: BlockHash,
-    /// Cosine of its delta and the query.
+    /// Cosine similarity of its delta and the query.
     pub score: f64,
 }
 
@@ -27,18 +27,18 @@ pub struct SimilarBlock {
 pub struct SimilarTransaction {
     /// Height of its block.
     pub height: Height,
-    /// Its place among the changesets of that block.
+    /// Its index among that block's changesets.
     pub position: u32,
-    /// Cosine of its delta and the query.
+    /// Cosine similarity of its delta and the query.
     pub score: f64,
 }
 
 impl TensorChain {
-    /// The `k` blocks whose deltas have the greatest cosine with `query`, nearest first, ties by the lower
-    /// height. Deltas are rounded once to f32; their order is exact. Reads every block once.
+    /// Returns the `k` blocks whose deltas have the highest cosine similarity to `query`, nearest first. Ties go to the
+    /// lower height. Deltas are rounded to f32 once and then ranked exactly. Scans every block once.
     ///
     /// # Errors
-    /// A query of another dimension than the chain's; a chain that is not initialized or cannot be read.
+    /// The query's dimension differs from the chain's, the chain is not initialized, or storage cannot be read.
     pub fn similar(&self, query: &SparseVec, k: usize) -> Result<Vec<SimilarBlock>, ChainError> {
         let rows = self.iter().map(|block| {
             let block = block?;
@@ -49,10 +49,11 @@ impl TensorChain {
         Ok(found.into_iter().map(|((height, hash), score)| SimilarBlock { height, hash, score }).collect())
     }
 
-    /// The same over the deltas of single transactions: the caller's, or the encoder's where none was given.
+    /// Like [`similar`](Self::similar), for individual transactions. Uses the caller-supplied delta, or the computed
+    /// one if there is none.
     ///
     /// # Errors
-    /// As [`similar`](Self::similar).
+    /// Same as [`similar`](Self::similar).
     pub fn similar_transactions(
         &self,
         query: &SparseVec,

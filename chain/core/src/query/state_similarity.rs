@@ -1,4 +1,4 @@
-//! How near an earlier state lies to that of the tip, by the direction of what was committed lately. No verdict.
+//! The similarity of an earlier state to the tip, estimated from recent deltas. Never used for validation.
 
 use tensor_kernels::DeltaSum;
 
@@ -6,16 +6,18 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::Height;
 
-/// Supplied deltas that are looked back on: no block is validated meanwhile.
+/// Number of recent supplied deltas to use. Bounded because no block can be validated meanwhile.
 const LATEST: usize = 1_024;
 
 impl TensorChain {
-    /// How near the state at a height lies to that at the tip, in 0..=1: (cos + 1) / 2 of the angle between the sums of
-    /// the latest deltas that callers supplied, up to that height and up to the tip. 0.5 where one of the sums is zero.
+    /// The similarity of the state at `height` to the state at the tip, from 0 to 1.
+    ///
+    /// It is (cos + 1) / 2 for two sums of the most recent caller-supplied deltas: one up to `height` and one up to the
+    /// tip. It is 0.5 if either sum is zero.
     ///
     /// # Errors
-    /// A chain that is not initialized.
-    pub fn nearness(&self, height: Height) -> Result<f64, ChainError> {
+    /// The chain is not initialized.
+    pub fn state_similarity(&self, height: Height) -> Result<f64, ChainError> {
         let ledger = self.ledger()?;
         let dim = ledger.embedding_dim();
         let (there, here) = {
@@ -27,5 +29,13 @@ impl TensorChain {
             (DeltaSum::of(dim, up_to(height))?, DeltaSum::of(dim, up_to(head.tip.height))?)
         };
         Ok((there.to_sparse()?.cosine_similarity(&here.to_sparse()?)? + 1.0) / 2.0)
+    }
+
+    /// An alias of [`state_similarity`](Self::state_similarity).
+    ///
+    /// # Errors
+    /// The chain is not initialized.
+    pub fn nearness(&self, height: Height) -> Result<f64, ChainError> {
+        self.state_similarity(height)
     }
 }

@@ -1,4 +1,4 @@
-//! One entry of the replicated log, applied: a function of the state before it and the entry.
+//! Applies one batch from the replicated log, as a deterministic function of the entry and the prior state.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +22,8 @@ pub(super) fn applied_op(position: LogPosition) -> IndexOp {
     IndexOp::put(Space::Meta, APPLIED.to_vec(), position.to_bytes())
 }
 
-/// Validates the writes of a batch, writes the block of those that stand, and remembers what each client is answered.
-/// Block, state, memory and position reach the index together.
+/// Validates the writes of a batch, writes a block of the accepted ones, and caches each client's outcome. Block,
+/// state, sessions and log position reach the index atomically.
 pub(super) fn apply_batch(
     ledger: &Ledger,
     position: LogPosition,

@@ -1,4 +1,4 @@
-//! The face that a replicated log sees of a chain.
+//! The chain as a replicated state machine: the interface that the consensus layer calls.
 
 use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,16 +29,16 @@ pub(super) const MEMBERSHIP: &[u8] = b"membership";
 /// The key of the record of what is final.
 const FINALITY: &[u8] = b"finality";
 
-/// Who takes part from an entry on.
+/// The cluster membership that a log entry establishes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MembershipChange {
-    /// The record of it, whose bytes are the caller's business.
+    /// The caller's own encoding of the membership; opaque here.
     pub record: Vec<u8>,
-    /// Those whose votes make blocks final.
+    /// The voters whose signatures finalize blocks.
     pub electorate: Electorate,
 }
 
-/// A chain that grows by applying the entries of a replicated log. Entries are applied one at a time, by one caller.
+/// A chain driven by a replicated log. A single caller must apply the entries, one at a time.
 #[derive(Debug)]
 pub struct ReplicatedChain {
     chain: Arc<TensorChain>,
@@ -48,11 +48,11 @@ pub struct ReplicatedChain {
 }
 
 impl ReplicatedChain {
-    /// Opens the chain in a store that was opened for it, see [`TensorStore::open_replicated`]. Where the chain has
-    /// not begun yet, it begins with the entry that says so.
+    /// Opens the chain in a store from [`TensorStore::open_replicated`]. If there is no genesis block yet, applying a
+    /// genesis entry creates it.
     ///
     /// # Errors
-    /// As [`TensorChain::initialize`].
+    /// Same as [`TensorChain::initialize`].
     pub fn open(store: TensorStore, config: ChainConfig) -> Result<Self, ChainError> {
         let chain = Arc::new(TensorChain::with_config(store, config.clone()));
         match chain.initialize() {
@@ -65,32 +65,32 @@ impl ReplicatedChain {
         Ok(Self { chain, config, finality: Mutex::new(finality) })
     }
 
-    /// The chain, for reading. It takes no writes of its own.
+    /// The chain, for reads. It rejects direct writes.
     #[must_use]
     pub const fn chain(&self) -> &Arc<TensorChain> {
         &self.chain
     }
 
-    /// Whether the chain has begun.
+    /// Whether the chain has a genesis block.
     #[must_use]
     pub fn has_begun(&self) -> bool {
         self.chain.running().is_ok()
     }
 
-    /// The entry that was applied last.
+    /// The log position of the last applied entry.
     ///
     /// # Errors
-    /// An index that cannot be read.
+    /// The index cannot be read.
     pub fn applied(&self) -> Result<Option<LogPosition>, ChainError> {
         let record = self.chain.store().index().get(Space::Meta, APPLIED)?;
         let position = record.map(|bytes| LogPosition::from_bytes(&bytes)).transpose();
         Ok(position.map_err(StoreError::Applied)?)
     }
 
-    /// The membership that was applied last.
+    /// The last applied membership record.
     ///
     /// # Errors
-    /// An index that cannot be read.
+    /// The index cannot be read.
     pub fn membership(&self) -> Result<Option<Vec<u8>>, ChainError> {
         Ok(self.chain.store().index().get(Space::Meta, MEMBERSHIP)?)
     }
@@ -101,10 +101,10 @@ impl ReplicatedChain {
         self.lock_finality().finalized()
     }
 
-    /// Notes an entry that concerns only those who keep the log, and the membership where it changes that.
+    /// Marks an entry as applied that matters only to the consensus layer, and records its membership change, if any.
     ///
     /// # Errors
-    /// An index that cannot be written.
+    /// The index cannot be written.
     pub fn advance(
         &self,
         position: LogPosition,
@@ -123,10 +123,10 @@ impl ReplicatedChain {
         self.write_finality(finality, vec![applied_op(position), record])
     }
 
-    /// Applies an entry. Verdicts against single writes are part of the outcome.
+    /// Applies an entry. Rejections of individual writes are part of the outcome, not errors.
     ///
     /// # Errors
-    /// The entry could not be applied: the node must stop, because it cannot go on to the next one.
+    /// The entry could not be applied. The node must stop, because it cannot skip an entry.
     pub fn apply(&self, position: LogPosition, entry: &ReplicatedEntry) -> Result<EntryOutcome, ChainError> {
         match entry {
             ReplicatedEntry::Genesis { params, stamp } => {
@@ -183,11 +183,11 @@ impl ReplicatedChain {
         Err(divergence.into())
     }
 
-    /// This node's vote on the lowest checkpoint above a height that it has not voted on; `None` where there is none, or
-    /// where it is no voter. Checkpoints are the heights that `every` divides.
+    /// Signs this node's vote for the lowest checkpoint higher than `above` that it has not voted on. `None` if there
+    /// is no such checkpoint or the node is not a voter. Checkpoints are the heights divisible by `every`.
     ///
     /// # Errors
-    /// A chain that cannot be read.
+    /// The chain cannot be read.
     pub fn next_vote(&self, every: NonZeroU64, above: Height) -> Result<Option<CheckpointVote>, ChainError> {
         let Ok(ledger) = self.chain.ledger() else { return Ok(None) };
         let (tip, store) = (ledger.tip().height.0, self.chain.store());
@@ -234,10 +234,10 @@ impl ReplicatedChain {
         self.chain.initialize()
     }
 
-    /// The entry with which this node would begin the chain: the configured parameters, signed by it.
+    /// Builds a genesis entry from the configured parameters, signed by this node.
     ///
     /// # Errors
-    /// Parameters that make no sense; no identity.
+    /// The parameters are invalid, or the node's identity is unavailable.
     pub fn genesis_entry(&self) -> Result<ReplicatedEntry, ChainError> {
         let params = new_params(&self.config)?;
         let identity = self.chain.store().identity()?;
@@ -245,19 +245,20 @@ impl ReplicatedChain {
         Ok(ReplicatedEntry::Genesis { params, stamp })
     }
 
-    /// Which of the waiting writes may share the next batch: positions, ascending, the first always among them.
+    /// Chooses the queued writes that can share the next batch. Returns their ascending indices, which always include
+    /// the first.
     ///
     /// # Errors
-    /// A chain that has not begun; kernels that fail.
+    /// The chain has no genesis block, or the kernels fail.
     pub fn choose(&self, waiting: &[&Changeset]) -> Result<Vec<usize>, ChainError> {
         self.chain.ledger()?.choose(waiting)
     }
 
-    /// A batch of writes signed by this node, not earlier than `not_before_ms` nor than the tip: a leader passes the
-    /// time of its batch before, which may not be applied yet. `None` where the writes do not fit a block.
+    /// Signs a batch of writes as this node; `None` if they do not fit in a block. The timestamp is no earlier than
+    /// `not_before_ms` or the tip's. A leader passes the timestamp of its previous batch, which may not be applied yet.
     ///
     /// # Errors
-    /// A chain that has not begun; no identity.
+    /// The chain has no genesis block, or the node's identity is unavailable.
     pub fn propose(
         &self,
         writes: Vec<Write>,
@@ -269,26 +270,26 @@ impl ReplicatedChain {
         Ok(ReplicatedBatch::sign(self.chain.store().identity()?, chain_id, now_ms, writes))
     }
 
-    /// Checks the signature of a batch before it is applied, which then finds the result kept: whoever waits for a disk has
-    /// the time.
+    /// Verifies a batch's signature ahead of time and caches the result for [`apply`](Self::apply). Call it while
+    /// waiting for the disk.
     pub fn check_early(&self, entry: &ReplicatedEntry) {
         if let (ReplicatedEntry::Batch(batch), Ok(ledger)) = (entry, self.chain.ledger()) {
             batch.is_signed(ledger.rules().params.chain_id);
         }
     }
 
-    /// Makes everything durable that was applied so far.
+    /// Makes all applied entries durable.
     ///
     /// # Errors
-    /// A medium that cannot promise it; the node must stop.
+    /// The sync failed. The node must stop.
     pub fn sync(&self) -> Result<(), ChainError> {
         Ok(self.chain.store().sync()?)
     }
 
-    /// Leaves everything durable and in good order. Entries must not be applied any more.
+    /// Syncs and closes the chain cleanly. No entries may be applied afterwards.
     ///
     /// # Errors
-    /// A medium that cannot be written.
+    /// Storage cannot be written.
     pub fn close(&self) -> Result<(), ChainError> {
         self.sync()?;
         self.chain.ledger().map_or(Ok(()), |ledger| ledger.close())

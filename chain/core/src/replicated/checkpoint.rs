@@ -1,6 +1,7 @@
-//! Checkpoints, and what voters sign about them.
+//! Checkpoints, and the signed votes for them.
 //!
-//! A node's id is the hash of its key, so a vote brings its key along and whoever knows the voters can check it.
+//! A node id is the hash of the node's key, and each vote includes that key, so anyone who knows the voter ids can
+//! verify it.
 
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::Domain;
@@ -9,18 +10,18 @@ use crate::primitives::ids::{BlockHash, ChainId, Height, NodeId};
 
 const CHECKPOINT_VOTE: Domain = Domain::new("checkpoint-vote");
 
-/// A block, and with it the state after it, as named by those who sign it.
+/// Identifies a block, and thereby the state after it, for voters to sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Checkpoint {
     /// Height of the block.
     pub height: Height,
-    /// Its hash, which holds the root of the state.
+    /// Hash of the block, which covers the state root.
     pub block_hash: BlockHash,
-    /// Who votes on it: index of the log entry that made them voters.
+    /// Identifies the voter set: the index of the log entry that established it.
     pub epoch: u64,
 }
 
-/// A voter's word that its chain has this block at that height.
+/// A voter's signed statement that its chain has this block at this height.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckpointVote {
     checkpoint: Checkpoint,
@@ -36,13 +37,13 @@ impl CheckpointVote {
         Self { checkpoint, signer_key: identity.public_key_bytes(), signature }
     }
 
-    /// What is signed.
+    /// The signed checkpoint.
     #[must_use]
     pub const fn checkpoint(&self) -> Checkpoint {
         self.checkpoint
     }
 
-    /// Who signed it for this chain; `None` where the signature is not over the checkpoint.
+    /// Verifies the vote for `chain` and returns the signer; `None` if the signature is invalid.
     #[must_use]
     pub fn signer(&self, chain: ChainId) -> Option<NodeId> {
         let key = PublicIdentity::from_bytes(&self.signer_key).ok()?;
@@ -50,7 +51,7 @@ impl CheckpointVote {
         Some(key.node_id())
     }
 
-    /// Who says to have signed it. The signature may be anything.
+    /// The claimed signer, without verifying the signature.
     #[must_use]
     pub fn claimed_signer(&self) -> Option<NodeId> {
         PublicIdentity::from_bytes(&self.signer_key).ok().map(|key| key.node_id())

@@ -1,4 +1,4 @@
-//! What an entry of the replicated log says, and its canonical bytes.
+//! The entries of the replicated log, and their canonical encoding.
 
 use std::sync::OnceLock;
 
@@ -11,7 +11,7 @@ use crate::primitives::hash::Hash;
 use crate::primitives::identity::Identity;
 use crate::primitives::ids::ChainId;
 
-/// Where an entry stands in the replicated log.
+/// The term and index of an entry in the replicated log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
     /// Term of the leader that proposed it.
@@ -20,26 +20,26 @@ pub struct LogPosition {
     pub index: u64,
 }
 
-/// Which request of which client. The same one is applied once however often it is sent.
+/// Identifies a client request for deduplication. A request is applied once, however often it is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionRequest {
-    /// Number of the client, issued by [`ReplicatedEntry::Session`].
+    /// The client id, issued by [`ReplicatedEntry::Session`].
     pub client: u64,
-    /// Number of the request, chosen by the client, ascending.
+    /// The request's sequence number, chosen by the client in ascending order.
     pub sequence: u64,
 }
 
-/// One write of a client.
+/// One client write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Write {
-    /// Operations that are applied together or not at all.
+    /// The operations to apply atomically.
     pub changeset: Changeset,
-    /// Which request of which client it is. A write without one must not be sent again when its outcome is unknown.
+    /// The request id. Without one, the write is not safe to retry when its outcome is unknown.
     pub session: Option<SessionRequest>,
 }
 
-/// Writes in the order they are to be validated, signed by the leader that proposed them. Fields are private: a batch
-/// that exists fits a block.
+/// An ordered batch of writes, signed by the leader that proposed it. The constructors guarantee that it fits in a
+/// block.
 #[derive(Debug, Clone)]
 pub struct ReplicatedBatch {
     stamp: Stamp,
@@ -60,24 +60,23 @@ impl Eq for ReplicatedBatch {}
 /// One entry of the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicatedEntry {
-    /// Begins the chain. Once it has begun, another such entry changes nothing.
+    /// Creates the genesis block. Ignored if the chain already has one.
     Genesis {
         /// The chain's parameters.
         params: ChainParams,
-        /// Who begins it, and when.
+        /// The proposer's identity, timestamp and signature.
         stamp: Stamp,
     },
-    /// Issues a client number.
+    /// Opens a client session and issues its id.
     Session,
-    /// Writes.
+    /// A batch of writes.
     Batch(ReplicatedBatch),
-    /// What a voter says about a block. It makes no block itself.
+    /// A voter's checkpoint vote. It creates no block.
     Vote(CheckpointVote),
 }
 
 impl ReplicatedBatch {
-    /// Signs a batch. `None` where it does not fit a block: no writes, or more operations or bytes than a block
-    /// may hold.
+    /// Signs a batch. Returns `None` if there are no writes, or more operations or bytes than fit in a block.
     #[must_use]
     pub fn sign(identity: &Identity, chain: ChainId, timestamp_ms: u64, writes: Vec<Write>) -> Option<Self> {
         let stamp = Stamp::sign_digests(identity, chain, timestamp_ms, &digests(&writes));
@@ -88,7 +87,7 @@ impl ReplicatedBatch {
         Self { stamp, writes, signed: OnceLock::new() }
     }
 
-    /// What the proposer added.
+    /// The proposer's identity, timestamp and signature.
     #[must_use]
     pub const fn stamp(&self) -> &Stamp {
         &self.stamp

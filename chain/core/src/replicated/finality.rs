@@ -1,7 +1,7 @@
-//! Which blocks are final: those that a quorum of the voters has signed.
+//! Finality: a block is final once a quorum of the voters has signed it.
 //!
-//! It is part of the replicated state and moves by the entries of the log alone, never by what this node's own chain
-//! holds: a node whose chain differs counts the same votes as all others, and so finds out.
+//! This is replicated state. It depends only on the log entries, never on this node's own blocks, so a node that has
+//! diverged counts the same votes as the others and detects its divergence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,26 +15,29 @@ pub(super) const MAX_CHECKPOINTS: usize = 16;
 /// Sets of voters that are kept. Of more the oldest goes, for the same reason.
 const MAX_EPOCHS: usize = 32;
 
-/// Who votes: one set, or two while one takes over from the other.
+/// The voter configuration: one set of voters, or two during a joint-consensus change. Also named [`VoterSet`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Electorate {
     sets: Vec<BTreeSet<NodeId>>,
 }
 
+/// The voter configuration: an alias of [`Electorate`].
+pub type VoterSet = Electorate;
+
 impl Electorate {
-    /// The voters of these sets. All of them have to agree.
+    /// Creates a configuration in which a quorum needs a majority of every set.
     #[must_use]
     pub const fn new(sets: Vec<BTreeSet<NodeId>>) -> Self {
         Self { sets }
     }
 
-    /// Whether a node votes.
+    /// Whether the node is a voter.
     #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
         self.sets.iter().any(|set| set.contains(&node))
     }
 
-    /// Whether these are a majority of each set.
+    /// Whether `nodes` includes a majority of each set.
     #[must_use]
     pub fn is_quorum(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let majority = |set: &BTreeSet<NodeId>| 2 * set.intersection(nodes).count() > set.len();
@@ -52,7 +55,7 @@ struct Epoch {
     electorate: Electorate,
 }
 
-/// The votes so far and what they came to.
+/// The checkpoint votes counted so far, and the finalized checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Finality {
     finalized: Option<Checkpoint>,
@@ -62,7 +65,7 @@ pub struct Finality {
 }
 
 impl Finality {
-    /// The highest checkpoint that a quorum has signed. It never goes back.
+    /// The highest checkpoint that a quorum has signed. It never decreases.
     #[must_use]
     pub const fn finalized(&self) -> Option<Checkpoint> {
         self.finalized
@@ -168,7 +171,7 @@ impl Decode for Epoch {
     }
 }
 
-/// A vote and whose it is: found once, when it was counted.
+/// A counted vote with its signer, who was verified when the vote was counted.
 struct CountedVote(NodeId, CheckpointVote);
 
 impl Encode for CountedVote {
@@ -209,7 +212,7 @@ impl Decode for Finality {
         let ordered = epochs.is_sorted_by(|a, b| a.number < b.number)
             && counted.is_sorted_by(|a, b| place(a) < place(b));
         if !ordered {
-            return Err(DecodeError::Invalid { what: "record of finality" });
+            return Err(DecodeError::Invalid { what: "finality record" });
         }
         let mut votes = BTreeMap::<_, BTreeMap<_, _>>::new();
         for CountedVote(voter, vote) in counted {

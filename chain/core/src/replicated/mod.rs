@@ -1,9 +1,9 @@
-//! A chain whose blocks come out of a replicated log instead of a local commit.
+//! A chain whose blocks come from a replicated log instead of local commits.
 //!
-//! The log carries batches as they were proposed; every node applies the same entries in the same order and comes to
-//! the same blocks, the same verdicts and the same memory of what each client was answered. Nothing here knows how
-//! the log is agreed on. An applied entry is not synced to disk: whoever keeps the log keeps it until
-//! [`ReplicatedChain::sync`] has made its effects durable.
+//! The log carries batches as proposed. Every node applies the same entries in the same order and derives the same
+//! blocks, rejections and cached client responses. This module knows nothing about the consensus protocol. Applying an
+//! entry does not sync it to disk: the caller must keep each log entry until [`ReplicatedChain::sync`] has made its
+//! effects durable.
 
 mod apply;
 mod chain;
@@ -17,7 +17,7 @@ mod snapshot;
 pub use chain::{MembershipChange, ReplicatedChain};
 pub use checkpoint::{Checkpoint, CheckpointVote};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
-pub use finality::{Electorate, Finality};
+pub use finality::{Electorate, Finality, VoterSet};
 pub use outcome::{EntryOutcome, WriteOutcome};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader, SnapshotTip};

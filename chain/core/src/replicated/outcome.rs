@@ -1,47 +1,47 @@
-//! What applying an entry answers, and the part of it that is remembered for a client that asks again.
+//! The outcome of applying a log entry, and the part of it that is cached for client retries.
 
 use crate::model::block::CommitReceipt;
 use crate::model::rejection::Rejection;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 
-/// What an entry came to.
+/// The outcome of applying a log entry.
 #[derive(Debug, Clone, PartialEq)]
 pub enum EntryOutcome {
-    /// The chain has begun, now or earlier.
+    /// The chain has a genesis block, from this entry or an earlier one.
     Begun,
-    /// A client number was issued.
+    /// A client session was opened.
     Session {
-        /// The number.
+        /// The new client id.
         client: u64,
     },
     /// One outcome for each write of the batch, in its order.
     Writes(Vec<WriteOutcome>),
-    /// A vote was looked at; it counted if it was a voter's.
+    /// A vote was processed. It counted only if it came from a voter.
     Vote,
 }
 
-/// What became of one write.
+/// The outcome of one write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WriteOutcome {
-    /// It is part of a block.
+    /// The write is in a block.
     Committed {
         /// The block.
         receipt: CommitReceipt,
-        /// Index of the entry that it was applied with; of an earlier one where the client had asked before.
+        /// Index of the log entry that applied the write; for a retry, that of the original request.
         log_index: u64,
     },
-    /// It was turned down, now or when the client asked first.
+    /// The write was rejected, now or on its first attempt.
     Rejected(Rejection),
-    /// Its client number was never issued or is no longer known.
+    /// The client id was never issued, or its session was evicted.
     SessionExpired,
-    /// Its outcome, if there ever was one, is no longer known.
+    /// The sequence number is so old that its outcome, if there was one, is no longer cached.
     SequenceTooOld {
         /// The lowest sequence number that is still accepted.
         oldest: u64,
     },
-    /// The proposer's signature is not over this batch, its time lies before the tip's, or the chain has not begun:
-    /// the whole batch changes nothing.
+    /// The whole batch was ignored: its signature is invalid, its timestamp is earlier than the tip's, or the chain has
+    /// no genesis block.
     BadStamp,
 }
 

@@ -1,8 +1,8 @@
-//! Who may ask again, and what they were answered: the memory by which a request is applied exactly once.
+//! Client sessions: cached outcomes that make retried requests apply exactly once.
 //!
-//! It is part of the replicated state, so it is bounded and forgets by rules that read nothing but itself: of
-//! [`MAX_SESSIONS`] clients those few go that have been silent for most log entries, give or take [`USE_NOTED_EVERY`],
-//! and of a client's outcomes those go that lie [`REMEMBERED_PER_SESSION`] or more below its highest sequence number.
+//! Sessions are replicated state, so they are bounded and evicted deterministically. At [`MAX_SESSIONS`] clients, the
+//! few that have been idle for the most log entries are evicted, with a precision of [`USE_NOTED_EVERY`] entries. An
+//! outcome is evicted once it is [`REMEMBERED_PER_SESSION`] or more below its client's highest sequence number.
 //!
 //! ```text
 //! n                      number of clients
@@ -21,14 +21,14 @@ use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexError, IndexOp, Space};
 
-/// Most clients that are known at a time.
+/// Maximum number of client sessions.
 pub const MAX_SESSIONS: u64 = 1 << 16;
 /// Clients that are forgotten at once where there are too many: to find one takes about as long as to find them all.
 const FORGOTTEN_AT_ONCE: usize = 16;
 /// Log entries after which it is noted again that a client is not silent: to note it with every request would double
 /// what the index has to write for one.
 const USE_NOTED_EVERY: u64 = 1_024;
-/// Outcomes that are remembered of each client.
+/// Number of outcomes cached per client.
 pub const REMEMBERED_PER_SESSION: u64 = 1_024;
 
 /// Whether a request may be applied.

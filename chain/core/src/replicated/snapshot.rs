@@ -1,4 +1,5 @@
-//! The part of the state that no block holds, as a stream of bytes; with the blocks it is everything `apply` reads.
+//! Snapshots: the replicated state that is not in any block, as a byte stream. Together with the blocks, it is
+//! everything that `apply` reads.
 //!
 //! ```text
 //! header   format, position in the log, membership, what is final, tip
@@ -7,8 +8,8 @@
 //! digest   SHA-256 of all before it
 //! ```
 //!
-//! Blocks are not copied: they are immutable, so the length of the block log at that moment stands for them.
-//! Installing replays those that are missing. It may be cut short at any point and begun again.
+//! Blocks are not copied. They are immutable, so the snapshot records only the length of the block log, and installing
+//! it replays the missing blocks. An installation can be interrupted at any point and restarted.
 
 use std::fmt;
 use std::fs::{self, OpenOptions};
@@ -33,23 +34,23 @@ use crate::storage::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
 use crate::storage::tables::blocks;
 
 const FORMAT: u16 = 4;
-/// Bytes of the digest with which a snapshot ends: no two snapshots have the same.
+/// Length of the digest that ends a snapshot and identifies it.
 pub const SNAPSHOT_DIGEST_BYTES: usize = 32;
 /// Most bytes of a header, a key or a value.
 const MAX_PART_BYTES: u32 = 1 << 20;
 /// Rows that are written to the index at once.
 const ROWS_AT_ONCE: usize = 4_096;
 
-/// What a snapshot is of.
+/// The metadata of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// The entry that was applied last; `None` before the first.
+    /// The last applied log entry; `None` if there is none.
     pub position: Option<LogPosition>,
-    /// The membership that was applied last.
+    /// The last applied membership record.
     pub membership: Vec<u8>,
-    /// What the voters have signed.
+    /// The checkpoint votes and the finalized checkpoint.
     pub finality: Finality,
-    /// The tip; `None` before the chain begins.
+    /// The tip; `None` before genesis.
     pub tip: Option<SnapshotTip>,
 }
 
@@ -60,37 +61,37 @@ pub struct SnapshotTip {
     pub height: Height,
     /// Its hash.
     pub hash: BlockHash,
-    /// Length of the block log with the tip as its last block.
+    /// Length of the block log in bytes, up to and including the tip.
     pub log_len: u64,
 }
 
 /// Why a snapshot could not be written or installed.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The chain could not be read, written or extended by the snapshot's blocks.
+    /// The chain could not be read or written, or the snapshot's blocks could not be appended.
     #[error(transparent)]
     Chain(#[from] ChainError),
     /// The snapshot could not be read or written.
     #[error("snapshot: {0}")]
     Io(#[from] io::Error),
-    /// Its header cannot be read.
-    #[error("header of the snapshot: {0}")]
+    /// The header cannot be decoded.
+    #[error("invalid snapshot header: {0}")]
     Header(#[from] DecodeError),
-    /// A part of it is longer than any can be.
-    #[error("a part of the snapshot has {got} bytes, at most {MAX_PART_BYTES} are allowed")]
+    /// A header, key or value exceeds the size limit.
+    #[error("a snapshot record has {got} bytes, at most {MAX_PART_BYTES} are allowed")]
     TooLong {
-        /// Its stated length.
+        /// Its declared length.
         got: u32,
     },
-    /// Its bytes do not have its digest.
-    #[error("the snapshot does not have its digest")]
+    /// The digest does not match the content.
+    #[error("the snapshot is corrupt: its digest does not match")]
     Digest,
-    /// The blocks that came with it do not lead to its tip.
-    #[error("the blocks lead to {got:?}, the snapshot is of {expected}")]
+    /// The accompanying blocks do not end at the snapshot's tip.
+    #[error("the blocks end at {got:?}, but the snapshot's tip is {expected}")]
     Tip {
-        /// The tip of the snapshot.
+        /// Hash of the snapshot's tip.
         expected: BlockHash,
-        /// The block at its height.
+        /// Hash of the block found at that height, if any.
         got: Option<BlockHash>,
     },
 }
@@ -117,15 +118,15 @@ impl SnapshotHeader {
     /// Reads the header from the start of a snapshot.
     ///
     /// # Errors
-    /// Bytes that are no header; a reader that fails.
+    /// The header is invalid, or reading fails.
     pub fn read(mut snapshot: impl Read) -> Result<Self, SnapshotError> {
         Ok(Self::from_bytes(&read_part(&mut snapshot)?)?)
     }
 
-    /// Reads a whole snapshot and nothing behind it, checks its digest, and returns its header.
+    /// Reads exactly one snapshot, verifies its digest, and returns its header.
     ///
     /// # Errors
-    /// Bytes that are no snapshot; a reader that fails.
+    /// The snapshot is invalid, or reading fails.
     pub fn check(snapshot: impl Read) -> Result<Self, SnapshotError> {
         let mut snapshot = Digesting { inner: snapshot, digest: Sha256::new() };
         let header = Self::read(&mut snapshot)?;
@@ -134,7 +135,7 @@ impl SnapshotHeader {
     }
 }
 
-/// A snapshot that has not been written yet.
+/// A point-in-time snapshot that has not been written out yet.
 pub struct SnapshotDraft {
     header: SnapshotHeader,
     rows: Entries,
@@ -143,16 +144,16 @@ pub struct SnapshotDraft {
 }
 
 impl SnapshotDraft {
-    /// What it is of.
+    /// The snapshot's metadata.
     #[must_use]
     pub const fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// Writes it. Entries may be applied meanwhile.
+    /// Writes the snapshot to `out`. Entries can be applied concurrently.
     ///
     /// # Errors
-    /// A chain that cannot be read; a writer that fails.
+    /// The chain cannot be read, or writing fails.
     pub fn write(self, out: impl Write) -> Result<(), SnapshotError> {
         let mut out = Digesting { inner: out, digest: Sha256::new() };
         write_part(&mut out, &self.header.to_bytes())?;
@@ -175,11 +176,11 @@ impl fmt::Debug for SnapshotDraft {
 }
 
 impl ReplicatedChain {
-    /// Begins a snapshot of what the entries applied so far have led to, without the blocks. No entry is applied before
-    /// this returns.
+    /// Captures a snapshot of the state after the entries applied so far, excluding the blocks. No entry may be applied
+    /// until this returns.
     ///
     /// # Errors
-    /// A chain that cannot be read.
+    /// The chain cannot be read.
     pub fn snapshot(&self) -> Result<SnapshotDraft, SnapshotError> {
         let store = self.chain().store();
         let position = self.applied()?;
@@ -195,12 +196,14 @@ impl ReplicatedChain {
         Ok(SnapshotDraft { header, rows, _chain: Arc::clone(self.chain()) })
     }
 
-    /// Prepares a directory for the blocks that come with a snapshot. All chains that grow by one log have the same bytes
-    /// in their block logs, so those that this one holds need not come: a hole stands for them in the file. Returns the
-    /// length of the file, from which on the bytes of the other log are missing.
+    /// Prepares `dir` to receive the blocks that accompany a snapshot, and returns the offset at which the transfer
+    /// must start.
+    ///
+    /// All replicas have byte-identical block logs, so the blocks that this node already has are not transferred. They
+    /// are left as a hole in a sparse file, whose length is the returned offset.
     ///
     /// # Errors
-    /// A directory that cannot be written.
+    /// The directory cannot be written.
     pub fn expect_blocks(&self, dir: &Path) -> Result<u64, SnapshotError> {
         let (store, file) = (self.chain().store(), dir.join(LOG_FILE_NAME));
         let held = match fs::metadata(&file) {
@@ -217,11 +220,11 @@ impl ReplicatedChain {
         Ok(own_len)
     }
 
-    /// Checks that the block log in a directory goes on where this chain's own ends, and ends with the tip of a
-    /// snapshot. What the own one holds is not looked at: it need not be there.
+    /// Checks that the block log in `dir` continues this chain's log and ends at the snapshot's tip. The part that this
+    /// chain already has is not read and can be missing.
     ///
     /// # Errors
-    /// A log that is damaged, longer or shorter, or ends with another block.
+    /// The log is corrupt, has the wrong length, or ends with a different block.
     pub fn check_blocks(&self, tip: SnapshotTip, dir: &Path) -> Result<(), SnapshotError> {
         let own_len = self.chain().store().log_len();
         if own_len >= tip.log_len {
@@ -240,13 +243,13 @@ impl ReplicatedChain {
         }
     }
 
-    /// Brings the chain to the state of a snapshot that lies ahead of it. `blocks` is a directory with a block log
-    /// that reaches from the end of the chain's own at least to the snapshot's tip; without it the own one must. When
-    /// this returns, the state is durable.
+    /// Installs a snapshot that is ahead of this chain. `blocks` is a directory whose block log covers at least the
+    /// range from the end of this chain's log to the snapshot's tip. If it is `None`, this chain's log must already
+    /// reach that tip. The state is durable when this returns.
     ///
     /// # Errors
-    /// A snapshot or a block that is damaged or does not follow from the chain. Calling this again with a sound
-    /// snapshot goes on where it ended; until then no entry may be applied.
+    /// The snapshot or a block is corrupt or does not continue this chain. Calling again with a valid snapshot resumes
+    /// the installation; no entry may be applied until then.
     pub fn install_snapshot(
         &self,
         snapshot: impl Read,
@@ -385,7 +388,8 @@ fn read_rows(
 fn write_part(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     // What could not be read again must not replace what can.
     let len = u32::try_from(bytes.len()).ok().filter(|len| *len <= MAX_PART_BYTES);
-    let len = len.ok_or_else(|| io::Error::other(format!("a part of {} bytes", bytes.len())))?;
+    let len =
+        len.ok_or_else(|| io::Error::other(format!("a record of {} bytes is too large", bytes.len())))?;
     out.write_all(&len.to_le_bytes())?;
     out.write_all(bytes)
 }
@@ -423,7 +427,7 @@ impl Encode for SnapshotHeader {
 impl Decode for SnapshotHeader {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         if reader.u16()? != FORMAT {
-            return Err(DecodeError::Invalid { what: "snapshot format: it is another version's" });
+            return Err(DecodeError::Invalid { what: "snapshot format: unsupported version" });
         }
         let position = match reader.bool()? {
             true => Some(LogPosition::decode(reader)?),

@@ -1,4 +1,4 @@
-//! A chain's data directory: who may use it, and what is where.
+//! A chain's data directory: its lock and its layout.
 //!
 //! ```text
 //! LOCK           held, exclusively, while the directory is open
@@ -17,13 +17,13 @@ use std::path::{Path, PathBuf};
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, settle_dir, sweep_orphans};
 use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 
-/// The file that says what the directory is: without it the others are none of a chain.
+/// Name of the file that marks a directory as a chain's data directory and gives its format.
 pub const FORMAT_FILE: &str = "FORMAT";
 /// Its content.
 const FORMAT: &str = "tensor-chain data directory, format 1\n";
 const INDEX: &str = "index";
 
-/// An open data directory. No other process, and nobody else in this one, can open it until this is dropped.
+/// An open data directory. It is locked against all other opens, from any process including this one, until dropped.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -41,42 +41,41 @@ impl Drop for DataDir {
 /// Why a data directory was not opened.
 #[derive(Debug, thiserror::Error)]
 pub enum DirError {
-    /// Somebody has it open.
-    #[error("{} is in use by another process or this one: a node that runs there is asked with --endpoint", dir.display())]
+    /// The directory is already open, in this process or another.
+    #[error("{} is in use: locked by another process or this one. Retry, or use --endpoint if a node runs there", dir.display())]
     Locked {
         /// The directory.
         dir: PathBuf,
     },
-    /// A layout that this program does not know.
+    /// The directory has an unknown format.
     #[error("{} has the unknown format {got:?}", dir.display())]
     UnknownFormat {
         /// The directory.
         dir: PathBuf,
-        /// Start of the content of its file `FORMAT`.
+        /// The start of its `FORMAT` file.
         got: String,
     },
-    /// A directory of something else.
+    /// The directory is not empty and is not a data directory.
     #[error("{} is not empty and holds no chain", dir.display())]
     Foreign {
         /// The directory.
         dir: PathBuf,
     },
-    /// A failure of the medium.
+    /// An I/O error.
     #[error("{}: {source}", dir.display())]
     Io {
         /// The directory.
         dir: PathBuf,
-        /// What went wrong.
+        /// The underlying error.
         source: AtomicIoError,
     },
 }
 
 impl DataDir {
-    /// Opens a directory, or makes one. Temporary files that a crash left are removed.
+    /// Opens and locks a data directory, creating it if needed. Removes temporary files left by a crash.
     ///
     /// # Errors
-    /// A directory that is in use, has an unknown format, or holds files of something else; a failure of the
-    /// medium.
+    /// The directory is locked, has an unknown format or holds unrelated files, or an I/O error occurs.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, DirError> {
         let path = path.as_ref();
         let fail = |source| DirError::Io { dir: path.to_owned(), source };
@@ -90,43 +89,43 @@ impl DataDir {
         check_format(path)?;
         let removed = sweep_orphans(path).map_err(fail)?;
         if removed > 0 {
-            tracing::warn!(dir = %path.display(), removed, "removed temporary files that a crash left");
+            tracing::warn!(dir = %path.display(), removed, "removed temporary files left by a crash");
         }
         Ok(Self { path: path.to_owned(), lock })
     }
 
-    /// The directory: what the block log is opened with.
+    /// Path of the directory, which is also where the block log is.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the key pair is.
+    /// Path of the key file.
     #[must_use]
     pub fn identity_path(&self) -> PathBuf {
         self.path.join("identity.key")
     }
 
-    /// A file that is there if the chain is a cluster's.
+    /// Path of the file that exists if the chain belongs to a cluster.
     #[must_use]
     pub fn replicated_path(&self) -> PathBuf {
         self.path.join(synced::FILE_NAME)
     }
 
-    /// A file that is there if the cluster's voters have signed another chain.
+    /// Path of the file that exists if the chain has diverged from its cluster.
     #[must_use]
     pub fn quarantine_path(&self) -> PathBuf {
         self.path.join("QUARANTINE")
     }
 
-    /// Where the index is.
+    /// Path of the index directory.
     #[must_use]
     pub fn index_path(&self) -> PathBuf {
         self.path.join(INDEX)
     }
 }
 
-/// Whether a directory holds a chain, or something that is left of one: its log, the marker that it was closed, its index.
+/// Whether a directory holds any part of a chain: a block log, a clean-shutdown marker or an index.
 #[must_use]
 pub fn holds_chain(path: impl AsRef<Path>) -> bool {
     [LOG_FILE_NAME, MARKER_FILE_NAME, INDEX].iter().any(|name| path.as_ref().join(name).exists())
@@ -138,7 +137,7 @@ fn lock(path: &Path) -> Result<File, DirError> {
     let file = file.map_err(|error| match error.kind() {
         kind @ (io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem) => fail(io::Error::new(
             kind,
-            "a chain can be opened only where its lock and its index can be written",
+            "the directory must be writable: opening a chain writes its lock file and index",
         )),
         _ => fail(error),
     })?;

@@ -1,4 +1,4 @@
-//! What can go wrong where a chain lives.
+//! Storage errors.
 
 use std::path::PathBuf;
 
@@ -9,13 +9,13 @@ use crate::storage::dir::DirError;
 use crate::storage::index::IndexError;
 use crate::storage::log::LogError;
 
-/// What a store could not do.
+/// An error from a chain's storage.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The data directory could not be opened.
     #[error(transparent)]
     Dir(#[from] DirError),
-    /// The node's key could not be read or made.
+    /// The node's key could not be loaded or created.
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// The block log failed.
@@ -24,7 +24,7 @@ pub enum StoreError {
     /// The index failed.
     #[error(transparent)]
     Index(#[from] IndexError),
-    /// The record of a key's value cannot be read. The index must be rebuilt.
+    /// A key's record in the index cannot be decoded. The index must be rebuilt.
     #[error("state of key {key:?}: {source}")]
     State {
         /// The key.
@@ -32,32 +32,32 @@ pub enum StoreError {
         /// What is wrong with the record.
         source: DecodeError,
     },
-    /// A value that the log holds is not the one that was written. Log or index are damaged.
-    #[error("value of key {key:?}, written at height {height}: it does not have its checksum")]
+    /// A value read from the log fails its checksum. The log or the index is corrupt.
+    #[error("value of key {key:?}, written at height {height}: checksum mismatch")]
     Value {
         /// The key.
         key: String,
         /// The block that holds the value.
         height: Height,
     },
-    /// The bytes of a sound frame are no block.
+    /// A frame has a valid checksum but cannot be decoded as a block.
     #[error("block at height {height}: {source}")]
     Block {
         /// The frame's height.
         height: Height,
-        /// What is wrong with the bytes.
+        /// The decoding error.
         source: DecodeError,
     },
-    /// The index names a block that is not there. The index must be rebuilt.
-    #[error("the index names no block of height {height} where it should")]
+    /// The index points to a block that is not there. The index must be rebuilt.
+    #[error("the index has no valid entry for the block at height {height}")]
     Misplaced {
         /// The block's height.
         height: Height,
     },
-    /// The parameters at the head of the log cannot be read.
+    /// The chain parameters at the start of the log cannot be decoded.
     #[error("chain parameters: {0}")]
     Params(DecodeError),
-    /// The log ends with another block than it did before.
+    /// The last block in the log is not the one that was last written.
     #[error("the log ends with block {actual}, expected {expected}")]
     OtherTip {
         /// The block that was written last.
@@ -65,36 +65,36 @@ pub enum StoreError {
         /// The block that is there.
         actual: BlockHash,
     },
-    /// The chain has not been made yet.
+    /// The chain has not been created yet.
     #[error("the store has no block log yet")]
     NoLog,
-    /// The directory holds a chain of its own, not a cluster's.
-    #[error("{} holds a chain that was begun without a cluster: a node needs a directory of its own (--data-dir)", dir.display())]
+    /// The directory holds a standalone chain, not a cluster's.
+    #[error("{} holds a standalone chain: a cluster node needs its own directory (--data-dir)", dir.display())]
     NotReplicated {
         /// The directory.
         dir: PathBuf,
     },
-    /// The replicated log leads to another block than the one that is there.
-    #[error("the log holds another block of height {height} than the one that was applied")]
+    /// Applying the replicated log produced a different block than the one stored at that height.
+    #[error("the block stored at height {height} differs from the one that was applied")]
     OtherBlock {
         /// The block's height.
         height: Height,
     },
-    /// The directory holds a chain that is not the cluster's.
+    /// The directory is quarantined because its chain diverged from the cluster's.
     #[error("{} is in quarantine: {reason}", dir.display())]
     Quarantined {
         /// The directory.
         dir: PathBuf,
-        /// What is known of it and what to do.
+        /// A description of the divergence, and how to recover.
         reason: String,
     },
-    /// What the index says about what is final cannot be read.
-    #[error("record of finality: {0}")]
+    /// The finality record in the index cannot be decoded.
+    #[error("invalid finality record: {0}")]
     Finality(DecodeError),
-    /// What the index says about a client of a replicated chain cannot be read.
-    #[error("session record: {0}")]
+    /// A client session record in the index cannot be decoded.
+    #[error("invalid session record: {0}")]
     Session(DecodeError),
-    /// What the index says about its place in the replicated log cannot be read.
-    #[error("record of the applied entry: {0}")]
+    /// The record of the last applied log position cannot be decoded.
+    #[error("invalid record of the last applied entry: {0}")]
     Applied(DecodeError),
 }

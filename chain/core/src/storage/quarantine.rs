@@ -1,4 +1,4 @@
-//! A chain that is not the cluster's: how it differs, and the mark that keeps its directory out of use.
+//! Divergence from the cluster, and the quarantine file that keeps a diverged directory from being used.
 
 use std::fmt;
 use std::fs;
@@ -9,22 +9,22 @@ use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::{DataDir, DirError};
 use crate::storage::error::StoreError;
 
-/// Where a chain differs from what a quorum of the cluster's voters has signed. What led there, a processor, a device or
-/// a build that computes wrongly, may do so again: the chain must not be used, and its node must not vote.
+/// The point at which a chain differs from what a quorum of voters signed. The cause, such as a faulty CPU, GPU or
+/// build, can recur, so the chain must not be used and its node must not vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Divergence {
     /// Height of the block that was signed.
     pub height: Height,
-    /// The block that was signed.
+    /// Hash of the signed block.
     pub signed: BlockHash,
-    /// The block that is here instead, if there is one.
+    /// Hash of this node's block at that height, if it has one.
     pub here: Option<BlockHash>,
 }
 
 impl fmt::Display for Divergence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { height, signed, here } = self;
-        write!(f, "at height {height} the voters have signed block {signed}, here is ")?;
+        write!(f, "at height {height} the voters have signed block {signed}, but this node has ")?;
         match here {
             Some(here) => write!(f, "block {here}"),
             None => f.write_str("none"),
@@ -36,9 +36,9 @@ impl std::error::Error for Divergence {}
 
 /// What the mark says besides.
 const ADVICE: &str = "\
-This node computed another chain than the other nodes and must not vote any more. Find out why: memory, processor,
-device or build. Then remove it from the cluster (tensorchain cluster remove ID), keep this directory for whoever looks for
-the cause, and let the node join anew with an empty one (tensorchain node --join TICKET): it gets a new id.
+This node diverged from the cluster and must not vote any more. Find the cause: memory, CPU, GPU or build.
+Then remove it from the cluster (tensorchain cluster remove ID) and keep this directory for diagnosis.
+Rejoin with an empty directory (tensorchain node --join TICKET); the node gets a new id.
 ";
 
 /// Marks a directory, durably.

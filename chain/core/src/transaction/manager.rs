@@ -1,4 +1,4 @@
-//! The open transactions of a chain.
+//! The registry of a chain's open transactions.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -10,7 +10,7 @@ use crate::error::WorkspaceState;
 use crate::ledger::Ledger;
 use crate::transaction::workspace::{OpenWorkspaces, TransactionWorkspace};
 
-/// Knows every open workspace of one chain, without keeping any alive.
+/// Tracks the open transactions of one chain, without keeping them alive.
 #[derive(Debug, Default)]
 pub struct TransactionManager {
     next_id: AtomicU64,
@@ -22,7 +22,7 @@ pub struct TransactionManager {
 pub struct MergeCandidate {
     /// The transaction.
     pub workspace: Arc<TransactionWorkspace>,
-    /// Cosine of the two deltas.
+    /// Cosine similarity of the two deltas.
     pub similarity: f64,
 }
 
@@ -42,12 +42,12 @@ impl TransactionManager {
         open.into_iter().filter(|workspace| workspace.state() == WorkspaceState::Active).collect()
     }
 
-    /// Open transactions with a known delta other than zero whose |cosine| with this one's is below
-    /// `threshold`, decided exactly, the most orthogonal first. Nothing is merged before its own client commits it;
-    /// this is a look at what could share a block.
+    /// Finds the other open transactions whose delta is known, non-zero, and has an exact |cosine similarity| below
+    /// `threshold` to this one's, most orthogonal first. This only shows what could share a block: nothing is merged
+    /// until its own client commits it.
     ///
     /// # Errors
-    /// A transaction of a chain whose deltas have another dimension.
+    /// `workspace` belongs to a chain with a different delta dimension.
     pub fn find_merge_candidates(
         &self,
         workspace: &TransactionWorkspace,

@@ -1,7 +1,7 @@
-//! A transaction while it is open: what was read, what is to be written, and how the embedding moved.
+//! An open transaction: its read set, its buffered writes and its embedding.
 //!
-//! A workspace belongs to its client. Beginning and rolling back touch nothing that others see; only
-//! `commit` does. Reads see the state as it was when the workspace began, and the workspace's own writes.
+//! A transaction is private to its client: only `commit` affects others. Reads see a snapshot of the state at `begin`,
+//! plus the transaction's own writes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ use crate::model::changeset::{Changeset, ChangesetError};
 use crate::model::operation::{Transaction, is_key};
 use crate::primitives::ids::Height;
 
-/// An open transaction. Shared freely between threads.
+/// An open transaction. It can be shared between threads.
 #[derive(Debug)]
 pub struct TransactionWorkspace {
     id: u64,
@@ -71,40 +71,39 @@ impl TransactionWorkspace {
         Self { id, begin, ledger, open, contents: Mutex::new(contents) }
     }
 
-    /// Tells it from other workspaces of this chain.
+    /// The transaction's id, unique among this chain's transactions.
     #[must_use]
     pub const fn id(&self) -> u64 {
         self.id
     }
 
-    /// The height whose state it sees.
+    /// Height of the snapshot that the transaction reads.
     #[must_use]
     pub const fn begin_height(&self) -> Height {
         self.begin
     }
 
-    /// Where it stands.
+    /// The transaction's lifecycle state.
     #[must_use]
     pub fn state(&self) -> WorkspaceState {
         self.lock().state
     }
 
-    /// Adds an operation, to be applied in order with the others when the workspace is committed.
+    /// Buffers an operation. Operations are applied in order on commit.
     ///
     /// # Errors
-    /// A workspace that is not active, an operation that no block may hold.
+    /// The transaction is not active, or the operation exceeds a limit.
     pub fn add_operation(&self, transaction: Transaction) -> Result<(), ChainError> {
         transaction.check().map_err(ChangesetError::from).map_err(ChainError::from)?;
         self.active()?.transactions.push(transaction);
         Ok(())
     }
 
-    /// The value a key has in this workspace: as its own operations leave it, or else as it was when the
-    /// workspace began. A key looked up in the chain is part of the read set: if someone writes it before this
-    /// workspace commits, the commit is refused.
+    /// Reads a key: the transaction's own latest write, or else the value in its snapshot. A key read from the snapshot
+    /// joins the read set, and the commit fails if another transaction writes it first.
     ///
     /// # Errors
-    /// A workspace that is not active; storage that cannot be read.
+    /// The transaction is not active, or storage cannot be read.
     pub fn get(&self, key: &str) -> Result<Option<Vec<u8>>, ChainError> {
         {
             let mut contents = self.active()?;
@@ -120,7 +119,7 @@ impl TransactionWorkspace {
         Ok(self.ledger.value_at(key, self.begin)?.map(|value| value.bytes))
     }
 
-    /// The keys its operations work on, ascending.
+    /// The write set, ascending.
     #[must_use]
     pub fn affected_keys(&self) -> BTreeSet<String> {
         self.lock().transactions.iter().map(|transaction| transaction.key().to_owned()).collect()
@@ -132,29 +131,28 @@ impl TransactionWorkspace {
         self.lock().transactions.clone()
     }
 
-    /// Says what the embedding is before the transaction. Forgets what was said before.
+    /// Sets the embedding before the transaction, discarding any embedding or delta set earlier.
     ///
     /// # Errors
-    /// A workspace that is not active; a NaN or infinite component; another dimension than the chain's.
+    /// The transaction is not active, a component is NaN or infinite, or the dimension differs from the chain's.
     pub fn set_before_embedding(&self, before: impl AsRef<[f32]>) -> Result<(), ChainError> {
         let before = self.vector(before.as_ref())?;
         self.active()?.embedding = WorkspaceEmbedding::Initial(EmbeddingState::new(before));
         Ok(())
     }
 
-    /// Says what the embedding is after the transaction, which makes the delta known. Where nothing was said
-    /// about the state before, it is zero.
+    /// Sets the embedding after the transaction, which determines the delta. The embedding before defaults to zero.
     ///
     /// # Errors
-    /// As [`set_before_embedding`](Self::set_before_embedding).
+    /// Same as [`set_before_embedding`](Self::set_before_embedding).
     pub fn set_after_embedding(&self, after: impl AsRef<[f32]>) -> Result<(), ChainError> {
         self.compute_delta(after).map(drop)
     }
 
-    /// As [`set_after_embedding`](Self::set_after_embedding), and returns the delta.
+    /// Like [`set_after_embedding`](Self::set_after_embedding), and returns the delta.
     ///
     /// # Errors
-    /// As [`set_before_embedding`](Self::set_before_embedding).
+    /// Same as [`set_before_embedding`](Self::set_before_embedding).
     pub fn compute_delta(&self, after: impl AsRef<[f32]>) -> Result<SparseVec, ChainError> {
         let after = self.vector(after.as_ref())?;
         let mut contents = self.active()?;
@@ -173,23 +171,23 @@ impl TransactionWorkspace {
         Ok(delta)
     }
 
-    /// Brings the delta itself.
+    /// Sets the delta directly.
     ///
     /// # Errors
-    /// A workspace that is not active; another dimension than the chain's.
+    /// The transaction is not active, or the dimension differs from the chain's.
     pub fn set_delta(&self, delta: DeltaVector) -> Result<(), ChainError> {
         self.check_dim(delta.dim())?;
         self.active()?.embedding = WorkspaceEmbedding::Delta(delta);
         Ok(())
     }
 
-    /// Whether the caller has made the delta known.
+    /// Whether the caller has set a delta, directly or through embeddings.
     #[must_use]
     pub fn has_delta(&self) -> bool {
         matches!(self.lock().embedding, WorkspaceEmbedding::Computed { .. } | WorkspaceEmbedding::Delta(_))
     }
 
-    /// The delta, once known.
+    /// The delta, if set.
     #[must_use]
     pub fn delta(&self) -> Option<SparseVec> {
         match &self.lock().embedding {
@@ -199,8 +197,8 @@ impl TransactionWorkspace {
         }
     }
 
-    /// The delta with the keys it belongs to and this workspace's id; zero while it is unknown. The integer
-    /// [`DeltaVector`](tensor_kernels::DeltaVector) is made of it by [`KeyedDelta::to_delta_vector`].
+    /// The delta (zero if not set) with the transaction's write set and id. Use [`KeyedDelta::to_delta_vector`] to
+    /// convert it to an integer [`DeltaVector`].
     #[must_use]
     pub fn to_delta_vector(&self) -> KeyedDelta {
         let delta = self.delta().unwrap_or_else(|| SparseVec::zero(self.ledger.embedding_dim()));

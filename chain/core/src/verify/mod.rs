@@ -1,7 +1,6 @@
-//! Verification: every block of a log against the one before it, and on request against a replay of the whole
-//! chain from nothing.
+//! Verification: checks each block against its predecessor and, optionally, against a replay from genesis.
 //!
-//! Reads the log alone. Nothing here writes, or trusts the index.
+//! It reads only the log, writes nothing, and does not trust the index.
 
 pub(crate) mod report;
 mod verifier;
@@ -26,19 +25,19 @@ use crate::verify::report::{VerifyDepth, VerifyReport};
 use crate::verify::verifier::Verifier;
 
 impl TensorChain {
-    /// Verifies links, hashes, transaction roots, times and signatures of every block.
+    /// Verifies the links, hashes, transaction roots, timestamps and signatures of all blocks.
     ///
     /// # Errors
-    /// The first block that is wrong, and what about it; a log that is damaged or cannot be read.
+    /// A block is invalid (the first one is reported, with the reason), or the log is corrupt or cannot be read.
     pub fn verify(&self) -> Result<VerifyReport, ChainError> {
         self.verify_to(VerifyDepth::Links)
     }
 
-    /// As [`verify`](Self::verify), and applies every block to an empty state in memory: every verdict, state
-    /// root, delta sum and code must come out as the headers say.
+    /// Like [`verify`](Self::verify), and also replays every block on an empty in-memory state. Every changeset must be
+    /// accepted, and every state root, delta sum and code must match its header.
     ///
     /// # Errors
-    /// As [`verify`](Self::verify).
+    /// Same as [`verify`](Self::verify).
     pub fn verify_full(&self) -> Result<VerifyReport, ChainError> {
         self.verify_to(VerifyDepth::Full)
     }
@@ -62,18 +61,18 @@ fn is_above(block: &Result<(u64, Block), StoreError>, tip: Height) -> bool {
     block.as_ref().is_ok_and(|(_, block)| block.header.height > tip)
 }
 
-/// Verifies the chain in a data directory without opening it: needs no lock, writes nothing.
+/// Verifies the chain in a data directory, read-only and without taking the lock.
 ///
 /// # Errors
-/// As [`TensorChain::verify`]; a log that is not as it was when the chain was closed.
+/// The log changed since the chain was closed. Otherwise the same as [`TensorChain::verify`].
 pub fn verify_dir(dir: impl AsRef<Path>, depth: VerifyDepth) -> Result<VerifyReport, ChainError> {
     verify_dir_with(dir, depth, shared_kernels()?)
 }
 
-/// As [`verify_dir`], on particular kernels. Which kernels never changes the outcome.
+/// Like [`verify_dir`], with the given kernels. The result does not depend on the kernels.
 ///
 /// # Errors
-/// As [`verify_dir`].
+/// Same as [`verify_dir`].
 pub fn verify_dir_with(
     dir: impl AsRef<Path>,
     depth: VerifyDepth,
@@ -100,11 +99,11 @@ pub fn verify_dir_with(
     }
 }
 
-/// Visits the blocks of the chain in a data directory, in order, until `visit` breaks, without opening the chain:
-/// needs no lock, writes nothing. A torn tail is left out.
+/// Visits the blocks in a data directory in order until `visit` breaks, read-only and without taking the lock. A torn
+/// tail is skipped.
 ///
 /// # Errors
-/// A log that is not there or is damaged; the blocks before the damage have been visited.
+/// The log is missing or corrupt. The blocks before the corruption have been visited.
 pub fn dump_dir(
     dir: impl AsRef<Path>,
     mut visit: impl FnMut(Block) -> ControlFlow<()>,

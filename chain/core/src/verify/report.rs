@@ -3,17 +3,17 @@
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::log::Tail;
 
-/// What is held against what.
+/// How thoroughly a chain is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum VerifyDepth {
-    /// Links, hashes, transaction roots, times and signatures.
+    /// Checks links, hashes, transaction roots, timestamps and signatures.
     #[default]
     Links,
-    /// All that, and every verdict, state root, delta sum and code, by applying all blocks to an empty state.
+    /// Also replays all blocks from an empty state, checking every changeset, state root, delta sum and code.
     Full,
 }
 
-/// What was verified, and found in order.
+/// The result of a successful verification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyReport {
     /// Number of blocks.
@@ -22,8 +22,8 @@ pub struct VerifyReport {
     pub transactions: u64,
     /// Height of the last block.
     pub height: Height,
-    /// Hash of the last block: what to compare with a hash from elsewhere.
+    /// Hash of the last block. Compare it with a hash from a trusted source.
     pub tip_hash: BlockHash,
-    /// Bytes behind the last block that a crash left there; the next open takes them away.
+    /// An incomplete write that a crash left after the last block. The next open truncates it.
     pub torn_tail: Option<Tail>,
 }

@@ -1,8 +1,7 @@
-//! Takes the blocks of a chain in order and holds each against the one before it.
+//! Verifies a sequence of blocks, each against its predecessor.
 //!
-//! What can be said of a block by itself, its signature above all, is checked by all cores for many blocks at
-//! once; what depends on the block before follows in order. The first fault is the same as if all were checked
-//! one by one.
+//! Checks of a block on its own, mainly the signature, run in parallel on all cores. Checks that depend on the previous
+//! block run in order. The first error is the same as in a sequential run.
 
 use std::thread;
 

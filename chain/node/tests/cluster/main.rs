@@ -71,7 +71,7 @@ fn a_directory_with_a_chain_of_its_own_is_left_as_it_is() {
     let before = files();
     let node = tensorchain(&["node", "--data-dir", path, "--listen-http", "127.0.0.1:0"]).output().unwrap();
     assert_eq!(node.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&node.stderr).contains("begun without a cluster"), "{node:?}");
+    assert!(String::from_utf8_lossy(&node.stderr).contains("holds a standalone chain"), "{node:?}");
     assert_eq!(files(), before);
 }
 

@@ -1,33 +1,37 @@
-//! The thresholds of conflict detection and merging.
+//! Thresholds for conflict detection and merging.
 //!
-//! Whatever decides a class is an exact decimal; the sparsity threshold only prunes what merging leaves.
+//! Every threshold that decides a conflict class is an exact decimal. The sparsity threshold only prunes merge results.
 
 use tensor_kernels::{Decimal, KernelError, Thresholds, ThresholdsBuilder};
 
-/// Thresholds of conflict detection and merging.
+/// Thresholds for conflict detection and merging; unrelated to Raft. Also named
+/// [`ConflictDetectorConfig`].
 ///
-/// They must be in order: −1 ≤ opposite < 0 < orthogonal < conflict ≤ identical ≤ 1.
+/// They must satisfy −1 ≤ opposite < 0 < orthogonal < conflict ≤ identical ≤ 1.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ConsensusConfig {
-    /// |cosine| below this is orthogonal. Default 0.1.
+    /// Deltas are orthogonal if their |cosine| is below this. Default 0.1.
     pub orthogonal_threshold: Decimal,
-    /// |cosine| at or above this conflicts. Default 0.7.
+    /// Deltas conflict if their |cosine| is at least this. Default 0.7.
     pub conflict_threshold: Decimal,
-    /// Cosine at or above this can be identical. Default 0.99.
+    /// Minimum cosine of identical deltas. Default 0.99.
     pub identical_threshold: Decimal,
-    /// Cosine at or below this can be opposite. Default −0.95.
+    /// Maximum cosine of opposite deltas. Default −0.95.
     pub opposite_threshold: Decimal,
     /// Whether deltas of transactions that share keys may be merged. Default false.
     pub allow_key_overlap_merge: bool,
-    /// Jaccard index of the positions at or above this conflicts. Default 0.5.
+    /// Deltas conflict if the Jaccard index of their non-zero positions is at least this. Default 0.5.
     pub structural_conflict_threshold: Decimal,
-    /// Least ratio of the magnitudes of identical deltas. Default 0.99.
+    /// Minimum ratio between the norms of identical deltas. Default 0.99.
     pub identical_magnitude_ratio: Decimal,
-    /// Least ratio of the magnitudes of opposite deltas. Default 0.95.
+    /// Minimum ratio between the norms of opposite deltas. Default 0.95.
     pub opposite_magnitude_ratio: Decimal,
-    /// What is left of opposite deltas is dropped at or below this magnitude. Default 1e-6.
+    /// When opposite deltas cancel, components of at most this magnitude are dropped. Default 1e-6.
     pub sparsity_threshold: f32,
 }
+
+/// Thresholds for conflict detection: an alias of [`ConsensusConfig`].
+pub type ConflictDetectorConfig = ConsensusConfig;
 
 impl Default for ConsensusConfig {
     fn default() -> Self {
@@ -47,10 +51,10 @@ impl Default for ConsensusConfig {
 }
 
 impl ConsensusConfig {
-    /// The thresholds as the kernels take them.
+    /// Converts to the kernels' threshold type.
     ///
     /// # Errors
-    /// [`KernelError::BadThreshold`] naming the first that is out of order.
+    /// [`KernelError::BadThreshold`] for the first threshold that is out of order.
     pub fn thresholds(&self) -> Result<Thresholds, KernelError> {
         ThresholdsBuilder {
             orthogonal: self.orthogonal_threshold,

@@ -1,8 +1,7 @@
-//! A delta vector together with the keys it writes and the transaction it belongs to: the unit that
-//! conflict detection and merging work on.
+//! A delta vector with its write set and transaction id: the input of conflict detection and merging.
 //!
-//! Values are f32 here because this is the analytic side, where deltas are averaged, scaled and projected.
-//! What the chain stores is the integer [`DeltaVector`] of [`KeyedDelta::to_delta_vector`].
+//! Values are f32 so that deltas can be averaged, scaled and projected. The chain stores the integer [`DeltaVector`]
+//! that [`KeyedDelta::to_delta_vector`] returns.
 
 use std::collections::BTreeSet;
 
@@ -26,10 +25,10 @@ pub struct KeyedDelta {
 }
 
 impl KeyedDelta {
-    /// A delta from all its components.
+    /// Creates a delta from a dense vector.
     ///
     /// # Errors
-    /// A NaN or infinite component.
+    /// A component is NaN or infinite.
     pub fn new(
         dense: impl AsRef<[f32]>,
         keys: impl IntoIterator<Item = impl Into<String>>,
@@ -38,10 +37,10 @@ impl KeyedDelta {
         Ok(Self::from_sparse(SparseVec::from_dense(dense.as_ref())?, keys, tx_id))
     }
 
-    /// Another name for [`new`](Self::new), beside [`from_sparse`](Self::from_sparse).
+    /// An alias of [`new`](Self::new), for symmetry with [`from_sparse`](Self::from_sparse).
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// Same as [`new`](Self::new).
     pub fn from_dense(
         dense: impl AsRef<[f32]>,
         keys: impl IntoIterator<Item = impl Into<String>>,
@@ -50,7 +49,7 @@ impl KeyedDelta {
         Self::new(dense, keys, tx_id)
     }
 
-    /// A delta from its non-zero components.
+    /// Creates a delta from a sparse vector.
     pub fn from_sparse(
         vector: SparseVec,
         keys: impl IntoIterator<Item = impl Into<String>>,
@@ -62,7 +61,7 @@ impl KeyedDelta {
     /// The difference `after − before`, each component rounded to f32 once.
     ///
     /// # Errors
-    /// States of different dimension, a NaN or infinite component, a difference that overflows.
+    /// The states differ in dimension, a component is NaN or infinite, or a difference overflows.
     pub fn from_states(
         before: impl AsRef<[f32]>,
         after: impl AsRef<[f32]>,
@@ -72,10 +71,10 @@ impl KeyedDelta {
         Self::from_states_with_threshold(before, after, keys, tx_id, 0.0)
     }
 
-    /// As [`from_states`](Self::from_states), keeping only differences of magnitude greater than `threshold`.
+    /// Like [`from_states`](Self::from_states), but keeps only differences whose magnitude exceeds `threshold`.
     ///
     /// # Errors
-    /// As [`from_states`](Self::from_states).
+    /// Same as [`from_states`](Self::from_states).
     pub fn from_states_with_threshold(
         before: impl AsRef<[f32]>,
         after: impl AsRef<[f32]>,
@@ -87,13 +86,13 @@ impl KeyedDelta {
         Ok(Self::from_sparse(delta, keys, tx_id))
     }
 
-    /// The delta that changes nothing and writes no key.
+    /// The zero delta, with no keys.
     #[must_use]
     pub const fn zero(dim: u32) -> Self {
         Self { vector: SparseVec::zero(dim), keys: BTreeSet::new(), tx_id: 0 }
     }
 
-    /// The delta's components.
+    /// The delta as a sparse vector.
     #[must_use]
     pub const fn vector(&self) -> &SparseVec {
         &self.vector
@@ -111,71 +110,71 @@ impl KeyedDelta {
         self.tx_id
     }
 
-    /// Number of components, stored or not.
+    /// Dimension of the vector, including zero components.
     #[must_use]
     pub const fn dim(&self) -> u32 {
         self.vector.dim()
     }
 
-    /// Both deltas applied: `self + other`, keys united, transaction id 0.
+    /// Returns `self + other`, with the union of the keys and transaction id 0.
     ///
     /// # Errors
-    /// Another dimension; a sum that overflows.
+    /// The dimensions differ, or the sum overflows.
     pub fn add(&self, other: &Self) -> Result<Self, KernelError> {
         Ok(self.combined(other, self.vector.add(&other.vector)?))
     }
 
-    /// `(w1·self + w2·other) / (w1 + w2)`, keys united, transaction id 0.
+    /// Returns `(w1·self + w2·other) / (w1 + w2)`, with the union of the keys and transaction id 0.
     ///
-    /// This is the literal average: a component that one delta holds alone is scaled down too. Merging
-    /// keeps such components whole (see [`ConsensusManager::merge`](crate::ConsensusManager::merge)).
+    /// This is the plain average, so a component present in only one delta is scaled down too.
+    /// [`ConsensusManager::merge`](crate::ConsensusManager::merge) keeps such components unchanged.
     ///
     /// # Errors
-    /// Another dimension; weights that are not finite or add up to zero; an average that overflows.
+    /// The dimensions differ, the weights are not finite or sum to zero, or the average overflows.
     pub fn weighted_average(&self, other: &Self, w1: f64, w2: f64) -> Result<Self, KernelError> {
         Ok(self.combined(other, self.vector.weighted_average(&other.vector, w1, w2)?))
     }
 
-    /// What is left of the delta after removing its part along `direction`; unchanged where `direction`
-    /// is zero. Keys and transaction id stay.
+    /// Removes the delta's projection onto `direction`; no change if `direction` is zero. Keeps the keys and
+    /// transaction id.
     ///
     /// # Errors
-    /// Another dimension; a result that overflows.
+    /// The dimensions differ, or the result overflows.
     pub fn project_non_conflicting(&self, direction: &SparseVec) -> Result<Self, KernelError> {
         Ok(self.replaced(self.vector.project_orthogonal(direction)?))
     }
 
-    /// Every component times `factor`. Keys and transaction id stay.
+    /// Multiplies every component by `factor`. Keeps the keys and transaction id.
     ///
     /// # Errors
-    /// A factor that is not finite; a product that overflows.
+    /// The factor is not finite, or a product overflows.
     pub fn scale(&self, factor: f64) -> Result<Self, KernelError> {
         Ok(self.replaced(self.vector.scale(factor)?))
     }
 
-    /// Only the components of magnitude greater than `threshold`. Keys and transaction id stay.
+    /// Drops the components whose magnitude is at most `threshold`. Keeps the keys and transaction id.
     #[must_use]
     pub fn prune(&self, threshold: f32) -> Self {
         self.replaced(self.vector.prune(threshold))
     }
 
-    /// Cosine of the angle between the deltas; 0 where either is zero.
+    /// Cosine similarity of the deltas; 0 if either is zero.
     ///
     /// # Errors
-    /// Another dimension.
+    /// The dimensions differ.
     pub fn cosine_similarity(&self, other: &Self) -> Result<f64, KernelError> {
         self.vector.cosine_similarity(&other.vector)
     }
 
-    /// Jaccard index of the positions the deltas change; 1 where neither changes any.
+    /// Jaccard index of the deltas' non-zero positions; 1 if both are zero.
     ///
     /// # Errors
-    /// Another dimension.
+    /// The dimensions differ.
     pub fn structural_similarity(&self, other: &Self) -> Result<f64, KernelError> {
         self.vector.jaccard_index(&other.vector)
     }
 
-    /// ‖delta‖.
+    /// Euclidean norm of the delta.
     #[must_use]
     pub fn magnitude(&self) -> f64 {
         self.vector.magnitude()
@@ -193,7 +192,7 @@ impl KeyedDelta {
         self.keys.intersection(&other.keys).cloned().collect()
     }
 
-    /// Whether the deltas change a common position.
+    /// Whether the deltas share a non-zero position.
     #[must_use]
     pub fn overlaps_indices(&self, other: &Self) -> bool {
         let (mut left, mut right) = (self.vector.indices(), other.vector.indices());
@@ -207,17 +206,17 @@ impl KeyedDelta {
         false
     }
 
-    /// All components.
+    /// The delta as a dense vector.
     #[must_use]
     pub fn to_dense(&self) -> Vec<f32> {
         self.vector.to_dense()
     }
 
-    /// The integer delta that a chain stores: lossy within the bound of [`DeltaVector::from_sparse`], same
-    /// positions.
+    /// Converts to the integer delta that a chain stores. The non-zero positions are kept; values are rounded within
+    /// the error bound of [`DeltaVector::from_sparse`].
     ///
     /// # Errors
-    /// More components, or greater ones, than a [`DeltaVector`] holds.
+    /// There are more components, or larger ones, than a [`DeltaVector`] can hold.
     pub fn to_delta_vector(&self) -> Result<DeltaVector, KernelError> {
         DeltaVector::from_sparse(&self.vector)
     }

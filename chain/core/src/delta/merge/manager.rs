@@ -1,8 +1,8 @@
-//! Semantic conflict detection: how concurrent deltas stand to each other. For callers who compare and merge deltas
-//! themselves: nothing here is Raft, and commits ask `conflict_detector.rs`.
+//! Semantic conflict detection, for callers who compare and merge deltas themselves. It is unrelated to Raft, and
+//! commits use `delta/conflict_detector.rs` instead.
 //!
-//! Every class comes from the kernels, which decide the nine rules of [`ConflictClass`] exactly; nothing
-//! here compares a float against a threshold. Cosines and overlaps in results are for people to read.
+//! The kernels evaluate the nine rules of [`ConflictClass`] exactly; this module never compares a float with a
+//! threshold. The similarities and overlaps in results are informational.
 
 use std::collections::HashMap;
 
@@ -15,35 +15,35 @@ use crate::delta::merge::config::ConsensusConfig;
 use crate::delta::merge::keyed_delta::KeyedDelta;
 use crate::primitives::kernels::{kernel_span, shared_kernels};
 
-/// Why deltas could not be compared or merged at all. A *rejected* merge is not an error but a result.
+/// Why deltas could not be compared or merged. A *rejected* merge is a result, not an error.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ConsensusError {
-    /// Deltas of different dimension, sums that overflow, thresholds out of order.
+    /// The deltas differ in dimension, a sum overflows, or the thresholds are out of order.
     #[error(transparent)]
     Kernel(#[from] KernelError),
-    /// A sparsity threshold that is negative or not a number.
-    #[error("sparsity threshold {got} is not a finite number at or above zero")]
+    /// The sparsity threshold is negative or not finite.
+    #[error("sparsity threshold {got} must be finite and not negative")]
     BadSparsityThreshold {
         /// The threshold as given.
         got: f32,
     },
 }
 
-/// What merging does with two deltas of a class.
+/// How two deltas of a given conflict class are merged.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum MergeAction {
     /// Orthogonal: the sum.
     VectorAdd,
-    /// Low conflict: positions that one delta holds alone are kept whole, shared ones averaged.
+    /// Low conflict: shared positions are averaged, and the others keep their values.
     WeightedAverage {
-        /// Weight of the first delta where both hold a position.
+        /// Weight of the first delta at shared positions.
         weight1: f64,
-        /// Weight of the second.
+        /// Weight of the second delta at shared positions.
         weight2: f64,
     },
-    /// Identical: the delta of the lower transaction id stands for both.
+    /// Identical: the delta with the lower transaction id is kept.
     Deduplicate,
-    /// Opposite: the sum, of which little is left.
+    /// Opposite: the sum, which is close to zero.
     Cancel,
     /// Ambiguous or conflicting: nothing is merged.
     Reject,
@@ -61,22 +61,22 @@ impl From<ConflictClass> for MergeAction {
     }
 }
 
-/// How two deltas stand to each other.
+/// The classification of a pair of deltas.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConflictResult {
-    /// The class, decided exactly.
+    /// The conflict class, computed exactly.
     pub class: ConflictClass,
     /// The rule that decided it.
     pub rule: Rule,
-    /// Cosine of the angle between the deltas, for people to read.
+    /// Cosine similarity of the deltas; informational.
     pub similarity: f64,
-    /// Jaccard index of the positions they change, for people to read.
+    /// Jaccard index of their non-zero positions; informational.
     pub structural_overlap: f64,
     /// The keys that both transactions write, ascending.
     pub overlapping_keys: Vec<String>,
     /// Whether the deltas may be merged.
     pub can_merge: bool,
-    /// What merging them does.
+    /// How they would be merged.
     pub action: MergeAction,
 }
 
@@ -91,11 +91,12 @@ pub struct BatchConflict {
     pub tx_a: u64,
     /// Transaction of the second delta.
     pub tx_b: u64,
-    /// How they stand to each other.
+    /// The classification of the pair.
     pub result: ConflictResult,
 }
 
-/// Detects conflicts between deltas and merges those that allow it.
+/// Detects conflicts between deltas and merges compatible ones; unrelated to Raft. Also named
+/// [`ConflictDetector`].
 ///
 /// ```
 /// use tensor_chain::{ConflictClass, ConsensusConfig, ConsensusManager, KeyedDelta};
@@ -114,19 +115,22 @@ pub struct ConsensusManager {
     pub(crate) sparsity_threshold: f32,
 }
 
+/// Detects conflicts between deltas: an alias of [`ConsensusManager`].
+pub type ConflictDetector = ConsensusManager;
+
 impl ConsensusManager {
-    /// A manager on the program's shared kernels.
+    /// Creates a manager that uses the process-wide default kernels.
     ///
     /// # Errors
-    /// Thresholds out of order; kernels that cannot be started.
+    /// The thresholds are out of order, or the kernels cannot be started.
     pub fn new(config: ConsensusConfig) -> Result<Self, ConsensusError> {
         Self::with_kernels(config, shared_kernels()?)
     }
 
-    /// A manager on particular kernels. Which ones never changes a result.
+    /// Creates a manager that uses the given kernels. Results do not depend on the kernels.
     ///
     /// # Errors
-    /// Thresholds out of order.
+    /// The thresholds are out of order.
     pub fn with_kernels(config: ConsensusConfig, kernels: Kernels) -> Result<Self, ConsensusError> {
         let got = config.sparsity_threshold;
         if !(got.is_finite() && got >= 0.0) {
@@ -135,10 +139,10 @@ impl ConsensusManager {
         Ok(Self { kernels, thresholds: config.thresholds()?, sparsity_threshold: got })
     }
 
-    /// How two deltas stand to each other.
+    /// Classifies a pair of deltas.
     ///
     /// # Errors
-    /// Deltas of different dimension.
+    /// The deltas differ in dimension.
     pub fn detect_conflict(&self, a: &KeyedDelta, b: &KeyedDelta) -> Result<ConflictResult, ConsensusError> {
         let list = self.conflict_list(&[a, b])?;
         let either_zero = a.vector().is_zero() || b.vector().is_zero();
@@ -153,7 +157,7 @@ impl ConsensusManager {
     /// All pairs that are not orthogonal, ascending by (index_a, index_b).
     ///
     /// # Errors
-    /// Deltas of different dimension.
+    /// The deltas differ in dimension.
     pub fn batch_detect_conflicts(
         &self,
         deltas: &[KeyedDelta],
@@ -168,13 +172,13 @@ impl ConsensusManager {
         self.conflict_list(&rows)?.pairs().iter().map(conflict).collect()
     }
 
-    /// Ascending indices of a maximal set of pairwise orthogonal deltas: none of the others could be added.
+    /// Returns the ascending indices of a maximal set of pairwise orthogonal deltas: no other delta could be added.
     ///
-    /// Deltas are taken greedily by ascending (number of deltas they are not orthogonal to, transaction
-    /// id), so the set does not depend on the order of `deltas` where transaction ids differ.
+    /// Deltas are picked greedily, ordered by the number of deltas they are not orthogonal to and then by transaction
+    /// id. If the ids are distinct, the set does not depend on the order of `deltas`.
     ///
     /// # Errors
-    /// Deltas of different dimension.
+    /// The deltas differ in dimension.
     pub fn find_orthogonal_set(&self, deltas: &[KeyedDelta]) -> Result<Vec<usize>, ConsensusError> {
         let mut by_id: Vec<usize> = (0..deltas.len()).collect();
         by_id.sort_by_key(|&index| deltas[index].tx_id());
@@ -188,11 +192,11 @@ impl ConsensusManager {
         Ok(indices)
     }
 
-    /// An order that merges what has least in common first: from index 0, always the delta whose greatest
-    /// |cosine| to those before it is least, ties to the lower index.
+    /// Returns a merge order that puts dissimilar deltas first. It starts at index 0 and repeatedly picks the delta
+    /// whose maximum |cosine| to those already picked is lowest. Ties go to the lower index.
     ///
     /// # Errors
-    /// Deltas of different dimension.
+    /// The deltas differ in dimension.
     pub fn find_merge_order(&self, deltas: &[KeyedDelta]) -> Result<Vec<usize>, ConsensusError> {
         let mut order = Vec::with_capacity(deltas.len());
         // (greatest |cosine| to the deltas in `order`, index)

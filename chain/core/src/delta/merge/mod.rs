@@ -1,4 +1,4 @@
-//! Merging deltas that do not conflict, two at a time by their class or many at once by their sum.
+//! Merging compatible deltas: a pair according to its conflict class, or many by summing them.
 
 pub(crate) mod config;
 pub(crate) mod keyed_delta;
@@ -13,22 +13,22 @@ use tensor_kernels::{ConflictClass, KernelError, SparseVec};
 use crate::delta::merge::keyed_delta::KeyedDelta;
 use crate::delta::merge::manager::{ConsensusError, ConsensusManager, MergeAction};
 
-/// What came of a merge.
+/// The result of a merge.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MergeResult {
     /// Whether the deltas could be merged.
     pub success: bool,
-    /// The merged delta; none where the merge was rejected or nothing was given.
+    /// The merged delta; `None` if the merge was rejected or the input was empty.
     pub merged_delta: Option<KeyedDelta>,
-    /// Transactions that were to be merged: in the order given for two, ascending for many.
+    /// The input transaction ids: in argument order for `merge`, ascending for `merge_all`.
     pub parent_ids: Vec<u64>,
     /// How they were merged.
     pub action: MergeAction,
-    /// Why they were not.
+    /// Why the merge was rejected.
     pub error: Option<MergeRejection>,
 }
 
-/// The pairs that stand in the way of a merge, ascending by transaction.
+/// The pairs that prevent a merge, ascending by transaction id.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("cannot merge {}", list(pairs))]
 pub struct MergeRejection {
@@ -45,7 +45,7 @@ pub struct RejectedPair {
     pub tx_b: u64,
     /// `Ambiguous` or `Conflicting`.
     pub class: ConflictClass,
-    /// Cosine of the angle between them, for people to read.
+    /// Their cosine similarity; informational.
     pub similarity: f64,
 }
 
@@ -61,18 +61,18 @@ fn list(pairs: &[RejectedPair]) -> String {
 }
 
 impl ConsensusManager {
-    /// Merges two deltas as their class says:
+    /// Merges two deltas according to their conflict class:
     ///
     /// | class | result |
     /// |---|---|
     /// | orthogonal | the sum |
-    /// | low conflict | a position that one delta holds alone keeps its value; a shared one becomes `(w1·a + w2·b) / (w1 + w2)` |
-    /// | identical | the delta of the lower transaction id |
-    /// | opposite | the sum, without what is at or below the sparsity threshold |
+    /// | low conflict | shared positions become `(w1·a + w2·b) / (w1 + w2)`; the others keep their values |
+    /// | identical | the delta with the lower transaction id |
+    /// | opposite | the sum, without components at or below the sparsity threshold |
     /// | ambiguous, conflicting | rejected |
     ///
     /// # Errors
-    /// Deltas of different dimension; a sum that overflows. A rejection is no error: `success` is false.
+    /// The deltas differ in dimension, or the sum overflows. A rejected merge is not an error: `success` is false.
     pub fn merge(&self, a: &KeyedDelta, b: &KeyedDelta) -> Result<MergeResult, ConsensusError> {
         let conflict = self.detect_conflict(a, b)?;
         let parent_ids = vec![a.tx_id(), b.tx_id()];
@@ -93,16 +93,15 @@ impl ConsensusManager {
         Ok(MergeResult::merged(parent_ids, Some(merged), conflict.action))
     }
 
-    /// Merges any number of deltas, or rejects naming every pair that stands in the way.
+    /// Merges any number of deltas, or rejects the merge and lists every pair that prevents it.
     ///
-    /// The result is the sum of all deltas in f64, each component rounded to f32 once, where of identical
-    /// deltas only the one of the lowest transaction id counts. The sum is taken in ascending transaction
-    /// id, so the order of `deltas` does not matter. A low-conflict pair is summed too: averaging pairs
-    /// within many would depend on which are averaged first. Nothing merges into nothing, and one delta
-    /// into itself.
+    /// The result is the f64 sum of the deltas, each component rounded to f32 once. Of identical deltas, only the one
+    /// with the lowest transaction id is included. Deltas are summed by ascending transaction id, so the input order
+    /// does not matter. Low-conflict pairs are summed too, because averaging would depend on which pair came first. An
+    /// empty input gives no delta, and a single delta is returned unchanged.
     ///
     /// # Errors
-    /// Deltas of different dimension; a sum that overflows. A rejection is no error: `success` is false.
+    /// The deltas differ in dimension, or the sum overflows. A rejected merge is not an error: `success` is false.
     pub fn merge_all(&self, deltas: &[KeyedDelta]) -> Result<MergeResult, ConsensusError> {
         let mut rows: Vec<_> = deltas.iter().collect();
         rows.sort_by(|a, b| canonical_order(a, b));

@@ -1,8 +1,8 @@
-//! Keeps the index of a cluster's node behind its block log.
+//! Write ordering for a cluster node: the block log is synced before the index is written.
 //!
-//! Such a log is not synced with every block. Should changes of the index reach the disk before the blocks that they come
-//! from, a power loss would leave an index that is ahead of its log. It would be worth nothing, and every block since
-//! genesis would have to be applied again.
+//! A cluster node does not sync its block log after each block. If index changes reached the disk before their blocks,
+//! a power loss could leave the index ahead of the log. The index would then be useless, and every block since genesis
+//! would have to be replayed.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,4 +1,4 @@
-//! Where a chain lives: the block log, which is the truth, and the index over it.
+//! A chain's storage: the block log, which is the source of truth, and the index built from it.
 
 mod behind_log;
 mod open;
@@ -27,7 +27,7 @@ use crate::storage::quarantine::{self, Divergence};
 use crate::storage::tables::state::State;
 use crate::storage::tables::{blocks, tip};
 
-/// The data of one chain, in memory or in a directory.
+/// The storage of one chain, in memory or in a directory.
 ///
 /// ```
 /// use tensor_chain::{TensorChain, TensorStore};
@@ -61,7 +61,7 @@ enum Source {
 }
 
 impl TensorStore {
-    /// An empty store in memory, with an identity of its own.
+    /// Creates an empty in-memory store with a random identity.
     #[must_use]
     pub fn new() -> Self {
         Self::in_memory(Box::new(MemoryIndex::new()))
@@ -81,28 +81,28 @@ impl TensorStore {
         }
     }
 
-    /// An empty store in memory for a chain that belongs to a cluster, with a given identity.
+    /// Creates an empty in-memory store for a cluster node with the given identity.
     #[must_use]
     pub fn replicated(identity: Identity) -> Self {
         Self { source: Source::Cluster, ..Self::with_identity(identity) }
     }
 
-    /// An empty store in memory, with a given identity.
+    /// Creates an empty in-memory store with the given identity.
     #[must_use]
     pub fn with_identity(identity: Identity) -> Self {
         Self { identity: OnceLock::from(Arc::new(identity)), ..Self::new() }
     }
 
-    /// What opening the store took away from the end of the log, where a crash had cut off a block.
+    /// The torn write that was truncated from the end of the log when the store was opened, if any.
     #[must_use]
     pub const fn torn_tail(&self) -> Option<&TornTail> {
         self.torn_tail.as_ref()
     }
 
-    /// The identity that signs this store's blocks; drawn at first use where none was given.
+    /// The identity that signs this store's blocks. If none was given, one is generated on first use.
     ///
     /// # Errors
-    /// No random bytes.
+    /// The system's random number generator failed.
     pub fn identity(&self) -> Result<&Identity, IdentityError> {
         self.shared_identity().map(AsRef::as_ref)
     }
@@ -134,7 +134,7 @@ impl TensorStore {
         matches!(indexed_head(self), Ok(Some((_, next))) if Some(next) == end)
     }
 
-    /// How the chain differs from the cluster's, where that has been found out.
+    /// How this chain diverged from the cluster's, if a divergence was detected.
     #[must_use]
     pub fn divergence(&self) -> Option<&Divergence> {
         self.divergence.get()

@@ -1,4 +1,4 @@
-//! Opening the store in a directory.
+//! Opening a store in a data directory.
 
 use std::io;
 use std::path::Path;
@@ -15,34 +15,34 @@ use crate::storage::quarantine;
 use crate::storage::tables::tip;
 
 impl TensorStore {
-    /// The store in a directory, which is made where there is none. Nobody else can open it meanwhile. Its identity
-    /// is the key that is kept there; a missing or damaged index is no loss, it is built anew from the log. The directory of
-    /// a cluster's node can be read like this while the node is not at work.
+    /// Opens the store in `dir`, creating the directory if needed, and locks it exclusively. The store's identity is
+    /// the key in that directory. A missing or corrupt index is rebuilt from the log. A stopped cluster node's
+    /// directory can be opened this way for reading.
     ///
     /// # Errors
-    /// A directory that is in use or holds something else; a damaged log, or one that lost blocks which the index or the
-    /// marker of a clean close knows; a failure of the medium.
+    /// The directory is locked or holds unrelated files; the log is corrupt or lacks blocks that the index or the
+    /// clean-shutdown marker records; or an I/O error occurs.
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
         Self::open_in(DataDir::open(dir)?, false)
     }
 
-    /// As [`open`](Self::open) for a chain that belongs to a cluster: from then on this directory takes no writes but
-    /// the cluster's. Blocks that came after the last [`sync`](crate::replicated::ReplicatedChain::sync) and that a power
-    /// loss damaged are taken away: the replicated log leads to them again.
+    /// Like [`open`](Self::open), for a cluster node. From then on the directory accepts writes only from the cluster.
+    /// Blocks after the last [`sync`](crate::replicated::ReplicatedChain::sync) that a power loss damaged are
+    /// truncated; the replicated log recreates them.
     ///
     /// # Errors
-    /// As [`open`](Self::open), a directory with a chain of its own, and one whose chain is known to be another than
-    /// the cluster's.
+    /// The directory holds a standalone chain, or one that diverged from the cluster. Otherwise the same as
+    /// [`open`](Self::open).
     pub fn open_replicated(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
         Self::open_in(replicated_dir(dir)?, true)
     }
 
-    /// As [`open_replicated`](Self::open_replicated), for simulations: over an index that the caller keeps from one opening to
-    /// the next instead of the one in the directory. It is written as that one is, many blocks at a time and after they have
-    /// been synced, but no other thread and no clock has a say in when.
+    /// Like [`open_replicated`](Self::open_replicated), for simulations: uses `index`, which the caller keeps across
+    /// restarts, instead of the index in the directory. It is written the same way, many blocks at a time after they
+    /// are synced, but no thread or clock influences when.
     ///
     /// # Errors
-    /// As [`open_replicated`](Self::open_replicated).
+    /// Same as [`open_replicated`](Self::open_replicated).
     pub fn open_replicated_over(dir: impl AsRef<Path>, index: Box<dyn Index>) -> Result<Self, StoreError> {
         Self::open_over(replicated_dir(dir)?, true, |_, log| {
             Ok(Box::new(BufferedIndex::deterministic(BehindLog { index, log })))
@@ -113,7 +113,7 @@ fn replicated_dir(dir: impl AsRef<Path>) -> Result<DataDir, StoreError> {
 fn open_index(dir: &DataDir) -> Result<DiskIndex, IndexError> {
     match DiskIndex::open(dir.index_path()) {
         Err(error) if error.needs_rebuild() => {
-            tracing::warn!("{error}: building the index anew");
+            tracing::warn!("{error}: rebuilding the index");
             DiskIndex::create_anew(dir.index_path())
         }
         opened => opened,

@@ -1,4 +1,4 @@
-//! The state tree of a store's tip: the one that the index has, and the blocks that came since it was saved.
+//! Loading and saving the state tree. Loading reads the saved tree from the index and replays the blocks since.
 
 use super::{Source, TensorStore};
 use crate::apply::head::Head;

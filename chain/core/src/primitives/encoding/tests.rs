@@ -1,4 +1,4 @@
-//! Round trips, and that nothing but the one encoding of a value decodes.
+//! Tests of round trips, and that non-canonical encodings are rejected.
 
 use proptest::prelude::*;
 

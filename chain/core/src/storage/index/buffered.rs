@@ -1,9 +1,9 @@
-//! An index whose writes are collected in memory and handed on many blocks at a time.
+//! An index that buffers writes in memory and flushes many blocks at a time.
 //!
-//! The block log is the truth and an index may lag behind it, so nothing has to reach the disk with every
-//! block. Records that change with every block, such as where the index stands, are then written
-//! once instead of a hundred times. What is handed on is one atomic batch: the index below always stands at
-//! the end of some block. It is handed on by a thread of its own, while the next writes are collected.
+//! The block log is the source of truth and the index may lag behind it, so the index need not be written for each
+//! block. Records that change with every block, such as the tip, are then written once instead of a hundred times. Each
+//! flush is one atomic batch, so the underlying index is always at a block boundary. A background thread flushes while
+//! the next writes are buffered.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -14,15 +14,16 @@ use std::time::{Duration, Instant};
 use super::write_buffer::WriteBuffer;
 use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Lookup, Space, Visit, bounds};
 
-/// How old changes are that the next write hands on, however few: after a crash, the index shows that a log has lost blocks
-/// only as far as it knows them.
+/// Age at which the next write flushes the buffer, however small it is. After a crash, the index can reveal lost blocks
+/// only if it knows them.
 const FLUSH_AGE: Duration = Duration::from_secs(10);
 
-// The following are low in tests, so that they see changes go.
+// The following are small in unit tests, so that they trigger flushes.
 
-/// Bytes of changes that are handed on if the flush thread is free: enough for a table on disk, which is the cheapest way there.
+/// Buffer size that triggers a flush if the flush thread is idle: enough for a table on disk, which is the cheapest
+/// write path.
 const FLUSH_BYTES: usize = if cfg!(test) { 32 } else { 32 << 20 };
-/// Bytes of changes from which on their writer waits for the flush thread.
+/// Buffer size at which writers wait for the flush thread (backpressure).
 const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
 /// Changes of one write, such as a state tree that is saved, that take so long to collect that readers are not to wait.
 const MANY_CHANGES: usize = if cfg!(test) { 6 } else { 10_000 };
@@ -33,7 +34,7 @@ pub(crate) struct BufferedIndex<I: Index + 'static> {
     below: Arc<I>,
     /// Not held while the index below writes them: who reads or writes meanwhile does not wait for the disk.
     pending: RwLock<Pending>,
-    /// Whether the flush thread has the older changes. Held by whoever hands changes on; taken before `pending`.
+    /// Whether the flush thread has the older buffer. Held by whoever starts a flush; taken before `pending`.
     in_flight: Mutex<bool>,
     flush_thread: Option<FlushThread>,
     /// See [`FLUSH_AGE`].
@@ -49,8 +50,8 @@ struct Pending {
     older: Arc<WriteBuffer>,
 }
 
-/// A thread that hands changes on, one buffer after the other. One for all of them: what each of many threads allocates in
-/// the index below would stay with the allocator's arena for that thread.
+/// The thread that flushes buffers, one at a time. A single long-lived thread, because memory that many threads
+/// allocate in the underlying index would stay in each thread's allocator arena.
 #[derive(Debug)]
 struct FlushThread {
     buffers: Sender<Arc<WriteBuffer>>,
@@ -76,7 +77,7 @@ impl FlushThread {
         Some(Self { buffers, results: Mutex::new(results), thread })
     }
 
-    /// What became of the buffer before; `None` where the thread has panicked.
+    /// The result of the previous flush; `None` if the thread panicked.
     fn result(&self) -> Option<Result<(), IndexError>> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).recv().ok()
     }
@@ -90,7 +91,7 @@ impl FlushThread {
 }
 
 impl Pending {
-    /// Whether the newest changes are to be handed on. The older ones are shared for as long as somebody writes them.
+    /// Whether the newest buffer should be flushed. The older one is shared for as long as it is being written.
     fn is_due(&self, flush_age: Duration) -> bool {
         let is_flush_thread_idle = Arc::strong_count(&self.older) == 1;
         // The state tree is saved when enough has happened that would have to be done again after a crash.
@@ -120,7 +121,7 @@ impl<I: Index + 'static> BufferedIndex<I> {
         index
     }
 
-    /// One in which the writes alone decide when the index below gets what: their writer hands them on, and they never age.
+    /// An index whose flushes depend only on the writes: the writer flushes, and there is no age limit.
     pub(crate) fn deterministic(below: I) -> Self {
         let (below, pending, in_flight) = (Arc::new(below), RwLock::default(), Mutex::default());
         Self { below, pending, in_flight, flush_thread: None, flush_age: Duration::MAX }
@@ -140,7 +141,7 @@ impl<I: Index + 'static> BufferedIndex<I> {
         self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns when the index below has the older changes. Where that fails they stay, and are handed on again.
+    /// Returns when the older buffer is flushed. On failure it is kept and flushed again later.
     fn settle(&self, in_flight: &mut bool) -> Result<(), IndexError> {
         let were = std::mem::take(in_flight);
         match self.flush_thread.as_ref().filter(|_| were).and_then(FlushThread::result) {
@@ -172,7 +173,7 @@ impl<I: Index + 'static> BufferedIndex<I> {
         self.settle(&mut in_flight)
     }
 
-    /// Gives the flush thread the older changes.
+    /// Passes the older buffer to the flush thread.
     fn send(&self, in_flight: &mut bool) -> Result<(), IndexError> {
         let buffer = Arc::clone(&self.read().older);
         *in_flight =
@@ -215,13 +216,13 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
     ) -> Result<(), IndexError> {
-        // Scans are questions of people, writes are work: the pending changes go first.
+        // Flush first: scans are rare interactive queries, so they pay instead of the writes.
         self.settle_all()?;
         self.below.scan(space, prefix, from, visit)
     }
 
     fn entries(&self, space: Space) -> Result<Entries, IndexError> {
-        // A snapshot asks this between two blocks, so nothing is handed on first.
+        // A snapshot calls this between two blocks, so it does not flush first.
         let pending = self.read();
         let mut changes = BTreeMap::new();
         for (key, value) in pending.older.changes(space).chain(pending.newest.changes(space)) {

@@ -1,10 +1,11 @@
-//! The fjall database under the index on disk: one keyspace, and two ways into it.
+//! The fjall database behind the on-disk index: one keyspace with two write paths.
 //!
-//! One keyspace, because fjall recovers each by itself: after a power loss one could be ahead of another, and a batch
-//! half there. Within a keyspace what is lost is a tail of whole batches, which the chain then replays from the block log.
+//! There is only one keyspace because fjall recovers keyspaces independently: after a power loss one could be ahead of
+//! another, leaving a batch half applied. Within one keyspace only a suffix of whole batches can be lost, and the chain
+//! replays those from the block log.
 //!
-//! A short batch goes through the journal and the memtable, unsynced. A long one, being sorted, is written as the table
-//! that it would end up in. That takes a few syncs, and spares each entry the journal and its way down a skip list.
+//! A short batch goes through the journal and the memtable, unsynced. A long batch is already sorted and is ingested
+//! directly as a table. That costs a few syncs, but saves the journal write and skip list insertion for each entry.
 
 use std::fs::{self, File};
 use std::io;

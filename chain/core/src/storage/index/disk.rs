@@ -1,7 +1,7 @@
-//! The index on disk: all spaces in one [database](super::database).
+//! The on-disk index: all keyspaces in one [database](super::database).
 //!
-//! Keys start with a byte for their space; values end with a CRC-32C of the key and the value, so that an entry
-//! that was damaged, or came to stand under another key, is noticed when it is read.
+//! Each key is prefixed with a keyspace byte. Each value ends with a CRC-32C of the key and value, so reads detect an
+//! entry that is corrupt or stored under the wrong key.
 
 use std::fmt;
 use std::ops::Bound;
@@ -18,7 +18,7 @@ const MAX_STORED_KEY_BYTES: usize = u16::MAX as usize;
 /// Bytes of the checksum behind each value.
 const CRC_BYTES: usize = 4;
 
-/// An [`Index`] in a directory of its own.
+/// An [`Index`] stored in its own directory.
 pub struct DiskIndex {
     dir: PathBuf,
     /// `None` where it was to be made anew, and could not.
@@ -26,18 +26,18 @@ pub struct DiskIndex {
 }
 
 impl DiskIndex {
-    /// Opens the index in a directory, or makes an empty one.
+    /// Opens the index in a directory, or creates an empty one.
     ///
     /// # Errors
-    /// Damaged files, see [`IndexError::needs_rebuild`]; a failure of the medium.
+    /// The files are corrupt (see [`IndexError::needs_rebuild`]), or an I/O error occurs.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
         Ok(Self::over(Database::open(path.as_ref())?, path.as_ref()))
     }
 
-    /// Removes what is in a directory, readable or not, and makes an empty index there.
+    /// Deletes the directory's contents, even if they are corrupt, and creates an empty index there.
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     pub fn create_anew(path: impl AsRef<Path>) -> Result<Self, IndexError> {
         Ok(Self::over(Database::create_anew(path.as_ref())?, path.as_ref()))
     }
@@ -135,8 +135,8 @@ impl Index for DiskIndex {
         }))
     }
 
-    /// Not by fjall's own `clear`. That stays in its journal and is done again at every opening, and with it go the tables
-    /// that were written past the journal since.
+    /// Avoids fjall's own `clear`, which stays in its journal and is replayed on every open, removing any tables
+    /// ingested since.
     fn clear(&self) -> Result<(), IndexError> {
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         if !database.as_deref().is_some_and(Database::is_unused) {

@@ -1,4 +1,4 @@
-//! The index of a chain that lives in memory: one ordered map a space, behind one lock.
+//! The in-memory index: one ordered map per keyspace, behind one lock.
 
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};

@@ -1,8 +1,8 @@
-//! The index: ordered key-value spaces that can always be rebuilt from the block log.
+//! The index: ordered keyspaces that can always be rebuilt from the block log.
 //!
-//! Nothing here is the truth, so a write need not reach the disk. What is promised is atomicity: a
-//! batch is there entirely or not at all, and a batch is there only if all earlier ones are. A chain writes
-//! each block's effects together with its height as one batch, and reads off where the index stands.
+//! The index is derived data, so writes need not be durable. They are atomic and ordered: a batch is applied entirely
+//! or not at all, and only if all earlier batches are. A chain writes each block's effects and its height as one batch,
+//! so the index always records how far it has got.
 
 mod buffered;
 mod database;
@@ -23,34 +23,37 @@ pub use memory::MemoryIndex;
 
 use crate::storage::log::{LogError, Poison};
 
-/// A key space of its own.
+/// A keyspace (column family) of the index. Also named [`Keyspace`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Space {
-    /// Where the index stands, and other single facts.
+    /// The indexed tip and other metadata.
     Meta,
-    /// Present values by key.
+    /// The current value of each key.
     State,
-    /// Which block wrote which key.
+    /// The blocks that wrote each key.
     History,
-    /// Where blocks are in the log.
+    /// The log offset of each block.
     Blocks,
     /// Nodes of the state tree.
     Tree,
-    /// What clients of a replicated chain were answered.
+    /// The client sessions of a replicated chain, with their cached outcomes.
     Sessions,
 }
+
+/// A keyspace of the index: an alias of [`Space`].
+pub type Keyspace = Space;
 
 impl Space {
     /// Every space, in the order of their numbers.
     const ALL: [Self; 6] = [Self::Meta, Self::State, Self::History, Self::Blocks, Self::Tree, Self::Sessions];
 }
 
-/// One change of a batch.
+/// One put or delete in a write batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexOp {
-    /// Where.
+    /// The keyspace.
     pub space: Space,
-    /// Key in that space.
+    /// The key within that keyspace.
     pub key: Vec<u8>,
     /// The new value; `None` removes the key.
     pub value: Option<Vec<u8>>,
@@ -70,51 +73,51 @@ impl IndexOp {
     }
 }
 
-/// An [`IndexOp`] that belongs to someone else: where, key, and value or removal.
+/// A borrowed [`IndexOp`]: keyspace, key, and the value or `None` for a delete.
 pub type Change<'c> = (Space, &'c [u8], Option<&'c [u8]>);
 
 /// A key and its value.
 pub type Entry = (Vec<u8>, Vec<u8>);
 
-/// All entries of a space, as they were at one moment.
+/// An iterator over a point-in-time snapshot of a keyspace.
 pub type Entries = Box<dyn Iterator<Item = Result<Entry, IndexError>> + Send>;
 
-/// What a scan calls with each key and value until it breaks.
+/// A scan callback, called with each key and value until it returns `Break`.
 pub type Visit<'v> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'v;
 
-/// What an index could not do.
+/// An error from an index.
 #[derive(Debug, thiserror::Error)]
 pub enum IndexError {
-    /// A stored value does not have its checksum. The index must be rebuilt.
+    /// A stored value fails its checksum. The index must be rebuilt.
     #[error("the index entry {space:?}/{key:02x?} is corrupt")]
     Corrupt {
-        /// Where.
+        /// The keyspace.
         space: Space,
         /// Key of the entry.
         key: Vec<u8>,
     },
-    /// A key that the medium cannot hold.
-    #[error("index key of {got} bytes")]
+    /// The key is too long for the storage engine.
+    #[error("index key of {got} bytes is too long")]
     KeyTooLong {
         /// Its length in bytes.
         got: usize,
     },
-    /// Changes that were said to be sorted are not.
-    #[error("changes of the index are not in the order of their keys")]
+    /// The input of [`Index::write_sorted`] is not sorted.
+    #[error("index changes are not sorted by key")]
     NotSorted,
-    /// The files of the index are damaged. The index must be rebuilt.
+    /// The index files are corrupt. The index must be rebuilt.
     #[error("the index files are damaged: {0}")]
     Damaged(fjall::Error),
-    /// The files of the index are not as they were when it was closed. The index must be rebuilt.
+    /// The index files changed after the index was closed. The index must be rebuilt.
     #[error("the index files were changed since the index was closed")]
     NotAsClosed,
-    /// The medium is full.
+    /// The disk is full.
     #[error("no space left to write the index: {0}")]
     NoSpace(fjall::Error),
-    /// The medium fails: it could not promise that the index is durable.
-    #[error("the disk under the index fails: {0}")]
+    /// A sync or the disk itself failed, so the index may not be durable.
+    #[error("disk failure while writing or syncing the index: {0}")]
     Fsync(fjall::Error),
-    /// Any other failure of the medium.
+    /// Any other storage error.
     #[error("index: {0}")]
     Storage(fjall::Error),
 }
@@ -128,35 +131,35 @@ impl IndexError {
         if is_full { Self::NoSpace(error) } else { Self::Fsync(error) }
     }
 
-    /// Whether rebuilding the index from the log is the remedy.
+    /// Whether rebuilding the index from the log fixes this error.
     #[must_use]
     pub const fn needs_rebuild(&self) -> bool {
         matches!(self, Self::Corrupt { .. } | Self::Damaged(_) | Self::NotAsClosed)
     }
 }
 
-/// What single entries are looked up in. Keys compare as byte strings.
+/// Point lookups in an index. Keys are ordered as byte strings.
 pub trait Lookup: Debug + Send + Sync {
     /// The value of a key.
     ///
     /// # Errors
-    /// A corrupt entry; a failure of the medium.
+    /// An entry is corrupt, or an I/O error occurs.
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError>;
 
-    /// The greatest entry whose key starts with `prefix` and is not above `at_most`.
+    /// The last entry whose key starts with `prefix` and is at most `at_most`.
     ///
     /// # Errors
-    /// A corrupt entry; a failure of the medium.
+    /// An entry is corrupt, or an I/O error occurs.
     fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError>;
 }
 
-/// Ordered key-value spaces with atomic batches.
+/// Ordered keyspaces with atomic write batches.
 pub trait Index: Lookup {
-    /// Visits the entries whose keys start with `prefix` and are not below `from`, in ascending order, until
-    /// `visit` breaks. The entries are those of one moment. `visit` must not use the index itself.
+    /// Visits the entries whose keys start with `prefix` and are at least `from`, in ascending order, until `visit`
+    /// breaks. The scan sees a consistent snapshot. `visit` must not call back into the index.
     ///
     /// # Errors
-    /// A corrupt entry; a failure of the medium. Entries before it have been visited.
+    /// An entry is corrupt, or an I/O error occurs. The entries before it have been visited.
     fn scan(
         &self,
         space: Space,
@@ -165,23 +168,23 @@ pub trait Index: Lookup {
         visit: &mut Visit<'_>,
     ) -> Result<(), IndexError>;
 
-    /// The entries of a space as they are now, ascending, whatever is written while they are read. The index must not be
-    /// closed before they are dropped.
+    /// Iterates over a snapshot of a keyspace in ascending order, unaffected by later writes. The iterator must be
+    /// dropped before the index is closed.
     ///
     /// # Errors
-    /// A failure of the medium. A corrupt entry is an error in its place.
+    /// An I/O error occurs. The iterator yields an error for each corrupt entry.
     fn entries(&self, space: Space) -> Result<Entries, IndexError>;
 
-    /// Makes all changes, in order, or none. Not synced to disk: see [`flush`](Self::flush).
+    /// Applies the changes atomically and in order. Does not sync to disk; see [`flush`](Self::flush).
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     fn write(&self, ops: Vec<IndexOp>) -> Result<(), IndexError>;
 
-    /// As [`write`](Self::write), for changes that are sorted by space and key, no key twice, and stay where they are.
+    /// Like [`write`](Self::write), for borrowed changes that are sorted by keyspace and key, without duplicate keys.
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
         let op = |(space, key, value): Change<'_>| IndexOp {
             space,
@@ -191,16 +194,16 @@ pub trait Index: Lookup {
         self.write(changes.map(op).collect())
     }
 
-    /// Removes all entries of all spaces. Nobody else may use the index meanwhile, or still have its [`Entries`].
+    /// Removes all entries from all keyspaces. There must be no concurrent use of the index and no live [`Entries`].
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     fn clear(&self) -> Result<(), IndexError>;
 
     /// Syncs everything written so far to disk.
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     fn flush(&self) -> Result<(), IndexError>;
 }
 

@@ -1,4 +1,4 @@
-//! An index for tests that counts what is read, and fails to write or waits with it when told to.
+//! A test index that counts reads and can be told to fail or block its writes.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

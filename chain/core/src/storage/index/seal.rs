@@ -1,9 +1,8 @@
 //! The seal of a closed index: checksums of fjall's own files.
 //!
-//! fjall checks the blocks of its tables but believes its journals and version files: one flipped bit there can
-//! end the process or bring back an old value. So whoever closes the index notes how those files were left, and
-//! whoever opens it compares, before fjall looks at them. After a crash there is no seal, and fjall recovers as it
-//! is made to.
+//! fjall verifies the blocks of its tables but trusts its journals and version files, where one flipped bit can abort
+//! the process or resurrect an old value. So their checksums are recorded on close and verified on open, before fjall
+//! reads them. After a crash there is no seal, and fjall runs its normal recovery.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

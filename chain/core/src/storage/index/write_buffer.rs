@@ -1,7 +1,7 @@
-//! A buffer: the changes of many blocks, collected until they are handed on.
+//! Write buffer: holds the index changes of many blocks until they are flushed.
 //!
-//! Keys and values lie one after the other in one buffer a space. A change costs a copy and no allocation, and a buffer that
-//! has been handed on is freed at once.
+//! Keys and values are stored contiguously, in one arena per keyspace. A change costs a copy but no allocation, and a
+//! flushed buffer is freed all at once.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -32,7 +32,7 @@ struct OfSpace {
     /// Half of the hash of each key, so that the table grows without reading keys, and the number of its row.
     by_hash: HashTable<(u32, u32)>,
     hasher: RandomState,
-    /// The numbers of the first so many rows. Order is dear and seldom needed, so whoever needs it adds some.
+    /// Sorted ids of a prefix of the rows. Sorting is expensive and rarely needed, so each range lookup extends it.
     by_key: Mutex<BTreeMap<Vec<u8>, usize>>,
 }
 
@@ -169,7 +169,7 @@ impl OfSpace {
         let row = self.find(hash, key).unwrap_or_else(|| {
             let (row, key) = (self.rows.len(), self.append(key));
             self.rows.push(Row { key, value: None });
-            // A buffer has a few million rows at the very most.
+            // A buffer has a few million rows at most.
             self.by_hash.insert_unique(widened(hash), (hash, row as u32), |&(hash, _)| widened(hash));
             row
         });

@@ -1,4 +1,4 @@
-//! What becomes of a damaged log: every way to harm a small one, and the verdict each must get.
+//! Corrupts a small log in every way and checks the error that each must produce.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;

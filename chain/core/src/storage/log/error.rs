@@ -1,4 +1,4 @@
-//! What a block log could not do, told apart by what an operator must do about it.
+//! Block log errors, classified by what the operator must do about them.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,92 +7,92 @@ use super::frame::MAX_PAYLOAD_BYTES;
 use crate::primitives::atomic_io::AtomicIoError;
 use crate::primitives::ids::Height;
 
-/// A failure of the block log.
+/// An error from the block log.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// A block whose height does not follow the last one's.
-    #[error("block of height {got}: the next height is {expected}")]
+    /// The block's height does not follow the last block's.
+    #[error("cannot append a block at height {got}: the next height is {expected}")]
     HeightOutOfOrder {
-        /// Height that was to be appended.
+        /// Height of the block being appended.
         got: Height,
-        /// The height that follows.
+        /// The expected height.
         expected: Height,
     },
-    /// A payload that no frame may hold.
+    /// The payload exceeds the frame size limit.
     #[error("block of {got} bytes: at most {MAX_PAYLOAD_BYTES} are allowed")]
     PayloadTooLarge {
         /// Its length in bytes.
         got: usize,
     },
-    /// An offset where no block starts.
+    /// No block starts at this offset.
     #[error("no block starts at offset {offset}")]
     NoSuchOffset {
         /// The offset.
         offset: u64,
     },
-    /// Bytes that are not what was once written.
+    /// The file is corrupt.
     #[error("{} is corrupt at offset {offset}{}: {reason}", file.display(), at_height(*height))]
     Corrupt {
         /// The file.
         file: PathBuf,
-        /// Where in it.
+        /// Byte offset of the corruption.
         offset: u64,
-        /// Height of the block there, where it is known.
+        /// Height of the affected block, if known.
         height: Option<Height>,
-        /// What is wrong.
+        /// The kind of corruption.
         reason: Damage,
     },
-    /// A log written by another version of this program.
+    /// The log has an unsupported format version.
     #[error("{} has format version {got}: this program reads version {expected}", file.display())]
     UnknownVersion {
         /// The file.
         file: PathBuf,
         /// Its version.
         got: u32,
-        /// The version that is read here.
+        /// The supported version.
         expected: u32,
     },
-    /// The medium could not promise that a block is durable. The log takes no more blocks.
+    /// An fsync failed, so a block may not be durable. The log accepts no more blocks.
     #[error("syncing {} failed: {source}", file.display())]
     Fsync {
         /// The file.
         file: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
-    /// The medium is full. The log takes no more blocks.
+    /// The disk is full. The log accepts no more blocks.
     #[error("no space left to write {}: {source}", file.display())]
     NoSpace {
         /// The file.
         file: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
-    /// An earlier write or sync failed; open the log anew.
-    #[error("{} takes no more blocks: {by}", file.display())]
+    /// An earlier write or sync failed. Reopen the log.
+    #[error("{} accepts no more blocks: {by}", file.display())]
     Poisoned {
         /// The file.
         file: PathBuf,
-        /// What it was.
+        /// The earlier failure.
         by: Poison,
     },
-    /// Any other failure of the medium.
+    /// Any other I/O error.
     #[error("{}: {source}", file.display())]
     Io {
         /// The file.
         file: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
 }
 
-/// After what a log takes no more blocks.
+/// The failure that made a log stop accepting blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Poison {
-    /// A sync that failed.
+    /// A sync failed.
     #[error("an earlier sync failed")]
     Fsync,
-    /// A medium that was full.
+    /// The disk was full.
     #[error("there was no space left")]
     NoSpace,
     /// Any other failure.
@@ -110,19 +110,19 @@ impl From<&LogError> for Poison {
     }
 }
 
-/// What is wrong with bytes of a log.
+/// The kind of corruption found in a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// The file does not start as a log does, or its parameters do not have their checksum.
+    /// The file's magic number is wrong, or its header fails its checksum.
     #[error("damaged file header")]
     FileHeader,
     /// A frame's magic number or header checksum is wrong.
     #[error("damaged frame header")]
     FrameHeader,
-    /// A payload does not have its checksum.
+    /// A payload fails its checksum.
     #[error("damaged payload")]
     Payload,
-    /// A sound frame whose height does not follow the one before.
+    /// A frame is intact, but its height does not follow the previous frame's.
     #[error("the block here has height {got}")]
     HeightOutOfOrder {
         /// The height that the frame states.
@@ -131,24 +131,25 @@ pub enum Damage {
     /// The file ends inside a frame.
     #[error("the file ends inside a block")]
     Truncated,
-    /// The file is not as long as when it was closed.
+    /// The file's length differs from its length when it was closed.
     #[error("the file has {got} bytes: it was closed with {expected}")]
     Length {
         /// Length of the file.
         got: u64,
-        /// Length at closing.
+        /// Length when it was closed.
         expected: u64,
     },
-    /// The last block is not the one with which the log was closed.
-    #[error("the last block is not the one with which the log was closed")]
+    /// The last block differs from the one recorded when the log was closed.
+    #[error("the last block differs from the one recorded when the log was closed")]
     Tip,
-    /// The file ends here or is not there at all, or has another block here, though the chain had more.
-    #[error("blocks from here to height {tip} at least are lost")]
+    /// Blocks that the chain is known to have had are gone: the file is missing, ends here, or has a different block
+    /// here.
+    #[error("blocks are lost from here to height {tip} or beyond")]
     Lost {
-        /// Height of the last block that is known of.
+        /// Height of the last block known to have existed.
         tip: Height,
     },
-    /// The marker of a clean close does not have its checksum.
+    /// The clean-shutdown marker fails its checksum.
     #[error("damaged marker")]
     Marker,
 }

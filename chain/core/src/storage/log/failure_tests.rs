@@ -1,4 +1,4 @@
-//! What becomes of a log whose medium fails: told apart by cause, poisoned, and nothing acknowledged lost.
+//! Tests of I/O failures: each is classified by cause, poisons the log, and loses no acknowledged block.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

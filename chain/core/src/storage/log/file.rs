@@ -1,7 +1,7 @@
-//! The log on disk: one `fdatasync` a block, unless the caller puts it off.
+//! The on-disk block log: one `fdatasync` per block, unless the caller defers it.
 //!
-//! After a failed write or sync the log is poisoned. A sync that failed may report success when repeated though
-//! the data is lost, so nothing is retried: the log must be opened anew, from what the disk really holds.
+//! A failed write or sync poisons the log. A retried sync can report success even though the data is lost, so nothing
+//! is retried: the log must be reopened from what is really on disk.
 
 use std::fmt::Debug;
 use std::fs::{File, OpenOptions};
@@ -27,7 +27,7 @@ const WRITEBACK_BYTES: u64 = 256 << 10;
 /// A longer block is sooner written by a call of its own than copied behind its header.
 const MOST_COPIED_BYTES: usize = 16 << 10;
 
-/// The [`BlockLog`] in a directory. Whoever opens it holds the directory's lock.
+/// A [`BlockLog`] stored in a directory. The caller must hold the directory's lock.
 #[derive(Debug)]
 pub struct FileLog {
     /// Replaced in tests that let it fail.
@@ -54,14 +54,14 @@ struct WriterState {
     frame: Vec<u8>,
 }
 
-/// Bytes that a crash left behind the last block, and that opening the log took away.
+/// An incomplete write that a crash left after the last block, and that was truncated on open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TornTail {
-    /// Where they were.
+    /// Offset at which the log was truncated.
     pub offset: u64,
-    /// How many.
+    /// Number of bytes removed.
     pub bytes: u64,
-    /// The file that keeps them.
+    /// The file that holds a copy of them.
     pub saved_to: PathBuf,
 }
 
@@ -104,18 +104,19 @@ impl Medium for File {
 }
 
 impl FileLog {
-    /// Makes a log without blocks in a directory.
+    /// Creates an empty log in a directory.
     ///
     /// # Errors
-    /// A log that is there already; parameters over [`MAX_PARAMS_BYTES`]; a failure of the medium.
+    /// A log already exists, the parameters exceed [`MAX_PARAMS_BYTES`], or an I/O error occurs.
     pub fn create(dir: impl AsRef<Path>, params: &[u8]) -> Result<Self, LogError> {
         Self::create_with(dir, params, std::iter::empty())
     }
 
-    /// Makes a log that holds the given blocks, in a directory. All or nothing: one sync at the end.
+    /// Atomically creates a log with the given blocks in a directory, with one sync at the end.
     ///
     /// # Errors
-    /// As [`create`](Self::create); the first error of `frames`; heights that do not ascend from genesis.
+    /// `frames` yields an error, or its heights are not consecutive from genesis. Otherwise the same as
+    /// [`create`](Self::create).
     pub fn create_with(
         dir: impl AsRef<Path>,
         params: &[u8],
@@ -149,11 +150,11 @@ impl FileLog {
         Ok(log)
     }
 
-    /// Opens the log in a directory and checks every byte of it. A torn tail is taken away: copied to
-    /// `blocks.log.torn-<offset>` first, reported, and warned of.
+    /// Opens the log in a directory and verifies every byte. A torn tail is copied to `blocks.log.torn-<offset>`,
+    /// truncated, logged as a warning and returned.
     ///
     /// # Errors
-    /// Corruption; a format version that is not read here; a failure of the medium.
+    /// The log is corrupt or has an unsupported format version, or an I/O error occurs.
     pub fn open(dir: impl AsRef<Path>) -> Result<(Self, Option<TornTail>), LogError> {
         let dir = dir.as_ref();
         let reader = LogReader::open_read_only(dir)?;
@@ -190,7 +191,7 @@ impl FileLog {
         Ok((log, torn))
     }
 
-    /// How the log was left, if it was closed and nothing was appended since.
+    /// The clean-shutdown marker, if the log was closed and nothing has been appended since.
     #[must_use]
     pub fn marker(&self) -> Option<CleanMarker> {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner).marker
@@ -210,7 +211,7 @@ fn save_tail(path: &Path, tail: Tail) -> Result<TornTail, LogError> {
     save(path, &saved_to).map_err(|error| LogError::atomic(&saved_to, error))?;
     tracing::warn!(
         log = %path.display(), offset = tail.offset, bytes = tail.bytes, saved_to = %saved_to.display(),
-        "TORN TAIL: the log was not closed and its last bytes are no block; they were taken away"
+        "TORN TAIL: the log was not closed cleanly and ended in an incomplete block, which was truncated"
     );
     Ok(TornTail { offset: tail.offset, bytes: tail.bytes, saved_to })
 }
@@ -374,7 +375,7 @@ impl BlockLog for FileLog {
         Height(self.blocks.load(Ordering::Acquire)).previous()
     }
 
-    /// Leaves the marker `CLEAN`; a log without blocks has nothing to mark.
+    /// Writes the `CLEAN` marker, unless the log has no blocks.
     fn close(&self, tip_hash: BlockHash) -> Result<(), LogError> {
         let mut state = self.writing()?;
         let Some(tip) = self.tip() else { return Ok(()) };

@@ -1,22 +1,21 @@
-//! The bytes of a log file: a file header, then frames. Integers are little-endian.
+//! The log file format: a file header followed by frames. Integers are little-endian.
 //!
 //! ```text
 //! file    magic "TCBLOCKS" │ version u32 │ length u32 │ parameters │ crc32c of all before
 //! frame   magic "TCFR" │ length u32 │ height u64 │ crc32c of payload │ crc32c of offset u64 and all before │ payload
 //! ```
 //!
-//! A frame's header has a checksum of its own so that its length can be believed before the payload is read: a
-//! frame cut short by a crash is then told from a damaged one without looking for frames inside its payload. The
-//! frame's own offset in the file is in that checksum: payloads are what callers like, copies of a log among them, and
-//! a copy elsewhere is no frame.
+//! A frame header has its own checksum, so its length can be trusted before the payload is read. That distinguishes a
+//! frame torn by a crash from a corrupt one without searching its payload for frames. The checksum includes the frame's
+//! file offset: a payload can contain anything, even a copy of a log, and such a copy must not parse as a frame.
 
 use std::ops::Range;
 
 use crate::primitives::ids::Height;
 
-/// Most bytes of one payload.
+/// Maximum size of a frame's payload in bytes.
 pub const MAX_PAYLOAD_BYTES: usize = 16 << 20;
-/// Most bytes of a chain's parameters.
+/// Maximum size of a chain's encoded parameters in bytes.
 pub const MAX_PARAMS_BYTES: usize = 64 << 10;
 /// Version of the file format.
 pub(super) const VERSION: u32 = 2;

@@ -1,7 +1,6 @@
-//! The note `CLEAN` beside a log file: how the log was left at a clean close.
+//! The clean-shutdown marker: a file `CLEAN` next to the log that records how the log ended.
 //!
-//! While it is there, every byte of the log must be as it was; without it, the last block may have been cut
-//! short by a crash.
+//! While it exists, every byte of the log must be intact. Without it, the last block may have been torn by a crash.
 
 use std::fs;
 use std::io;
@@ -12,7 +11,7 @@ use crate::primitives::atomic_io::{AtomicIoError, atomic_write, sync_dir};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
 
-/// How a log was left.
+/// The state of a log when it was closed cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanMarker {
     /// Length of the log file in bytes.
@@ -58,7 +57,7 @@ impl CleanMarker {
     /// The marker of a log in `dir`; `None` where there is none.
     ///
     /// # Errors
-    /// A damaged marker; a failure of the medium.
+    /// The marker is corrupt, or an I/O error occurs.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, LogError> {
         let file = path(dir);
         match fs::read(&file) {
@@ -74,7 +73,7 @@ impl CleanMarker {
     /// Leaves the marker in `dir`, durably.
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     pub(super) fn write(&self, dir: &Path) -> Result<(), LogError> {
         let file = path(dir);
         atomic_write(&file, &self.to_bytes()).map_err(|error| LogError::atomic(&file, error))
@@ -83,7 +82,7 @@ impl CleanMarker {
     /// Takes the marker away, durably.
     ///
     /// # Errors
-    /// A failure of the medium.
+    /// An I/O error occurs.
     pub(super) fn remove(dir: &Path) -> Result<(), LogError> {
         let file = path(dir);
         let removed = fs::remove_file(&file).map_err(AtomicIoError::from);

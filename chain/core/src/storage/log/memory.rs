@@ -1,4 +1,4 @@
-//! The log of a chain that lives in memory. A block's offset is its height.
+//! The in-memory block log. A block's offset is its height.
 
 use std::ops::Range;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
@@ -7,7 +7,7 @@ use super::frame::MAX_PAYLOAD_BYTES;
 use super::{BlockBytes, BlockLog, Frame, LogError};
 use crate::primitives::ids::{BlockHash, Height};
 
-/// A [`BlockLog`] in memory: durable for as long as the program runs.
+/// A [`BlockLog`] in memory. Its contents are lost when the process ends.
 #[derive(Debug, Default)]
 pub struct MemoryLog {
     params: Vec<u8>,
@@ -15,7 +15,7 @@ pub struct MemoryLog {
 }
 
 impl MemoryLog {
-    /// An empty log with the parameters of its chain.
+    /// Creates an empty log with the chain's encoded parameters.
     #[must_use]
     pub const fn new(params: Vec<u8>) -> Self {
         Self { params, payloads: RwLock::new(Vec::new()) }

@@ -1,7 +1,7 @@
-//! The block log: an append-only list of blocks, the one truth of a chain.
+//! The block log: an append-only sequence of blocks, and the chain's source of truth.
 //!
-//! A log starts with the parameters its chain was made with and holds one frame a block, heights ascending by
-//! one from genesis. What a frame holds is opaque here. On disk every byte is covered by a checksum.
+//! A log starts with the chain's parameters, followed by one frame per block at consecutive heights from genesis.
+//! Payloads are opaque to this module. On disk, every byte is covered by a checksum.
 
 #[cfg(test)]
 mod damage_tests;
@@ -31,9 +31,9 @@ use crate::primitives::ids::{BlockHash, Height};
 /// One block of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// Where it starts: the name by which [`BlockLog::read`] finds it.
+    /// Offset of the frame, as passed to [`BlockLog::read`].
     pub offset: u64,
-    /// Where the next one starts.
+    /// Offset of the next frame.
     pub end: u64,
     /// Its height.
     pub height: Height,
@@ -41,65 +41,65 @@ pub struct Frame {
     pub payload: Vec<u8>,
 }
 
-/// Blocks of which parts can be read.
+/// Partial reads of stored blocks.
 pub trait BlockBytes: Debug + Send + Sync {
-    /// Bytes of the payload of the block at an offset. They are not held against the block's checksum: whoever asks
-    /// for a part knows the checksum of that.
+    /// Reads a byte range from the payload of the block at `offset`. The block's checksum is not verified: the caller
+    /// must have its own checksum for the range.
     ///
     /// # Errors
-    /// A range that is not in the log; a failure of the medium.
+    /// The range is not in the log, or an I/O error occurs.
     fn read_part(&self, offset: u64, range: Range<u32>) -> Result<Vec<u8>, LogError>;
 }
 
-/// An append-only list of blocks. Reading and appending may happen at once.
+/// An append-only sequence of blocks. Reads can run concurrently with appends.
 pub trait BlockLog: BlockBytes {
-    /// The parameters given when the log was made.
+    /// The parameters that the log was created with.
     fn params(&self) -> &[u8];
 
-    /// Appends a block and returns its offset. When this returns, the block is durable as far as the medium
-    /// can promise. After a failed write or sync the log takes no more blocks: nothing is retried.
+    /// Appends a block and returns its offset. The block is durable when this returns, as far as the storage guarantees
+    /// it. After a failed write or sync, nothing is retried and the log accepts no more blocks.
     ///
     /// # Errors
-    /// A height that does not follow, a payload over [`MAX_PAYLOAD_BYTES`], a failure of the medium. Where
-    /// this fails the block is not part of the log.
+    /// The height is not the next one, the payload exceeds [`MAX_PAYLOAD_BYTES`], or an I/O error occurs. The block is
+    /// then not part of the log.
     fn append(&self, height: Height, payload: &[u8]) -> Result<u64, LogError>;
 
-    /// As [`append`](Self::append), but the block is durable only after the next [`sync`](Self::sync).
+    /// Like [`append`](Self::append), but the block is durable only after the next [`sync`](Self::sync).
     ///
     /// # Errors
-    /// As [`append`](Self::append).
+    /// Same as [`append`](Self::append).
     fn append_unsynced(&self, height: Height, payload: &[u8]) -> Result<u64, LogError>;
 
-    /// Makes every block durable that was appended so far.
+    /// Makes all appended blocks durable.
     ///
     /// # Errors
-    /// An earlier failed write; a failure of the medium, after which the log takes no more blocks.
+    /// An earlier write failed, or an I/O error occurs, after which the log accepts no more blocks.
     fn sync(&self) -> Result<(), LogError>;
 
     /// The block at an offset.
     ///
     /// # Errors
-    /// An offset where no block starts; corruption; a failure of the medium.
+    /// No block starts at the offset, the block is corrupt, or an I/O error occurs.
     fn read(&self, offset: u64) -> Result<Frame, LogError>;
 
-    /// Where the first block starts, or would.
+    /// Offset of the first block, even if there is none yet.
     fn start(&self) -> u64;
 
-    /// Where the next block will start. On disk: the length of the log in bytes.
+    /// Offset of the next block to be appended. On disk, this is the length of the log in bytes.
     fn end(&self) -> u64;
 
     /// Height of the last block; `None` before genesis.
     fn tip(&self) -> Option<Height>;
 
-    /// Notes that the log was left in good order, with the hash of its last block. The next append takes the
-    /// note back.
+    /// Records a clean shutdown, with the hash of the last block. The next append removes that record.
     ///
     /// # Errors
-    /// An earlier failed append; a failure of the medium.
+    /// An earlier append failed, or an I/O error occurs.
     fn close(&self, tip_hash: BlockHash) -> Result<(), LogError>;
 }
 
-/// The blocks of a log from an offset on, up to the end the log had when this was made. Ends after an error.
+/// An iterator over a log's blocks, from an offset to the end of the log at the time it was created. Stops after an
+/// error.
 #[derive(Debug)]
 pub struct Scan<'l> {
     log: &'l dyn BlockLog,
@@ -108,7 +108,7 @@ pub struct Scan<'l> {
 }
 
 impl<'l> Scan<'l> {
-    /// The blocks from `from` on, where a block must start.
+    /// Scans from the offset `from`, which must be the start of a block.
     #[must_use]
     pub fn new(log: &'l dyn BlockLog, from: u64) -> Self {
         Self { log, next: from, end: log.end() }

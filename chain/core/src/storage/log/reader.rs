@@ -1,8 +1,8 @@
-//! Reads a log file from front to back and validates its end, without ever writing.
+//! Reads a log file sequentially, without writing, and tells a torn tail from corruption.
 //!
-//! A block is appended by one write that is synced before the next begins, so a crash can leave at most the last
-//! block incomplete. Hence the rule: a bad piece with a sound frame header anywhere behind it is corruption; a
-//! bad piece at the very end is a torn tail. Beside a marker of a clean close every bad byte is corruption.
+//! Each block is synced before the next is written, so a crash can leave only the last block incomplete. Invalid data
+//! is therefore corruption if a valid frame header follows anywhere after it, and a torn tail otherwise. If there is a
+//! clean-shutdown marker, all invalid data is corruption.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -25,7 +25,7 @@ const SEARCH_BYTES: usize = 1 << 18;
 /// Name of the log file in its directory.
 pub const FILE_NAME: &str = "blocks.log";
 
-/// A log file opened for reading alone: needs no lock and changes nothing.
+/// A log file opened read-only. Takes no lock.
 #[derive(Debug)]
 pub struct LogReader {
     file: File,
@@ -39,21 +39,21 @@ pub struct LogReader {
     synced: Option<u64>,
 }
 
-/// The end of a log that was not closed: bytes behind the last sound block that are no block.
+/// A torn tail: the bytes after the last valid block of a log that was not closed cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tail {
-    /// Where the last sound block ends.
+    /// Offset at which the last valid block ends.
     pub offset: u64,
-    /// Bytes behind it.
+    /// Number of bytes after that offset.
     pub bytes: u64,
 }
 
 impl LogReader {
-    /// Opens the log in a directory at its present length.
+    /// Opens the log in a directory. Data appended later is not read.
     ///
     /// # Errors
-    /// A damaged file header or marker; a marker without a log; a format version that is not read here; a failure of
-    /// the medium.
+    /// The file header or marker is corrupt, there is a marker but no log, the format version is unsupported, or an I/O
+    /// error occurs.
     pub fn open_read_only(dir: impl AsRef<Path>) -> Result<Self, LogError> {
         let dir = dir.as_ref();
         let path = dir.join(FILE_NAME);
@@ -73,13 +73,13 @@ impl LogReader {
         Ok(Self { file, path, params, start, end, marker, synced })
     }
 
-    /// The parameters given when the log was made.
+    /// The parameters that the log was created with.
     #[must_use]
     pub fn params(&self) -> &[u8] {
         &self.params
     }
 
-    /// How the log was left, if it was closed and nothing was appended since.
+    /// The clean-shutdown marker, if the log was closed and nothing has been appended since.
     #[must_use]
     pub const fn marker(&self) -> Option<&CleanMarker> {
         self.marker.as_ref()
@@ -90,19 +90,19 @@ impl LogReader {
         self.synced.is_none()
     }
 
-    /// Where the first block starts, or would.
+    /// Offset of the first block, even if there is none yet.
     #[must_use]
     pub const fn start(&self) -> u64 {
         self.start
     }
 
-    /// The file.
+    /// Path of the log file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// All blocks from the first on, every byte checked.
+    /// Iterates over all blocks, verifying every byte.
     #[must_use]
     pub fn frames(&self) -> Frames<'_> {
         self.frames_at(self.start, Height::GENESIS)
@@ -169,8 +169,8 @@ fn read_params(file: &File, path: &Path) -> Result<Vec<u8>, LogError> {
     Ok(rest)
 }
 
-/// The blocks of a log file in order. Ends after the first error; after the last block, [`tail`](Self::tail)
-/// says what is behind it.
+/// An iterator over the blocks of a log file. Stops after the first error. At the end, [`tail`](Self::tail) reports any
+/// torn tail.
 #[derive(Debug)]
 pub struct Frames<'r> {
     log: &'r LogReader,
@@ -182,7 +182,7 @@ pub struct Frames<'r> {
 }
 
 impl Frames<'_> {
-    /// What is behind the last block. Known once the iterator has ended.
+    /// The torn tail, if any. Available once the iterator has ended.
     #[must_use]
     pub const fn tail(&self) -> Option<Tail> {
         self.tail

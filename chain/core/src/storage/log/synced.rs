@@ -1,7 +1,7 @@
-//! The note `REPLICATED` beside a log that is not synced with every block: how much of it is durable.
+//! The file `REPLICATED`, which records the durable length of a log that is not synced after each block.
 //!
-//! Behind that a power loss may have left anything, sound blocks after broken ones too. Whoever writes such a log can
-//! write those blocks again.
+//! Beyond that length a power loss can leave anything, including valid blocks after broken ones. The writer of such a
+//! log must be able to write those blocks again.
 
 use std::path::Path;
 use std::{fs, io};

@@ -1,8 +1,8 @@
-//! The state tree: a Merkle tree over every key and value, whose root a block commits to.
+//! The state tree: a Merkle tree over all keys and values, whose root is in each block header.
 //!
-//! A binary trie over the SHA-256 of the keys, compact: a subtree with one key is that key's leaf, one with none
-//! is empty. The root is therefore a function of the keys and values alone, never of the order in which they
-//! came. With `‖` for one after the other:
+//! It is a compact binary trie over the SHA-256 of the keys: a subtree with one key is that key's leaf, and a subtree
+//! with none is empty. The root therefore depends only on the contents, not on the insertion order. With `‖` for
+//! concatenation:
 //!
 //! ```text
 //! leaf    SHA-256(0x00 ‖ SHA-256(key) ‖ value hash)     value hash = SHA-256(tag ‖ height ‖ value)
@@ -10,8 +10,8 @@
 //! empty   32 zero bytes
 //! ```
 //!
-//! Only the tree of the tip is kept. It changes in memory and is saved to [`Space::Tree`](crate::storage::index::Space::Tree) now and then, with the height
-//! that it is of: the blocks above that height say what became of it since.
+//! Only the tree at the tip is kept. It is updated in memory and periodically saved, with its height, to
+//! [`Space::Tree`](crate::index::Space::Tree). Replaying the blocks above that height brings it up to date.
 
 mod nodes;
 mod page;

@@ -1,7 +1,7 @@
-//! The nodes of the state tree that are in memory.
+//! The in-memory nodes of the state tree.
 //!
-//! They lie in a few arrays and name each other by number. The way down to a key reads only the small array of what
-//! stands where, and on the way up the two hashes below a branch are one cache line.
+//! Nodes are stored in a few arrays and refer to each other by index. Descending to a key reads only the small array of
+//! node kinds, and when rehashing upwards, a branch's two child hashes share one cache line.
 
 use super::segments::Segments;
 use crate::primitives::hash::{Domain, Hash, sha256_of_pair, sha256_of_pairs};
@@ -13,7 +13,7 @@ const BRANCH_TAG: u8 = 0x01;
 /// What stands for nothing where a hash is asked for.
 pub(super) const EMPTY_HASH: Hash = [0; 32];
 
-/// What the tree holds of a value: SHA-256(tag ‖ height ‖ value), with the height of the block that wrote it.
+/// The hash that the tree stores for a value: SHA-256(tag ‖ height ‖ value), where height is the block that wrote it.
 #[must_use]
 pub fn value_hash(written_at: Height, value: &[u8]) -> Hash {
     VALUE.hash(&[&written_at.0.to_le_bytes(), value])

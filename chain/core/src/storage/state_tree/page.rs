@@ -1,6 +1,6 @@
-//! Pages of the state tree: how it lies in the index.
+//! The page format in which the state tree is stored in the index.
 //!
-//! One entry holds the branches of four levels, so the way to a key among a million takes five reads instead of twenty.
+//! A page holds four levels of branches, so finding one key among a million takes five reads instead of twenty.
 //!
 //! ```text
 //! root    under the empty key: height │ node

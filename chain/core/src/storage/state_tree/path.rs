@@ -1,4 +1,4 @@
-//! Ways from the root of the state tree.
+//! Bit paths from the root of the state tree.
 
 use crate::primitives::hash::Hash;
 

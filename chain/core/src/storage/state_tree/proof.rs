@@ -1,4 +1,4 @@
-//! Proofs of what the state says of a key, checked against a state root alone.
+//! Inclusion and exclusion proofs for a key, verifiable with only a state root.
 
 use super::nodes::{EMPTY_HASH, Leaf, branch_hash, leaf_hash, value_hash};
 use super::path::{MAX_DEPTH, bit};
@@ -25,19 +25,19 @@ enum End {
     Value { written_at: Height, value: Vec<u8> },
 }
 
-/// Why a proof proves nothing.
+/// Why a proof failed verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
-    /// The proof leads to another root.
+    /// The proof hashes to a different root.
     #[error("the proof leads to state root {got}: expected {expected}")]
     Root {
-        /// Root that follows from the proof.
+        /// The root computed from the proof.
         got: StateRoot,
         /// The root it was checked against.
         expected: StateRoot,
     },
-    /// What the proof shows as another key in the place of this one is this one.
-    #[error("the proof of absence shows the key itself")]
+    /// The proof claims that the key is absent, but the other key that it presents is the same key.
+    #[error("the proof of absence contains the key itself")]
     SameKey,
 }
 
@@ -64,11 +64,11 @@ impl StateProof {
         Some(Self { end, siblings })
     }
 
-    /// What the state with this root says of a key: its value and the height of the block that wrote it, or
-    /// `None` where it has none.
+    /// Verifies the proof against `root`. Returns the height at which the key was last written and its value, or `None`
+    /// if the key is absent.
     ///
     /// # Errors
-    /// A proof that was made for another root or key, or was tampered with.
+    /// The proof is for a different root or key, or was tampered with.
     pub fn verify(&self, root: &StateRoot, key: &[u8]) -> Result<Option<(Height, &[u8])>, ProofError> {
         let key_hash = sha256(&[key]);
         let (end, value) = match &self.end {
@@ -96,7 +96,7 @@ impl StateProof {
     }
 }
 
-/// What stands at the end, then the siblings from the root down.
+/// Encodes the terminal node, then the siblings from the root down.
 impl Encode for StateProof {
     fn encode(&self, writer: &mut Writer) {
         match &self.end {

@@ -1,4 +1,4 @@
-//! An array that grows without moving. To double one of a hundred megabytes would hold up a block for a tenth of a second.
+//! A segmented array that grows without reallocating. Doubling a 100 MB vector would stall a block for 0.1 s.
 
 use std::ops::{Index, IndexMut};
 

@@ -1,4 +1,4 @@
-//! The tree against the plainest reading of its definition, and proofs against tampering.
+//! Tests the tree against a naive reference implementation, and proofs against tampering.
 
 use std::collections::BTreeMap;
 

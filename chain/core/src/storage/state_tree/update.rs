@@ -1,7 +1,7 @@
-//! The changes of a block, made to the tree: down to the leaves and up again, a level at a time.
+//! Applies a block's changes to the tree, level by level: down to the leaves, then rehashing upwards.
 //!
-//! A large tree is mostly waited for, not hashed. What lies on one level does not depend on each other, so the processor
-//! can fetch all of it at once; and a branch above many changes is hashed once.
+//! Updating a large tree is dominated by cache misses, not hashing. Nodes on one level are independent, so the CPU can
+//! fetch them in parallel, and a branch above many changes is hashed only once.
 
 use super::nodes::{BranchId, Leaf, Node, Nodes, Slot};
 use super::page;

@@ -1,4 +1,4 @@
-//! Where blocks are in the log, by their heights.
+//! The block table: maps each height to its offset in the log.
 
 use crate::model::block::Block;
 use crate::primitives::encoding::Decode;

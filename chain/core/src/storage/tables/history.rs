@@ -1,8 +1,8 @@
-//! The history index: for every key the operations that worked on it, in order.
+//! The history table: the operations on each key, in order.
 //!
-//! A row is the key, the height and the operation's position; it has no value, because the block holds
-//! the operation. Rows of a key lie together, so what one key's history costs follows that key alone,
-//! and its last write is one look-up whether or not the key still lives.
+//! A row consists of the key, the height and the operation's position. It has no value, because the block holds the
+//! operation. A key's rows are adjacent, so reading its history does not depend on other keys, and finding its last
+//! write is one lookup even after it is deleted.
 
 use std::ops::ControlFlow;
 

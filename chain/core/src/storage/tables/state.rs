@@ -1,4 +1,4 @@
-//! The state: the value of every live key, and which operation wrote it.
+//! The state table: the current value of each key, and the operation that wrote it.
 
 use std::ops::{ControlFlow, Range};
 

@@ -1,9 +1,8 @@
-//! Where the index stands, and what that says about the log.
+//! The last indexed block, and its use in detecting blocks lost from the log.
 //!
-//! A block enters the index of an embedded chain when the log has been synced with it: write, sync, index, one block
-//! after the other. What of the index reaches the disk, and when, is then its own affair; whatever is lost in a crash,
-//! the index can lag behind the log and never be ahead of it. An index that is ahead of the log of its own chain is
-//! proof that the log has lost blocks, though every byte that is left of it is sound.
+//! A standalone chain indexes a block only after the log has synced it. Whatever a crash loses, the index can therefore
+//! lag behind the log but never be ahead of it. An index that is ahead of its own chain's log proves that the log lost
+//! blocks, even if every remaining byte is valid.
 
 use std::path::Path;
 

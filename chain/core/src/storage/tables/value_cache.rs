@@ -1,6 +1,7 @@
-//! Long values that were read lately. They lie in the block log, and a system call takes longer than all else in a read.
+//! A cache of recently read long values. They are stored in the block log, and the system call dominates the cost of a
+//! read.
 //!
-//! A value is kept under the operation that wrote it. That never changes, so nothing here is ever out of date.
+//! Entries are keyed by the position of the operation that wrote the value. That is immutable, so they never go stale.
 
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
