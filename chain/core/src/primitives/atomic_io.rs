@@ -25,6 +25,16 @@ pub enum AtomicIoError {
     NoParentDir(PathBuf),
 }
 
+/// Unwraps the OS error, for callers that do not distinguish a failed sync from other I/O errors.
+impl From<AtomicIoError> for io::Error {
+    fn from(error: AtomicIoError) -> Self {
+        match error {
+            AtomicIoError::Io(error) | AtomicIoError::Fsync(error) => error,
+            AtomicIoError::NoParentDir(_) => Self::new(io::ErrorKind::InvalidInput, error),
+        }
+    }
+}
+
 /// The result type of this module.
 pub type Result<T> = std::result::Result<T, AtomicIoError>;
 
@@ -174,7 +184,7 @@ pub fn sweep_orphans(dir: impl AsRef<Path>) -> Result<usize> {
 ///
 /// # Errors
 /// [`AtomicIoError::Io`] if the directory cannot be opened, [`AtomicIoError::Fsync`] if the sync fails.
-pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
+pub fn sync_dir(dir: &Path) -> Result<()> {
     File::open(dir)?.sync_all().map_err(AtomicIoError::Fsync)
 }
 

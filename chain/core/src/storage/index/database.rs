@@ -7,7 +7,7 @@
 //! A short batch goes through the journal and the memtable, unsynced. A long batch is already sorted and is ingested
 //! directly as a table. That costs a few syncs, but saves the journal write and skip list insertion for each entry.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
@@ -21,6 +21,7 @@ use fjall::{
 
 use super::seal::{self, SealOnDrop, Verdict};
 use super::{IndexError, KeyRange};
+use crate::primitives::atomic_io::sync_dir;
 use crate::storage::thresholds::StorageThresholds;
 
 /// The directory of fjall's files, and its name while they are removed.
@@ -102,7 +103,8 @@ impl Database {
         // Half of the files might pass for a database, so first all of them go at once.
         unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
         unless_absent(
-            fs::rename(dir.join(FILES), dir.join(DROPPED)).and_then(|()| File::open(dir)?.sync_all()),
+            fs::rename(dir.join(FILES), dir.join(DROPPED))
+                .and_then(|()| sync_dir(dir).map_err(io::Error::from)),
         )?;
         unless_absent(fs::remove_dir_all(dir))?;
         Self::open_as_it_is(dir)

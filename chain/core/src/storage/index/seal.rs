@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use crate::primitives::atomic_io::{AtomicIoError, atomic_write};
+use crate::primitives::atomic_io::{AtomicIoError, atomic_write, sync_dir};
 use crate::primitives::encoding::Writer;
 
 /// What the seal says of the files.
@@ -35,7 +35,7 @@ pub(super) fn check(files: &Path, seal: &Path) -> io::Result<Verdict> {
 /// Takes the seal away: from here on the files may change. Durably, or a power loss would cost a rebuild.
 pub(super) fn remove(seal: &Path) -> io::Result<()> {
     fs::remove_file(seal)?;
-    seal.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    seal.parent().map_or(Ok(()), |dir| sync_dir(dir).map_err(io::Error::from))
 }
 
 /// Writes the seal when it is dropped: to be dropped after the database that it seals.
