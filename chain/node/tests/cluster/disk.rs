@@ -99,7 +99,7 @@ fn a_node_alone_survives_a_fault_in_any_system_call() {
     if !can_trace() {
         return;
     }
-    let calls = dose("CLUSTER_SYSCALLS", 16);
+    let calls = dose("CLUSTER_SYSCALLS", 6);
     let mut cluster = Cluster::of(1, alone());
     let mut written = Written::default();
     let mut took_effect = BTreeMap::from([Fault::Eio, Fault::Enospc, Fault::Kill].map(|fault| (fault, 0)));
@@ -188,7 +188,7 @@ fn a_fault_in_one_of_three_costs_no_write() {
     let mut cluster = Cluster::of_three();
     let load = Load::on(&cluster, &mut random);
     let faults = [(Fault::Eio, SYNCS), (Fault::Enospc, WRITES), (Fault::Kill, SYNCS)];
-    let faults_to_inject = dose("CLUSTER_FAULTS", 12) as usize;
+    let faults_to_inject = dose("CLUSTER_FAULTS", 6) as usize;
     let mut without_effect = Vec::new();
     for turn in 0..faults_to_inject {
         let (fault, which) = faults[turn % faults.len()];

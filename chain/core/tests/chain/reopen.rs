@@ -1,15 +1,11 @@
 //! A chain in a directory: what is there after closing, after a crash, and after damage.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
-use common::{begin_put, config, put};
+use crate::common::{begin_put, config, put};
 use tensor_chain::dir::DirError;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{Damage, LogError, LogReader};
@@ -44,13 +40,13 @@ fn fill(chain: &TensorChain) {
 fn fill_with(chain: &TensorChain, letter: char) {
     for n in 0..20 {
         let workspace = begin_put(chain, &format!("key{}", n % 7), &format!("{letter}{n}"));
-        workspace.set_delta(common::delta(&[1.0, 0.0, 0.0, 0.0])).unwrap();
+        workspace.set_delta(crate::common::delta(&[1.0, 0.0, 0.0, 0.0])).unwrap();
         chain.commit(workspace).unwrap();
     }
     chain.delete("key3").unwrap();
     let workspace = begin_put(chain, "a", "1");
     workspace.add_operation(put("b", "2")).unwrap();
-    workspace.set_delta(common::delta(&[0.0, 1.0, 0.0, 0.5])).unwrap();
+    workspace.set_delta(crate::common::delta(&[0.0, 1.0, 0.0, 0.5])).unwrap();
     chain.commit(workspace).unwrap();
 }
 
@@ -92,8 +88,13 @@ fn values_of_any_length_are_what_was_written_whoever_reads_them() {
                     let mut delta = [0.0; 4];
                     delta[n / 2] = 1.0 + n as f32;
                     let reads = [format!("read{n}")].into();
-                    Changeset::new(Some(chain.height()), reads, transactions, Some(common::delta(&delta)))
-                        .unwrap()
+                    Changeset::new(
+                        Some(chain.height()),
+                        reads,
+                        transactions,
+                        Some(crate::common::delta(&delta)),
+                    )
+                    .unwrap()
                 }
             }
         });
@@ -178,7 +179,7 @@ fn recent_deltas_and_the_codebook_in_force_are_known_again() {
         }
         let chain = open(dir.path());
         // `fill` ends with a delta like this one.
-        let delta = common::delta(&[0.0, 2.0, 0.0, 1.0]);
+        let delta = crate::common::delta(&[0.0, 2.0, 0.0, 1.0]);
         let changeset = |begin| {
             Changeset::new(Some(Height(begin)), [].into(), vec![put("new", "")], Some(delta.clone())).unwrap()
         };
@@ -198,7 +199,7 @@ fn a_log_whose_blocks_do_not_follow_each_other_is_not_opened() {
     fill(&chain);
     let mut blocks: Vec<_> = chain.iter().map(Result::unwrap).collect();
     blocks[9].header.prev_hash.0[0] ^= 1;
-    common::write_log(&blocks, chain.params().unwrap(), forged.path());
+    crate::common::write_log(&blocks, chain.params().unwrap(), forged.path());
     let chain = TensorChain::with_config(TensorStore::open(forged.path()).unwrap(), config());
     match chain.initialize().unwrap_err() {
         ChainError::ValidationFailed { height, fault } => {
@@ -216,7 +217,7 @@ fn another_last_block_of_the_same_length_is_noticed() {
     fill(&chain);
     let mut blocks: Vec<_> = chain.iter().map(Result::unwrap).collect();
     blocks.last_mut().unwrap().header.state_root.0[0] ^= 1;
-    common::write_log(&blocks, chain.params().unwrap(), forged.path());
+    crate::common::write_log(&blocks, chain.params().unwrap(), forged.path());
     let replacement = fs::read(forged.path().join("blocks.log")).unwrap();
 
     let log = dir.path().join("blocks.log");

@@ -1,5 +1,4 @@
 //! A cluster of replicas in one process, on disk, over links that can be cut.
-#![allow(dead_code, reason = "each test binary uses a part of it")]
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
 //! The published walk-through of codebooks and transition validation, and what must hold for any stream of
 //! observations.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! Chains that grow by one replicated log: the same entries lead every node to the same place, by whatever way.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
-
 use std::num::NonZeroU64;
 use std::path::Path;
 

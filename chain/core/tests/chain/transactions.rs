@@ -1,13 +1,9 @@
 //! Transactions from begin to answer: isolation, first committer wins, conditions.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::sync::Arc;
 use std::thread;
 
-use common::{begin_put, chain, chain_with, config, delete, put};
+use crate::common::{begin_put, chain, chain_with, config, delete, put};
 use proptest::prelude::*;
 use tensor_chain::{
     BEGIN_WINDOW, ChainConfig, ChainError, Changeset, ChangesetError, ConflictCause, Height, Rejection,

@@ -1,6 +1,5 @@
 //! The published worked examples of conflict detection and merging, the nine rules one by one, and what
 //! must hold for any deltas.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::collections::HashSet;
 

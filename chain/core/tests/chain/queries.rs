@@ -1,10 +1,6 @@
 //! What a chain answers about its blocks, values and history, and what it proves.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod common;
-
-use common::{HandClock, begin_put, chain, chain_with, config, delta, put};
+use crate::common::{HandClock, begin_put, chain, chain_with, config, delta, put};
 use proptest::prelude::*;
 use std::sync::Arc;
 use tensor_chain::encoding::{Decode, Encode};

@@ -1,12 +1,9 @@
 //! Three replicas in one process: what is acknowledged stays, is applied once, and reads see it.
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
-
-mod common;
 
 use std::pin::pin;
 use std::time::Duration;
 
-use common::{Cluster, DEADLINE, put, until_async};
+use crate::common::{Cluster, DEADLINE, put, until_async};
 use futures_util::{FutureExt, StreamExt};
 use tensor_chain::{Changeset, Height, Transaction};
 use tensor_cluster::api::{AdminError, MAX_ADDRESS_BYTES, Peer, ReadError, Role, SubmitError, Write};

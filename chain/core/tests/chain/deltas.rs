@@ -1,13 +1,9 @@
 //! Deltas that come with transactions: what they reject, what they never reject, and what headers say of them.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::sync::Arc;
 use std::thread;
 
-use common::{begin_put, chain, chain_with, config, delta, put};
+use crate::common::{begin_put, chain, chain_with, config, delta, put};
 use tensor_chain::{
     AutoMergeConfig, ChainConfig, ChainError, Changeset, CommitReceipt, ConflictCause, EmbeddingError,
     Height, TensorChain, Transaction, TransactionWorkspace,

@@ -1,5 +1,4 @@
 //! Replicas over real sockets: what holds over a link in memory holds over this one.
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

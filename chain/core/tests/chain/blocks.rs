@@ -1,13 +1,9 @@
 //! Blocks from elsewhere and blocks that were tampered with: what is wrong is found and named.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::path::Path;
 use std::sync::Arc;
 
-use common::{HandClock, begin_put, chain, config, delta, put, write_log};
+use crate::common::{HandClock, begin_put, chain, config, delta, put, write_log};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{
     Block, BlockFault, ChainConfig, ChainError, ChainParams, Changeset, GlobalCodebook, Height, Identity,
@@ -219,7 +215,8 @@ fn verification_finds_blocks_that_are_missing_or_out_of_place() {
     assert_eq!(fault_name(&verify(&renumbered, &params, VerifyDepth::Full).unwrap_err()), "StateRoot");
 
     // Blocks of one chain do not fit another chain's genesis, nor its signatures another chain.
-    let stranger = common::chain_with(ChainConfig { clock: Arc::new(HandClock::default()), ..config() });
+    let stranger =
+        crate::common::chain_with(ChainConfig { clock: Arc::new(HandClock::default()), ..config() });
     let other = stranger.params().unwrap().clone();
     assert_eq!(fault_name(&verify(&blocks, &other, VerifyDepth::Links).unwrap_err()), "InvalidHash");
     let mut adopted = [&[stranger.get_genesis().unwrap().unwrap()], &blocks[1..]].concat();
@@ -355,7 +352,7 @@ fn codes_follow_the_codebook_in_force() {
 #[test]
 fn a_clock_that_jumps_does_not_stop_the_chain() {
     let clock = Arc::new(HandClock::default());
-    let chain = common::chain_with(ChainConfig { clock: Arc::clone(&clock) as _, ..config() });
+    let chain = crate::common::chain_with(ChainConfig { clock: Arc::clone(&clock) as _, ..config() });
     for now in [u64::MAX, 0, 12] {
         clock.set(now);
         chain.put("k", "").unwrap();

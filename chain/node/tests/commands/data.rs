@@ -1,8 +1,6 @@
 //! `data` where a client of a registry is missing, fails, or fetches something else, and where a file in the
 //! cache is not what it was. Clients are scripts here: no test uses a network.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};

@@ -1,7 +1,5 @@
 //! A ledger in a directory, from the first put to the backup: what each command answers.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;

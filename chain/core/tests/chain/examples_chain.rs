@@ -1,9 +1,5 @@
 //! The worked examples of the published chain documentation, as tests.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::sync::Arc;
 
 use tensor_chain::{
@@ -51,7 +47,7 @@ fn transaction_workflow() -> Result {
 
 #[test]
 fn embeddings_inside_a_transaction() -> Result {
-    let chain = common::chain();
+    let chain = crate::common::chain();
     let tx = chain.begin()?;
     tx.set_before_embedding([0.0, 1.0, 0.0, 0.0])?;
     assert!(!tx.has_delta() && tx.delta().is_none());
@@ -135,11 +131,16 @@ fn codebook_persistence() -> Result {
 fn a_chain_with_a_codebook_refuses_steps_that_it_does_not_know() -> Result {
     let codebook = GlobalCodebook::from_centroids(vec![vec![1.0, 0.0, 0.0, 0.0], vec![0.0, 1.0, 0.0, 0.0]])?;
     let store = TensorStore::new();
-    let chain =
-        TensorChain::with_codebook(store, common::config(), codebook, Default::default(), Default::default());
+    let chain = TensorChain::with_codebook(
+        store,
+        crate::common::config(),
+        codebook,
+        Default::default(),
+        Default::default(),
+    );
     chain.initialize()?;
     let commit = |from: [f32; 4], to: [f32; 4]| {
-        let tx = common::begin_put(&chain, "k", "v");
+        let tx = crate::common::begin_put(&chain, "k", "v");
         tx.set_before_embedding(from)?;
         tx.set_after_embedding(to)?;
         chain.commit(tx)
@@ -161,7 +162,7 @@ fn a_chain_with_a_codebook_refuses_steps_that_it_does_not_know() -> Result {
     let too_far = commit([1.0, 0.0, 0.0, 0.0], [0.0, 1.0, 0.0, 0.0]).unwrap_err();
     assert!(matches!(too_far, tensor_chain::ChainError::InvalidTransition { .. }), "{too_far}");
     // Without an embedding before there is no step, and without any nothing to hold against it.
-    let tx = common::begin_put(&chain, "k", "v");
+    let tx = crate::common::begin_put(&chain, "k", "v");
     tx.set_after_embedding([1.0, 0.0, 0.0, 0.0])?;
     chain.commit(tx)?;
     chain.put("k", "v")?;
@@ -178,16 +179,16 @@ fn auto_merge() -> Result {
             max_merge_batch: 2,
             merge_window_ms: 60_000,
         },
-        ..common::config()
+        ..crate::common::config()
     };
     let chain = TensorChain::with_config(TensorStore::new(), config);
     chain.initialize()?;
     let begin = |key: &str, dense: [f32; 4]| {
-        let tx = common::begin_put(&chain, key, "");
+        let tx = crate::common::begin_put(&chain, key, "");
         tx.compute_delta(dense).map(|_| tx)
     };
     let (a, b) = (begin("a", [1.0, 0.0, 0.0, 0.0])?, begin("b", [0.05, 1.0, 1.0, 0.0])?);
-    let (like_a, unknown) = (begin("c", [2.0, 0.0, 0.0, 0.0])?, common::begin_put(&chain, "d", ""));
+    let (like_a, unknown) = (begin("c", [2.0, 0.0, 0.0, 0.0])?, crate::common::begin_put(&chain, "d", ""));
 
     // What could share a block with `a`.
     let manager = chain.transaction_manager()?;

@@ -1,5 +1,4 @@
 //! The demo from outside: the facts it reproduces, the same answer at every level, a chain that is kept.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -94,7 +93,7 @@ fn a_chain_that_is_kept_is_found_again() {
     assert!(table.contains("found in kept") && table.contains(TIP_HASH), "{table}");
 
     let sweep = stdout(dir.path(), "", &[&["conflicts", "--sweep"], &keep[..]].concat());
-    assert_eq!(sweep, include_str!("conflicts.txt"));
+    assert_eq!(sweep, include_str!("../conflicts.txt"));
 
     let output = tensorchain(dir.path(), "", &[&["demo", "--threshold", "0.01"], &keep[..]].concat());
     assert_eq!(output.status.code(), Some(1));

@@ -1,9 +1,6 @@
 //! Blocks that a quorum of the voters has signed, and who may become a voter.
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
-mod common;
-
-use common::{CHECKPOINT_EVERY, Cluster, until_async};
+use crate::common::{CHECKPOINT_EVERY, Cluster, until_async};
 use tensor_chain::replicated::Checkpoint;
 use tensor_cluster::api::{AdminError, ReplicaStatus};
 

@@ -1,5 +1,5 @@
 //! What the chain's tests share.
-#![allow(dead_code, reason = "every test file uses some of it")]
+#![allow(dead_code, reason = "the `decoders` executable uses only a part of it")]
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,14 +1,10 @@
 //! Many committers at once: batches form, everyone is served, and failures reach everyone they concern.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::collections::BTreeSet;
 use std::sync::Barrier;
 use std::thread;
 
-use common::{begin_put, chain, chain_with, config};
+use crate::common::{begin_put, chain, chain_with, config};
 use proptest::prelude::*;
 use tensor_chain::{AutoMergeConfig, ChainConfig, ChainError, Height, TensorChain, TensorStore};
 
@@ -110,7 +106,7 @@ fn increment(chain: &TensorChain) {
         let workspace = chain.begin().unwrap();
         let value = String::from_utf8(workspace.get("counter").unwrap().unwrap()).unwrap();
         workspace
-            .add_operation(common::put("counter", (value.parse::<u64>().unwrap() + 1).to_string()))
+            .add_operation(crate::common::put("counter", (value.parse::<u64>().unwrap() + 1).to_string()))
             .unwrap();
         match chain.commit(workspace) {
             Ok(_) => return,

@@ -1,5 +1,4 @@
 //! What is handed to operators holds: configurations load, and every command exists as it is written.
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
 use std::path::{Path, PathBuf};
 

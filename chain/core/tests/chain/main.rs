@@ -1,0 +1,15 @@
+//! The embedded chain through its public API. One executable, since each takes seconds to link.
+#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
+
+mod blocks;
+mod common;
+mod deltas;
+mod examples_chain;
+mod examples_codebook;
+mod examples_conflicts;
+mod examples_embedding;
+mod group_commit;
+mod queries;
+mod reopen;
+mod replicated;
+mod transactions;

@@ -1,0 +1,8 @@
+//! The commands of `tensorchain`, run as a user runs them.
+#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
+
+mod cli;
+mod data;
+mod demo;
+mod deploy;
+mod ledger;
