@@ -7,6 +7,8 @@
     reason = "a test that cannot go on has failed"
 )]
 
+mod layers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -85,6 +87,11 @@ fn sources() -> Vec<PathBuf> {
     found.into_iter().map(|path| path.strip_prefix(root()).unwrap().to_path_buf()).collect()
 }
 
+/// Whether a source file holds only unit tests.
+fn is_test(path: &Path) -> bool {
+    path.with_extension("").iter().any(|part| part.to_string_lossy().ends_with("tests"))
+}
+
 #[test]
 fn every_operation_of_the_catalogue_is_where_its_name_says() {
     for operation in tensor_kernels::OPERATIONS {
@@ -94,7 +101,7 @@ fn every_operation_of_the_catalogue_is_where_its_name_says() {
         if of_backends.iter().any(|file| root().join(file).exists()) {
             files.extend(of_backends);
         } else {
-            files.push(format!("kernels/src/{name}.rs")); // all backends share a function
+            files.push(format!("kernels/src/shared/{name}.rs")); // all backends share a function
         }
         if operation.backends.contains(&tensor_kernels::BackendKind::Gpu) {
             files.push(format!("kernels/src/gpu/{name}.rs"));
@@ -116,6 +123,7 @@ fn unsafe_code_is_forbidden_outside_kernels_and_the_test_harness() {
     let may = ["tensor-kernels", "tensor-tests"];
     for name in dependencies().keys().filter(|name| !may.contains(&name.as_str())) {
         let folder = match name.as_str() {
+            "tensor-features" => "tests/features/lib.rs".into(),
             "tensor-chain" => "chain/core/src/lib.rs".into(),
             "tensor-cluster" | "tensor-client" | "tensor-node" => {
                 format!("chain/{}/src/lib.rs", name.trim_start_matches("tensor-"))
@@ -146,15 +154,30 @@ fn modules_name_only_what_the_table_allows() {
 
 #[test]
 fn what_every_node_must_agree_on_knows_no_float_clock_or_map_order() {
-    let embedded =
-        ["apply", "batch", "block", "block_places", "clashes", "effects", "history", "replay", "state"];
-    let replicated = ["apply", "checkpoint", "entry", "finality", "outcome", "sessions"];
-    let replicated = replicated.map(|file| format!("replicated/{file}"));
-    let tree = ["mod", "nodes", "page", "path", "proof", "segments", "update"]
-        .map(|file| format!("state_tree/{file}"));
-    for file in embedded.map(str::to_owned).into_iter().chain(replicated).chain(tree) {
-        let path = format!("chain/core/src/{file}.rs");
-        let text = read(&path);
+    let deterministic = [
+        "apply/",
+        "model/block.rs",
+        "storage/state_tree/",
+        "storage/tables/blocks.rs",
+        "storage/tables/history.rs",
+        "storage/tables/position.rs",
+        "storage/tables/state.rs",
+        "replicated/apply.rs",
+        "replicated/checkpoint.rs",
+        "replicated/entry.rs",
+        "replicated/finality.rs",
+        "replicated/outcome.rs",
+        "replicated/sessions.rs",
+    ]
+    .map(|place| Path::new("chain/core/src").join(place));
+    for place in &deterministic {
+        assert!(root().join(place).exists(), "{} has moved", place.display());
+    }
+    for path in sources() {
+        if is_test(&path) || !deterministic.iter().any(|place| path.starts_with(place)) {
+            continue;
+        }
+        let (text, path) = (read(&path), path.display());
         let code = text.split("mod tests {").next().unwrap_or_default();
         for word in ["f32", "f64", "SystemTime", "Instant", "HashMap", "HashSet", "getrandom"] {
             let named = code.lines().any(|line| !line.trim_start().starts_with("//") && line.contains(word));
