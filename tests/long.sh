@@ -2,8 +2,8 @@
 # The full doses of what .ci/run does in small: tests/long.sh [DOSE...], every one without a name; --list names them.
 # Together they take some hours. What came of each is written to tests/long.md, with the commit that it was tried on.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 HAVE_STRACE=1
+source "$(dirname "$0")/../.ci/common"
+export HAVE_STRACE=1 TENSOR_CHAIN_TEST_SMALL_STORAGE=${TENSOR_CHAIN_TEST_SMALL_STORAGE-1}
 record=tests/long.md
 
 # The whole workspace and the same profile as .ci/run, so that nothing is built twice.

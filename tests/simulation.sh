@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# The simulated cluster: tests/simulation.sh [TEST]. SIM_SEEDS says how many fresh seeds, SIM_SEED runs one again.
-# FEATURES: those of other tests that ran here, for what is built already.
+# Runs the simulated cluster: tests/simulation.sh [TEST]. SIM_SEEDS sets the number of fresh seeds; SIM_SEED repeats one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# The whole workspace: with one package alone the dependencies would have other features, and be built anew.
-cargo test -q --locked --workspace --features "simulation,${FEATURES:-}" --test simulation -- --nocapture "$@"
+# The feature replaces Raft's runtime, so no other test can share this build of tensor-cluster.
+cargo test -q --locked -p tensor-tests --features simulation --test simulation -- --nocapture "$@"

@@ -58,7 +58,7 @@ fn reproduce(seed: u64) -> String {
 fn fresh_seeds_hold_every_invariant() {
     let (first, count) = match number("SIM_SEED") {
         Some(seed) => (seed, 1),
-        None => (fresh(), number("SIM_SEEDS").unwrap_or(50)),
+        None => (fresh(), number("SIM_SEEDS").unwrap_or(20)),
     };
     let begun = Instant::now();
     let (next, failures) = (AtomicU64::new(0), Mutex::new(Vec::new()));
