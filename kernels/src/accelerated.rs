@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::accelerator::{Accelerator, Fallback, Request};
+use crate::accelerator::{Accelerator, Request};
 use crate::kernels::Kernels;
-use crate::run::{BackendKind, Run, RunInfo};
+use crate::run::{BackendKind, Fallback, Run, RunInfo};
 use crate::selector::{Decision, Selector, Work};
 
 /// How often an accelerator was thought of for an operation, by what came of it.

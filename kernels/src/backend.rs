@@ -8,13 +8,15 @@ use crate::corpus::Corpus;
 use crate::error::KernelError;
 use crate::isa::{Isa, Level};
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
+use crate::run::BackendKind;
+use crate::simd::variant::Explanation;
 use crate::types::{
     ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook, CosineRows,
     Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, Measure, Metric, Neighbor,
     PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, Similarity, SparseBatch,
     Thresholds,
 };
-use crate::{BackendKind, Explanation, scalar, simd};
+use crate::{scalar, simd};
 
 /// A provider of every batch operation. Inputs are validated; outputs of `Exact` operations are
 /// identical for every backend, level and number of threads. [`Kernels`](crate::Kernels) documents
@@ -398,7 +400,7 @@ impl Backend for SimdBackend {
     }
 
     fn corpus<'a>(&self, rows: SearchRows<'a>) -> Corpus<'a> {
-        simd::search::corpus(self.level, rows)
+        Corpus::pack(self.level, rows)
     }
 
     fn search(
@@ -407,7 +409,7 @@ impl Backend for SimdBackend {
         queries: SearchRows<'_>,
         options: &SearchOptions<'_>,
     ) -> Vec<Vec<Neighbor>> {
-        simd::search::search(self.level, corpus, queries, options)
+        simd::search::search(self.level, corpus.view(), queries, options)
     }
 
     fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {

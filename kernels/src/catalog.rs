@@ -1,7 +1,7 @@
 //! The list of operations as data: one place that says what each computes and how closely its
 //! backends agree. Tests, reports and the `caps` command read it.
 
-use crate::BackendKind;
+use crate::run::BackendKind;
 
 /// How closely the results of different backends, levels and thread counts agree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

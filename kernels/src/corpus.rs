@@ -1,7 +1,12 @@
 //! A corpus that is searched more than once.
 
+use crate::isa::Level;
+use crate::simd::search::CorpusView;
 use crate::simd::search::coded::CodedPanels;
+use crate::simd::tile::DIM_LIMIT;
 use crate::together::Together;
+#[cfg(feature = "gpu")]
+use crate::types::Residence;
 use crate::types::SearchRows;
 
 /// Rows to be searched: as they lie ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
@@ -16,23 +21,33 @@ pub struct Corpus<'a> {
     packed: Option<CodedPanels>,
     together: Together,
     #[cfg(feature = "gpu")]
-    resident: crate::gpu::Resident,
+    plain: Residence,
+    #[cfg(feature = "gpu")]
+    normalised: Residence,
 }
 
 impl<'a> Corpus<'a> {
     /// Rows as they lie: nothing is read or kept. For a corpus that is searched once, or too large for memory.
     #[must_use]
     pub fn unpacked(rows: impl Into<SearchRows<'a>>) -> Self {
-        Self::packed(rows.into(), None)
+        Self::new(rows.into(), None)
     }
 
-    pub(crate) const fn packed(rows: SearchRows<'a>, packed: Option<CodedPanels>) -> Self {
+    /// Packs the rows for repeated search.
+    pub(crate) fn pack(level: Level, rows: SearchRows<'a>) -> Self {
+        let packed = (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, 0..rows.rows()));
+        Self::new(rows, packed)
+    }
+
+    const fn new(rows: SearchRows<'a>, packed: Option<CodedPanels>) -> Self {
         Self {
             rows,
             packed,
             together: Together::new(),
             #[cfg(feature = "gpu")]
-            resident: crate::gpu::Resident::new(),
+            plain: Residence::new(),
+            #[cfg(feature = "gpu")]
+            normalised: Residence::new(),
         }
     }
 
@@ -48,8 +63,13 @@ impl<'a> Corpus<'a> {
         self.packed.as_ref().map_or(0, CodedPanels::bytes)
     }
 
-    pub(crate) const fn coded(&self) -> Option<&CodedPanels> {
-        self.packed.as_ref()
+    pub(crate) const fn is_packed(&self) -> bool {
+        self.packed.is_some()
+    }
+
+    /// What the SIMD search reads.
+    pub(crate) const fn view(&self) -> CorpusView<'_> {
+        CorpusView { rows: self.rows, coded: self.packed.as_ref() }
     }
 
     /// The searches that are under way.
@@ -57,9 +77,9 @@ impl<'a> Corpus<'a> {
         &self.together
     }
 
-    /// What a device keeps of the rows, from the first search there on.
+    /// The device copy of the rows, normalised or plain, cached from the first search there on.
     #[cfg(feature = "gpu")]
-    pub(crate) const fn resident(&self) -> &crate::gpu::Resident {
-        &self.resident
+    pub(crate) const fn residence(&self, is_normalised: bool) -> &Residence {
+        if is_normalised { &self.normalised } else { &self.plain }
     }
 }

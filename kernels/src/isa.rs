@@ -4,11 +4,9 @@
 //! check. Dispatch happens once per batch, through [`Level::dispatch`].
 
 use std::fmt;
-use std::str::FromStr;
 
-use crate::error::KernelError;
 #[cfg(target_arch = "x86_64")]
-pub(crate) use crate::simd::{amx::Amx, vnni::Vnni};
+use crate::platform::tokens::{Amx, Vnni};
 
 /// Name of the environment variable that forces a level.
 pub const ISA_ENV: &str = "TENSORCHAIN_ISA";
@@ -47,20 +45,6 @@ impl Isa {
         Self::available().last().copied().unwrap_or(Self::Scalar)
     }
 
-    /// The level that the environment variable `TENSORCHAIN_ISA` forces, if it is set and not empty.
-    ///
-    /// # Errors
-    /// [`KernelError::UnknownIsa`] for a name that does not exist.
-    pub fn from_env() -> Result<Option<Self>, KernelError> {
-        match std::env::var(ISA_ENV) {
-            Ok(text) if !text.is_empty() => text.parse().map(Some),
-            Ok(_) | Err(std::env::VarError::NotPresent) => Ok(None),
-            Err(std::env::VarError::NotUnicode(text)) => {
-                Err(KernelError::UnknownIsa { got: text.to_string_lossy().into_owned() })
-            }
-        }
-    }
-
     /// The name used on the command line and in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -78,17 +62,6 @@ impl Isa {
 impl fmt::Display for Isa {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
-    }
-}
-
-impl FromStr for Isa {
-    type Err = KernelError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL
-            .into_iter()
-            .find(|isa| isa.name() == text)
-            .ok_or_else(|| KernelError::UnknownIsa { got: text.to_owned() })
     }
 }
 
@@ -169,14 +142,6 @@ impl Level {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_round_trip_and_unknown_names_are_errors() {
-        for isa in Isa::ALL {
-            assert_eq!(isa.name().parse::<Isa>(), Ok(isa));
-        }
-        assert_eq!("sse9".parse::<Isa>(), Err(KernelError::UnknownIsa { got: "sse9".into() }));
-    }
 
     #[test]
     fn scalar_is_always_available_and_best_is_available() {

@@ -39,6 +39,7 @@ mod kernels;
 mod kmeans;
 mod kmeans_stream;
 mod mapped;
+mod platform;
 mod pool;
 mod quantize;
 mod run;
@@ -57,7 +58,7 @@ pub mod roofs {
     pub use crate::simd::roofs::{Unit, arithmetic, common_bits, copy, read};
 }
 
-pub use accelerator::{Accelerator, Fallback, Link, Opened, Request};
+pub use accelerator::{Accelerator, Link, Opened, Request};
 pub use aligned::AlignedBuf;
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
@@ -72,7 +73,7 @@ pub use kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 pub use kmeans_stream::{KMeansStream, StreamRate};
 pub use mapped::{MapError, MappedRows};
 pub use quantize::{HierarchicalCodes, entry_is_within, residual};
-pub use run::{BackendKind, Run, RunInfo, Threads};
+pub use run::{BackendKind, Fallback, Run, RunInfo, Threads};
 pub use selector::{Calibration, Choice, Class, Key, Line, Rates, Selector, Work};
 pub use simd::variant::{Explanation, Variant};
 pub use types::{

@@ -1,9 +1,12 @@
 //! What ran: every result of the front door carries the backend, level, threads and time that produced it.
 
+mod fallback;
+
 use std::fmt;
 use std::time::Duration;
 
-use crate::accelerator::Fallback;
+pub use fallback::Fallback;
+
 use crate::isa::Isa;
 use crate::selector::Choice;
 

@@ -4,7 +4,7 @@
 //! for all of them, so the scores are the same everywhere: f64 sums in ascending position, first over
 //! the positions of both rows, then over those of one row alone.
 
-use crate::types::{Measure, PairScores, PreparedSparse};
+use crate::types::Measure;
 
 /// Indices and values of one sparse row.
 pub(crate) type Row<'a> = (&'a [u32], &'a [f32]);
@@ -13,6 +13,24 @@ pub(crate) type Row<'a> = (&'a [u32], &'a [f32]);
 pub(crate) trait Matches: Iterator<Item = (u32, u32)> + Clone {}
 
 impl<M: Iterator<Item = (u32, u32)> + Clone> Matches for M {}
+
+/// Where two ascending lists meet.
+#[inline(always)]
+pub(crate) fn intersect(a: &[u32], b: &[u32]) -> impl Matches {
+    let (mut i, mut j) = (0, 0);
+    std::iter::from_fn(move || {
+        while let (Some(x), Some(y)) = (a.get(i), b.get(j)) {
+            let at = (i, j);
+            i += usize::from(x <= y);
+            j += usize::from(y <= x);
+            if x == y {
+                #[expect(clippy::cast_possible_truncation, reason = "a row has at most u32::MAX entries")]
+                return Some((at.0 as u32, at.1 as u32));
+            }
+        }
+        None
+    })
+}
 
 /// The score of rows `a` and `b` that meet at `matches`.
 #[inline(always)]
@@ -47,12 +65,12 @@ fn cosine(a: Row<'_>, b: Row<'_>, matches: impl Matches) -> f64 {
 }
 
 #[inline(always)]
-fn cosine_of(dot: f64, magnitudes: f64) -> f64 {
+pub(super) fn cosine_of(dot: f64, magnitudes: f64) -> f64 {
     if magnitudes == 0.0 { 0.0 } else { (dot / magnitudes).clamp(-1.0, 1.0) }
 }
 
 #[inline(always)]
-fn jaccard(shared: usize, a_len: usize, b_len: usize) -> f64 {
+pub(super) fn jaccard(shared: usize, a_len: usize, b_len: usize) -> f64 {
     let either = a_len + b_len - shared;
     if either == 0 { 1.0 } else { shared as f64 / either as f64 }
 }
@@ -60,8 +78,8 @@ fn jaccard(shared: usize, a_len: usize, b_len: usize) -> f64 {
 /// What two rows share so far: positions, and the sum of their products in ascending position.
 #[derive(Debug, Default)]
 pub(crate) struct Meeting {
-    shared: usize,
-    dot: f64,
+    pub(super) shared: usize,
+    pub(super) dot: f64,
 }
 
 impl Meeting {
@@ -70,18 +88,6 @@ impl Meeting {
     pub(crate) fn add(&mut self, x: f32, y: f32) {
         self.shared += 1;
         self.dot += f64::from(x) * f64::from(y);
-    }
-}
-
-/// The scores of two vectors that share `meeting`: those of [`score`].
-#[inline(always)]
-pub(crate) fn scores(a: &PreparedSparse, b: &PreparedSparse, meeting: Meeting) -> PairScores {
-    let Meeting { shared, dot } = meeting;
-    PairScores {
-        shared,
-        dot,
-        cosine: cosine_of(dot, a.magnitude() * b.magnitude()),
-        jaccard: jaccard(shared, a.vector().nnz(), b.vector().nnz()),
     }
 }
 

@@ -186,7 +186,8 @@ mod tests {
     use std::sync::Barrier;
 
     use super::*;
-    use crate::{BackendKind, Isa, RunInfo};
+    use crate::isa::Isa;
+    use crate::run::{BackendKind, RunInfo};
 
     const LIKE: Like = Like { accelerator: 1, dim: 1, metric: Metric::Dot, wanted: Wanted::Top(1) };
 

@@ -1,8 +1,7 @@
 //! The nine rules: one total function from a pair to its class.
 
 use super::predicates::jaccard_at_least;
-use crate::types::KeyRelation;
-use crate::{ConflictClass, Decimal, Rule, Thresholds};
+use crate::types::{ConflictClass, Decimal, KeyRelation, Rule, Thresholds};
 
 /// The comparisons that the rules ask of a pair of non-zero vectors, each answered exactly.
 pub(crate) trait PairView {
@@ -70,8 +69,8 @@ pub(crate) fn classify(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ThresholdsBuilder;
     use crate::exact::{CodePair, SquaredNorm};
+    use crate::types::ThresholdsBuilder;
     use KeyRelation::{Disjoint, Equal, Overlapping};
     use proptest::prelude::*;
 

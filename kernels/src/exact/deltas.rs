@@ -3,7 +3,7 @@
 use super::classify::PairView;
 use super::{CodePair, SquaredNorm, shared_values};
 use crate::error::KernelError;
-use crate::{Decimal, DeltaVector};
+use crate::types::{Decimal, DeltaVector};
 
 impl DeltaVector {
     /// Whether |cos| with another delta is below `t`, decided exactly. A zero delta has the cosine 0.
@@ -41,7 +41,7 @@ impl DeltaVector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SparseVec;
+    use crate::types::SparseVec;
 
     fn delta(dense: &[f32]) -> DeltaVector {
         DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap()

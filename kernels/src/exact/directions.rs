@@ -3,9 +3,8 @@
 use std::sync::OnceLock;
 
 use super::{CodePair, FloatPair, PairView, SquaredNorm, classify, shared_values};
-use crate::Thresholds;
 use crate::types::{
-    ByteView, ConflictClass, ConflictPair, CosineRows, DeltaBatch, DenseView, KeyRelation, Rule,
+    ByteView, ConflictClass, ConflictPair, CosineRows, DeltaBatch, DenseView, KeyRelation, Rule, Thresholds,
 };
 
 /// Dense rows whose pairs can be judged exactly. Norms are computed when a row is first asked for: behind a

@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use super::classify::PairView;
 use super::predicates::{cosine_at_least, cosine_magnitude_below, norm_ratio_at_least};
 use super::{Dyadic, Sum};
-use crate::Decimal;
+use crate::types::Decimal;
 
 /// Unit roundoff of f64.
 const U: f64 = 1.0 / (1u64 << 53) as f64;

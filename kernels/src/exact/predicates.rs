@@ -6,7 +6,7 @@
 //!
 //! Callers handle zero norms first; here a and b are positive.
 
-use crate::Decimal;
+use crate::types::Decimal;
 
 /// cos ≥ t.
 pub(crate) fn cosine_at_least(dot: i64, a: u64, b: u64, t: Decimal) -> bool {

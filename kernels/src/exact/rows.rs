@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 
 use super::{CodePair, FloatPair, PairView, SquaredNorm, shared_values};
-use crate::types::{KeyRelation, relation};
-use crate::{ConflictList, ConflictPair, DeltaBatch, KeySets, SparseBatch};
+use crate::types::{ConflictList, ConflictPair, DeltaBatch, KeyRelation, KeySets, SparseBatch, relation};
 
 /// A batch of sparse rows whose pairs can be judged.
 pub(crate) trait JudgedRows: Sync {

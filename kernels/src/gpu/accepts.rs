@@ -1,7 +1,8 @@
 //! Which requests the device has a version of: by their shapes alone, before anything is opened.
 
 use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, search};
-use crate::accelerator::{Fallback, Request};
+use crate::accelerator::Request;
+use crate::run::Fallback;
 
 /// Whether there is a version for these inputs, of at least so many pairs.
 pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fallback> {

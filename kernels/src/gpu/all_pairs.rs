@@ -16,10 +16,9 @@ use super::fault::Fault;
 use super::memory::Lease;
 use super::submit::Dispatch;
 use super::tile_rows::{TileRows, WORD_BYTES};
-use crate::accelerator::Fallback;
 use crate::exact::jaccard_at_least;
-use crate::scalar::sparse_pair::intersect;
-use crate::sparse_score::score;
+use crate::run::Fallback;
+use crate::sparse_score::{intersect, score};
 use crate::types::{Decimal, Measure, Pairs, ScoredPair, Similarity, SparseBatch};
 
 /// Up to this dimension bits of all positions are compared sooner than lists of those there are.

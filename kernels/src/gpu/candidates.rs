@@ -12,7 +12,7 @@ use super::fault::Fault;
 use super::memory::Lease;
 use super::regions::{self, Proposal, Region};
 use super::resident_rows::{ResidentRows, Strip};
-use crate::Decimal;
+use crate::types::Decimal;
 
 /// Which pairs are asked for.
 pub(super) struct Question<'a> {

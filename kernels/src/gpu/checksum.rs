@@ -166,8 +166,7 @@ const fn wrapped(digit: i8) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::ByteView;
-    use crate::{DeltaBatch, DeltaVector, MIN_EXPONENT};
+    use crate::types::{ByteView, DeltaBatch, DeltaVector, MIN_EXPONENT};
     use proptest::prelude::*;
 
     /// What a sound kernel sums up, pair by pair.

@@ -132,7 +132,7 @@ impl Layout {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{DeltaVector, MIN_EXPONENT};
+    use crate::types::{DeltaVector, MIN_EXPONENT};
 
     #[test]
     fn both_digits_of_every_code_make_it_again() {

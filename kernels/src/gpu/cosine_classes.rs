@@ -8,8 +8,8 @@ use super::coded_rows::CodedRows;
 use super::conflict_matrix::worth_it;
 use super::device::Gpu;
 use super::fault::Fault;
-use crate::Fallback;
 use crate::exact::Directions;
+use crate::run::Fallback;
 use crate::types::{ClassShape, ConflictList, CosineRows, Thresholds};
 
 /// The rows as codes, if the device is to be asked at all.

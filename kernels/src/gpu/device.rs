@@ -14,11 +14,12 @@ use super::first_use::{self, FirstUse};
 use super::memory::Memory;
 use super::pipelines::Pipelines;
 use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, known_answers, link, search};
-use crate::accelerator::{Accelerator, Fallback, Opened, Request};
+use crate::accelerator::{Accelerator, Opened, Request};
 use crate::conflict_input::ConflictInput;
 use crate::corpus::Corpus;
 use crate::isa::{Isa, Level};
 use crate::kmeans::{CodePoints, KMeansCodes, KMeansCodesOptions};
+use crate::run::Fallback;
 use crate::types::{
     ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
     Thresholds,

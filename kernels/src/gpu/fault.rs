@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::Fallback;
+use crate::run::Fallback;
 
 /// Why a device gave no answer that can be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

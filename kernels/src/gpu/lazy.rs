@@ -6,10 +6,11 @@ use std::sync::OnceLock;
 use super::accepts::accepts;
 use super::adapters::{AdapterKind, adapters};
 use super::device::{Gpu, OpenError, Options};
-use crate::accelerator::{Accelerator, Fallback, Opened, Request};
+use crate::accelerator::{Accelerator, Opened, Request};
 use crate::conflict_input::ConflictInput;
 use crate::corpus::Corpus;
 use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
+use crate::run::Fallback;
 use crate::types::{
     ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
     Thresholds,

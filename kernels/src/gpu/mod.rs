@@ -69,5 +69,3 @@ pub use adapters::{Adapter, AdapterKind, adapters};
 pub use device::{Gpu, OpenError, Options};
 pub use fault::Fault;
 pub use lazy::{ALLOW_SOFTWARE_ENV, LazyGpu};
-pub(crate) use resident_rows::Residence;
-pub(crate) use search::Resident;

@@ -3,7 +3,7 @@
 
 use std::any::Any;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use tensor_shaders::conflict_matrix::{MOST_ROWS, SIDE};
 use wgpu::BufferUsages;
@@ -17,34 +17,6 @@ use super::memory::{Kept, Lease};
 /// Rows of a strip.
 pub(super) const STRIP_ROWS: usize = 1 << 13;
 const _: () = assert!(STRIP_ROWS <= MOST_ROWS && STRIP_ROWS.is_multiple_of(SIDE));
-
-/// What a device keeps of a batch. It is no part of what the batch is: a copy has nothing there, and all are equal.
-///
-/// These are [`ResidentRows`] without their type: whatever holds a batch would have all types of the graphics library to
-/// go through to find out whether threads may share it, and the compiler gives up on so many.
-#[derive(Debug, Default)]
-pub(crate) struct Residence(Mutex<Option<Arc<dyn Any + Send + Sync>>>);
-
-impl Residence {
-    /// Whether a device has kept something, as far as is known without asking it.
-    pub(crate) fn is_taken(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some()
-    }
-}
-
-impl Clone for Residence {
-    fn clone(&self) -> Self {
-        Self::default()
-    }
-}
-
-impl PartialEq for Residence {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
-impl Eq for Residence {}
 
 /// Rows on a device.
 #[derive(Debug)]
@@ -68,7 +40,7 @@ impl ResidentRows {
     /// The rows on this device: those that are there already, or else sent now.
     pub(super) fn of(gpu: &Gpu, rows: CodedRows<'_>) -> Result<Arc<Self>, Fault> {
         let CodedRows::Deltas(batch) = rows else { return Self::upload(gpu, rows).map(Arc::new) };
-        let slot = || batch.residence().0.lock().unwrap_or_else(PoisonError::into_inner);
+        let slot = || batch.residence().lock();
         let is_here = |resident: &Self| resident.kept.as_ref().is_some_and(|kept| gpu.memory().keeps(kept));
         let resident = slot().clone().and_then(|resident| resident.downcast().ok());
         if let Some(resident) = resident.filter(|resident| is_here(resident)) {

@@ -11,15 +11,14 @@ use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
 use self::coded::CodedQueries;
-pub(crate) use self::resident::Resident;
 use self::resident::{Mask, Part, ResidentRows, STRIP_TILES};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
 use super::submit::Dispatch;
-use crate::accelerator::Fallback;
 use crate::corpus::Corpus;
 use crate::isa::Level;
+use crate::run::Fallback;
 use crate::simd;
 use crate::types::{DenseView, Neighbor, SearchOptions, SearchRows, Wanted};
 
@@ -59,7 +58,7 @@ pub(super) fn is_for_gpu(
         }
         _ if wanted == Wanted::Top(0) || rows.dim() == 0 => Err(Fallback::TooFew),
         _ if ((rows.rows() * queries.rows()) as u64) < least_pairs.max(1) => Err(Fallback::TooFew),
-        _ if corpus.coded().is_none() && queries.rows() < FEW_QUERIES => Err(Fallback::TooFew),
+        _ if !corpus.is_packed() && queries.rows() < FEW_QUERIES => Err(Fallback::TooFew),
         _ => Ok(()),
     }
 }
@@ -74,7 +73,7 @@ pub(super) fn search(
 ) -> Result<Vec<Vec<Neighbor>>, Fault> {
     let work_bytes = usize::try_from(gpu.work().saturating_mul(WORK_BYTES)).unwrap_or(usize::MAX);
     // A part of the corpus and all queries that are asked together are one submission's work.
-    let resident = corpus.resident().get(gpu, corpus.rows(), options.metric, work_bytes / MOST_QUERIES)?;
+    let resident = ResidentRows::of(gpu, corpus, options.metric, work_bytes / MOST_QUERIES)?;
     let rows = corpus.rows().rows();
     let findable = options.only.map_or(rows, |mask| (0..rows).filter(|&row| mask.allows(row)).count());
     let masks = options.only.map(|only| resident.parts.iter().map(|part| part.mask(gpu, only)).collect());
@@ -89,7 +88,7 @@ pub(super) fn search(
         let question = Question { gpu, resident: &resident, masks: &masks, options, rows, findable };
         candidates.extend(question.ask(some, is_bytes)?);
     }
-    Ok(simd::search::among(level, corpus, queries, options, candidates))
+    Ok(simd::search::among(level, corpus.view(), queries, options, candidates))
 }
 
 /// Tiles of a strip of a corpus of so many rows.
@@ -299,7 +298,7 @@ mod tests {
             let corpus = Corpus::unpacked(view);
             let ask = || search(&gpu, level, &corpus, queries.into(), &options);
             ask().unwrap();
-            let resident = corpus.resident().get(&gpu, view.into(), options.metric, usize::MAX).unwrap();
+            let resident = ResidentRows::of(&gpu, &corpus, options.metric, usize::MAX).unwrap();
             let buffer = buffer(&resident.parts[0]);
             gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
             assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");

@@ -5,10 +5,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::{Kernels, same_len};
-use crate::accelerator::{Fallback, Request};
+use crate::accelerator::Request;
 use crate::conflict_input::ConflictInput;
 use crate::error::KernelError;
-use crate::run::Run;
+use crate::run::{Fallback, Run};
 use crate::simd::variant::Explanation;
 use crate::types::{
     ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KeySets, Thresholds, Vectors,

@@ -3,6 +3,7 @@
 mod codebooks;
 mod conflicts;
 mod formats;
+mod isa_setting;
 mod pairs;
 mod search;
 
@@ -12,12 +13,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::accelerated::Accelerated;
-use crate::accelerator::{Accelerator, Fallback, Request};
+use crate::accelerator::{Accelerator, Request};
 use crate::backend::{Backend, ScalarBackend, SimdBackend};
 use crate::error::KernelError;
 use crate::isa::Isa;
 use crate::pool::install;
-use crate::run::{BackendKind, Run, RunInfo, Threads};
+use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
 use crate::selector::{Both, Selector};
 use crate::simd::pairs::is_small;
 

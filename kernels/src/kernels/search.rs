@@ -91,7 +91,7 @@ impl Kernels {
             // A thread of the pool must not wait for another caller, who may need the pool.
             Some(accelerated)
                 if accelerated.may_be_asked()
-                    && corpus.coded().is_some()
+                    && corpus.is_packed()
                     && options.only.is_none()
                     && self.pool.current_thread_index().is_none() =>
             {

@@ -2,10 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use super::sparse_pair::intersect;
-use crate::Thresholds;
 use crate::exact::{Comparison, JudgedRows, classify};
-use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair};
+use crate::sparse_score::intersect;
+use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
 
 /// The pairs that are not orthogonal. Cost: pairs × nnz.
 pub(crate) fn conflict_matrix<B: JudgedRows>(

@@ -1,8 +1,7 @@
 //! Classes of all pairs by direction alone: one dot product a pair.
 
-use crate::Thresholds;
 use crate::exact::Directions;
-use crate::types::{ClassMatrix, CosineRows};
+use crate::types::{ClassMatrix, CosineRows, Thresholds};
 
 /// The class of every pair.
 pub(crate) fn cosine_classes(rows: CosineRows<'_>, thresholds: &Thresholds, matrix: &mut ClassMatrix) {

@@ -1,8 +1,7 @@
 //! Scores of two prepared sparse vectors: one merge of two index lists.
 
-use super::sparse_pair::intersect;
-use crate::sparse_score::{Meeting, scores};
-use crate::types::{PairScores, PreparedSparse};
+use crate::sparse_score::{Meeting, intersect};
+use crate::types::{PairScores, PreparedSparse, scores};
 
 /// The scores of a pair.
 pub(crate) fn prepared_pair(a: &PreparedSparse, b: &PreparedSparse) -> PairScores {

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::choice::Choice;
-use super::work::{Class, Work};
+use super::choice::{Choice, Class, MARGIN};
+use super::work::Work;
 use crate::accelerator::{Link, seconds};
 
-/// How many times as fast the other side has to be before work of a size moves there.
-pub(super) const MARGIN: f64 = 1.3;
 /// The share of a new run in what is known of a rate.
 const SHARE: f64 = 0.2;
 /// A single run is not believed to be further off than this many times.
@@ -299,5 +297,26 @@ pub(crate) mod tests {
                 prop_assert_eq!(choice, table.pick(&work(units), Duration::ZERO).unwrap());
             }
         }
+    }
+
+    #[test]
+    fn the_explanation_names_every_part() {
+        let table = sample();
+        let work = |units: f64| {
+            let class = Class::CosineBytes;
+            Work { class, cpu: units, gpu: units, round_trips: 1.0, up: 0.0, down: 0.0 }
+        };
+        let choice =
+            table.pick(&Work { up: 2e6, down: 1e6, ..work(1e9) }, Duration::from_millis(500)).unwrap();
+        assert_eq!(
+            choice.to_string(),
+            "gpu: expected 604.000ms on the GPU (opening 500.000ms, round trips 1.000ms, upload 2.000ms, \
+             computing 100.000ms, download 1.000ms) and 1.000s on the CPU"
+        );
+        let stays = table.pick(&work(1.2e6), Duration::ZERO).unwrap().to_string();
+        assert!(
+            stays.starts_with("cpu: ") && stays.ends_with("until the GPU is 1.3 times as fast"),
+            "{stays}"
+        );
     }
 }

@@ -3,8 +3,55 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::calibration::MARGIN;
-use super::work::Class;
+/// How many times as fast the other side has to be before work of a size moves there.
+pub(crate) const MARGIN: f64 = 1.3;
+
+/// What is measured apart: operations, and kinds of their inputs whose speed differs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
+pub enum Class {
+    /// Conflict classes of deltas.
+    ConflictMatrix,
+    /// Pairs of rows of signed bytes by direction.
+    CosineBytes,
+    /// Pairs of deltas by direction.
+    CosineDeltas,
+    /// Search for few queries.
+    SearchFew,
+    /// Search for many queries at once.
+    SearchMany,
+    /// k-means on codes.
+    KMeans,
+    /// Pairs of sparse rows by Jaccard index.
+    AllPairs,
+}
+
+impl Class {
+    /// Every class.
+    pub const ALL: [Self; 7] = [
+        Self::ConflictMatrix,
+        Self::CosineBytes,
+        Self::CosineDeltas,
+        Self::SearchFew,
+        Self::SearchMany,
+        Self::KMeans,
+        Self::AllPairs,
+    ];
+
+    /// What it is called in reports.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ConflictMatrix => "conflict_matrix",
+            Self::CosineBytes => "cosine_classes of bytes",
+            Self::CosineDeltas => "cosine_classes of deltas",
+            Self::SearchFew => "search, one query",
+            Self::SearchMany => "search, 64 queries",
+            Self::KMeans => "kmeans, k = 64",
+            Self::AllPairs => "all_pairs by Jaccard",
+        }
+    }
+}
 
 /// Who is to do a piece of work, and what is expected of both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,33 +102,5 @@ impl fmt::Display for Choice {
             (false, false) if gpu < cpu => write!(f, "; it stays until the GPU is {MARGIN} times as fast"),
             _ => Ok(()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::selector::calibration::tests::sample;
-    use crate::selector::work::Work;
-
-    #[test]
-    fn the_explanation_names_every_part() {
-        let table = sample();
-        let work = |units: f64| {
-            let class = Class::CosineBytes;
-            Work { class, cpu: units, gpu: units, round_trips: 1.0, up: 0.0, down: 0.0 }
-        };
-        let choice =
-            table.pick(&Work { up: 2e6, down: 1e6, ..work(1e9) }, Duration::from_millis(500)).unwrap();
-        assert_eq!(
-            choice.to_string(),
-            "gpu: expected 604.000ms on the GPU (opening 500.000ms, round trips 1.000ms, upload 2.000ms, \
-             computing 100.000ms, download 1.000ms) and 1.000s on the CPU"
-        );
-        let stays = table.pick(&work(1.2e6), Duration::ZERO).unwrap().to_string();
-        assert!(
-            stays.starts_with("cpu: ") && stays.ends_with("until the GPU is 1.3 times as fast"),
-            "{stays}"
-        );
     }
 }

@@ -4,13 +4,15 @@
 use std::time::{Duration, Instant};
 
 use super::calibration::{Line, Rates};
-use super::work::{Class, Work};
-use crate::accelerator::{Accelerator, Fallback, Link, Request};
+use super::choice::Class;
+use super::work::Work;
+use crate::accelerator::{Accelerator, Link, Request};
 use crate::backend::Backend;
 use crate::conflict_input::ConflictInput;
 use crate::error::KernelError;
 use crate::kmeans::KMeansCodesOptions;
 use crate::pool::install;
+use crate::run::Fallback;
 use crate::types::{
     ByteView, Decimal, DeltaBatch, MIN_EXPONENT, Metric, Pairs, SearchOptions, Similarity, SparseBatch,
     Thresholds, Wanted,

@@ -25,13 +25,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use calibration::{Calibration, Key, Line, Rates};
-pub use choice::Choice;
+pub use choice::{Choice, Class};
 pub(crate) use measure::Both;
-pub use work::{Class, Work};
+pub use work::Work;
 
-use crate::accelerator::{Fallback, Opened};
+use crate::accelerator::Opened;
 use crate::isa::Isa;
 use crate::pool::install;
+use crate::run::Fallback;
 
 /// CPU time for which it is worth looking whether there is a device: about what opening one takes.
 const OPENING: Duration = Duration::from_millis(250);

@@ -1,5 +1,6 @@
 //! How much there is to do: the numbers of a request that its time depends on, taken from its shape alone.
 
+use super::choice::Class;
 use crate::accelerator::Request;
 use crate::conflict_input::{AnyComparison, ConflictInput};
 use crate::types::{CosineRows, Pairs};
@@ -10,53 +11,6 @@ const ROUNDS: usize = 10;
 const MANY_QUERIES: usize = 8;
 /// Pairs of sparse rows that the CPU passes over in the time of one product.
 const PASSED_OVER: f64 = 16.0;
-
-/// What is measured apart: operations, and kinds of their inputs whose speed differs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
-pub enum Class {
-    /// Conflict classes of deltas.
-    ConflictMatrix,
-    /// Pairs of rows of signed bytes by direction.
-    CosineBytes,
-    /// Pairs of deltas by direction.
-    CosineDeltas,
-    /// Search for few queries.
-    SearchFew,
-    /// Search for many queries at once.
-    SearchMany,
-    /// k-means on codes.
-    KMeans,
-    /// Pairs of sparse rows by Jaccard index.
-    AllPairs,
-}
-
-impl Class {
-    /// Every class.
-    pub const ALL: [Self; 7] = [
-        Self::ConflictMatrix,
-        Self::CosineBytes,
-        Self::CosineDeltas,
-        Self::SearchFew,
-        Self::SearchMany,
-        Self::KMeans,
-        Self::AllPairs,
-    ];
-
-    /// What it is called in reports.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::ConflictMatrix => "conflict_matrix",
-            Self::CosineBytes => "cosine_classes of bytes",
-            Self::CosineDeltas => "cosine_classes of deltas",
-            Self::SearchFew => "search, one query",
-            Self::SearchMany => "search, 64 queries",
-            Self::KMeans => "kmeans, k = 64",
-            Self::AllPairs => "all_pairs by Jaccard",
-        }
-    }
-}
 
 /// How much there is to do. Units are products of components; only their ratio to the measured ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]

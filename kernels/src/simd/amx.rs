@@ -1,21 +1,17 @@
-//! AMX: the proof value, the tile registers' configuration, and the product of a 32 × 32 block.
+//! AMX: the configuration of the tile registers, and the product of a 32 × 32 block.
 //!
 //! A tile register holds 16 rows of 64 bytes, and one instruction multiplies two of them: 16 384 products of
 //! bytes. Four registers hold the 32 × 32 sums, two the rows, two the panel. The compiler has no stable
 //! names for these instructions, so they are written as assembly.
 
-#![expect(
-    unsafe_code,
-    reason = "tile instructions exist only as assembly, tile state only through a system call"
-)]
+#![expect(unsafe_code, reason = "tile instructions exist only as assembly")]
 
 use std::arch::asm;
 use std::cell::Cell;
 use std::marker::PhantomData;
-use std::sync::OnceLock;
 
 use super::tile::{Block, Dots, Next, SIDE};
-use super::vnni::Vnni;
+use crate::platform::tokens::Amx;
 
 /// Bytes of one tile row.
 const WIDTH: usize = 64;
@@ -78,24 +74,7 @@ macro_rules! times {
     };
 }
 
-/// Proof that the processor has AMX-INT8 beside [`Vnni`] and that the system lets this process use it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Amx(Vnni);
-
 impl Amx {
-    /// The proof value, or `None`.
-    pub(crate) fn try_new() -> Option<Self> {
-        static AVAILABLE: OnceLock<bool> = OnceLock::new();
-        let vnni = Vnni::try_new()?;
-        AVAILABLE.get_or_init(|| processor_has_it() && system_allows_it()).then_some(Self(vnni))
-    }
-
-    /// The level below.
-    #[inline(always)]
-    pub(super) fn vnni(self) -> Vnni {
-        self.0
-    }
-
     /// Sets the shapes of this thread's tile registers until the last guard of the thread is dropped.
     pub(super) fn configure(self) -> Configured {
         let held = HELD.get();
@@ -149,25 +128,4 @@ impl Drop for Configured {
         // SAFETY: the value only exists where AMX does. Released tiles make context switches cheap again.
         unsafe { asm!("tilerelease", options(nostack, nomem)) };
     }
-}
-
-/// CPUID leaf 7: AMX-TILE and AMX-INT8.
-fn processor_has_it() -> bool {
-    let features = std::arch::x86_64::__cpuid_count(7, 0).edx;
-    features & (1 << 24) != 0 && features & (1 << 25) != 0
-}
-
-/// Asks Linux for the tile registers' state, which a process gets only on request.
-#[cfg(target_os = "linux")]
-fn system_allows_it() -> bool {
-    const ARCH_REQ_XCOMP_PERM: libc::c_long = 0x1023;
-    const XFEATURE_XTILEDATA: libc::c_long = 18;
-    // SAFETY: this call takes two integers and touches no memory of ours.
-    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_REQ_XCOMP_PERM, XFEATURE_XTILEDATA) == 0 }
-}
-
-/// Elsewhere the state is not asked for, so tiles are not used.
-#[cfg(not(target_os = "linux"))]
-fn system_allows_it() -> bool {
-    false
 }

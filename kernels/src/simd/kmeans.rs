@@ -149,7 +149,7 @@ impl WithSimd for Mean<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Isa;
+    use crate::isa::Isa;
     use crate::kmeans::{BLOCK, nearest};
     use crate::types::Metric;
     use proptest::prelude::*;

@@ -154,7 +154,7 @@ mod x86 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Isa;
+    use crate::isa::Isa;
 
     struct Transpose<'a>(Level, Part<'a>);
 

@@ -6,8 +6,8 @@ use rayon::prelude::*;
 
 use super::intersect::windows_of_longer;
 use crate::isa::Level;
-use crate::sparse_score::{Meeting, scores};
-use crate::types::{GROUP, PairScores, PreparedSparse};
+use crate::sparse_score::Meeting;
+use crate::types::{GROUP, PairScores, PreparedSparse, scores};
 
 /// Pairs of one task. Fixed, so the work is cut the same for every number of threads.
 const PAIRS_PER_TASK: usize = 1_024;

@@ -55,8 +55,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::Isa;
     use crate::exact::Judge;
+    use crate::isa::Isa;
     use crate::types::{DenseView, Wanted};
 
     struct Scores<'a>(Level, Metric, &'a Pairs<'a>);

@@ -21,7 +21,6 @@ use rayon::prelude::*;
 use self::coded::CodedPanels;
 use self::scan::{Piece, Scan};
 use self::shortlist::Shortlist;
-use crate::corpus::Corpus;
 #[cfg(feature = "gpu")]
 use crate::exact::Sum;
 use crate::isa::{Isa, Level};
@@ -40,22 +39,23 @@ const FIRST_ROWS: usize = 1_024;
 /// Bytes of a corpus that are packed at a time where it is not to be kept.
 const PIECE_BYTES: usize = 64 << 20;
 
-/// The corpus made ready for many searches.
-pub(crate) fn corpus(level: Level, rows: SearchRows<'_>) -> Corpus<'_> {
-    let packed = (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, 0..rows.rows()));
-    Corpus::packed(rows, packed)
+/// A borrowed corpus: its rows, and their int8 panels if it is packed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CorpusView<'a> {
+    pub(crate) rows: SearchRows<'a>,
+    pub(crate) coded: Option<&'a CodedPanels>,
 }
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
 /// Cost: queries × rows × dim, at the speed of multiply-adds or of reading the corpus.
 pub(crate) fn search(
     level: Level,
-    corpus: &Corpus<'_>,
+    corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
     // Rows that there are none of may have any dimension.
-    if options.wanted == Wanted::Top(0) || queries.rows() == 0 || corpus.rows().rows() == 0 {
+    if options.wanted == Wanted::Top(0) || queries.rows() == 0 || corpus.rows.rows() == 0 {
         return vec![Vec::new(); queries.rows()];
     }
     let piece = (PIECE_BYTES / queries.dim().max(1)).next_multiple_of(SIDE);
@@ -65,7 +65,7 @@ pub(crate) fn search(
         } else if bytes_pay(level, corpus, queries.rows()) {
             by_bytes(level, corpus, queries, asked, options, piece)
         } else {
-            in_f32(corpus.rows(), |rows| float::search(level, rows, asked.iter().collect(), *options))
+            in_f32(corpus.rows, |rows| float::search(level, rows, asked.iter().collect(), *options))
         }
     })
 }
@@ -74,7 +74,7 @@ pub(crate) fn search(
 /// ones are the nearest; no scan could leave any row out. The other queries are searched for without it.
 fn beside_zeros(
     level: Level,
-    corpus: &Corpus<'_>,
+    corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
     asked: DenseView<'_>,
     options: &SearchOptions<'_>,
@@ -84,7 +84,7 @@ fn beside_zeros(
     if options.metric == Metric::L2 || !(0..asked.rows()).any(|query| is_zero(&query)) {
         return None;
     }
-    let rows = corpus.rows();
+    let rows = corpus.rows;
     let first = (0..rows.rows()).zip(0..).filter(|(row, _)| options.allows(*row)).map(|(_, row)| row);
     let first = Shortlist::of(options.wanted, first.take(k).collect());
     let zero = vec![0.0; asked.dim()];
@@ -98,7 +98,7 @@ fn beside_zeros(
 /// Searches for some of the queries alone, and puts their answers in their places.
 fn search_some(
     level: Level,
-    corpus: &Corpus<'_>,
+    corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
     some: Vec<usize>,
     options: &SearchOptions<'_>,
@@ -123,26 +123,26 @@ fn in_f32<T>(rows: SearchRows<'_>, action: impl FnOnce(DenseView<'_>) -> T) -> T
 /// queries in f32.
 fn by_bytes(
     level: Level,
-    corpus: &Corpus<'_>,
+    corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
     asked: DenseView<'_>,
     options: &SearchOptions<'_>,
     piece: usize,
 ) -> Vec<Vec<Neighbor>> {
-    let rows = corpus.rows();
+    let rows = corpus.rows;
     let scan = Scan::new(level, queries, asked, options);
     let ask = |query: usize| (asked.row(query), scan.norm(query));
     let raise_floors = matches!(options.wanted, Wanted::Top(_))
         && !matches!((rows, queries), (SearchRows::Bytes(_), SearchRows::Bytes(_)));
     let mut known = scan.start();
-    for range in pieces(rows.rows(), if corpus.coded().is_some() { usize::MAX } else { piece }) {
+    for range in pieces(rows.rows(), if corpus.coded.is_some() { usize::MAX } else { piece }) {
         if raise_floors && range.start == FIRST_ROWS {
             // What the first rows say in f32 is a floor that spares most of the later ones.
             let tighten = |query: usize, known| refine::tighten(level, rows, ask(query), known, options);
             let tightened = known.into_par_iter().enumerate();
             known = tightened.map(|(query, known)| known.map(|known| tighten(query, known))).collect();
         }
-        if let Some(packed) = corpus.coded() {
+        if let Some(packed) = corpus.coded {
             let panels = range.start / SIDE..range.end.div_ceil(SIDE);
             known = Piece::new(&scan, packed, 0).scan(panels, known);
         } else {
@@ -184,7 +184,7 @@ fn decide(
 #[cfg(feature = "gpu")]
 pub(crate) fn among(
     level: Level,
-    corpus: &Corpus<'_>,
+    corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
     candidates: Vec<Option<Vec<u32>>>,
@@ -194,7 +194,7 @@ pub(crate) fn among(
         let open: Vec<usize> = (0..candidates.len()).filter(|&query| candidates[query].is_none()).collect();
         let shortlist = |rows: Option<Vec<u32>>| Shortlist::of(options.wanted, rows.unwrap_or_default());
         let known = candidates.into_iter().map(|rows| Some(shortlist(rows))).collect();
-        let mut answers = decide(level, corpus.rows(), asked, norm, known, options);
+        let mut answers = decide(level, corpus.rows, asked, norm, known, options);
         search_some(level, corpus, queries, open, options, &mut answers);
         answers
     })
@@ -212,11 +212,11 @@ fn pieces(rows: usize, most: usize) -> impl Iterator<Item = Range<usize>> {
 }
 
 /// Whether a scan of bytes is expected to be faster than one of the rows as they lie.
-fn bytes_pay(level: Level, corpus: &Corpus<'_>, queries: usize) -> bool {
-    let rows = corpus.rows();
+fn bytes_pay(level: Level, corpus: CorpusView<'_>, queries: usize) -> bool {
+    let rows = corpus.rows;
     // Even widened to 16 bits they are multiplied faster than f32; NEON has only a plain loop for them.
     let multiplies_bytes = level.isa() != Isa::Neon;
-    match (corpus.coded(), rows) {
+    match (corpus.coded, rows) {
         _ if rows.dim() >= DIM_LIMIT => false,
         (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,
         (None, SearchRows::F32(_)) => multiplies_bytes && queries >= MANY_QUERIES && rows.rows() >= MANY_ROWS,

@@ -1,4 +1,4 @@
-//! The proof value of AVX-512 with VNNI and its friends, and the tile product that uses it.
+//! The int8 tile product on AVX-512 VNNI.
 
 #![expect(
     unsafe_code,
@@ -9,20 +9,7 @@ use std::arch::x86_64::{__m512i, _mm512_dpbusd_epi32, _mm512_set1_epi32};
 
 use super::stream::prefetch;
 use super::tile::{AHEAD, Block, Dots, SIDE};
-
-pulp::simd_type! {
-    /// Proof of the AVX-512 sets that came with Ice Lake and Zen 4.
-    pub(crate) struct Vnni {
-        pub(crate) avx512f: "avx512f",
-        pub(crate) avx512bw: "avx512bw",
-        pub(crate) avx512vl: "avx512vl",
-        pub(crate) avx512vnni: "avx512vnni",
-        pub(crate) avx512vbmi: "avx512vbmi",
-        pub(crate) avx512vbmi2: "avx512vbmi2",
-        pub(crate) avx512bitalg: "avx512bitalg",
-        pub(crate) avx512vpopcntdq: "avx512vpopcntdq",
-    }
-}
+use crate::platform::tokens::Vnni;
 
 impl Vnni {
     /// The products of a block with one panel.

@@ -88,7 +88,7 @@ impl<'a> TryFrom<&'a Int8Rows> for ByteView<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Int8Mode, Int8Scale};
+    use crate::types::{Int8Mode, Int8Scale};
 
     #[test]
     fn refuses_wrong_shapes_and_codes_with_an_offset() {

@@ -14,7 +14,7 @@ pub struct DeltaBatch {
     codes: Vec<i16>,
     exponents: Vec<i8>,
     #[cfg(feature = "gpu")]
-    residence: crate::gpu::Residence,
+    residence: super::Residence,
 }
 
 impl DeltaBatch {
@@ -50,13 +50,13 @@ impl DeltaBatch {
             codes,
             exponents,
             #[cfg(feature = "gpu")]
-            residence: crate::gpu::Residence::default(),
+            residence: super::Residence::default(),
         }
     }
 
     /// What a device keeps of the batch, from the first comparison there on.
     #[cfg(feature = "gpu")]
-    pub(crate) const fn residence(&self) -> &crate::gpu::Residence {
+    pub(crate) const fn residence(&self) -> &super::Residence {
         &self.residence
     }
 

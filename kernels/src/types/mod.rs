@@ -14,6 +14,8 @@ mod delta_sum;
 mod delta_vector;
 mod dense_rows;
 mod dense_view;
+#[cfg(feature = "gpu")]
+mod device_cache;
 mod half_view;
 mod int8_rows;
 mod key_sets;
@@ -45,6 +47,8 @@ pub(crate) use delta_vector::{exact_power_of_two, smallest_exponent};
 pub use dense_rows::DenseRows;
 pub use dense_view::DenseView;
 pub(crate) use dense_view::check_dense;
+#[cfg(feature = "gpu")]
+pub(crate) use device_cache::Residence;
 pub use half_view::{HalfKind, HalfRows, HalfView};
 pub use int8_rows::{Int8Mode, Int8Rows, Int8Scale};
 pub(crate) use int8_rows::{Mapping, scale_of};
@@ -53,7 +57,7 @@ pub(crate) use key_sets::{KeyRelation, relation};
 pub use measure::Measure;
 pub use neighbor::{Metric, Neighbor, Wanted};
 pub use pairs::{Pairs, ScoredPair, Similarity};
-pub(crate) use prepared_sparse::GROUP;
+pub(crate) use prepared_sparse::{GROUP, scores};
 pub use prepared_sparse::{PairScores, PreparedSparse};
 pub use row_mask::RowMask;
 pub use search_options::SearchOptions;

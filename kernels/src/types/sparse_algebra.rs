@@ -6,8 +6,7 @@
 
 use super::{Measure, SparseVec, check_finite};
 use crate::error::KernelError;
-use crate::scalar::sparse_pair::intersect;
-use crate::sparse_score::{magnitude, score, sum};
+use crate::sparse_score::{intersect, magnitude, score, sum};
 
 impl SparseVec {
     /// a + b.

@@ -1,7 +1,8 @@
 //! A corpus in the memory of a device: coded when a search first asks for it, and kept as long as the corpus is.
 
+use std::any::Any;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use tensor_shaders::tile::{Row, SIDE};
 use wgpu::BufferUsages;
@@ -11,17 +12,11 @@ use super::super::fault::Fault;
 use super::super::memory::{Kept, Lease, buffer_size};
 use super::super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
 use super::coded::{Coding, Worst};
+use crate::corpus::Corpus;
 use crate::types::{Metric, RowMask, SearchRows};
 
 /// Tiles of a long strip: parts of a corpus are filled up to whole ones.
 pub(super) const STRIP_TILES: usize = 4;
-
-/// What devices keep of a corpus.
-#[derive(Debug)]
-pub(crate) struct Resident {
-    plain: Mutex<Option<Arc<ResidentRows>>>,
-    normalised: Mutex<Option<Arc<ResidentRows>>>,
-}
 
 /// The rows of a corpus, coded one way.
 #[derive(Debug)]
@@ -83,41 +78,36 @@ impl Part {
     }
 }
 
-impl Resident {
-    /// Nothing yet.
-    pub(crate) const fn new() -> Self {
-        Self { plain: Mutex::new(None), normalised: Mutex::new(None) }
-    }
-
-    /// The rows as the metric needs them, on this device.
-    pub(super) fn get(
-        &self,
+impl ResidentRows {
+    /// The rows of the corpus as the metric needs them, on this device.
+    pub(super) fn of(
         gpu: &Gpu,
-        rows: SearchRows<'_>,
+        corpus: &Corpus<'_>,
         metric: Metric,
         most_part_bytes: usize,
-    ) -> Result<Arc<ResidentRows>, Fault> {
+    ) -> Result<Arc<Self>, Fault> {
         let is_normalised = Coding::is_normalised(metric);
-        let slot = if is_normalised { &self.normalised } else { &self.plain };
-        let slot = || slot.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_here =
-            |resident: &&Arc<ResidentRows>| resident.parts.iter().all(|part| gpu.memory().lent(&part.codes));
-        if let Some(resident) = slot().as_ref().filter(is_here) {
-            return Ok(Arc::clone(resident));
+        let residence = corpus.residence(is_normalised);
+        let on_this_device = |cached: Option<&Arc<dyn Any + Send + Sync>>| {
+            let resident = Arc::clone(cached?).downcast::<Self>().ok()?;
+            let is_here = resident.parts.iter().all(|part| gpu.memory().lent(&part.codes));
+            is_here.then_some(resident)
+        };
+        if let Some(resident) = on_this_device(residence.lock().as_ref()) {
+            return Ok(resident);
         }
         // Not under the lock: while rows are coded, this thread of the pool may run another search up to here.
         let most = most_part_bytes.min(gpu.part_bytes());
-        let uploaded = Arc::new(ResidentRows::upload(gpu, rows, is_normalised, most)?);
-        let mut slot = slot();
-        match slot.as_ref().filter(is_here) {
-            // Another was sooner.
-            Some(resident) => Ok(Arc::clone(resident)),
-            None => Ok(Arc::clone(slot.insert(uploaded))),
+        let uploaded = Arc::new(Self::upload(gpu, corpus.rows(), is_normalised, most)?);
+        let mut slot = residence.lock();
+        if let Some(resident) = on_this_device(slot.as_ref()) {
+            // Another search uploaded them first.
+            return Ok(resident);
         }
+        *slot = Some(Arc::clone(&uploaded) as Arc<dyn Any + Send + Sync>);
+        Ok(uploaded)
     }
-}
 
-impl ResidentRows {
     fn upload(gpu: &Gpu, rows: SearchRows<'_>, is_normalised: bool, most: usize) -> Result<Self, Fault> {
         let strip = STRIP_TILES * SIDE;
         let words = TileRows::words_of_bytes(rows.dim());

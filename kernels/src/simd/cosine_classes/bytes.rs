@@ -7,10 +7,9 @@ use std::ops::Range;
 
 use super::digits::{Digits, Precision, Products};
 use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip, Tile};
-use crate::Thresholds;
 use crate::isa::{Isa, Level};
 use crate::simd::tile::SIDE;
-use crate::types::CosineRows;
+use crate::types::{CosineRows, Thresholds};
 
 /// Each so many panels one byte a component is tried again where two were needed last.
 const ONE_BYTE_AGAIN: usize = 8;

@@ -5,11 +5,10 @@ use std::ops::Range;
 
 use pulp::{Simd, WithSimd};
 
-use crate::Thresholds;
 use crate::exact::Directions;
 use crate::isa::Level;
 use crate::simd::tile::{self, SIDE};
-use crate::types::{ClassShape, CosineRows, Rule};
+use crate::types::{ClassShape, CosineRows, Rule, Thresholds};
 
 /// Bytes of the panels that stay in the second-level cache while the blocks of a strip pass.
 const PANELS_BYTES: usize = 512 << 10;

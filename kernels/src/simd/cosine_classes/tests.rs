@@ -4,8 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::isa::Isa;
-use crate::types::DenseView;
-use crate::{ThresholdsBuilder, scalar};
+use crate::scalar;
+use crate::types::{DenseView, ThresholdsBuilder};
 
 fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
     let rows = CosineRows::F32(DenseView::new(values, values.len() / dim, dim).unwrap());

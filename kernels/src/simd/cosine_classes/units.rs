@@ -19,12 +19,11 @@ use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip};
-use crate::Thresholds;
 use crate::aligned::AlignedBuf;
 use crate::isa::Level;
 use crate::simd::madd::{Madd, load, store};
 use crate::simd::tile::{Aligned, Dots, SIDE};
-use crate::types::CosineRows;
+use crate::types::{CosineRows, Thresholds};
 
 /// S.
 const ONE: f64 = 32_500.0;

@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::Isa;
 use crate::exact::Dyadic;
+use crate::isa::Isa;
 
 fn levels() -> impl Iterator<Item = Level> {
     Isa::available().into_iter().filter_map(Level::open)

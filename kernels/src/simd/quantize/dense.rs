@@ -4,14 +4,13 @@
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use crate::corpus::Corpus;
 use crate::exact::Judge;
 use crate::isa::Level;
 use crate::kmeans::nearest;
 use crate::simd::lanes::ROWS;
 use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found, Frame, unit_exponent};
 use crate::simd::scores::scores;
-use crate::simd::search::search;
+use crate::simd::search::{CorpusView, search};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 use crate::types::{Codebook, DenseView, Metric, Neighbor, SearchOptions, Wanted};
 
@@ -125,7 +124,7 @@ impl WithSimd for Score<'_> {
 fn searched(level: Level, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
     let nearest = search(
         level,
-        &Corpus::unpacked(book.view()),
+        CorpusView { rows: book.view().into(), coded: None },
         rows.into(),
         &SearchOptions::new(book.metric(), Wanted::Top(1)),
     );

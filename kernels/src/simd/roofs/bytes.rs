@@ -7,8 +7,7 @@ use std::arch::x86_64::__m512i;
 
 use super::SUMS;
 use crate::isa::Level;
-use crate::simd::amx::Amx;
-use crate::simd::vnni::Vnni;
+use crate::platform::tokens::{Amx, Vnni};
 
 /// Keeps the dot-product unit busy; `None` below `Avx512Vnni`.
 pub(super) fn dots(level: Level, rounds: u64) -> Option<u64> {

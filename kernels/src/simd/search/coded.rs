@@ -72,7 +72,7 @@ impl CodedPanels {
     }
 
     /// Packs the rows of `range`; they become rows 0, 1, …
-    pub(super) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
+    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
         let first = range.start;
         let (panels, coded) = BytePanels::pack_panels(range.len(), rows.dim(), |panel, codes, depth| {
             let mut coded = [Coded::default(); SIDE];

@@ -54,12 +54,15 @@ fn agreed_in(
 ) -> Vec<Vec<Neighbor>> {
     let expected = scalar::search::search(corpus, queries, options);
     for level in levels() {
-        let (lying, packed) = (Corpus::unpacked(corpus), super::corpus(level, corpus));
-        let mut got = vec![search(level, &lying, queries, options), search(level, &packed, queries, options)];
+        let (lying, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus));
+        let mut got = vec![
+            search(level, lying.view(), queries, options),
+            search(level, packed.view(), queries, options),
+        ];
         if options.wanted != Wanted::Top(0) && queries.rows() > 0 {
             super::in_f32(queries, |asked| {
-                got.push(by_bytes(level, &packed, queries, asked, options, SIDE));
-                got.push(by_bytes(level, &lying, queries, asked, options, 2 * SIDE));
+                got.push(by_bytes(level, packed.view(), queries, asked, options, SIDE));
+                got.push(by_bytes(level, lying.view(), queries, asked, options, 2 * SIDE));
             });
         }
         for (way, got) in got.iter().enumerate() {
@@ -353,7 +356,7 @@ fn rows_beyond_the_range_of_the_filter_are_left_to_the_judge() {
 fn queries_of_zeros_are_answered_beside_others() {
     let corpus = ((0..5_000).map(|n| ((n * 37) % 101) as f32 - 50.0).collect::<Vec<_>>(), 1_000);
     let queries = ([[0.0; 5], [1.0, 2.0, 0.0, -1.0, 3.0], [-0.0; 5]].concat(), 3);
-    let mask = crate::RowMask::from_fn(1_000, |row| row % 3 == 1);
+    let mask = crate::types::RowMask::from_fn(1_000, |row| row % 3 == 1);
     for metric in METRICS {
         for wanted in [Wanted::Top(3), Wanted::Top(2_000), Wanted::Within("0".parse().unwrap())] {
             let options = SearchOptions::new(metric, wanted);

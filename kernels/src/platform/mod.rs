@@ -1,0 +1,4 @@
+//! What the machine provides: instruction-set levels and their tokens, aligned memory, the thread pool.
+
+#[cfg(target_arch = "x86_64")]
+pub(crate) mod tokens;

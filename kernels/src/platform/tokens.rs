@@ -1,0 +1,58 @@
+//! Tokens that prove that this machine has AVX-512 VNNI or AMX, and their detection.
+
+use std::sync::OnceLock;
+
+pulp::simd_type! {
+    /// Proof of the AVX-512 sets that came with Ice Lake and Zen 4.
+    pub(crate) struct Vnni {
+        pub(crate) avx512f: "avx512f",
+        pub(crate) avx512bw: "avx512bw",
+        pub(crate) avx512vl: "avx512vl",
+        pub(crate) avx512vnni: "avx512vnni",
+        pub(crate) avx512vbmi: "avx512vbmi",
+        pub(crate) avx512vbmi2: "avx512vbmi2",
+        pub(crate) avx512bitalg: "avx512bitalg",
+        pub(crate) avx512vpopcntdq: "avx512vpopcntdq",
+    }
+}
+
+/// Proof that the processor has AMX-INT8 beside [`Vnni`] and that the system lets this process use it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Amx(Vnni);
+
+impl Amx {
+    /// The proof value, or `None`.
+    pub(crate) fn try_new() -> Option<Self> {
+        static AVAILABLE: OnceLock<bool> = OnceLock::new();
+        let vnni = Vnni::try_new()?;
+        AVAILABLE.get_or_init(|| processor_has_it() && system_allows_it()).then_some(Self(vnni))
+    }
+
+    /// The level below.
+    #[inline(always)]
+    pub(crate) fn vnni(self) -> Vnni {
+        self.0
+    }
+}
+
+/// CPUID leaf 7: AMX-TILE and AMX-INT8.
+fn processor_has_it() -> bool {
+    let features = std::arch::x86_64::__cpuid_count(7, 0).edx;
+    features & (1 << 24) != 0 && features & (1 << 25) != 0
+}
+
+/// Asks Linux for the tile registers' state, which a process gets only on request.
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "tile state is granted only through a system call")]
+fn system_allows_it() -> bool {
+    const ARCH_REQ_XCOMP_PERM: libc::c_long = 0x1023;
+    const XFEATURE_XTILEDATA: libc::c_long = 18;
+    // SAFETY: this call takes two integers and touches no memory of ours.
+    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_REQ_XCOMP_PERM, XFEATURE_XTILEDATA) == 0 }
+}
+
+/// Elsewhere the state is not asked for, so tiles are not used.
+#[cfg(not(target_os = "linux"))]
+fn system_allows_it() -> bool {
+    false
+}
