@@ -3,18 +3,17 @@
 use std::fmt::Debug;
 use std::ops::ControlFlow;
 
-use crate::conflict_input::{AnyComparison, ConflictInput};
 use crate::corpus::Corpus;
-use crate::error::KernelError;
-use crate::isa::{Isa, Level};
+use crate::exact::{AnyComparison, ConflictInput};
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
+use crate::platform::isa::{Isa, Level};
 use crate::run::BackendKind;
 use crate::simd::variant::Explanation;
 use crate::types::{
     ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook, CosineRows,
-    Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, Measure, Metric, Neighbor,
-    PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, Similarity, SparseBatch,
-    Thresholds,
+    Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure, Metric,
+    Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, Similarity,
+    SparseBatch, Thresholds,
 };
 use crate::{scalar, simd};
 

@@ -22,35 +22,22 @@
 
 #![deny(unsafe_code)]
 
-mod accelerated;
 mod accelerator;
-mod aligned;
+mod api;
 mod backend;
 mod catalog;
-mod conflict_input;
 mod corpus;
-mod error;
 mod exact;
 #[cfg(feature = "gpu")]
 pub mod gpu;
-mod independent_set;
-mod isa;
-mod kernels;
 mod kmeans;
-mod kmeans_stream;
-mod mapped;
 mod platform;
-mod pool;
-mod quantize;
 mod run;
 mod scalar;
-mod selector;
+mod shared;
 mod simd;
-mod sparse_score;
-mod together;
 mod types;
 pub mod wire;
-mod zero_rows;
 
 /// What the benchmark runner measures the machine with.
 #[doc(hidden)]
@@ -58,29 +45,27 @@ pub mod roofs {
     pub use crate::simd::roofs::{Unit, arithmetic, common_bits, copy, read};
 }
 
+pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
 pub use accelerator::{Accelerator, Link, Opened, Request};
-pub use aligned::AlignedBuf;
+pub use api::Kernels;
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
-pub use conflict_input::ConflictInput;
 pub use corpus::Corpus;
-pub use error::KernelError;
+pub use exact::ConflictInput;
 pub use half::{bf16, f16};
-pub use independent_set::independent_set;
-pub use isa::{ISA_ENV, Isa};
-pub use kernels::Kernels;
 pub use kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
-pub use kmeans_stream::{KMeansStream, StreamRate};
-pub use mapped::{MapError, MappedRows};
-pub use quantize::{HierarchicalCodes, entry_is_within, residual};
-pub use run::{BackendKind, Fallback, Run, RunInfo, Threads};
-pub use selector::{Calibration, Choice, Class, Key, Line, Rates, Selector, Work};
+pub use platform::aligned::AlignedBuf;
+pub use platform::isa::{ISA_ENV, Isa};
+pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
+pub use shared::independent_set::independent_set;
+pub use shared::kmeans_stream::{KMeansStream, StreamRate};
+pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
 pub use simd::variant::{Explanation, Variant};
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,
-    HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KeySets, MAX_EXPONENT, MAX_NNZ,
-    MIN_EXPONENT, Measure, Metric, Neighbor, PairScores, Pairs, PreparedSparse, RowMask, Rule, ScoredPair,
-    SearchOptions, SearchRows, Similarity, SparseBatch, SparseVec, Thresholds, ThresholdsBuilder, Vectors,
-    Wanted,
+    HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KernelError, KeySets, MAX_EXPONENT, MAX_NNZ,
+    MIN_EXPONENT, MapError, MappedRows, Measure, Metric, Neighbor, PairScores, Pairs, PreparedSparse,
+    RowMask, Rule, ScoredPair, SearchOptions, SearchRows, Similarity, SparseBatch, SparseVec, Thresholds,
+    ThresholdsBuilder, Vectors, Wanted,
 };

@@ -2,8 +2,7 @@
 
 use super::classify::PairView;
 use super::{CodePair, SquaredNorm, shared_values};
-use crate::error::KernelError;
-use crate::types::{Decimal, DeltaVector};
+use crate::types::{Decimal, DeltaVector, KernelError};
 
 impl DeltaVector {
     /// Whether |cos| with another delta is below `t`, decided exactly. A zero delta has the cosine 0.

@@ -4,6 +4,7 @@
 //! the bound is decided here, so the answer never depends on the hardware or the order of a sum.
 
 mod classify;
+mod conflict_input;
 mod deltas;
 mod directions;
 mod dyadic;
@@ -13,8 +14,11 @@ mod predicates;
 mod rank;
 mod rows;
 mod sum;
+mod zero_rows;
 
 pub(crate) use classify::{PairView, classify};
+pub(crate) use conflict_input::AnyComparison;
+pub use conflict_input::ConflictInput;
 pub(crate) use directions::Directions;
 pub(crate) use dyadic::Dyadic;
 pub(crate) use entry::DeltaRow;
@@ -23,3 +27,4 @@ pub(crate) use predicates::jaccard_at_least;
 pub(crate) use rank::{Candidate, Judge};
 pub(crate) use rows::{Comparison, JudgedRows};
 pub(crate) use sum::Sum;
+pub(crate) use zero_rows::{pairs_of_zero_rows, with_zero_rows};

@@ -18,7 +18,7 @@ use super::submit::Dispatch;
 use super::tile_rows::{TileRows, WORD_BYTES};
 use crate::exact::jaccard_at_least;
 use crate::run::Fallback;
-use crate::sparse_score::{intersect, score};
+use crate::types::sparse_score::{intersect, score};
 use crate::types::{Decimal, Measure, Pairs, ScoredPair, Similarity, SparseBatch};
 
 /// Up to this dimension bits of all positions are compared sooner than lists of those there are.

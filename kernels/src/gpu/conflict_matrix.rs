@@ -14,12 +14,10 @@ use super::candidates::{Question, candidates};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
-use crate::conflict_input::{AnyComparison, ConflictInput};
-use crate::exact::{Comparison, JudgedRows};
+use crate::exact::{AnyComparison, Comparison, ConflictInput, JudgedRows, with_zero_rows};
 use crate::run::Fallback;
 use crate::scalar::conflict_matrix::PairJudge;
 use crate::types::{ConflictList, DeltaBatch, Thresholds};
-use crate::zero_rows::with_zero_rows;
 
 /// The comparisons, if the device is to be asked at all.
 ///

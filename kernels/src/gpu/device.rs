@@ -15,10 +15,10 @@ use super::memory::Memory;
 use super::pipelines::Pipelines;
 use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, known_answers, link, search};
 use crate::accelerator::{Accelerator, Opened, Request};
-use crate::conflict_input::ConflictInput;
 use crate::corpus::Corpus;
-use crate::isa::{Isa, Level};
+use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeansCodes, KMeansCodesOptions};
+use crate::platform::isa::{Isa, Level};
 use crate::run::Fallback;
 use crate::types::{
     ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,

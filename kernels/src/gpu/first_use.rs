@@ -8,12 +8,11 @@ use super::device::Gpu;
 use super::fault::Fault;
 use super::{all_pairs, kmeans, search};
 use crate::corpus::Corpus;
-use crate::error::KernelError;
-use crate::isa::Level;
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
+use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    ByteView, Decimal, Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,
+    ByteView, Decimal, KernelError, Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,
 };
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.

@@ -21,10 +21,10 @@ use super::fault::Fault;
 use super::memory::{Lease, buffer_size};
 use super::submit::Dispatch;
 use super::tile_rows::{Secret, TileRows, WORD_BYTES, WeightedSums};
-use crate::isa::Level;
 use crate::kmeans::{
     Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, nearest_code, train_codes,
 };
+use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::simd::kmeans_codes::Rows as CpuRows;
 

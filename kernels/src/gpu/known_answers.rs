@@ -8,9 +8,8 @@ use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
 use super::{conflict_matrix, cosine_classes};
-use crate::error::KernelError;
 use crate::exact::Comparison;
-use crate::types::{ByteView, DeltaBatch, DeltaVector, MIN_EXPONENT, Thresholds};
+use crate::types::{ByteView, DeltaBatch, DeltaVector, KernelError, MIN_EXPONENT, Thresholds};
 
 /// Rows and dimensions. 1,100 · 127² and 1,100 · 128² are above 2²⁴.
 const SHAPES: [(usize, u32); 5] = [(2, 1), (31, 17), (33, 16), (65, 130), (34, 1_100)];

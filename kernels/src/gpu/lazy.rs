@@ -7,8 +7,8 @@ use super::accepts::accepts;
 use super::adapters::{AdapterKind, adapters};
 use super::device::{Gpu, OpenError, Options};
 use crate::accelerator::{Accelerator, Opened, Request};
-use crate::conflict_input::ConflictInput;
 use crate::corpus::Corpus;
+use crate::exact::ConflictInput;
 use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
 use crate::run::Fallback;
 use crate::types::{

@@ -17,7 +17,7 @@ use super::fault::Fault;
 use super::memory::Lease;
 use super::submit::Dispatch;
 use crate::corpus::Corpus;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::run::Fallback;
 use crate::simd;
 use crate::types::{DenseView, Neighbor, SearchOptions, SearchRows, Wanted};
@@ -265,7 +265,7 @@ mod tests {
 
     use super::*;
     use crate::gpu::Options;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
     use crate::types::Metric;
 
     #[test]

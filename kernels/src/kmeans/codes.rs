@@ -2,8 +2,7 @@
 //! same codebook.
 
 use super::{Points, lloyd};
-use crate::error::KernelError;
-use crate::types::{ConsensusCodebook, MAX_ENTRIES};
+use crate::types::{ConsensusCodebook, KernelError, MAX_ENTRIES};
 
 /// What to train on codes, and what the codebook is to say about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

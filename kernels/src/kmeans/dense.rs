@@ -2,8 +2,7 @@
 
 use super::nearest::squared_distance;
 use super::{Points, lloyd};
-use crate::error::KernelError;
-use crate::types::{Codebook, DenseView, Metric};
+use crate::types::{Codebook, DenseView, KernelError, Metric};
 
 /// What to train. The default is what a codebook of states wants: 256 centroids by cosine.
 ///

@@ -3,9 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::error::KernelError;
-use crate::isa::{Isa, Level};
-use crate::types::{DenseView, Metric};
+use crate::platform::isa::{Isa, Level};
+use crate::types::{DenseView, KernelError, Metric};
 use crate::{scalar, simd};
 
 /// Runs `by_level` at every SIMD level of this machine on one thread and on two.
@@ -307,7 +306,7 @@ proptest! {
 fn rows_without_a_direction_make_no_centroid() {
     let rows = [[0.0, 0.0], [0.6, 0.8], [1.0, 0.0], [-0.3, 0.7], [0.5, -0.9], [0.0, 0.0]].concat();
     let view = DenseView::new(&rows, 6, 2).unwrap();
-    let kernels = crate::kernels::Kernels::detect().unwrap();
+    let kernels = crate::api::Kernels::detect().unwrap();
     for (k, seed) in (1..8).flat_map(|k| (0..20).map(move |seed| (k, seed))) {
         for max_iterations in [0, 100] {
             let options = KMeansOptions { k, seed, max_iterations, metric: Metric::Cosine };

@@ -1,4 +1,7 @@
 //! What the machine provides: instruction-set levels and their tokens, aligned memory, the thread pool.
 
+pub(crate) mod aligned;
+pub(crate) mod isa;
+pub(crate) mod pool;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod tokens;

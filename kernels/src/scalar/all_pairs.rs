@@ -1,7 +1,7 @@
 //! Pairs of sparse rows above a threshold: one merge of two index lists a pair.
 
 use crate::exact::{FloatPair, PairView, SquaredNorm, jaccard_at_least};
-use crate::sparse_score::{intersect, score};
+use crate::types::sparse_score::{intersect, score};
 use crate::types::{Decimal, Pairs, ScoredPair, Similarity};
 
 /// The pairs whose score is `at_least`. Cost: pairs × nnz.

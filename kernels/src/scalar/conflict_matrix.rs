@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::exact::{Comparison, JudgedRows, classify};
-use crate::sparse_score::intersect;
+use crate::types::sparse_score::intersect;
 use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
 
 /// The pairs that are not orthogonal. Cost: pairs × nnz.

@@ -1,7 +1,6 @@
 //! Nearest deltas of f32 rows, one row and one value at a time.
 
-use crate::error::KernelError;
-use crate::types::{DeltaBatch, DeltaVector, SparseBatch, SparseVec};
+use crate::types::{DeltaBatch, DeltaVector, KernelError, SparseBatch, SparseVec};
 
 /// The nearest delta of each row.
 pub(crate) fn delta(rows: &SparseBatch<'_>) -> Result<DeltaBatch, KernelError> {

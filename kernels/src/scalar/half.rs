@@ -2,9 +2,8 @@
 
 use half::{bf16, f16};
 
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
-use crate::types::{DenseView, HalfKind, HalfRows, HalfView};
+use crate::platform::aligned::AlignedBuf;
+use crate::types::{DenseView, HalfKind, HalfRows, HalfView, KernelError};
 
 /// The values of all rows, row-major; every one is exact.
 pub(crate) fn widen(rows: HalfView<'_>, out: &mut [f32]) {

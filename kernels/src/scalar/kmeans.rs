@@ -1,10 +1,9 @@
 //! k-means on f32 rows: one row and one centroid at a time.
 
-use crate::error::KernelError;
 use crate::kmeans::{
     BLOCK, Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, nearest, potentials, train_dense,
 };
-use crate::types::DenseView;
+use crate::types::{DenseView, KernelError};
 
 /// Clusters the rows of `view`. Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
 ///

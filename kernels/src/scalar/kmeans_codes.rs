@@ -1,10 +1,10 @@
 //! k-means on integer codes: one row and one centroid at a time.
 
-use crate::error::KernelError;
 use crate::kmeans::{
     BLOCK, Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, TASK, nearest_code, potentials,
     squared_distance, train_codes,
 };
+use crate::types::KernelError;
 
 /// Clusters the rows of `dim` codes each. Cost: as `kmeans`.
 ///

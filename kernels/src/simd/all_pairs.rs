@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use super::pairs::{Consumer, Index, LANES, cosine_error, index, row_lens, scan, sides, take};
 use super::variant::{Explanation, Wants};
 use crate::exact::{JudgedRows, PairView, SquaredNorm, jaccard_at_least};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
 
 /// The pairs whose score is `at_least`, ascending.

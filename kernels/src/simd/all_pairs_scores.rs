@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::pairs::{Consumer, index, row_lens, scan};
 use super::stream;
 use super::variant::Wants;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::{Pairs, Similarity, SparseBatch};
 
 /// From this many scores on they are written past the caches.

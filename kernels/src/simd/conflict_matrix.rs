@@ -8,10 +8,9 @@ use std::ops::ControlFlow;
 
 use super::pairs::{Consumer, Index, LANES, Side, cosine_error, scan, take, units};
 use super::variant::{Explanation, Wants};
-use crate::exact::{Comparison, JudgedRows, PairView, classify};
-use crate::isa::Level;
+use crate::exact::{Comparison, JudgedRows, PairView, classify, pairs_of_zero_rows, with_zero_rows};
+use crate::platform::isa::Level;
 use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds};
-use crate::zero_rows::{pairs_of_zero_rows, with_zero_rows};
 
 const WANTS: Wants = Wants { dots: true, counts: true, every_pair: false };
 

@@ -21,7 +21,7 @@ use self::strip::{WriteStrip, through};
 use self::units::Units;
 use super::tile::{DIM_LIMIT, SIDE};
 use crate::exact::Directions;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::{CLASS_BLOCK, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds};
 
 /// Blocks of 32 rows in a task, which meet a panel while it is in a near cache: few enough that each thread gets several
@@ -118,7 +118,7 @@ fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) 
         Level::Avx2(madd) => through(Units::new(madd, level, rows, thresholds), level, rows, thresholds),
         #[cfg(target_arch = "x86_64")]
         Level::Avx512(madd) | Level::Avx512Vnni(madd, _)
-            if level.isa() == crate::isa::Isa::Avx512 || is_short(rows) =>
+            if level.isa() == crate::platform::isa::Isa::Avx512 || is_short(rows) =>
         {
             through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
         }

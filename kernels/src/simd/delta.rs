@@ -2,9 +2,8 @@
 
 use rayon::prelude::*;
 
-use crate::error::KernelError;
-use crate::isa::Level;
-use crate::types::{DeltaBatch, MAX_NNZ, SparseBatch, exact_power_of_two, smallest_exponent};
+use crate::platform::isa::Level;
+use crate::types::{DeltaBatch, KernelError, MAX_NNZ, SparseBatch, exact_power_of_two, smallest_exponent};
 
 /// Rows of one task. Fixed, so the work is cut the same for every number of threads.
 const ROWS_PER_TASK: usize = 256;

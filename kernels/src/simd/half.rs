@@ -7,10 +7,9 @@
 use rayon::prelude::*;
 
 use super::stream::Stage;
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
-use crate::isa::Level;
-use crate::types::{DenseView, HalfKind, HalfRows, HalfView};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::types::{DenseView, HalfKind, HalfRows, HalfView, KernelError};
 
 /// Values of one task. Fixed, so the work is cut the same for every number of threads.
 const VALUES_PER_TASK: usize = 1 << 16;
@@ -178,7 +177,7 @@ mod avx512;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
 
     /// Every f16 and every bf16 there is.
     fn all_finite(kind: HalfKind) -> Vec<u16> {

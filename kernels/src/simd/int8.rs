@@ -5,7 +5,7 @@ use rayon::prelude::*;
 
 use super::rounding::ROUNDER;
 use super::stream::{Stage, prefetch};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale, Mapping, scale_of};
 
 /// Rows of one task. Fixed, so the work is cut the same for every number of threads.

@@ -16,12 +16,11 @@ use self::assign::Assign;
 use self::seeds::Seeds;
 use super::nearest::{BytePoints, Frame};
 use super::tile::DIM_LIMIT;
-use crate::error::KernelError;
-use crate::isa::Level;
 use crate::kmeans::{
     Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, Weight, potentials, train_dense,
 };
-use crate::types::DenseView;
+use crate::platform::isa::Level;
+use crate::types::{DenseView, KernelError};
 
 /// Rows from which the centre is taken, at least.
 const SAMPLE: usize = 1024;
@@ -149,8 +148,8 @@ impl WithSimd for Mean<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::isa::Isa;
     use crate::kmeans::{BLOCK, nearest};
+    use crate::platform::isa::Isa;
     use crate::types::Metric;
     use proptest::prelude::*;
 

@@ -5,11 +5,11 @@ use rayon::prelude::*;
 
 use super::kmeans::Potentials;
 use super::tile::{self, BytePanels, ByteRows, Dots, SIDE, Sink};
-use crate::error::KernelError;
-use crate::isa::Level;
 use crate::kmeans::{
     BLOCK, Clusters, CodePoints, KMeansCodes, KMeansCodesOptions, Points, TASK, train_codes,
 };
+use crate::platform::isa::Level;
+use crate::types::KernelError;
 
 /// Panels of one task.
 const PANELS_PER_TASK: usize = TASK / SIDE;

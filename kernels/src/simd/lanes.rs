@@ -3,7 +3,7 @@
 //! A sum whose order is fixed waits for each of its additions. Sixteen such sums, one in each lane of a
 //! register, take no longer than one; the price is a transposition, half an instruction a value.
 
-use crate::isa::Level;
+use crate::platform::isa::Level;
 
 /// Rows side by side.
 pub(super) const ROWS: usize = 16;
@@ -154,7 +154,7 @@ mod x86 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
 
     struct Transpose<'a>(Level, Part<'a>);
 

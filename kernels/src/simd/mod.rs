@@ -2,8 +2,6 @@
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;
-#[cfg(target_arch = "x86_64")]
-pub(crate) mod amx;
 pub(crate) mod conflict_matrix;
 pub(crate) mod cosine_classes;
 pub(crate) mod delta;
@@ -13,8 +11,6 @@ mod intersect;
 pub(crate) mod kmeans;
 pub(crate) mod kmeans_codes;
 mod lanes;
-#[cfg(target_arch = "x86_64")]
-mod madd;
 mod nearest;
 pub(crate) mod pairs;
 pub(crate) mod prepared_pair;
@@ -27,5 +23,3 @@ pub(crate) mod sparse_pair;
 mod stream;
 pub(crate) mod tile;
 pub(crate) mod variant;
-#[cfg(target_arch = "x86_64")]
-pub(crate) mod vnni;

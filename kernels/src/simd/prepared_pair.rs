@@ -5,8 +5,8 @@ use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use super::intersect::windows_of_longer;
-use crate::isa::Level;
-use crate::sparse_score::Meeting;
+use crate::platform::isa::Level;
+use crate::types::sparse_score::Meeting;
 use crate::types::{GROUP, PairScores, PreparedSparse, scores};
 
 /// Pairs of one task. Fixed, so the work is cut the same for every number of threads.

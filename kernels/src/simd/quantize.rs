@@ -8,7 +8,7 @@ mod dense;
 use rayon::prelude::*;
 
 use crate::exact::DeltaRow;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{ConsensusCodebook, DeltaBatch, Metric, Neighbor};
 pub(crate) use dense::quantize;

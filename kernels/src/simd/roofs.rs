@@ -6,7 +6,7 @@
 
 use pulp::{Simd, WithSimd};
 
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 pub use copy::copy;
 
 #[cfg(target_arch = "x86_64")]

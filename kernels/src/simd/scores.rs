@@ -2,7 +2,7 @@
 //! what it needs to compare them.
 
 use super::lanes::{Pairs, Parts, ROWS, transposed};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::Metric;
 
 /// The score of each pair of a query and a row, as a search returns it. All have the same dimension.
@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
     use crate::exact::Judge;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
     use crate::types::{DenseView, Wanted};
 
     struct Scores<'a>(Level, Metric, &'a Pairs<'a>);

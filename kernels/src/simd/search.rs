@@ -23,7 +23,7 @@ use self::scan::{Piece, Scan};
 use self::shortlist::Shortlist;
 #[cfg(feature = "gpu")]
 use crate::exact::Sum;
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 use crate::types::{DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 

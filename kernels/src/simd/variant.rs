@@ -14,7 +14,7 @@
 
 use std::fmt;
 
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 
 /// One entry of a list: its product added to an accumulator in cache.
 const LIST_DOT_NS: f64 = 0.36;

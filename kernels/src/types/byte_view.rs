@@ -1,7 +1,6 @@
 //! Rows of signed bytes, borrowed.
 
-use super::Int8Rows;
-use crate::error::KernelError;
+use super::{Int8Rows, KernelError};
 
 /// A borrowed `rows × dim` matrix of signed bytes, row-major: integer codes without a scale, such as those
 /// of [`Int8Rows`]. A factor common to a row cancels in a cosine.

@@ -2,9 +2,8 @@
 
 use std::ops::Range;
 
-use super::{ConflictClass, ConflictList, ConflictPair, Rule};
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
+use super::{ConflictClass, ConflictList, ConflictPair, KernelError, Rule};
+use crate::platform::aligned::AlignedBuf;
 
 /// Rows whose entries begin at the same column.
 pub(crate) const BLOCK: usize = 32;

@@ -1,7 +1,6 @@
 //! A codebook of f32 centroids, for analytics.
 
-use super::{DenseView, Metric};
-use crate::error::KernelError;
+use super::{DenseView, KernelError, Metric};
 
 /// `len` centroids of `dim` finite f32 components each, row-major, and the metric they were trained for.
 ///

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::error::KernelError;
+use super::KernelError;
 
 /// The class of a pair of deltas. Nine rules decide it; the first that matches wins:
 ///

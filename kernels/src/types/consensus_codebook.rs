@@ -1,7 +1,6 @@
 //! A codebook of integer centroids: the vocabulary that every node agrees on.
 
-use super::{MAX_EXPONENT, MIN_EXPONENT};
-use crate::error::KernelError;
+use super::{KernelError, MAX_EXPONENT, MIN_EXPONENT};
 
 /// Most entries: an entry's id is stored as a u16.
 pub(crate) const MAX_ENTRIES: usize = 1 << 16;

@@ -2,8 +2,7 @@
 
 use super::delta_vector::exact_power_of_two;
 use super::sparse_batch::check_row_pointers;
-use super::{DeltaVector, SparseBatch};
-use crate::error::KernelError;
+use super::{DeltaVector, KernelError, SparseBatch};
 
 /// A batch of [`DeltaVector`]s of one dimension: CSR over integer codes, one exponent a row.
 #[derive(Debug, Clone, PartialEq, Eq)]

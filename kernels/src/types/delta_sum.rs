@@ -3,8 +3,7 @@
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
-use super::{DeltaVector, MIN_EXPONENT, SparseVec, check_indices};
-use crate::error::KernelError;
+use super::{DeltaVector, KernelError, MIN_EXPONENT, SparseVec, check_indices};
 
 /// Dimensions up to which every component has an accumulator of its own; more would not stay in the fastest caches.
 const MOST_ACCUMULATORS: u32 = 4_096;

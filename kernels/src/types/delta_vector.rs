@@ -3,8 +3,7 @@
 //! Because every value is `code · 2^exponent` with an integer code, dot products and norms of deltas
 //! are integers, and a verdict about two deltas is the same on every machine.
 
-use super::{SparseVec, check_indices};
-use crate::error::KernelError;
+use super::{KernelError, SparseVec, check_indices};
 
 /// Least exponent.
 pub const MIN_EXPONENT: i8 = -64;

@@ -1,8 +1,7 @@
 //! Dense f32 rows, owned and checked once.
 
-use super::{DenseView, check_dense};
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
+use super::{DenseView, KernelError, check_dense};
+use crate::platform::aligned::AlignedBuf;
 
 /// An owned `rows × dim` matrix of finite f32, row-major, in an aligned buffer.
 ///

@@ -1,7 +1,6 @@
 //! Dense f32 rows, borrowed.
 
-use super::check_finite;
-use crate::error::KernelError;
+use super::{KernelError, check_finite};
 
 /// A borrowed `rows × dim` matrix of finite f32, row-major, with `stride ≥ dim` elements from row to row.
 #[derive(Debug, Clone, Copy)]

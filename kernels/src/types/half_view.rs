@@ -9,9 +9,8 @@ use half::slice::HalfFloatSliceExt;
 use half::{bf16, f16};
 
 use super::dense_view::checked_len;
-use super::{DenseView, first_position};
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
+use super::{DenseView, KernelError, first_position};
+use crate::platform::aligned::AlignedBuf;
 
 /// A 16-bit floating-point format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,7 +1,7 @@
 //! Dense rows as signed bytes under one scale a row.
 
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
+use super::KernelError;
+use crate::platform::aligned::AlignedBuf;
 
 /// How a row is mapped to bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,8 +1,7 @@
 //! Which keys the rows of a batch write, as numbers the caller has interned.
 
-use super::check_indices;
 use super::sparse_batch::check_row_pointers;
-use crate::error::KernelError;
+use super::{KernelError, check_indices};
 
 /// How the key sets of two rows stand to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

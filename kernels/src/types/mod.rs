@@ -1,4 +1,4 @@
-//! The vocabulary of the kernels: validated inputs and compact outputs.
+//! The types of the kernels: validated inputs, compact outputs and the error.
 //!
 //! Fields are private and constructors check everything once, so no kernel repeats a check and no
 //! kernel can be reached with data it would misread.
@@ -16,9 +16,11 @@ mod dense_rows;
 mod dense_view;
 #[cfg(feature = "gpu")]
 mod device_cache;
+mod error;
 mod half_view;
 mod int8_rows;
 mod key_sets;
+mod mapped;
 mod measure;
 mod neighbor;
 mod pairs;
@@ -28,6 +30,7 @@ mod search_options;
 mod search_rows;
 mod sparse_algebra;
 mod sparse_batch;
+pub(crate) mod sparse_score;
 mod sparse_vec;
 mod thresholds;
 mod vectors;
@@ -49,11 +52,13 @@ pub use dense_view::DenseView;
 pub(crate) use dense_view::check_dense;
 #[cfg(feature = "gpu")]
 pub(crate) use device_cache::Residence;
+pub use error::KernelError;
 pub use half_view::{HalfKind, HalfRows, HalfView};
 pub use int8_rows::{Int8Mode, Int8Rows, Int8Scale};
 pub(crate) use int8_rows::{Mapping, scale_of};
 pub use key_sets::KeySets;
 pub(crate) use key_sets::{KeyRelation, relation};
+pub use mapped::{MapError, MappedRows};
 pub use measure::Measure;
 pub use neighbor::{Metric, Neighbor, Wanted};
 pub use pairs::{Pairs, ScoredPair, Similarity};
@@ -66,8 +71,6 @@ pub use sparse_batch::SparseBatch;
 pub use sparse_vec::SparseVec;
 pub use thresholds::{Decimal, Thresholds, ThresholdsBuilder};
 pub use vectors::Vectors;
-
-use crate::error::KernelError;
 
 /// Checks one row of strictly ascending indices below `dim`; `start` counts the indices of the rows before it.
 pub(crate) fn check_indices(indices: &[u32], dim: u32, start: usize) -> Result<(), KernelError> {

@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use super::{Measure, SparseBatch};
-use crate::error::KernelError;
+use super::{KernelError, Measure, SparseBatch};
 
 /// A measure that all pairs of sparse rows can be scored by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -4,7 +4,7 @@
 //! bits before a position (its rank) says which entry stands there. Both are prepared once.
 
 use super::SparseVec;
-use crate::sparse_score::{Meeting, cosine_of, jaccard, magnitude};
+use super::sparse_score::{Meeting, cosine_of, jaccard, magnitude};
 
 /// Up to this dimension every vector has presence bits: 64 words, eight vectors of 512 bits.
 const ALWAYS_BITS: usize = 4_096;
@@ -77,7 +77,7 @@ pub struct PairScores {
     pub jaccard: f64,
 }
 
-/// The scores of two vectors that share `meeting`: those of [`score`](crate::sparse_score::score).
+/// The scores of two vectors that share `meeting`: those of [`score`](super::sparse_score::score).
 #[inline(always)]
 pub(crate) fn scores(a: &PreparedSparse, b: &PreparedSparse, meeting: Meeting) -> PairScores {
     let Meeting { shared, dot } = meeting;

@@ -1,6 +1,6 @@
 //! Which rows of a corpus a search may return.
 
-use crate::error::KernelError;
+use super::KernelError;
 
 /// Rows of a word.
 const WORD: usize = 32;

@@ -4,9 +4,8 @@
 //! dropped, ones that overflow are errors. The `_into` forms reuse the buffers of their output; where one
 //! fails, the output holds a valid vector that means nothing.
 
-use super::{Measure, SparseVec, check_finite};
-use crate::error::KernelError;
-use crate::sparse_score::{intersect, magnitude, score, sum};
+use super::sparse_score::{intersect, magnitude, score, sum};
+use super::{KernelError, Measure, SparseVec, check_finite};
 
 impl SparseVec {
     /// a + b.

@@ -2,8 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{SparseVec, check_indices, check_sparse_values};
-use crate::error::KernelError;
+use super::{KernelError, SparseVec, check_indices, check_sparse_values};
 
 /// A batch of sparse rows of one dimension in compressed sparse row (CSR) form.
 ///

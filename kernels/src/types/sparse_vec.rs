@@ -1,7 +1,6 @@
 //! One sparse f32 vector.
 
-use super::{check_finite, check_indices, check_sparse_values};
-use crate::error::KernelError;
+use super::{KernelError, check_finite, check_indices, check_sparse_values};
 
 /// A sparse vector: `dim` components, of which the listed ones are finite and not zero.
 ///

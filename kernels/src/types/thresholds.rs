@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::error::KernelError;
+use super::KernelError;
 
 /// A decimal with four places, held as an integer count of 1e-4, so that comparing against it is exact.
 ///

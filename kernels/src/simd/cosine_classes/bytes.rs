@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use super::digits::{Digits, Precision, Products};
 use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip, Tile};
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 use crate::simd::tile::SIDE;
 use crate::types::{CosineRows, Thresholds};
 

@@ -31,9 +31,9 @@ use pulp::{Simd, WithSimd};
 
 use super::super::rounding::{AHEAD, BLOCK, ROUNDER, greatest_magnitude, to_bytes};
 use super::super::tile::{Aligned, BytePanels, ByteRows, Next, SIDE, pack_both_sides};
-use crate::aligned::AlignedBuf;
 use crate::exact::SquaredNorm;
-use crate::isa::Level;
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
 use crate::types::{CosineRows, DeltaBatch};
 
 /// Greatest code; its digits are 127 and 127.
@@ -342,7 +342,7 @@ fn encode_delta(rows: &DeltaBatch, row: usize, high: &mut [i8], low: &mut [i8]) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
     use crate::types::DenseView;
 
     #[test]

@@ -6,7 +6,7 @@ use std::ops::Range;
 use pulp::{Simd, WithSimd};
 
 use crate::exact::Directions;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::tile::{self, SIDE};
 use crate::types::{ClassShape, CosineRows, Rule, Thresholds};
 

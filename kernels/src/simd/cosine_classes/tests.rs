@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::isa::Isa;
+use crate::platform::isa::Isa;
 use crate::scalar;
 use crate::types::{DenseView, ThresholdsBuilder};
 
@@ -17,7 +17,7 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
             ("bytes", through(Bytes::new(level, rows, thresholds), level, rows, thresholds)),
             #[cfg(target_arch = "x86_64")]
             ("wide units", {
-                let units = Units::new(crate::simd::madd::Emulated, level, rows, thresholds);
+                let units = Units::new(crate::simd::tile::madd::Emulated, level, rows, thresholds);
                 through(units, level, rows, thresholds)
             }),
         ];

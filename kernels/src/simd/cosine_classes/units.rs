@@ -19,9 +19,9 @@ use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip};
-use crate::aligned::AlignedBuf;
-use crate::isa::Level;
-use crate::simd::madd::{Madd, load, store};
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::simd::tile::madd::{Madd, load, store};
 use crate::simd::tile::{Aligned, Dots, SIDE};
 use crate::types::{CosineRows, Thresholds};
 

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::{dequantize, quantize};
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 use crate::scalar;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale};
 

@@ -4,8 +4,8 @@
 use pulp::{Simd, WithSimd};
 
 use super::float::{AssignPanel, TILE, tiles};
-use crate::isa::Level;
 use crate::kmeans::{BLOCK, DensePoints, nearest};
+use crate::platform::isa::Level;
 use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found, Frame};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 

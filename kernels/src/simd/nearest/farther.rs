@@ -4,7 +4,7 @@ use pulp::{Simd, WithSimd};
 
 use super::centroids::Limits;
 use super::{ByteCentroids, BytePoints, SIDE};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::tile::{self, Dots, Sink};
 
 /// Lists a row of `points` and a centroid in `near` for all pairs but those whose distance is surely no less

@@ -28,7 +28,7 @@ mod points;
 use pulp::{Simd, WithSimd};
 
 use super::tile::{self, Dots, Next, SIDE};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 pub(crate) use centroids::ByteCentroids;
 pub(crate) use farther::perhaps_nearer;
 pub(crate) use points::{BytePoints, Frame, unit_exponent};

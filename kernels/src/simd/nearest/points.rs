@@ -5,7 +5,7 @@ use std::ops::Range;
 use pulp::{Simd, WithSimd};
 
 use super::{GREATEST, TINY, U};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::rounding::{greatest_magnitude, round};
 use crate::simd::stream::prefetch;
 use crate::simd::tile::{BytePanels, SIDE};

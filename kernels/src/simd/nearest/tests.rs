@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::exact::Dyadic;
-use crate::isa::Isa;
+use crate::platform::isa::Isa;
 
 fn levels() -> impl Iterator<Item = Level> {
     Isa::available().into_iter().filter_map(Level::open)

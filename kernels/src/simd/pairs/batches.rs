@@ -2,7 +2,7 @@
 
 use super::{Index, Side, units};
 use crate::exact::SquaredNorm;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::variant::Wants;
 use crate::types::{Pairs, SparseBatch};
 

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use super::columns::Columns;
 use super::{CHUNK, WORD, direct};
-use crate::aligned::AlignedBuf;
-use crate::isa::Level;
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
 use crate::simd::stream::prefetch;
 use crate::simd::variant::{Column, Explanation, Plan, Shape, Variant, Wants, choose};
 

@@ -5,7 +5,7 @@ use pulp::Simd;
 
 use super::CHUNK;
 use super::index::Block;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 
 /// Right rows whose counts are in registers at once.
 const COUNTED: usize = 32;

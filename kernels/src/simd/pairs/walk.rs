@@ -6,7 +6,7 @@ use rayon::prelude::*;
 
 use super::index::{Block, Index};
 use super::{CHUNK, Wants, lists, sums};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::variant::Variant;
 
 /// Most left rows of one task, and least.

@@ -5,8 +5,8 @@ use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use crate::exact::Judge;
-use crate::isa::Level;
 use crate::kmeans::nearest;
+use crate::platform::isa::Level;
 use crate::simd::lanes::ROWS;
 use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found, Frame, unit_exponent};
 use crate::simd::scores::scores;

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::{quantize, quantize_deltas};
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 use crate::scalar;
 use crate::types::{
     Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, Neighbor, SearchOptions,

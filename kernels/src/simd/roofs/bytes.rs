@@ -6,7 +6,7 @@ use std::arch::asm;
 use std::arch::x86_64::__m512i;
 
 use super::SUMS;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::platform::tokens::{Amx, Vnni};
 
 /// Keeps the dot-product unit busy; `None` below `Avx512Vnni`.

@@ -12,7 +12,7 @@ use rayon::prelude::*;
 
 use super::terms::PanelTerms;
 use super::{bounds, dots};
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::half::widen_block;
 use crate::simd::rounding::{AHEAD, Rounded, greatest_magnitude, round};
 use crate::simd::tile::{BytePanels, ByteRows, SIDE};

@@ -15,7 +15,7 @@ use super::dots::{self, BUNDLE};
 use super::refine;
 use super::shortlist::{self, Shortlist};
 use crate::exact::Sum;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::{DenseView, Neighbor, SearchOptions, Wanted};
 
 /// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to

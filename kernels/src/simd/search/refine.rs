@@ -3,11 +3,10 @@
 
 use rayon::prelude::*;
 
-use super::bounds;
-use super::dots;
 use super::shortlist::{self, Shortlist};
+use super::{bounds, dots};
 use crate::exact::Judge;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::types::{Neighbor, SearchOptions, SearchRows, Wanted};
 
 /// Candidates worth a task of their own.

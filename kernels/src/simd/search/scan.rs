@@ -31,7 +31,7 @@ use super::coded::{CodedPanels, CodedRows, epsilon};
 use super::shortlist::{self, Shortlist};
 use super::terms::{CodedTerms, PanelTerms};
 use crate::exact::Sum;
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::tile::{Dots, SIDE, Sink, products};
 use crate::types::{DenseView, SearchOptions, SearchRows, Wanted};
 

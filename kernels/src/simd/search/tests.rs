@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::{SIDE, by_bytes, search};
 use crate::corpus::Corpus;
-use crate::isa::{Isa, Level};
+use crate::platform::isa::{Isa, Level};
 use crate::scalar;
 use crate::types::{Decimal, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 

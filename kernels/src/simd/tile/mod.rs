@@ -7,16 +7,22 @@
 //! class, a nearest row) is its [`Sink`], which runs while the block is still in the nearest cache.
 
 #[cfg(target_arch = "x86_64")]
+mod amx;
+#[cfg(target_arch = "x86_64")]
+pub(super) mod madd;
+#[cfg(target_arch = "x86_64")]
 mod narrow;
 mod pack;
 #[cfg(not(target_arch = "x86_64"))]
 mod plain;
+#[cfg(target_arch = "x86_64")]
+mod vnni;
 
 use std::ops::Range;
 
 use pulp::{Simd, WithSimd};
 
-use crate::isa::Level;
+use crate::platform::isa::Level;
 use crate::simd::stream::prefetch;
 pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
 
@@ -63,7 +69,7 @@ pub(crate) fn products(
 
 /// Must be held by a thread while it multiplies blocks: the tile registers' configuration, where there are such.
 #[cfg(target_arch = "x86_64")]
-pub(super) type Prepared = Option<super::amx::Configured>;
+pub(super) type Prepared = Option<amx::Configured>;
 /// Nothing to hold here.
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) type Prepared = ();
@@ -183,7 +189,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
 
     /// Collects every product that counts.
     struct Collect {
@@ -226,7 +232,7 @@ mod tests {
         #[cfg(target_arch = "x86_64")]
         if n > 0 && m > 0 {
             let (left, right, mut dots) = (ByteRows::pack(rows, dim), panels(corpus, dim), Dots::default());
-            narrow::times(crate::simd::madd::Emulated, left.block(0), right.panel(0), &mut dots);
+            narrow::times(madd::Emulated, left.block(0), right.panel(0), &mut dots);
             for (dots, expected) in dots.iter().zip(expected.chunks(m)) {
                 assert_eq!(dots[..m.min(SIDE)], expected[..m.min(SIDE)], "emulated, {n} × {m} × {dim}");
             }

@@ -6,8 +6,8 @@
 
 use bytemuck::Zeroable;
 
+use super::madd::{Madd, load, store};
 use super::{Block, Dots, SIDE};
-use crate::simd::madd::{Madd, load, store};
 use crate::simd::stream::prefetch;
 
 /// Words of a row that are taken apart at a time.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use rayon::prelude::*;
 
 use super::{Block, DIM_LIMIT, SIDE};
-use crate::aligned::AlignedBuf;
+use crate::platform::aligned::AlignedBuf;
 
 /// Dimensions are padded with zeros to a multiple of this: the depth of one AMX tile, one cache line.
 const DEPTH: usize = 64;

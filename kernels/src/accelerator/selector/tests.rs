@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::*;
 use crate::accelerator::{Accelerator, Link, Opened, Request};
+use crate::api::Kernels;
 use crate::backend::{Backend, ScalarBackend};
-use crate::kernels::Kernels;
 use crate::run::Threads;
 use crate::types::{ConflictList, CosineRows, Thresholds};
 

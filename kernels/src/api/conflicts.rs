@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use super::{Kernels, same_len};
 use crate::accelerator::Request;
-use crate::conflict_input::ConflictInput;
-use crate::error::KernelError;
+use crate::exact::ConflictInput;
 use crate::run::{Fallback, Run};
 use crate::simd::variant::Explanation;
 use crate::types::{
-    ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KeySets, Thresholds, Vectors,
+    ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KernelError, KeySets, Thresholds,
+    Vectors,
 };
 
 impl Kernels {

@@ -1,7 +1,7 @@
 //! What can be wrong with an input. Every public constructor checks once, at the door; kernels
 //! then work on validated views and cannot fail. Each variant carries what was got and what was expected.
 
-use crate::isa::Isa;
+use crate::platform::isa::Isa;
 use crate::types::{Decimal, Metric};
 
 /// An input that a kernel type or a kernel refused.

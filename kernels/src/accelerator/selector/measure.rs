@@ -4,18 +4,16 @@
 use std::time::{Duration, Instant};
 
 use super::calibration::{Line, Rates};
-use super::choice::Class;
 use super::work::Work;
 use crate::accelerator::{Accelerator, Link, Request};
 use crate::backend::Backend;
-use crate::conflict_input::ConflictInput;
-use crate::error::KernelError;
+use crate::exact::ConflictInput;
 use crate::kmeans::KMeansCodesOptions;
-use crate::pool::install;
-use crate::run::Fallback;
+use crate::platform::pool::install;
+use crate::run::{Class, Fallback};
 use crate::types::{
-    ByteView, Decimal, DeltaBatch, MIN_EXPONENT, Metric, Pairs, SearchOptions, Similarity, SparseBatch,
-    Thresholds, Wanted,
+    ByteView, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchOptions, Similarity,
+    SparseBatch, Thresholds, Wanted,
 };
 
 /// Numbers of rows; searches and k-means, which do not compare all rows with all, take eight times as many.

@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use crate::error::KernelError;
-use crate::isa::{ISA_ENV, Isa};
+use crate::platform::isa::{ISA_ENV, Isa};
+use crate::types::KernelError;
 
 impl Isa {
     /// The level that the environment variable `TENSORCHAIN_ISA` forces, if it is set and not empty.

@@ -1,8 +1,7 @@
 //! What a conflict kernel is asked: which batches, and which keys their rows write.
 
-use crate::error::KernelError;
 use crate::exact::{Comparison, JudgedRows};
-use crate::types::{DeltaBatch, KeySets, SparseBatch, Vectors};
+use crate::types::{DeltaBatch, KernelError, KeySets, SparseBatch, Vectors};
 
 /// Batches to be compared pair by pair, checked: dimensions agree and there is one key set a row.
 pub struct ConflictInput<'a>(pub(crate) AnyComparison<'a>);

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use super::Kernels;
+use crate::accelerator::selector::{Decision, Selector, Work};
 use crate::accelerator::{Accelerator, Request};
-use crate::kernels::Kernels;
 use crate::run::{BackendKind, Fallback, Run, RunInfo};
-use crate::selector::{Decision, Selector, Work};
 
 /// How often an accelerator was thought of for an operation, by what came of it.
 pub(crate) type Asked = BTreeMap<(&'static str, Option<Fallback>), u64>;

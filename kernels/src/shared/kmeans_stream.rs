@@ -3,9 +3,8 @@
 //! Each centroid is a weighted mean of the rows that were nearest to it. Nearest is decided exactly and
 //! sums run in f64 in ascending row, so the same batches in the same order give the same bytes everywhere.
 
-use crate::error::KernelError;
 use crate::kmeans::{Clusters, DensePoints};
-use crate::types::{Codebook, DenseView, Metric, Neighbor};
+use crate::types::{Codebook, DenseView, KernelError, Metric, Neighbor};
 
 /// How much the rows of earlier batches count beside those of a new one.
 #[derive(Debug, Clone, Copy, PartialEq)]

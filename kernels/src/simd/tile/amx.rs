@@ -10,7 +10,7 @@ use std::arch::asm;
 use std::cell::Cell;
 use std::marker::PhantomData;
 
-use super::tile::{Block, Dots, Next, SIDE};
+use super::{Block, Dots, Next, SIDE};
 use crate::platform::tokens::Amx;
 
 /// Bytes of one tile row.
@@ -76,7 +76,7 @@ macro_rules! times {
 
 impl Amx {
     /// Sets the shapes of this thread's tile registers until the last guard of the thread is dropped.
-    pub(super) fn configure(self) -> Configured {
+    pub(in crate::simd) fn configure(self) -> Configured {
         let held = HELD.get();
         HELD.set(held + 1);
         if held > 0 {
@@ -111,7 +111,7 @@ impl Amx {
 struct Shapes([u8; 64]);
 
 /// Holds this thread's tile configuration; not to be sent to another thread.
-pub(super) struct Configured(PhantomData<*const ()>);
+pub(in crate::simd) struct Configured(PhantomData<*const ()>);
 
 thread_local! {
     /// Guards of this thread.

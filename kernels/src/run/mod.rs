@@ -1,14 +1,16 @@
-//! What ran: every result of the front door carries the backend, level, threads and time that produced it.
+//! The report that comes with every result: which backend ran, why, on how many threads and for how long.
 
+mod choice;
 mod fallback;
 
 use std::fmt;
 use std::time::Duration;
 
+pub(crate) use choice::MARGIN;
+pub use choice::{Choice, Class};
 pub use fallback::Fallback;
 
-use crate::isa::Isa;
-use crate::selector::Choice;
+use crate::platform::isa::Isa;
 
 /// How many worker threads a [`Kernels`](crate::Kernels) handle uses. Results never depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,12 +2,12 @@
 
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
+use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
 use crate::simd::variant::Explanation;
 use crate::types::{
-    Decimal, Measure, PairScores, Pairs, PreparedSparse, ScoredPair, Similarity, SparseBatch, SparseVec,
+    Decimal, KernelError, Measure, PairScores, Pairs, PreparedSparse, ScoredPair, Similarity, SparseBatch,
+    SparseVec,
 };
 
 impl Kernels {

@@ -7,9 +7,9 @@
 
 use std::arch::x86_64::{__m512i, _mm512_dpbusd_epi32, _mm512_set1_epi32};
 
-use super::stream::prefetch;
-use super::tile::{AHEAD, Block, Dots, SIDE};
+use super::{AHEAD, Block, Dots, SIDE};
 use crate::platform::tokens::Vnni;
+use crate::simd::stream::prefetch;
 
 impl Vnni {
     /// The products of a block with one panel.
@@ -37,7 +37,7 @@ impl Vnni {
 
     /// sum + Σ of four products of unsigned by signed bytes, in each 32-bit lane, modulo 2³².
     #[inline(always)]
-    pub(super) fn dot4(self, sum: __m512i, unsigned: __m512i, signed: __m512i) -> __m512i {
+    pub(in crate::simd) fn dot4(self, sum: __m512i, unsigned: __m512i, signed: __m512i) -> __m512i {
         // SAFETY: `self` proves that the processor has AVX-512 F and VNNI.
         unsafe { _mm512_dpbusd_epi32(sum, unsigned, signed) }
     }

@@ -1,9 +1,10 @@
 //! What surrounds the nearest entry: residuals, codes of several stages, and the verdict whether a
 //! delta belongs to an entry. No lanes here, so every backend runs these same functions.
 
-use crate::error::KernelError;
 use crate::exact::DeltaRow;
-use crate::types::{Codebook, ConsensusCodebook, Decimal, DeltaVector, DenseView, Neighbor, check_finite};
+use crate::types::{
+    Codebook, ConsensusCodebook, Decimal, DeltaVector, DenseView, KernelError, Neighbor, check_finite,
+};
 
 /// What is left of `vector` once a codebook entry has been taken away: `vector − centroid`, each
 /// component rounded once to f32.

@@ -3,12 +3,11 @@
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
 use crate::backend::Backend;
-use crate::error::KernelError;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_directions};
-use crate::kmeans_stream::KMeansStream;
-use crate::quantize::{HierarchicalCodes, hierarchical_codes};
 use crate::run::Run;
-use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor};
+use crate::shared::kmeans_stream::KMeansStream;
+use crate::shared::quantize::{HierarchicalCodes, hierarchical_codes};
+use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor};
 
 impl Kernels {
     /// The nearest entry of each row by the codebook's metric, ties to the lowest entry; `None` where

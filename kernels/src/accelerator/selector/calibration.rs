@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::choice::{Choice, Class, MARGIN};
 use super::work::Work;
 use crate::accelerator::{Link, seconds};
+use crate::run::{Choice, Class, MARGIN};
 
 /// The share of a new run in what is known of a rate.
 const SHARE: f64 = 0.2;

@@ -1,7 +1,8 @@
-//! The front door: one handle that checks shapes, runs a backend on its threads and says what ran.
+//! The public entry point: [`Kernels`] validates shapes, runs a backend on its threads and reports what ran.
 
 mod codebooks;
 mod conflicts;
+mod dispatch;
 mod formats;
 mod isa_setting;
 mod pairs;
@@ -12,15 +13,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::accelerated::Accelerated;
+use self::dispatch::Accelerated;
+use crate::accelerator::selector::{Both, Selector};
 use crate::accelerator::{Accelerator, Request};
 use crate::backend::{Backend, ScalarBackend, SimdBackend};
-use crate::error::KernelError;
-use crate::isa::Isa;
-use crate::pool::install;
+use crate::platform::isa::Isa;
+use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
-use crate::selector::{Both, Selector};
 use crate::simd::pairs::is_small;
+use crate::types::KernelError;
 
 /// A backend and its worker threads. Cheap to clone; share one for the whole program.
 ///

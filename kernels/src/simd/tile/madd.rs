@@ -7,18 +7,18 @@ use pulp::x86::{V3, V4};
 
 /// The vector of this number among some words.
 #[inline(always)]
-pub(super) fn load<S: Madd>(words: &[i32], vector: usize) -> S::Words {
+pub(in crate::simd) fn load<S: Madd>(words: &[i32], vector: usize) -> S::Words {
     bytemuck::pod_read_unaligned(bytemuck::cast_slice(&words[vector * S::LANES..][..S::LANES]))
 }
 
 /// Writes what [`load`] reads.
 #[inline(always)]
-pub(super) fn store<S: Madd>(words: &mut [i32], vector: usize, value: S::Words) {
+pub(in crate::simd) fn store<S: Madd>(words: &mut [i32], vector: usize, value: S::Words) {
     words[vector * S::LANES..][..S::LANES].copy_from_slice(bytemuck::cast_slice(&[value]));
 }
 
 /// A level that multiplies pairs of 16 bits.
-pub(super) trait Madd: Copy + Sync {
+pub(in crate::simd) trait Madd: Copy + Sync {
     type Words: Pod;
     const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
 
@@ -77,7 +77,7 @@ impl Madd for V4 {
 /// The lanes of AVX-512 in plain loops, so that its shapes are tested on any machine.
 #[cfg(test)]
 #[derive(Clone, Copy)]
-pub(super) struct Emulated;
+pub(in crate::simd) struct Emulated;
 
 #[cfg(test)]
 impl Madd for Emulated {

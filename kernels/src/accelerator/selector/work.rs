@@ -1,8 +1,8 @@
 //! How much there is to do: the numbers of a request that its time depends on, taken from its shape alone.
 
-use super::choice::Class;
 use crate::accelerator::Request;
-use crate::conflict_input::{AnyComparison, ConflictInput};
+use crate::exact::{AnyComparison, ConflictInput};
+use crate::run::Class;
 use crate::types::{CosineRows, Pairs};
 
 /// Rounds of k-means until it has settled, where more are allowed.

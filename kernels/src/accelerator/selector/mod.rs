@@ -1,4 +1,4 @@
-//! Who computes, the CPU or the accelerator beside it: measured, remembered and explained.
+//! Chooses between the CPU and the accelerator from measured timings, and explains the choice.
 //!
 //! [`Calibration`] holds the figures and [picks](Calibration::pick) by them alone. [`Selector`] decides when figures are
 //! worth their price: opening a device and compiling kernels take longer than most programs run. So a device is opened
@@ -9,11 +9,10 @@
 //! | file | what it holds |
 //! |---|---|
 //! | `work.rs` | how much there is to do, from the shape of a request |
-//! | `calibration.rs`, `choice.rs` | the figures, and the choice that follows from them |
+//! | `calibration.rs` | the figures, and the choice that follows from them |
 //! | `measure.rs` | how figures are made |
 
 mod calibration;
-mod choice;
 mod measure;
 #[cfg(test)]
 mod tests;
@@ -25,14 +24,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use calibration::{Calibration, Key, Line, Rates};
-pub use choice::{Choice, Class};
 pub(crate) use measure::Both;
 pub use work::Work;
 
 use crate::accelerator::Opened;
-use crate::isa::Isa;
-use crate::pool::install;
-use crate::run::Fallback;
+use crate::platform::isa::Isa;
+use crate::platform::pool::install;
+use crate::run::{Choice, Class, Fallback};
 
 /// CPU time for which it is worth looking whether there is a device: about what opening one takes.
 const OPENING: Duration = Duration::from_millis(250);

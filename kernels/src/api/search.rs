@@ -3,10 +3,9 @@
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
 use crate::corpus::Corpus;
-use crate::error::KernelError;
+use crate::corpus::batching::Like;
 use crate::run::Run;
-use crate::together::Like;
-use crate::types::{Metric, Neighbor, SearchOptions, SearchRows, Wanted};
+use crate::types::{KernelError, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 
 impl Kernels {
     /// The nearest rows of `corpus` for each query, nearest first, ties by the lower row.

@@ -1,10 +1,12 @@
-//! A corpus that is searched more than once.
+//! A corpus packed for repeated search.
 
-use crate::isa::Level;
+pub(crate) mod batching;
+
+use self::batching::Together;
+use crate::platform::isa::Level;
 use crate::simd::search::CorpusView;
 use crate::simd::search::coded::CodedPanels;
 use crate::simd::tile::DIM_LIMIT;
-use crate::together::Together;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
 use crate::types::SearchRows;

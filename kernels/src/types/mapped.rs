@@ -8,7 +8,7 @@ use std::io;
 
 use memmap2::{Mmap, MmapOptions};
 
-use crate::error::KernelError;
+use super::KernelError;
 use crate::types::{DenseView, check_dense};
 
 /// Why a file cannot be used as rows.

@@ -1,10 +1,12 @@
-//! A device beside the CPU: what it may be asked, and what it says when the CPU has to answer instead.
+//! The trait for a device beside the CPU, and the selector that chooses between the two.
+
+pub(crate) mod selector;
 
 use std::fmt::Debug;
 use std::time::Duration;
 
-use crate::conflict_input::ConflictInput;
 use crate::corpus::Corpus;
+use crate::exact::ConflictInput;
 use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
 use crate::run::Fallback;
 use crate::types::{

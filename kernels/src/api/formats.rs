@@ -1,10 +1,11 @@
 //! Rows in other formats: deltas, signed bytes, halves.
 
 use super::{Kernels, same_dim, same_len};
-use crate::aligned::AlignedBuf;
-use crate::error::KernelError;
+use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
-use crate::types::{DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, SparseBatch};
+use crate::types::{
+    DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, KernelError, SparseBatch,
+};
 
 impl Kernels {
     /// The nearest delta of each f32 row: codes rounded half to even under the smallest exponent that

@@ -186,7 +186,7 @@ mod tests {
     use std::sync::Barrier;
 
     use super::*;
-    use crate::isa::Isa;
+    use crate::platform::isa::Isa;
     use crate::run::{BackendKind, RunInfo};
 
     const LIKE: Like = Like { accelerator: 1, dim: 1, metric: Metric::Dot, wanted: Wanted::Top(1) };

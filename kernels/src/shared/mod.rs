@@ -1,0 +1,5 @@
+//! Operations with a single implementation, which every backend uses.
+
+pub(crate) mod independent_set;
+pub(crate) mod kmeans_stream;
+pub(crate) mod quantize;
