@@ -10,7 +10,7 @@ use crate::accelerator::{Accelerator, Request};
 use crate::run::{BackendKind, Fallback, Run, RunInfo};
 
 /// How often an accelerator was thought of for an operation, by what came of it.
-pub(crate) type Asked = BTreeMap<(&'static str, Option<Fallback>), u64>;
+pub(crate) type DispatchCounts = BTreeMap<(&'static str, Option<Fallback>), u64>;
 
 /// An accelerator, who decides whether it is asked, and how often it computed, or the CPU in its place.
 #[derive(Clone)]
@@ -18,7 +18,7 @@ pub(crate) struct Accelerated {
     pub(crate) accelerator: Arc<dyn Accelerator>,
     /// Without one it is asked whatever it costs.
     pub(crate) selector: Option<Arc<Selector>>,
-    asked: Arc<Mutex<Asked>>,
+    asked: Arc<Mutex<DispatchCounts>>,
 }
 
 impl Accelerated {
@@ -26,7 +26,7 @@ impl Accelerated {
         Self { accelerator, selector: None, asked: Arc::default() }
     }
 
-    pub(crate) fn asked(&self) -> Asked {
+    pub(crate) fn asked(&self) -> DispatchCounts {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -3,7 +3,7 @@
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
 use crate::corpus::Corpus;
-use crate::corpus::batching::Like;
+use crate::corpus::batching::BatchKey;
 use crate::run::Run;
 use crate::types::{KernelError, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 
@@ -95,8 +95,8 @@ impl Kernels {
                     && self.pool.current_thread_index().is_none() =>
             {
                 let SearchOptions { metric, wanted, .. } = *options;
-                let like = Like { accelerator: accelerated.id(), dim: queries.dim(), metric, wanted };
-                corpus.together().search(like, queries, search)
+                let key = BatchKey { accelerator: accelerated.id(), dim: queries.dim(), metric, wanted };
+                corpus.batcher().search(key, queries, search)
             }
             _ => search(queries),
         }

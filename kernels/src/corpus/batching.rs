@@ -1,6 +1,6 @@
-//! Small searches of several callers in one corpus, answered together.
+//! Request batching: small concurrent searches of one corpus share one submission.
 //!
-//! A lone caller goes at once. Who comes while a search is under way waits until it ends, but no longer than a
+//! A lone caller goes at once. Who comes while a search is in flight waits until it ends, but no longer than a
 //! millisecond, and is joined by those who come meanwhile: one submission answers all of them, each as if it had asked
 //! alone. Callers wait on their own threads, never on those of the pool, where a wait could hold up what is waited for.
 
@@ -13,7 +13,7 @@ use crate::run::Run;
 use crate::types::{ByteView, DenseView, Metric, Neighbor, SearchRows, Wanted};
 
 /// How long a caller waits for others.
-const PATIENCE: Duration = Duration::from_millis(1);
+const MAX_WAIT: Duration = Duration::from_millis(1);
 /// More queries than these of one caller are no small search.
 const MOST_OF_ONE: usize = 32;
 /// Queries that are asked together.
@@ -21,10 +21,10 @@ const MOST: usize = 256;
 
 type Answers = Vec<Vec<Neighbor>>;
 
-/// The searches of one corpus that are under way, and those that wait to be asked together.
+/// The searches of one corpus that are in flight, and those that wait to be asked together.
 #[derive(Debug)]
-pub(crate) struct Together {
-    patience: Duration,
+pub(crate) struct SearchBatcher {
+    max_wait: Duration,
     state: Mutex<State>,
     /// A search has ended, or the batch is full.
     changed: Condvar,
@@ -32,13 +32,13 @@ pub(crate) struct Together {
 
 #[derive(Debug)]
 struct State {
-    under_way: usize,
+    in_flight: usize,
     waiting: Option<Batch>,
 }
 
 /// What must agree for two searches to be one.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Like {
+pub(crate) struct BatchKey {
     /// Whose accelerator is asked.
     pub(crate) accelerator: usize,
     pub(crate) dim: usize,
@@ -48,7 +48,7 @@ pub(crate) struct Like {
 
 #[derive(Debug)]
 struct Batch {
-    like: Like,
+    key: BatchKey,
     queries: Queries,
     /// Who joined, and which answers are theirs.
     members: Vec<(Range<usize>, Sender<Run<Answers>>)>,
@@ -61,32 +61,32 @@ enum Queries {
     Bytes(Vec<i8>),
 }
 
-impl Together {
-    /// Nothing under way.
+impl SearchBatcher {
+    /// Nothing in flight.
     pub(crate) const fn new() -> Self {
-        let state = State { under_way: 0, waiting: None };
-        Self { patience: PATIENCE, state: Mutex::new(state), changed: Condvar::new() }
+        let state = State { in_flight: 0, waiting: None };
+        Self { max_wait: MAX_WAIT, state: Mutex::new(state), changed: Condvar::new() }
     }
 
     /// Searches by `run`, or has another caller search.
     pub(crate) fn search(
         &self,
-        like: Like,
+        key: BatchKey,
         queries: SearchRows<'_>,
         run: impl Fn(SearchRows<'_>) -> Run<Answers>,
     ) -> Run<Answers> {
         let start = Instant::now();
         let (count, dim) = (queries.rows(), queries.dim());
         let mut state = self.state();
-        let is_alone = state.under_way == 0 && state.waiting.is_none();
+        let is_alone = state.in_flight == 0 && state.waiting.is_none();
         if is_alone || count == 0 || dim == 0 || count > MOST_OF_ONE {
             return self.go(state, || run(queries));
         }
         match &mut state.waiting {
-            None => state.waiting = Some(Batch { like, queries: Queries::of(queries), members: Vec::new() }),
+            None => state.waiting = Some(Batch { key, queries: Queries::of(queries), members: Vec::new() }),
             Some(batch) => {
                 let first = batch.queries.len() / dim;
-                if batch.like != like || first + count > MOST || !batch.queries.extend(queries) {
+                if batch.key != key || first + count > MOST || !batch.queries.extend(queries) {
                     return self.go(state, || run(queries));
                 }
                 let (sender, answer) = channel();
@@ -104,9 +104,9 @@ impl Together {
         // The first of a batch asks for all of it.
         let waits = |state: &mut State| {
             let is_full = state.waiting.as_ref().is_some_and(|batch| batch.queries.len() / dim == MOST);
-            state.under_way > 0 && !is_full
+            state.in_flight > 0 && !is_full
         };
-        let waited = self.changed.wait_timeout_while(state, self.patience, waits);
+        let waited = self.changed.wait_timeout_while(state, self.max_wait, waits);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let Some(batch) = state.waiting.take() else { return self.go(state, || run(queries)) };
         self.go(state, || {
@@ -122,19 +122,19 @@ impl Together {
         })
     }
 
-    /// Runs while others are told that something is under way.
+    /// Runs while others are told that something is in flight.
     fn go<T>(&self, mut state: MutexGuard<'_, State>, run: impl FnOnce() -> T) -> T {
         /// Ends it, also by a panic.
-        struct UnderWay<'a>(&'a Together);
-        impl Drop for UnderWay<'_> {
+        struct InFlight<'a>(&'a SearchBatcher);
+        impl Drop for InFlight<'_> {
             fn drop(&mut self) {
-                self.0.state().under_way -= 1;
+                self.0.state().in_flight -= 1;
                 self.0.changed.notify_all();
             }
         }
-        state.under_way += 1;
+        state.in_flight += 1;
         drop(state);
-        let _under_way = UnderWay(self);
+        let _in_flight = InFlight(self);
         run()
     }
 
@@ -189,7 +189,7 @@ mod tests {
     use crate::platform::isa::Isa;
     use crate::run::{BackendKind, RunInfo};
 
-    const LIKE: Like = Like { accelerator: 1, dim: 1, metric: Metric::Dot, wanted: Wanted::Top(1) };
+    const KEY: BatchKey = BatchKey { accelerator: 1, dim: 1, metric: Metric::Dot, wanted: Wanted::Top(1) };
 
     /// Each query's answer is a row of its first component's number.
     fn answer(queries: SearchRows<'_>) -> Run<Answers> {
@@ -212,15 +212,15 @@ mod tests {
         }
     }
 
-    /// One search that is under way until seven others wait, and the sizes of all that were run.
-    fn eight(likes: impl Fn(usize) -> Like + Sync, waiting: usize) -> Vec<usize> {
-        let together = Together { patience: Duration::from_secs(30), ..Together::new() };
+    /// One search that is in flight until seven others wait, and the sizes of all that were run.
+    fn eight(keys: impl Fn(usize) -> BatchKey + Sync, waiting: usize) -> Vec<usize> {
+        let batcher = SearchBatcher { max_wait: Duration::from_secs(30), ..SearchBatcher::new() };
         let (began, may_end, sizes) = (Barrier::new(2), Barrier::new(2), Mutex::new(Vec::new()));
         std::thread::scope(|scope| {
-            let (together, likes, sizes) = (&together, &likes, &sizes);
+            let (batcher, keys, sizes) = (&batcher, &keys, &sizes);
             let (began, may_end) = (&began, &may_end);
             scope.spawn(move || {
-                together.search(LIKE, DenseView::new(&[99.0], 1, 1).unwrap().into(), |queries| {
+                batcher.search(KEY, DenseView::new(&[99.0], 1, 1).unwrap().into(), |queries| {
                     began.wait();
                     may_end.wait();
                     sizes.lock().unwrap().push(queries.rows());
@@ -232,7 +232,7 @@ mod tests {
                 scope.spawn(move || {
                     let own = [number as f32, number as f32 + 10.0];
                     let queries = DenseView::new(&own, 2, 1).unwrap();
-                    let run = together.search(likes(number), queries.into(), |queries| {
+                    let run = batcher.search(keys(number), queries.into(), |queries| {
                         sizes.lock().unwrap().push(queries.rows());
                         answer(queries)
                     });
@@ -240,8 +240,8 @@ mod tests {
                     assert_eq!(rows, [number, number + 10]);
                 });
             }
-            let members = || together.state().waiting.as_ref().map_or(0, |batch| batch.members.len() + 1);
-            until("callers that wait", || members() == waiting && together.state().under_way == 1);
+            let members = || batcher.state().waiting.as_ref().map_or(0, |batch| batch.members.len() + 1);
+            until("callers that wait", || members() == waiting && batcher.state().in_flight == 1);
             may_end.wait();
         });
         sizes.into_inner().unwrap()
@@ -249,46 +249,46 @@ mod tests {
 
     #[test]
     fn who_comes_while_another_searches_is_answered_with_those_who_do() {
-        let mut sizes = eight(|_| LIKE, 7);
+        let mut sizes = eight(|_| KEY, 7);
         sizes.sort_unstable();
         assert_eq!(sizes, [1, 14]);
     }
 
     #[test]
     fn what_is_asked_otherwise_goes_by_itself() {
-        let other = Like { metric: Metric::L2, ..LIKE };
-        let together = Together { patience: Duration::from_secs(30), ..Together::new() };
-        together.state().under_way = 1;
+        let other = BatchKey { metric: Metric::L2, ..KEY };
+        let batcher = SearchBatcher { max_wait: Duration::from_secs(30), ..SearchBatcher::new() };
+        batcher.state().in_flight = 1;
         std::thread::scope(|scope| {
             let first =
-                scope.spawn(|| together.search(LIKE, DenseView::new(&[3.0], 1, 1).unwrap().into(), answer));
-            until("the first waits", || together.state().waiting.is_some());
+                scope.spawn(|| batcher.search(KEY, DenseView::new(&[3.0], 1, 1).unwrap().into(), answer));
+            until("the first waits", || batcher.state().waiting.is_some());
             // Another metric, another kind of queries, and more than a few of them.
-            for (like, queries) in [
+            for (key, queries) in [
                 (other, SearchRows::from(DenseView::new(&[5.0], 1, 1).unwrap())),
-                (LIKE, ByteView::new(&[5], 1, 1).unwrap().into()),
-                (LIKE, DenseView::new(&[5.0; MOST_OF_ONE + 1], MOST_OF_ONE + 1, 1).unwrap().into()),
+                (KEY, ByteView::new(&[5], 1, 1).unwrap().into()),
+                (KEY, DenseView::new(&[5.0; MOST_OF_ONE + 1], MOST_OF_ONE + 1, 1).unwrap().into()),
             ] {
-                assert_eq!(together.search(like, queries, answer).value[0][0].row, 5);
+                assert_eq!(batcher.search(key, queries, answer).value[0][0].row, 5);
             }
-            together.state().under_way = 0;
-            together.changed.notify_all();
+            batcher.state().in_flight = 0;
+            batcher.changed.notify_all();
             assert_eq!(first.join().unwrap().value[0][0].row, 3);
         });
     }
 
     #[test]
     fn a_full_batch_waits_no_longer() {
-        let together = Together { patience: Duration::from_secs(30), ..Together::new() };
+        let batcher = SearchBatcher { max_wait: Duration::from_secs(30), ..SearchBatcher::new() };
         // Something that never ends.
-        together.state().under_way = 1;
+        batcher.state().in_flight = 1;
         let queries = [7.0; MOST_OF_ONE];
         std::thread::scope(|scope| {
             for _ in 0..MOST / MOST_OF_ONE {
                 scope.spawn(|| {
                     let queries = DenseView::new(&queries, MOST_OF_ONE, 1).unwrap();
                     let start = Instant::now();
-                    let run = together.search(LIKE, queries.into(), answer);
+                    let run = batcher.search(KEY, queries.into(), answer);
                     assert_eq!((run.value.len(), run.value[31][0].row), (MOST_OF_ONE, 7));
                     assert!(start.elapsed() < Duration::from_secs(20), "a batch that is full must go");
                 });
@@ -298,23 +298,23 @@ mod tests {
 
     #[test]
     fn a_caller_whose_leader_panics_asks_for_itself() {
-        let together = Together { patience: Duration::from_secs(30), ..Together::new() };
-        together.state().under_way = 1;
+        let batcher = SearchBatcher { max_wait: Duration::from_secs(30), ..SearchBatcher::new() };
+        batcher.state().in_flight = 1;
         std::thread::scope(|scope| {
             let leader = scope.spawn(|| {
-                together.search(LIKE, DenseView::new(&[1.0], 1, 1).unwrap().into(), |_| panic!("on purpose"))
+                batcher.search(KEY, DenseView::new(&[1.0], 1, 1).unwrap().into(), |_| panic!("on purpose"))
             });
-            until("the leader waits", || together.state().waiting.is_some());
+            until("the leader waits", || batcher.state().waiting.is_some());
             let member =
-                scope.spawn(|| together.search(LIKE, DenseView::new(&[2.0], 1, 1).unwrap().into(), answer));
+                scope.spawn(|| batcher.search(KEY, DenseView::new(&[2.0], 1, 1).unwrap().into(), answer));
             until("the member waits", || {
-                together.state().waiting.as_ref().is_some_and(|batch| batch.members.len() == 1)
+                batcher.state().waiting.as_ref().is_some_and(|batch| batch.members.len() == 1)
             });
-            together.state().under_way = 0;
-            together.changed.notify_all();
+            batcher.state().in_flight = 0;
+            batcher.changed.notify_all();
             assert_eq!(member.join().unwrap().value[0][0].row, 2);
             assert!(leader.join().is_err());
         });
-        assert_eq!(together.state().under_way, 0);
+        assert_eq!(batcher.state().in_flight, 0);
     }
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod batching;
 
-use self::batching::Together;
+use self::batching::SearchBatcher;
 use crate::platform::isa::Level;
 use crate::simd::search::CorpusView;
 use crate::simd::search::coded::CodedPanels;
@@ -21,7 +21,7 @@ use crate::types::SearchRows;
 pub struct Corpus<'a> {
     rows: SearchRows<'a>,
     packed: Option<CodedPanels>,
-    together: Together,
+    batcher: SearchBatcher,
     #[cfg(feature = "gpu")]
     plain: Residence,
     #[cfg(feature = "gpu")]
@@ -45,7 +45,7 @@ impl<'a> Corpus<'a> {
         Self {
             rows,
             packed,
-            together: Together::new(),
+            batcher: SearchBatcher::new(),
             #[cfg(feature = "gpu")]
             plain: Residence::new(),
             #[cfg(feature = "gpu")]
@@ -74,9 +74,9 @@ impl<'a> Corpus<'a> {
         CorpusView { rows: self.rows, coded: self.packed.as_ref() }
     }
 
-    /// The searches that are under way.
-    pub(crate) const fn together(&self) -> &Together {
-        &self.together
+    /// The searches that are in flight.
+    pub(crate) const fn batcher(&self) -> &SearchBatcher {
+        &self.batcher
     }
 
     /// The device copy of the rows, normalised or plain, cached from the first search there on.

@@ -1,6 +1,6 @@
 //! What a conflict kernel is asked: which batches, and which keys their rows write.
 
-use crate::exact::{Comparison, JudgedRows};
+use crate::exact::{Comparison, ExactRows};
 use crate::types::{DeltaBatch, KernelError, KeySets, SparseBatch, Vectors};
 
 /// Batches to be compared pair by pair, checked: dimensions agree and there is one key set a row.
@@ -73,7 +73,7 @@ impl<'a> ConflictInput<'a> {
 
     /// Left rows, and entries of all rows.
     pub(crate) fn size(&self) -> (usize, usize) {
-        fn size<B: JudgedRows>(job: &Comparison<'_, B>) -> (usize, usize) {
+        fn size<B: ExactRows>(job: &Comparison<'_, B>) -> (usize, usize) {
             let right = if job.triangle { 0 } else { job.right.indices().len() };
             (job.left.rows(), job.left.indices().len() + right)
         }

@@ -1,4 +1,4 @@
-//! The judge inside the guard band: comparisons of the real numbers that inputs denote, with no rounding.
+//! Exact predicates: comparisons of the real numbers that the inputs denote, with no rounding.
 //!
 //! Fast arithmetic elsewhere is only ever a filter with a proved error bound. Whatever falls inside
 //! the bound is decided here, so the answer never depends on the hardware or the order of a sum.
@@ -24,7 +24,7 @@ pub(crate) use dyadic::Dyadic;
 pub(crate) use entry::DeltaRow;
 pub(crate) use pair::{CodePair, FloatPair, SquaredNorm, shared_values};
 pub(crate) use predicates::jaccard_at_least;
-pub(crate) use rank::{Candidate, Judge};
-pub(crate) use rows::{Comparison, JudgedRows};
+pub(crate) use rank::{Candidate, Refiner};
+pub(crate) use rows::{Comparison, ExactRows};
 pub(crate) use sum::Sum;
 pub(crate) use zero_rows::{pairs_of_zero_rows, with_zero_rows};

@@ -12,9 +12,9 @@ use crate::types::{Decimal, Metric, Neighbor, SearchRows, Wanted};
 /// Unit roundoff of f64.
 const U: f64 = f64::EPSILON / 2.0;
 
-/// The judge of one query over one corpus.
+/// Exact refinement for one query: scores and ranks candidate rows of a corpus.
 #[derive(Debug)]
-pub(crate) struct Judge<'a> {
+pub(crate) struct Refiner<'a> {
     metric: Metric,
     corpus: SearchRows<'a>,
     query: &'a [f32],
@@ -58,7 +58,7 @@ impl Interval {
     }
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Refiner<'a> {
     pub(crate) fn new(metric: Metric, corpus: SearchRows<'a>, query: &'a [f32]) -> Self {
         let query_norm = if metric == Metric::Cosine { Sum::dot(query, query) } else { Sum::default() };
         Self { metric, corpus, query, query_norm }
@@ -185,7 +185,7 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// dot / √(a·b), or 0 where either is zero; see [`Judge::candidate`] for the bound.
+/// dot / √(a·b), or 0 where either is zero; see [`Refiner::candidate`] for the bound.
 fn cosine(dot: Sum, a: Sum, b: Sum) -> Interval {
     // A sum of squares is zero only where every square is.
     if a.value() == 0.0 || b.value() == 0.0 {

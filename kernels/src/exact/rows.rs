@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::{CodePair, FloatPair, PairView, SquaredNorm, shared_values};
 use crate::types::{ConflictList, ConflictPair, DeltaBatch, KeyRelation, KeySets, SparseBatch, relation};
 
-/// A batch of sparse rows whose pairs can be judged.
-pub(crate) trait JudgedRows: Sync {
+/// A batch of sparse rows whose pairs can be classified exactly.
+pub(crate) trait ExactRows: Sync {
     /// A row's squared norm and its root.
     type Norm: Copy + Send + Sync;
 
@@ -41,7 +41,7 @@ pub(crate) trait JudgedRows: Sync {
     }
 }
 
-impl JudgedRows for SparseBatch<'_> {
+impl ExactRows for SparseBatch<'_> {
     type Norm = SquaredNorm<f64>;
 
     fn rows(&self) -> usize {
@@ -84,7 +84,7 @@ impl JudgedRows for SparseBatch<'_> {
     }
 }
 
-impl JudgedRows for DeltaBatch {
+impl ExactRows for DeltaBatch {
     type Norm = SquaredNorm<u64>;
 
     fn rows(&self) -> usize {
@@ -141,7 +141,7 @@ pub(crate) struct Comparison<'a, B> {
     pub(crate) keys: Option<(&'a KeySets, &'a KeySets)>,
 }
 
-impl<B: JudgedRows> Comparison<'_, B> {
+impl<B: ExactRows> Comparison<'_, B> {
     /// How the keys of a pair stand to each other.
     pub(crate) fn key_relation(&self, i: usize, j: usize) -> KeyRelation {
         self.keys.map_or(KeyRelation::Disjoint, |(left, right)| relation(left.row(i), right.row(j)))

@@ -1,10 +1,10 @@
 //! Pairs with a row of zeros. They are decided by their keys alone, whatever computes the others.
 
-use crate::exact::{Comparison, JudgedRows};
+use crate::exact::{Comparison, ExactRows};
 use crate::types::{ConflictClass, ConflictPair, KeyRelation, KeySets, Rule};
 
 /// All pairs, given those without a zero row; both ascending.
-pub(crate) fn with_zero_rows<B: JudgedRows>(
+pub(crate) fn with_zero_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     mut pairs: Vec<ConflictPair>,
 ) -> Vec<ConflictPair> {
@@ -17,7 +17,7 @@ pub(crate) fn with_zero_rows<B: JudgedRows>(
 }
 
 /// Pairs with a zero row, zero row by zero row. Only those that share a key can matter.
-pub(crate) fn pairs_of_zero_rows<'a, B: JudgedRows>(
+pub(crate) fn pairs_of_zero_rows<'a, B: ExactRows>(
     job: &'a Comparison<'a, B>,
 ) -> impl Iterator<Item = Vec<ConflictPair>> + use<'a, B> {
     let zero_rows = |batch: &'a B| (0..batch.rows()).filter(|&row| batch.row_len(row) == 0);

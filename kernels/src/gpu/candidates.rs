@@ -15,7 +15,7 @@ use super::resident_rows::{ResidentRows, Strip};
 use crate::types::Decimal;
 
 /// Which pairs are asked for.
-pub(super) struct Question<'a> {
+pub(super) struct PairQuery<'a> {
     pub(super) left: CodedRows<'a>,
     /// The left rows again in a triangle, where only pairs i < j count.
     pub(super) right: CodedRows<'a>,
@@ -32,10 +32,10 @@ pub(super) struct Question<'a> {
 /// With a and b the norms of two rows of codes, a pair that is not orthogonal has |dot| ≥ t·a·b. The kernel leaves a
 /// pair out only if |dot| · 2¹³ < ⌊t·a·2⁷⌋ · ⌊b·2⁶⌋ ≤ t·a·b · 2¹³, so it never leaves out one that is not. The index
 /// of shared positions is compared exactly: shared / union < s ⟺ shared · (10⁴ + s) < s · (left + right), s in 10⁻⁴.
-pub(super) fn candidates(gpu: &Gpu, questions: &[Question<'_>]) -> Result<Vec<Vec<(u32, u32)>>, Fault> {
+pub(super) fn candidates(gpu: &Gpu, questions: &[PairQuery<'_>]) -> Result<Vec<Vec<(u32, u32)>>, Fault> {
     let uploads =
         questions.iter().map(|question| Upload::new(gpu, question)).collect::<Result<Vec<_>, _>>()?;
-    let mut answers: Vec<_> = uploads.iter().map(Answer::to).collect();
+    let mut answers: Vec<_> = uploads.iter().map(Proposals::to).collect();
     let mut regions: Vec<_> =
         (0..).zip(&uploads).flat_map(|(number, upload)| Region::all(number, upload)).collect();
     while !regions.is_empty() {
@@ -52,12 +52,12 @@ pub(super) fn candidates(gpu: &Gpu, questions: &[Question<'_>]) -> Result<Vec<Ve
 }
 
 /// What has been proposed to a question so far.
-struct Answer {
+struct Proposals {
     pairs: Vec<(u32, u32)>,
     checksums: Vec<[u32; 2]>,
 }
 
-impl Answer {
+impl Proposals {
     fn to(upload: &Upload<'_>) -> Self {
         Self { pairs: Vec::new(), checksums: vec![[0; 2]; upload.question.left.rows()] }
     }
@@ -84,7 +84,7 @@ impl Answer {
 }
 
 /// A row as the kernel decides by it, weights left out.
-pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &Question<'_>) -> Row {
+pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &PairQuery<'_>) -> Row {
     let squared = rows.squared_norm(row);
     if squared == 0 {
         // A zero row is orthogonal to all: 0 < 2³²−1 times anything but 0, and 0 < 1.
@@ -105,14 +105,14 @@ pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &Question<'_>)
 }
 
 /// What the kernel multiplies shared positions by.
-pub(super) fn structural_factor(question: &Question<'_>) -> u32 {
+pub(super) fn structural_factor(question: &PairQuery<'_>) -> u32 {
     10_000 + question.structural.map_or(0, |s| s.ten_thousandths().unsigned_abs())
 }
 
 /// What is on the device for one question.
 pub(super) struct Upload<'a> {
     pub(super) gpu: &'a Gpu,
-    pub(super) question: &'a Question<'a>,
+    pub(super) question: &'a PairQuery<'a>,
     pub(super) mix: Mix,
     pub(super) pipeline: wgpu::ComputePipeline,
     pub(super) left: Side,
@@ -127,7 +127,7 @@ pub(super) struct Side {
 }
 
 impl<'a> Upload<'a> {
-    fn new(gpu: &'a Gpu, question: &'a Question<'a>) -> Result<Self, Fault> {
+    fn new(gpu: &'a Gpu, question: &'a PairQuery<'a>) -> Result<Self, Fault> {
         let mut mix = draw_mix();
         if question.structural.is_none() {
             mix[2] = 0;
@@ -152,7 +152,7 @@ impl<'a> Upload<'a> {
 
     /// The checksums of all left rows.
     fn expected(&self) -> Vec<[u32; 2]> {
-        let Question { left, right, triangle, .. } = *self.question;
+        let PairQuery { left, right, triangle, .. } = *self.question;
         if triangle {
             of_triangle(left, &self.left.rows.columns, self.mix)
         } else {
@@ -162,7 +162,7 @@ impl<'a> Upload<'a> {
 }
 
 impl Side {
-    fn new(gpu: &Gpu, rows: CodedRows<'_>, question: &Question<'_>) -> Result<Self, Fault> {
+    fn new(gpu: &Gpu, rows: CodedRows<'_>, question: &PairQuery<'_>) -> Result<Self, Fault> {
         let resident = ResidentRows::of(gpu, rows)?;
         let table = |strip: &Strip| {
             let row = |row: usize| Row { weights: resident.columns[row], ..decisive(rows, row, question) };

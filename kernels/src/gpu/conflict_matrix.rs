@@ -10,13 +10,13 @@
 use rayon::prelude::*;
 use tensor_shaders::conflict_matrix::MOST_DIMENSIONS;
 
-use super::candidates::{Question, candidates};
+use super::candidates::{PairQuery, candidates};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
-use crate::exact::{AnyComparison, Comparison, ConflictInput, JudgedRows, with_zero_rows};
+use crate::exact::{AnyComparison, Comparison, ConflictInput, ExactRows, with_zero_rows};
 use crate::run::Fallback;
-use crate::scalar::conflict_matrix::PairJudge;
+use crate::scalar::conflict_matrix::ExactClassifier;
 use crate::types::{ConflictList, DeltaBatch, Thresholds};
 
 /// The comparisons, if the device is to be asked at all.
@@ -60,18 +60,18 @@ fn judged(
     candidates: &[(u32, u32)],
     thresholds: &Thresholds,
 ) -> ConflictList {
-    let judge = PairJudge::new(job, thresholds);
+    let classifier = ExactClassifier::new(job, thresholds);
     let pairs = candidates
         .par_iter()
         .map(|&(i, j)| (i as usize, j as usize))
         .filter(|&(i, j)| job.left.row_len(i) > 0 && job.right.row_len(j) > 0)
-        .filter_map(|(i, j)| judge.verdict(i, j))
+        .filter_map(|(i, j)| classifier.verdict(i, j))
         .collect();
     job.list(with_zero_rows(job, pairs))
 }
 
-pub(super) fn question<'a>(job: &Comparison<'a, DeltaBatch>, thresholds: &Thresholds) -> Question<'a> {
-    Question {
+pub(super) fn question<'a>(job: &Comparison<'a, DeltaBatch>, thresholds: &Thresholds) -> PairQuery<'a> {
+    PairQuery {
         left: CodedRows::Deltas(job.left),
         right: CodedRows::Deltas(job.right),
         triangle: job.triangle,

@@ -3,7 +3,7 @@
 
 use rayon::prelude::*;
 
-use super::candidates::{Question, candidates};
+use super::candidates::{PairQuery, candidates};
 use super::coded_rows::CodedRows;
 use super::conflict_matrix::worth_it;
 use super::device::Gpu;
@@ -40,6 +40,6 @@ pub(super) fn cosine_conflicts(
     Ok(ClassShape::new(rows.rows()).conflict_list(pairs))
 }
 
-pub(super) fn question<'a>(rows: CodedRows<'a>, thresholds: &Thresholds) -> Question<'a> {
-    Question { left: rows, right: rows, triangle: true, orthogonal: thresholds.orthogonal, structural: None }
+pub(super) fn question<'a>(rows: CodedRows<'a>, thresholds: &Thresholds) -> PairQuery<'a> {
+    PairQuery { left: rows, right: rows, triangle: true, orthogonal: thresholds.orthogonal, structural: None }
 }

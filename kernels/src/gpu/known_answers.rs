@@ -3,7 +3,7 @@
 //! Asked with the very kernels and tiles of production, at dimensions and numbers of rows that fill no chunk and no
 //! workgroup, with the extreme digits in every place, and with sums above 2²⁴, where f32 stops counting.
 
-use super::candidates::{Question, candidates, decisive, structural_factor};
+use super::candidates::{PairQuery, candidates, decisive, structural_factor};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
@@ -59,7 +59,7 @@ fn on_the_thresholds() -> Result<DeltaBatch, KernelError> {
 }
 
 /// Holds the device's candidates to those of plain loops over the same integers.
-fn agree(gpu: &Gpu, question: &Question<'_>) -> Result<(), Fault> {
+fn agree(gpu: &Gpu, question: &PairQuery<'_>) -> Result<(), Fault> {
     let mut expected = Vec::new();
     for i in 0..question.left.rows() {
         let first = if question.triangle { i + 1 } else { 0 };
@@ -77,7 +77,7 @@ fn agree(gpu: &Gpu, question: &Question<'_>) -> Result<(), Fault> {
 }
 
 /// What the kernel asks of a pair, in wide integers.
-fn surely_orthogonal(question: &Question<'_>, i: usize, j: usize) -> bool {
+fn surely_orthogonal(question: &PairQuery<'_>, i: usize, j: usize) -> bool {
     let dense = |rows: CodedRows<'_>, row| {
         let mut dense = vec![0i64; rows.dim()];
         for component in rows.components(row) {

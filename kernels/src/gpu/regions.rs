@@ -99,10 +99,10 @@ pub(super) fn ask(
 ) -> Result<Vec<Option<Proposal>>, Fault> {
     let asked = regions
         .iter()
-        .map(|region| Asked::new(&uploads[region.question], region))
+        .map(|region| RegionBuffers::new(&uploads[region.question], region))
         .collect::<Result<Vec<_>, _>>()?;
-    let bindings: Vec<_> = asked.iter().map(Asked::bindings).collect();
-    let cleared: Vec<_> = asked.iter().map(Asked::outputs).collect();
+    let bindings: Vec<_> = asked.iter().map(RegionBuffers::bindings).collect();
+    let cleared: Vec<_> = asked.iter().map(RegionBuffers::outputs).collect();
     let buffers = bindings.iter().zip(&cleared);
     let dispatches: Vec<_> = asked
         .iter()
@@ -114,7 +114,7 @@ pub(super) fn ask(
             cleared,
         })
         .collect();
-    let reads: Vec<_> = asked.iter().flat_map(Asked::reads).collect();
+    let reads: Vec<_> = asked.iter().flat_map(RegionBuffers::reads).collect();
     let readings = gpu.submit(&dispatches, &reads)?;
     if readings.len() != reads.len() {
         return Err(Fault::Mismatch("a reading is missing"));
@@ -128,7 +128,7 @@ pub(super) fn ask(
 }
 
 /// A region with the buffers of its own.
-struct Asked<'t> {
+struct RegionBuffers<'t> {
     upload: &'t Upload<'t>,
     region: &'t Region,
     job: Lease,
@@ -140,7 +140,7 @@ struct Asked<'t> {
     words: usize,
 }
 
-impl<'t> Asked<'t> {
+impl<'t> RegionBuffers<'t> {
     fn new(upload: &'t Upload<'t>, region: &'t Region) -> Result<Self, Fault> {
         let (gpu, memory) = (upload.gpu, upload.gpu.memory());
         // At most 2^30 entries.

@@ -85,8 +85,8 @@ pub(super) fn search(
         let range = first..(first + MOST_QUERIES).min(asked.rows());
         let some = queries.view_of(&values[range.start * asked.dim()..range.end * asked.dim()]);
         let is_bytes = matches!(queries, SearchRows::Bytes(_));
-        let question = Question { gpu, resident: &resident, masks: &masks, options, rows, findable };
-        candidates.extend(question.ask(some, is_bytes)?);
+        let request = SearchRequest { gpu, resident: &resident, masks: &masks, options, rows, findable };
+        candidates.extend(request.ask(some, is_bytes)?);
     }
     Ok(simd::search::among(level, corpus.view(), queries, options, candidates))
 }
@@ -110,7 +110,7 @@ fn room(wanted: Wanted) -> usize {
 }
 
 /// What is asked of the device for a few queries at a time.
-struct Question<'a> {
+struct SearchRequest<'a> {
     gpu: &'a Gpu,
     resident: &'a ResidentRows,
     /// Which rows of each part may be found, if not all.
@@ -121,7 +121,7 @@ struct Question<'a> {
     findable: usize,
 }
 
-impl Question<'_> {
+impl SearchRequest<'_> {
     /// For each query the rows that may be wanted, ascending, or `None` where there are too many.
     fn ask(&self, asked: DenseView<'_>, is_bytes: bool) -> Result<Vec<Option<Vec<u32>>>, Fault> {
         let Self { gpu, resident, options, .. } = *self;

@@ -2,12 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use crate::exact::{Comparison, JudgedRows, classify};
+use crate::exact::{Comparison, ExactRows, classify};
 use crate::types::sparse_score::intersect;
 use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
 
 /// The pairs that are not orthogonal. Cost: pairs × nnz.
-pub(crate) fn conflict_matrix<B: JudgedRows>(
+pub(crate) fn conflict_matrix<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
 ) -> ConflictList {
@@ -16,7 +16,7 @@ pub(crate) fn conflict_matrix<B: JudgedRows>(
 }
 
 /// How many pairs there are of each class and rule.
-pub(crate) fn conflict_counts<B: JudgedRows>(
+pub(crate) fn conflict_counts<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
 ) -> ConflictCounts {
@@ -26,7 +26,7 @@ pub(crate) fn conflict_counts<B: JudgedRows>(
 }
 
 /// Hands on the pairs that are not orthogonal, row by row, until the sink breaks off.
-pub(crate) fn conflict_rows<B: JudgedRows>(
+pub(crate) fn conflict_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
@@ -35,26 +35,26 @@ pub(crate) fn conflict_rows<B: JudgedRows>(
 }
 
 /// The pairs of each left row that are not orthogonal.
-fn rows<'a, B: JudgedRows>(
+fn rows<'a, B: ExactRows>(
     job: &'a Comparison<'a, B>,
     thresholds: &'a Thresholds,
 ) -> impl Iterator<Item = Vec<ConflictPair>> + use<'a, B> {
-    let judge = PairJudge::new(job, thresholds);
+    let classifier = ExactClassifier::new(job, thresholds);
     (0..job.left.rows()).map(move |i| {
         let first = if job.triangle { i + 1 } else { 0 };
-        (first..job.right.rows()).filter_map(|j| judge.verdict(i, j)).collect()
+        (first..job.right.rows()).filter_map(|j| classifier.verdict(i, j)).collect()
     })
 }
 
 /// Decides one pair at a time, exactly.
-pub(crate) struct PairJudge<'a, B: JudgedRows> {
+pub(crate) struct ExactClassifier<'a, B: ExactRows> {
     job: &'a Comparison<'a, B>,
     thresholds: &'a Thresholds,
     left_norms: Vec<B::Norm>,
     right_norms: Vec<B::Norm>,
 }
 
-impl<'a, B: JudgedRows> PairJudge<'a, B> {
+impl<'a, B: ExactRows> ExactClassifier<'a, B> {
     pub(crate) fn new(job: &'a Comparison<'a, B>, thresholds: &'a Thresholds) -> Self {
         let norms = |batch: &B| (0..batch.rows()).map(|row| batch.norm(row)).collect();
         Self { job, thresholds, left_norms: norms(job.left), right_norms: norms(job.right) }

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 
 use super::pairs::{Consumer, Index, LANES, cosine_error, index, row_lens, scan, sides, take};
 use super::variant::{Explanation, Wants};
-use crate::exact::{JudgedRows, PairView, SquaredNorm, jaccard_at_least};
+use crate::exact::{ExactRows, PairView, SquaredNorm, jaccard_at_least};
 use crate::platform::isa::Level;
 use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
 

@@ -37,7 +37,7 @@ pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Simi
     match similarity {
         Similarity::Cosine => {
             let start = |range: Range<usize>, scores| Cosines {
-                place: Place { pairs, first: range.start, streams, scores },
+                output: ScoreRows { pairs, first: range.start, streams, scores },
             };
             let Ok(_) = scan(level, &index, rows, parts, start, done);
         }
@@ -46,7 +46,7 @@ pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Simi
             let start = |range: Range<usize>, scores| Jaccards {
                 lens: &lens,
                 left: pairs.left(),
-                place: Place { pairs, first: range.start, streams, scores },
+                output: ScoreRows { pairs, first: range.start, streams, scores },
             };
             let Ok(_) = scan(level, &index, rows, parts, start, done);
         }
@@ -60,7 +60,7 @@ fn done<C>(_: C) -> Result<(), Infallible> {
 }
 
 /// The scores of consecutive left rows.
-struct Place<'a> {
+struct ScoreRows<'a> {
     pairs: &'a Pairs<'a>,
     /// The first of the rows.
     first: usize,
@@ -69,24 +69,24 @@ struct Place<'a> {
     scores: &'a mut [f32],
 }
 
-impl Place<'_> {
+impl ScoreRows<'_> {
     /// Writes the scores of row `i` with the rows from `j` on.
     #[inline(always)]
     fn put(&mut self, i: usize, j: usize, scores: &[f32]) {
         let row = self.pairs.before(i) - self.pairs.before(self.first);
         #[expect(clippy::cast_possible_truncation, reason = "a place in a slice")]
         let at = row as usize + j - self.pairs.first_partner(i);
-        let place = &mut self.scores[at..at + scores.len()];
+        let output = &mut self.scores[at..at + scores.len()];
         if self.streams {
-            stream::copy(bytemuck::cast_slice(scores), bytemuck::cast_slice_mut(place));
+            stream::copy(bytemuck::cast_slice(scores), bytemuck::cast_slice_mut(output));
         } else {
-            place.copy_from_slice(scores);
+            output.copy_from_slice(scores);
         }
     }
 }
 
 struct Cosines<'a> {
-    place: Place<'a>,
+    output: ScoreRows<'a>,
 }
 
 impl Consumer for Cosines<'_> {
@@ -97,14 +97,14 @@ impl Consumer for Cosines<'_> {
         for dot in &mut *dots {
             *dot = dot.clamp(-1.0, 1.0);
         }
-        self.place.put(i, first, dots);
+        self.output.put(i, first, dots);
     }
 }
 
 struct Jaccards<'a> {
     lens: &'a [u32],
     left: &'a SparseBatch<'a>,
-    place: Place<'a>,
+    output: ScoreRows<'a>,
 }
 
 impl Consumer for Jaccards<'_> {
@@ -130,7 +130,7 @@ impl Consumer for Jaccards<'_> {
             }
         }
         // The counts have become the bits of their scores.
-        self.place.put(i, first, bytemuck::cast_slice(counts));
+        self.output.put(i, first, bytemuck::cast_slice(counts));
     }
 }
 

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use super::pairs::{Consumer, Index, LANES, Side, cosine_error, scan, take, units};
 use super::variant::{Explanation, Wants};
-use crate::exact::{Comparison, JudgedRows, PairView, classify, pairs_of_zero_rows, with_zero_rows};
+use crate::exact::{Comparison, ExactRows, PairView, classify, pairs_of_zero_rows, with_zero_rows};
 use crate::platform::isa::Level;
 use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds};
 
@@ -16,7 +16,7 @@ const WANTS: Wants = Wants { dots: true, counts: true, every_pair: false };
 
 /// The pairs that are not orthogonal. Cost: one multiply-add per pair and shared position, plus one
 /// comparison per pair for rows that meet most others.
-pub(crate) fn conflict_matrix<B: JudgedRows>(
+pub(crate) fn conflict_matrix<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
@@ -26,7 +26,7 @@ pub(crate) fn conflict_matrix<B: JudgedRows>(
 }
 
 /// How many pairs there are of each class and rule.
-pub(crate) fn conflict_counts<B: JudgedRows>(
+pub(crate) fn conflict_counts<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
@@ -38,7 +38,7 @@ pub(crate) fn conflict_counts<B: JudgedRows>(
 }
 
 /// Hands on the pairs that are not orthogonal, task by task, until the sink breaks off.
-pub(crate) fn conflict_rows<B: JudgedRows>(
+pub(crate) fn conflict_rows<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
@@ -58,27 +58,27 @@ pub(crate) fn conflict_rows<B: JudgedRows>(
 }
 
 /// Which variant runs, and why.
-pub(crate) fn explain<B: JudgedRows>(level: Level, job: &Comparison<'_, B>) -> Explanation {
+pub(crate) fn explain<B: ExactRows>(level: Level, job: &Comparison<'_, B>) -> Explanation {
     let thresholds = Thresholds::default();
-    let judge = Judge::new(job, &thresholds);
-    let (left, right) = judge.sides();
+    let classifier = PairClassifier::new(job, &thresholds);
+    let (left, right) = classifier.sides();
     Index::explain(level, WANTS, &left, right.as_ref())
 }
 
-fn run<B: JudgedRows, const LISTS: bool, R: Send, E: Send>(
+fn run<B: ExactRows, const LISTS: bool, R: Send, E: Send>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     finish: impl Fn(Found<'_, B, LISTS>) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
-    let judge = Judge::new(job, thresholds);
-    let (left, right) = judge.sides();
+    let classifier = PairClassifier::new(job, thresholds);
+    let (left, right) = classifier.sides();
     let index = Index::new(level, WANTS, &left, right.as_ref());
-    scan(level, &index, job.left.rows(), |_| (), |_, ()| Found::new(&judge), finish)
+    scan(level, &index, job.left.rows(), |_| (), |_, ()| Found::new(&classifier), finish)
 }
 
 /// What decides pairs.
-struct Judge<'a, B: JudgedRows> {
+struct PairClassifier<'a, B: ExactRows> {
     job: &'a Comparison<'a, B>,
     thresholds: &'a Thresholds,
     left_norms: Vec<B::Norm>,
@@ -92,7 +92,7 @@ struct Judge<'a, B: JudgedRows> {
 /// The longest rows of which 10⁴ · (union of positions) fits 32 bits, twice over.
 const LONGEST_IN_U32: usize = 100_000;
 
-impl<'a, B: JudgedRows> Judge<'a, B> {
+impl<'a, B: ExactRows> PairClassifier<'a, B> {
     fn new(job: &'a Comparison<'a, B>, thresholds: &'a Thresholds) -> Self {
         let norms = |batch: &B| (0..batch.rows()).map(|row| batch.norm(row)).collect();
         let left_norms = norms(job.left);
@@ -124,7 +124,8 @@ impl<'a, B: JudgedRows> Judge<'a, B> {
     /// The class of a pair of rows that share `count` ≥ 1 positions.
     fn verdict(&self, i: usize, j: usize, dot: f32, count: u32) -> Option<ConflictPair> {
         let job = self.job;
-        let pair = Guarded { judge: self, i, j, cosine: f64::from(dot), error: cosine_error(count as usize) };
+        let pair =
+            Guarded { classifier: self, i, j, cosine: f64::from(dot), error: cosine_error(count as usize) };
         let counts = (job.left.row_len(i), job.right.row_len(j), u64::from(count));
         let (class, rule) = classify(counts, &pair, || job.key_relation(i, j), self.thresholds);
         #[expect(clippy::cast_possible_truncation, reason = "batches have at most u32::MAX rows")]
@@ -134,24 +135,24 @@ impl<'a, B: JudgedRows> Judge<'a, B> {
 }
 
 /// A pair whose cosine is known within a bound; asked nearer than that, it is computed exactly.
-struct Guarded<'a, B: JudgedRows> {
-    judge: &'a Judge<'a, B>,
+struct Guarded<'a, B: ExactRows> {
+    classifier: &'a PairClassifier<'a, B>,
     i: usize,
     j: usize,
     cosine: f64,
     error: f64,
 }
 
-impl<B: JudgedRows> Guarded<'_, B> {
+impl<B: ExactRows> Guarded<'_, B> {
     fn exact(&self) -> impl PairView {
-        let Comparison { left, right, .. } = *self.judge.job;
+        let Comparison { left, right, .. } = *self.classifier.job;
         let dot = left.dot(self.i, right, self.j);
-        let norms = (self.judge.left_norms[self.i], self.judge.right_norms()[self.j]);
+        let norms = (self.classifier.left_norms[self.i], self.classifier.right_norms()[self.j]);
         left.pair((self.i, norms.0), right, (self.j, norms.1), dot)
     }
 }
 
-impl<B: JudgedRows> PairView for Guarded<'_, B> {
+impl<B: ExactRows> PairView for Guarded<'_, B> {
     fn cosine_at_least(&self, t: Decimal) -> bool {
         let distance = self.cosine - t.to_f64();
         if distance.abs() > self.error { distance > 0.0 } else { self.exact().cosine_at_least(t) }
@@ -168,15 +169,15 @@ impl<B: JudgedRows> PairView for Guarded<'_, B> {
 }
 
 /// The pairs of one task that are not orthogonal, listed or only counted.
-struct Found<'a, B: JudgedRows, const LISTS: bool> {
-    judge: &'a Judge<'a, B>,
+struct Found<'a, B: ExactRows, const LISTS: bool> {
+    classifier: &'a PairClassifier<'a, B>,
     pairs: Vec<ConflictPair>,
     counts: ConflictCounts,
 }
 
-impl<'a, B: JudgedRows, const LISTS: bool> Found<'a, B, LISTS> {
-    fn new(judge: &'a Judge<'a, B>) -> Self {
-        Self { judge, pairs: Vec::new(), counts: ConflictCounts::new(0) }
+impl<'a, B: ExactRows, const LISTS: bool> Found<'a, B, LISTS> {
+    fn new(classifier: &'a PairClassifier<'a, B>) -> Self {
+        Self { classifier, pairs: Vec::new(), counts: ConflictCounts::new(0) }
     }
 
     /// Blocks come one after the other, each with all rows of the task.
@@ -196,16 +197,16 @@ impl<'a, B: JudgedRows, const LISTS: bool> Found<'a, B, LISTS> {
     }
 }
 
-impl<B: JudgedRows, const LISTS: bool> Consumer for Found<'_, B, LISTS> {
+impl<B: ExactRows, const LISTS: bool> Consumer for Found<'_, B, LISTS> {
     const WANTS: Wants = WANTS;
 
     #[inline(always)]
     fn segment<S: pulp::Simd>(&mut self, _: S, i: usize, first: usize, dots: &mut [f32], counts: &mut [u32]) {
-        let judge = self.judge;
-        let rules = Rules::of(judge, i);
+        let classifier = self.classifier;
+        let rules = Rules::of(classifier, i);
         let mut tally = [[0u32; LANES]; Code::DECIDED.len()];
         let (mut dots, mut counts) = (&dots[..], &counts[..]);
-        let mut structural = judge.structural.get(first..).unwrap_or_default();
+        let mut structural = classifier.structural.get(first..).unwrap_or_default();
         let mut j = first;
         while !dots.is_empty() {
             // A last group that is not full is filled up with pairs that share nothing.
@@ -216,7 +217,7 @@ impl<B: JudgedRows, const LISTS: bool> Consumer for Found<'_, B, LISTS> {
                     for lane in 0..LANES {
                         if codes[lane] != Code::ORTHOGONAL {
                             self.take(match Code::pair(codes[lane], i, j + lane) {
-                                None => judge.verdict(i, j + lane, d[lane], c[lane]),
+                                None => classifier.verdict(i, j + lane, d[lane], c[lane]),
                                 decided => decided,
                             });
                         }
@@ -229,7 +230,7 @@ impl<B: JudgedRows, const LISTS: bool> Consumer for Found<'_, B, LISTS> {
                     }
                     if codes.iter().fold(0, |most, &code| most.max(code)) == Code::UNDECIDED {
                         for lane in (0..LANES).filter(|&lane| codes[lane] == Code::UNDECIDED) {
-                            self.take(judge.verdict(i, j + lane, d[lane], c[lane]));
+                            self.take(classifier.verdict(i, j + lane, d[lane], c[lane]));
                         }
                     }
                 }
@@ -247,11 +248,11 @@ impl<B: JudgedRows, const LISTS: bool> Consumer for Found<'_, B, LISTS> {
 
     #[inline(always)]
     fn touched(&mut self, i: usize, j: usize, dot: f32, count: u32) {
-        let structural = self.judge.structural.get(j).copied().unwrap_or(0);
-        let code = Rules::of(self.judge, i).code(dot, count, structural);
+        let structural = self.classifier.structural.get(j).copied().unwrap_or(0);
+        let code = Rules::of(self.classifier, i).code(dot, count, structural);
         if code != Code::ORTHOGONAL {
             self.take(match Code::pair(code, i, j) {
-                None => self.judge.verdict(i, j, dot, count),
+                None => self.classifier.verdict(i, j, dot, count),
                 decided => decided,
             });
         }
@@ -304,22 +305,22 @@ struct Rules {
 
 impl Rules {
     #[inline(always)]
-    fn of<B: JudgedRows>(judge: &Judge<'_, B>, i: usize) -> Self {
-        let len = judge.job.left.row_len(i);
-        let error = cosine_error(len.min(judge.longest));
+    fn of<B: ExactRows>(classifier: &PairClassifier<'_, B>, i: usize) -> Self {
+        let len = classifier.job.left.row_len(i);
+        let error = cosine_error(len.min(classifier.longest));
         #[expect(clippy::cast_possible_truncation, reason = "rounded away from the threshold")]
         let around =
             |t: Decimal| (((t.to_f64() - error) as f32).next_down(), ((t.to_f64() + error) as f32).next_up());
-        let t = judge.thresholds.structural.ten_thousandths().unsigned_abs();
-        let counts = judge.longest <= LONGEST_IN_U32;
+        let t = classifier.thresholds.structural.ten_thousandths().unsigned_abs();
+        let counts = classifier.longest <= LONGEST_IN_U32;
         #[expect(clippy::cast_possible_truncation, reason = "at most 10⁵ where it is used")]
         let structural = if counts { len as u32 * t } else { 0 };
         Self {
-            orthogonal: around(judge.thresholds.orthogonal),
-            conflict: around(judge.thresholds.conflict),
+            orthogonal: around(classifier.thresholds.orthogonal),
+            conflict: around(classifier.thresholds.conflict),
             structural,
             factor: 10_000 + t,
-            decides: judge.job.keys.is_none() && counts,
+            decides: classifier.job.keys.is_none() && counts,
             counts,
         }
     }

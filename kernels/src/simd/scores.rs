@@ -55,7 +55,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::exact::Judge;
+    use crate::exact::Refiner;
     use crate::platform::isa::Isa;
     use crate::types::{DenseView, Wanted};
 
@@ -88,8 +88,8 @@ mod tests {
                 // All pairs of four rows.
                 let pairs: Pairs<'_> = std::array::from_fn(|lane| (rows[lane / 4], rows[lane % 4]));
                 let expected = pairs.map(|(query, row)| {
-                    let judge = Judge::new(metric, DenseView::new(row, 1, dim).unwrap().into(), query);
-                    judge.nearest(vec![judge.candidate(0, &mut [])], Wanted::Top(1))[0].score.to_bits()
+                    let refiner = Refiner::new(metric, DenseView::new(row, 1, dim).unwrap().into(), query);
+                    refiner.nearest(vec![refiner.candidate(0, &mut [])], Wanted::Top(1))[0].score.to_bits()
                 });
                 for level in Isa::available().into_iter().filter_map(Level::open) {
                     let got = level.dispatch(Scores(level, metric, &pairs)).map(f64::to_bits);

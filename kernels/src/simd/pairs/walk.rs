@@ -46,7 +46,7 @@ pub(crate) trait Consumer {
 
 /// Accumulators of one task.
 #[derive(Default)]
-struct Room {
+struct Scratch {
     dots: Vec<f32>,
     counts: Vec<u32>,
     touched: Vec<u32>,
@@ -76,22 +76,22 @@ where
     let ranges = (0..rows).step_by(step).map(|first| first..(first + step).min(rows));
     let mut parts = parts;
     let tasks: Vec<_> = ranges.map(|range| (range.clone(), parts(range))).collect();
-    let run = |room: &mut Room, (range, part): (Range<usize>, P)| {
+    let run = |scratch: &mut Scratch, (range, part): (Range<usize>, P)| {
         let mut consumer = start(range.clone(), part);
-        level.dispatch(Task { level, index, rows: range, room, consumer: &mut consumer });
+        level.dispatch(Task { level, index, rows: range, scratch, consumer: &mut consumer });
         finish(consumer)
     };
     if tasks.len() <= 1 {
-        return tasks.into_iter().map(|task| run(&mut Room::default(), task)).collect();
+        return tasks.into_iter().map(|task| run(&mut Scratch::default(), task)).collect();
     }
-    tasks.into_par_iter().map_init(Room::default, run).collect()
+    tasks.into_par_iter().map_init(Scratch::default, run).collect()
 }
 
 struct Task<'a, C> {
     level: Level,
     index: &'a Index,
     rows: Range<usize>,
-    room: &'a mut Room,
+    scratch: &'a mut Scratch,
     consumer: &'a mut C,
 }
 
@@ -131,10 +131,10 @@ impl<C: Consumer> Task<'_, C> {
         let stride = block.stride();
         let dense = !block.tile.is_empty() || !block.masks.is_empty();
         let group = if dense { (GROUP / stride).max(1) } else { 1 };
-        let room = group.min(self.rows.len()) * stride;
-        let grow = |wanted: bool, len: usize| if wanted { len.max(room) } else { 0 };
-        self.room.dots.resize(grow(C::WANTS.dots, self.room.dots.len()), 0.0);
-        self.room.counts.resize(grow(C::WANTS.counts, self.room.counts.len()), 0);
+        let scratch = group.min(self.rows.len()) * stride;
+        let grow = |wanted: bool, len: usize| if wanted { len.max(scratch) } else { 0 };
+        self.scratch.dots.resize(grow(C::WANTS.dots, self.scratch.dots.len()), 0.0);
+        self.scratch.counts.resize(grow(C::WANTS.counts, self.scratch.counts.len()), 0);
         let mut start = self.rows.start;
         while start < self.rows.end {
             let rows = start..(start + group).min(self.rows.end);
@@ -163,7 +163,7 @@ impl<C: Consumer> Task<'_, C> {
             let chunk_len = block.tile.len() / (stride / CHUNK);
             for (number, chunk) in block.tile.chunks_exact(chunk_len).enumerate().skip(first) {
                 for (place, i) in rows.clone().enumerate() {
-                    let dots = &mut self.room.dots[place * stride + number * CHUNK..];
+                    let dots = &mut self.scratch.dots[place * stride + number * CHUNK..];
                     if let Some(dots) = dots.first_chunk_mut() {
                         sums::tile(simd, index.dense(i), chunk, dots);
                     }
@@ -172,14 +172,14 @@ impl<C: Consumer> Task<'_, C> {
         }
         if C::WANTS.counts {
             let masks: Vec<&[u64]> = rows.map(|i| index.mask(i)).collect();
-            sums::count_masks(self.level, &masks, block, first, &mut self.room.counts);
+            sums::count_masks(self.level, &masks, block, first, &mut self.scratch.counts);
         }
     }
 
     #[inline(always)]
     fn row<S: pulp::Simd>(&mut self, simd: S, i: usize, block: &Block, at: usize, first: usize, dense: bool) {
         let own = self.is_own(i, block);
-        let Room { dots, counts, .. } = &mut *self.room;
+        let Scratch { dots, counts, .. } = &mut *self.scratch;
         let (mut dots, mut counts) = (&mut dots[..], &mut counts[..]);
         if C::WANTS.dots {
             dots = &mut dots[at..at + block.stride()];
@@ -208,7 +208,7 @@ impl<C: Consumer> Task<'_, C> {
 
     #[inline(always)]
     fn touch(&mut self, block: &Block) {
-        let Room { dots, counts, touched } = &mut *self.room;
+        let Scratch { dots, counts, touched } = &mut *self.scratch;
         dots.resize(if C::WANTS.dots { block.rows() } else { 0 }, 0.0);
         counts.resize(block.rows(), 0);
         for i in self.rows.clone() {

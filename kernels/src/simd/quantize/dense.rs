@@ -4,7 +4,7 @@
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use crate::exact::Judge;
+use crate::exact::Refiner;
 use crate::kmeans::nearest;
 use crate::platform::isa::Level;
 use crate::simd::lanes::ROWS;
@@ -79,9 +79,9 @@ impl WithSimd for Decide<'_> {
                     *out = nearest(row, self.book.centroids(), ids);
                 }
                 Found::OneOf(_) => {
-                    let judge = Judge::new(self.book.metric(), self.book.view().into(), row);
-                    let candidates = ids.map(|id| judge.candidate(id, &mut [])).collect();
-                    let nearest = judge.nearest(candidates, Wanted::Top(1));
+                    let refiner = Refiner::new(self.book.metric(), self.book.view().into(), row);
+                    let candidates = ids.map(|id| refiner.candidate(id, &mut [])).collect();
+                    let nearest = refiner.nearest(candidates, Wanted::Top(1));
                     *out = nearest.first().map_or(0, |nearest| nearest.row);
                 }
             }

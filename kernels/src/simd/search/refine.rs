@@ -5,7 +5,7 @@ use rayon::prelude::*;
 
 use super::shortlist::{self, Shortlist};
 use super::{bounds, dots};
-use crate::exact::Judge;
+use crate::exact::Refiner;
 use crate::platform::isa::Level;
 use crate::types::{Neighbor, SearchOptions, SearchRows, Wanted};
 
@@ -38,10 +38,10 @@ pub(super) fn judge(
     rows: &[u32],
     options: &SearchOptions<'_>,
 ) -> Vec<Neighbor> {
-    let judge = Judge::new(options.metric, corpus, query);
+    let refiner = Refiner::new(options.metric, corpus, query);
     let rows = rows.par_iter().with_min_len(LEAST_JUDGED);
-    let candidates = rows.map_init(|| corpus.room(), |room, &row| judge.candidate(row, room));
-    judge.nearest(candidates.collect(), options.wanted)
+    let candidates = rows.map_init(|| corpus.room(), |room, &row| refiner.candidate(row, room));
+    refiner.nearest(candidates.collect(), options.wanted)
 }
 
 /// The same shortlist with the bounds that f32 gives, and so with fewer rows and a higher floor.
