@@ -11,12 +11,11 @@ use tensor_chain::{Height, TensorChain, TensorStore};
 
 use crate::disk_folder::disk_folder;
 use crate::error::BenchError;
+use crate::record::names::CHAIN;
+pub use crate::record::names::CHAIN as OURS;
 use crate::record::{Case, Record};
 use crate::runner::Bench;
 use crate::timing::{Budget, Samples, samples, timed};
-
-/// How the chain is called in records.
-pub const OURS: &str = "tensor-chain";
 
 /// How often one committer and many take turns: what is told is the median.
 const TURNS: u32 = 15;
@@ -182,6 +181,6 @@ fn check(holds: bool, workload: &'static str) -> Result<(), BenchError> {
 }
 
 fn push(record: &mut Record, workload: &str, variant: &str, threads: usize, samples: Samples) {
-    let case = Case::new(workload, OURS, variant).on("-", threads);
+    let case = Case::new(workload, CHAIN, variant).on("-", threads);
     record.cases.push(case.timed(samples, 1.0, "calls"));
 }

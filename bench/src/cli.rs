@@ -11,8 +11,9 @@ use crate::options::{Options, Output};
 use crate::peers::{self, PeerOptions};
 use crate::record::Record;
 use crate::runner::Bench;
+use crate::suites::machine;
 use crate::workloads::Family;
-use crate::{chain, limits, report, table};
+use crate::{chain, report, table};
 
 /// Measures the kernels, the chain and this machine's limits; answers are checked before they are timed.
 #[derive(Debug, Parser)]
@@ -98,9 +99,9 @@ pub fn run(cli: Cli, out: &mut impl std::io::Write) -> Result<(), BenchError> {
             measured(options.of("int8")?.without_gpu()?, out, families(&[Family::Int8]))
         }
         Command::Chain(options) => measured(options.of("chain")?.without_gpu()?, out, chain::run),
-        Command::Limits(options) => measured(options.of("limits")?.without_gpu()?, out, limits::run),
+        Command::Limits(options) => measured(options.of("limits")?.without_gpu()?, out, machine::run),
         Command::All(options) => measured(options.of("all")?.without_gpu()?, out, |bench| {
-            limits::run(bench)?;
+            machine::run(bench)?;
             families(&Family::NAMED)(bench)
         }),
         Command::Cluster { options, cluster } => {

@@ -1,4 +1,7 @@
-//! What stops a measurement.
+//! The errors that stop a measurement.
+
+mod cluster;
+mod peer;
 
 use std::path::PathBuf;
 
@@ -7,10 +10,10 @@ use tensor_datasets::OpenError;
 use tensor_datasets::generate::GenerateError;
 use tensor_kernels::KernelError;
 
-use crate::cluster::ClusterError;
 use crate::compare::CompareError;
-use crate::peers::PeerError;
 use crate::record::RecordError;
+pub use cluster::ClusterError;
+pub use peer::PeerError;
 
 /// Why there is no figure.
 #[derive(Debug, thiserror::Error)]

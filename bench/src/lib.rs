@@ -22,6 +22,7 @@ pub mod record;
 pub mod report;
 pub mod runner;
 pub mod standing;
+mod suites;
 pub mod table;
 pub mod timing;
 pub mod work;

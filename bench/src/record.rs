@@ -4,6 +4,8 @@
 //! library is written into, ours or a peer's. A file of another [`FORMAT`], or one that holds numbers
 //! that cannot be measurements, is refused when it is read.
 
+pub(crate) mod names;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

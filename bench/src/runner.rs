@@ -12,6 +12,8 @@ use crate::gpu;
 use crate::limits::{self, Limit};
 use crate::options::{Device, Options};
 use crate::progress::Progress;
+use crate::record::names::KERNELS;
+pub use crate::record::names::KERNELS as OURS;
 use crate::record::{Case, Record, Roof};
 use crate::timing::interleaved;
 use crate::work::Work;
@@ -185,10 +187,10 @@ impl Bench {
         check: impl Fn(&T) -> Result<bool, BenchError>,
         operation: impl Fn(&Kernels) -> Result<T, KernelError>,
     ) -> Result<Option<T>, BenchError> {
-        self.ours_as(OURS, work, limit, kernels, check, operation)
+        self.ours_as(KERNELS, work, limit, kernels, check, operation)
     }
 
-    /// As [`ours`](Self::ours), for one of several ways to do the same, under a name that begins with [`OURS`].
+    /// As [`ours`](Self::ours), for one of several ways to do the same, under a name that begins with [`KERNELS`].
     ///
     /// # Errors
     /// As [`ours`](Self::ours).
@@ -225,7 +227,7 @@ impl Bench {
         check: impl Fn(&T) -> Result<bool, BenchError>,
         operation: impl Fn(&Kernels, &mut T) -> Result<(), KernelError>,
     ) -> Result<(), BenchError> {
-        let (_, kernels) = self.checked(OURS, work, kernels, check, |handle| {
+        let (_, kernels) = self.checked(KERNELS, work, kernels, check, |handle| {
             let mut answer = out.clone();
             operation(handle, &mut answer)?;
             Ok(answer)
@@ -233,7 +235,7 @@ impl Bench {
         // The contenders take turns, so that they can share the memory.
         let (operation, out) = (&operation, &RefCell::new(out));
         let contenders = kernels.into_iter().map(|handle| Contender {
-            case: case(work, OURS, handle),
+            case: case(work, KERNELS, handle),
             run: Box::new(move || drop(std::hint::black_box(operation(handle, &mut out.borrow_mut())))),
         });
         self.contest(work, limit, contenders.collect())
@@ -305,9 +307,6 @@ fn case(work: &Work, name: &str, handle: &Kernels) -> Case {
     let case = work.case(name).on(place(handle), handle.threads());
     Case { note: handle.accelerator().map(Accelerator::name), ..case }
 }
-
-/// How our kernels are called in records.
-pub const OURS: &str = "tensor-kernels";
 
 /// The failure that a wrong answer is.
 #[must_use]

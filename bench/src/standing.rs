@@ -1,9 +1,9 @@
 //! How a case stands: beside the best of the others that did the same, and under the machine's limit.
 
+use crate::record::names::{CHAIN, CLUSTER, KERNELS, WORKLOAD};
 use crate::record::{Case, Record};
 use crate::timing::median;
 use crate::work::CODES;
-use crate::{chain, cluster, limits, runner};
 
 /// The time of a case that comparisons use: at one thread the median processor time, which other work on the
 /// machine disturbs less; at several the median wall-clock time, because waiting for each other counts. Medians, because
@@ -35,7 +35,7 @@ pub fn best_peer<'a>(record: &'a Record, case: &Case) -> Option<&'a Case> {
 /// measured, than the scalar oracle on its one thread, both by wall clock. `None` where there is neither.
 #[must_use]
 pub fn ratio(record: &Record, case: &Case) -> Option<f64> {
-    if case.workload == limits::WORKLOAD {
+    if case.workload == WORKLOAD {
         return None;
     }
     if let Some(peer) = best_peer(record, case) {
@@ -48,7 +48,7 @@ pub fn ratio(record: &Record, case: &Case) -> Option<f64> {
 
 /// Whether a case is one of ours: kernels, whichever way they compute, the chain or a cluster.
 fn is_ours(case: &Case) -> bool {
-    [runner::OURS, chain::OURS, cluster::OURS].iter().any(|ours| case.implementation.starts_with(ours))
+    [KERNELS, CHAIN, CLUSTER].iter().any(|ours| case.implementation.starts_with(ours))
 }
 
 /// Share of its limit that a case reaches at the median; `None` where no limit was measured.
@@ -64,7 +64,6 @@ pub fn share_of_roof(case: &Case) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::record::Roof;
-    use crate::runner::OURS;
 
     fn case(implementation: &str, isa: &str, threads: usize, wall: f64, cpu: f64) -> Case {
         Case::new("w1", implementation, "small").on(isa, threads).timed((vec![wall], vec![cpu]), 1.0, "rows")
@@ -73,8 +72,8 @@ mod tests {
     #[test]
     fn the_best_peer_with_as_many_threads_is_the_measure() {
         let cases = vec![
-            case(OURS, "avx2", 1, 9.0, 1.0),
-            case(OURS, "avx2", 2, 0.5, 1.0),
+            case(KERNELS, "avx2", 1, 9.0, 1.0),
+            case(KERNELS, "avx2", 2, 0.5, 1.0),
             case("slow 1.0", "-", 1, 9.0, 8.0),
             case("fast 2.0", "-", 1, 9.0, 3.0),
             case("fast 2.0", "-", 2, 2.0, 3.0),
@@ -87,7 +86,7 @@ mod tests {
     #[test]
     fn a_lucky_run_changes_nothing() {
         let with = |threads, wall: [f64; 3], cpu: [f64; 3]| {
-            let case = Case::new("w1", OURS, "small").on("-", threads);
+            let case = Case::new("w1", KERNELS, "small").on("-", threads);
             time(&case.timed((wall.into(), cpu.into()), 1.0, "rows"))
         };
         assert_eq!(with(1, [9.0, 9.0, 9.0], [0.1, 3.0, 4.0]), 3.0);
@@ -107,7 +106,7 @@ mod tests {
 
     #[test]
     fn without_peers_the_oracle_is_the_measure() {
-        let cases = vec![case(OURS, "scalar", 1, 8.0, 8.0), case(OURS, "avx2", 2, 1.0, 2.0)];
+        let cases = vec![case(KERNELS, "scalar", 1, 8.0, 8.0), case(KERNELS, "avx2", 2, 1.0, 2.0)];
         let record = Record { cases, ..Record::new() };
         assert_eq!(ratio(&record, &record.cases[1]), Some(8.0));
         let alone = Record { cases: record.cases[1..].to_vec(), ..Record::new() };
@@ -116,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_share_needs_a_roof_and_what_it_counts() {
-        let mut case = case(OURS, "avx2", 1, 2.0, 2.0);
+        let mut case = case(KERNELS, "avx2", 1, 2.0, 2.0);
         case.bytes = Some(100.0);
         assert_eq!(share_of_roof(&case), None);
         case.roof = Some(Roof { name: "DRAM read".into(), rate: 200.0, unit: "B".into() });

@@ -9,6 +9,7 @@ use super::load::value;
 use crate::disk_folder::disk_folder;
 use crate::error::BenchError;
 use crate::record::Case;
+use crate::record::names::CLUSTER;
 use crate::runner::Bench;
 use crate::timing::{Samples, timed};
 
@@ -22,8 +23,7 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
     for bytes in [16, 1_024] {
         let (samples, note) = measure(entries, bytes)?;
         let variant = format!("entries of {WRITES} puts of {bytes} B to new keys, on disk");
-        let mut case =
-            Case::new("cluster apply", super::OURS, &variant).timed(samples, WRITES as f64, "writes");
+        let mut case = Case::new("cluster apply", CLUSTER, &variant).timed(samples, WRITES as f64, "writes");
         case.note = Some(note);
         bench.record.cases.push(case);
     }

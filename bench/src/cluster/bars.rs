@@ -1,5 +1,6 @@
 //! What the cluster has to reach, beside etcd and by itself: the table that a run is held against.
 
+use crate::record::names::CLUSTER;
 use crate::record::{Case, Record};
 use crate::timing::{median, quantile};
 
@@ -18,7 +19,7 @@ pub(super) fn standings(record: &Record) -> Vec<Standing> {
     let load = |ours: bool, workload: &str, clients: f64, per_request: f64| {
         let of = |case: &&Case| {
             let param = |name: &str| case.params.get(name).copied();
-            (case.implementation == super::OURS) == ours
+            (case.implementation == CLUSTER) == ours
                 && case.workload == workload
                 && param("clients") == Some(clients)
                 && param("per_request") == Some(per_request)

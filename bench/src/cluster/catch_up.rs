@@ -3,13 +3,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::error::ClusterError;
-use super::load::{Asks, Load};
+use super::load::{Asks, Load, VALUE_BYTES};
 use super::ours::Nodes;
 use super::system::measure;
-use super::{OURS, VALUE_BYTES};
-use crate::error::BenchError;
+use crate::error::{BenchError, ClusterError};
 use crate::record::Case;
+use crate::record::names::CLUSTER;
 use crate::runner::Bench;
 
 /// What a node was away for.
@@ -32,7 +31,7 @@ pub(super) async fn run(bench: &mut Bench, program: &Path) -> Result<(), BenchEr
         bench.progress.begin(&format!("cluster catch-up, {way}"));
         let away = away(program, time, snapshot).await?;
         let mut push = |workload: &str, variant: &str, seconds: f64| {
-            let case = Case::new(workload, OURS, variant);
+            let case = Case::new(workload, CLUSTER, variant);
             bench.record.cases.push(case.timed((vec![seconds], vec![0.0]), away.writes as f64, "writes"));
         };
         push(

@@ -16,11 +16,11 @@ use prost::Message;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 
-use super::error::ClusterError;
 use super::load::Connection;
 use super::process::Process;
 use super::system::System;
 use crate::disk_folder::disk_folder;
+use crate::error::ClusterError;
 
 /// How long the members may take to elect a leader.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::time::Instant;
 
-use super::error::ClusterError;
 use super::ours::Nodes;
-use crate::error::BenchError;
+use crate::error::{BenchError, ClusterError};
 use crate::record::Case;
+use crate::record::names::CLUSTER;
 use crate::runner::Bench;
 
 /// Kills the leader several times at the default timings and records each gap.
@@ -19,7 +19,7 @@ pub(super) async fn run(bench: &mut Bench, program: &Path) -> Result<(), BenchEr
     let kills = if bench.options.quick { 1 } else { 10 };
     let gaps = gaps(program, kills).await?;
     let cpu_s = vec![0.0; gaps.len()];
-    let case = Case::new("cluster fail-over", super::OURS, "kill -9 of the leader, default timings");
+    let case = Case::new("cluster fail-over", CLUSTER, "kill -9 of the leader, default timings");
     bench.record.cases.push(case.timed((gaps, cpu_s), 1.0, "elections"));
     Ok(())
 }

@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use tokio::task::JoinSet;
 
-use super::error::ClusterError;
 use super::process;
+use crate::error::ClusterError;
 
+/// Bytes of a value.
+pub(super) const VALUE_BYTES: usize = 1_024;
 /// Time before the clock starts: connections are opened and the nodes warm up.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Latencies that are kept of a load, evenly spread over all in their order.

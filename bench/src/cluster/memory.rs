@@ -6,13 +6,13 @@ use std::time::Instant;
 
 use tokio::task::JoinSet;
 
-use super::error::ClusterError;
-use super::load::{Connection, value};
+use super::load::{Connection, VALUE_BYTES, value};
 use super::ours::Nodes;
+use super::process;
 use super::system::System;
-use super::{OURS, VALUE_BYTES, process};
-use crate::error::BenchError;
+use crate::error::{BenchError, ClusterError};
 use crate::record::Case;
+use crate::record::names::CLUSTER;
 use crate::runner::Bench;
 
 /// Parts in which the writes are made; memory is looked at after each.
@@ -33,7 +33,7 @@ pub(super) async fn run(bench: &mut Bench, program: &Path) -> Result<(), BenchEr
     let (seconds, bytes) = grow(program, writes).await?;
     let cpu_s = vec![0.0; seconds.len()];
     let variant = format!("{writes} writes of {VALUE_BYTES} B to {KEYS} keys, the largest of three nodes");
-    let case = Case::new("cluster memory", OURS, &variant);
+    let case = Case::new("cluster memory", CLUSTER, &variant);
     let mut case = case.timed((seconds, cpu_s), (writes / PARTS) as f64, "writes");
     let after =
         (1..).zip(&bytes).map(|(part, bytes)| (format!("mib_after_{part:02}"), bytes / f64::from(1 << 20)));

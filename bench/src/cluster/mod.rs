@@ -6,7 +6,6 @@
 mod apply;
 mod bars;
 mod catch_up;
-mod error;
 mod etcd;
 mod failover;
 mod load;
@@ -24,20 +23,17 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::chain;
 use crate::error::BenchError;
+pub use crate::error::ClusterError;
 use crate::record::Case;
+use crate::record::names::CLUSTER;
+pub use crate::record::names::CLUSTER as OURS;
 use crate::runner::Bench;
-pub use error::ClusterError;
 use etcd::Etcd;
-use load::{Asks, Came, Load};
+use load::{Asks, Came, Load, VALUE_BYTES};
 use ours::Nodes;
 use system::{System, case, measure};
 pub use table::{markdown, table};
 
-/// How our nodes are called in records.
-pub const OURS: &str = "tensorchain";
-
-/// Bytes of a value.
-const VALUE_BYTES: usize = 1_024;
 /// Keys that reads choose from.
 const KEYS_READ: u64 = 1_000;
 /// How often ours and a peer take turns.

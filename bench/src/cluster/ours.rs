@@ -15,11 +15,12 @@ use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Kind, Operation, Status};
 use tensor_client::{Admin, Client, ClientConfig};
 
-use super::error::ClusterError;
 use super::load::Connection;
 use super::process::Process;
 use super::system::System;
 use crate::disk_folder::disk_folder;
+use crate::error::ClusterError;
+use crate::record::names::CLUSTER;
 
 /// How long the nodes may take to come to anything.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -209,7 +210,7 @@ async fn pause(began: Instant, until: &'static str) -> Result<(), ClusterError> 
 
 impl System for Nodes {
     fn name(&self) -> String {
-        super::OURS.to_owned()
+        CLUSTER.to_owned()
     }
 
     fn processes(&self) -> Vec<u32> {

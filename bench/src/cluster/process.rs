@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Child, Command, Stdio};
 
-use super::error::ClusterError;
+use crate::error::ClusterError;
 
 /// A process that ends with this.
 #[derive(Debug)]

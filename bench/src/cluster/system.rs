@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::error::ClusterError;
 use super::load::{Asks, Came, Connection, Load, fill, name};
+use crate::error::ClusterError;
 use crate::record::Case;
 
 /// A cluster that runs.
@@ -66,4 +66,49 @@ pub(super) fn case(system: &str, load: &Load, came: &Came) -> Case {
     ];
     case.params.extend(params.map(|(name, value)| (name.to_owned(), value)));
     case
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::cluster::table::{markdown, table};
+    use crate::record::Record;
+    use crate::record::names::CLUSTER;
+
+    /// A record in which ours answers `ours` requests of one write each a second and etcd 1,000.
+    fn record(ours: u64) -> Record {
+        let asks = Asks::Writes(1);
+        let time = Duration::from_secs(1);
+        let load = Load { asks, clients: 256, bytes: 1_024, prefix: String::new(), time };
+        let came = |requests: u64, latency: f64| Came {
+            latency_s: vec![latency; 10],
+            seconds: 1.0,
+            requests,
+            nodes_cpu_s: 1.5,
+            clients_cpu_s: 0.25,
+            answered: Vec::new(),
+        };
+        let cases = vec![case(CLUSTER, &load, &came(ours, 2e-3)), case("etcd 3", &load, &came(1_000, 3e-3))];
+        Record { cases, ..Record::new() }
+    }
+
+    #[test]
+    fn a_load_is_compared_by_what_it_came_to() {
+        let text = markdown(&record(2_543));
+        assert!(text.contains("| etcd 3: a second |"), "{text}");
+        let lines: Vec<&str> = text.lines().skip(2).collect();
+        assert_eq!(lines, ["| writes | 256 | 1 | 2,540 | 2.00, 2.0 ms | 1,000 | 3.00, 3.0 ms | 2.5× |"]);
+    }
+
+    #[test]
+    fn bars_are_met_missed_or_open() {
+        let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
+        assert!(says(2_000, true, "beside etcd: 2x: met, 2.00x"));
+        assert!(says(1_900, true, "beside etcd: 2x: MISSED, 1.90x"));
+        assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
+        assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: open: not measured"));
+        assert!(!says(2_000, false, "bar"));
+    }
 }

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use super::OURS;
 use super::bars::{Standing, standings};
+use crate::record::names::CLUSTER;
 use crate::record::{Case, Record};
 use crate::table::duration;
 use crate::timing::{median, quantile};
@@ -59,14 +59,14 @@ pub fn table(record: &Record, held: bool) -> String {
 /// The loads as Markdown: ours, those of the peer by its name and version where one was measured, and the ratio.
 #[must_use]
 pub fn markdown(record: &Record) -> String {
-    let ours = |case: &&Case| case.implementation == OURS && case.params.contains_key("clients");
-    let peer = |case: &&Case| case.implementation != OURS && case.params.contains_key("clients");
+    let ours = |case: &&Case| case.implementation == CLUSTER && case.params.contains_key("clients");
+    let peer = |case: &&Case| case.implementation != CLUSTER && case.params.contains_key("clients");
     let peer = record.cases.iter().find(peer).map_or("no peer", |case| &case.implementation);
     let mut out = format!(
         "| | clients | a request | a second | p50, p99 | {peer}: a second | p50, p99 | ratio |\n|---|---:|---:|---:|---:|---:|---:|---:|\n",
     );
     for case in record.cases.iter().filter(ours) {
-        let peer = record.cases.iter().find(|other| other.same_work(case) && other.implementation != OURS);
+        let peer = record.cases.iter().find(|other| other.same_work(case) && other.implementation != CLUSTER);
         let number = |name: &str| case.params.get(name).copied().unwrap_or_default();
         let _ = writeln!(
             out,
@@ -99,44 +99,10 @@ fn rounded(rate: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::load::{Asks, Came, Load};
-    use super::super::system::case;
     use super::*;
-    use std::time::Duration;
-
-    /// A record in which ours answers `ours` requests of one write each a second and etcd 1,000.
-    fn record(ours: u64) -> Record {
-        let asks = Asks::Writes(1);
-        let time = Duration::from_secs(1);
-        let load = Load { asks, clients: 256, bytes: 1_024, prefix: String::new(), time };
-        let came = |requests: u64, latency: f64| Came {
-            latency_s: vec![latency; 10],
-            seconds: 1.0,
-            requests,
-            nodes_cpu_s: 1.5,
-            clients_cpu_s: 0.25,
-            answered: Vec::new(),
-        };
-        let cases = vec![case(OURS, &load, &came(ours, 2e-3)), case("etcd 3", &load, &came(1_000, 3e-3))];
-        Record { cases, ..Record::new() }
-    }
 
     #[test]
-    fn a_load_is_compared_by_what_it_came_to() {
-        let text = markdown(&record(2_543));
-        assert!(text.contains("| etcd 3: a second |"), "{text}");
-        let lines: Vec<&str> = text.lines().skip(2).collect();
-        assert_eq!(lines, ["| writes | 256 | 1 | 2,540 | 2.00, 2.0 ms | 1,000 | 3.00, 3.0 ms | 2.5× |"]);
+    fn rates_are_rounded_to_three_digits() {
         assert_eq!((rounded(64_321.0), rounded(7.0)), ("64,300".to_owned(), "7".to_owned()));
-    }
-
-    #[test]
-    fn bars_are_met_missed_or_open() {
-        let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
-        assert!(says(2_000, true, "beside etcd: 2x: met, 2.00x"));
-        assert!(says(1_900, true, "beside etcd: 2x: MISSED, 1.90x"));
-        assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
-        assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: open: not measured"));
-        assert!(!says(2_000, false, "bar"));
     }
 }

@@ -4,7 +4,7 @@ use memmap2::{Advice, MmapMut};
 use tensor_kernels::Isa;
 use tensor_kernels::roofs;
 
-use super::{Limit, case, on_each};
+use super::limit::{Limit, case, on_each};
 use crate::environment::Environment;
 use crate::error::BenchError;
 use crate::options::Options;

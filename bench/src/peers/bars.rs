@@ -73,7 +73,7 @@ pub const BARS: &[Bar] = &[
 
 #[cfg(test)]
 mod tests {
-    use super::super::workload::WORKLOADS;
+    use super::super::registry::WORKLOADS;
     use super::*;
 
     #[test]

@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::contender::{Contender, PeerError, Sample};
+use super::contender::{Contender, Sample};
 use super::exchange;
+use crate::error::PeerError;
 
 /// The scripts: name and text.
 const SCRIPTS: &[(&str, &str)] = &[

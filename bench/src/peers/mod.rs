@@ -18,6 +18,7 @@ mod linked;
 mod oracle;
 mod pairs;
 mod race;
+mod registry;
 mod search;
 mod sparse;
 mod sparse_pair;
@@ -25,15 +26,13 @@ mod table;
 mod workload;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use crate::error::BenchError;
+pub use crate::error::PeerError;
 use crate::runner::Bench;
-use crate::timing::Budget;
 use child::{Listed, Python};
-pub use contender::PeerError;
 use race::Race;
-use workload::WORKLOADS;
+use registry::WORKLOADS;
 
 /// Which peers to measure.
 #[derive(Debug, clap::Args)]
@@ -97,10 +96,4 @@ fn full_name(peer: &Listed) -> String {
     let (library, method) = peer.peer.split_once(':').unwrap_or((&peer.peer, ""));
     let version = peer.version.as_deref().unwrap_or_default();
     format!("{library} {version} {method}").trim_end().to_owned()
-}
-
-/// How long the slowest peers run: once they have taken this long, fewer runs than asked for are enough. It is ten times
-/// what each case gets, and never less than with the default, so that `--seconds 0` leaves the number of runs to `--runs`.
-fn patience(budget: Budget) -> Duration {
-    budget.time.saturating_mul(10).max(Duration::from_secs(5))
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tensor_kernels::Kernels;
 
-use super::contender::{Contender, PeerError, Sample};
-use super::patience;
+use super::contender::{Contender, Sample};
 use super::workload::{Verdict, Workload};
-use crate::error::BenchError;
+use crate::error::{BenchError, PeerError};
 use crate::record::Case;
-use crate::runner::{OURS, wrong};
+use crate::record::names::KERNELS;
+use crate::runner::wrong;
 use crate::timing::Budget;
 use crate::work::Work;
 
@@ -58,7 +58,7 @@ impl<'a> Race<'a> {
         if let Some(ours) = &mut ours {
             let verdict = workload.check(&ours.answer()?);
             if verdict.max_error > workload.tolerance() {
-                return Err(wrong(&work, OURS, kernels.isa().name(), threads));
+                return Err(wrong(&work, KERNELS, kernels.isa().name(), threads));
             }
             our_verdict = Some(verdict);
         }
@@ -119,7 +119,7 @@ impl<'a> Race<'a> {
     /// # Errors
     /// Our own side fails.
     pub fn finish(mut self) -> Result<Vec<Outcome>, BenchError> {
-        let (id, threads, name) = (self.id, self.threads, OURS.to_owned());
+        let (id, threads, name) = (self.id, self.threads, KERNELS.to_owned());
         let mut outcome = Outcome { id, name, threads, case: None, failure: None };
         match (&mut self.ours, self.our_verdict) {
             (Some(ours), Some(verdict)) => {
@@ -127,7 +127,7 @@ impl<'a> Race<'a> {
                     self.our_samples.push(ours.sample()?);
                 }
                 let isa = ours.isa();
-                outcome.case = Some(self.case(OURS, &isa, &self.our_samples, verdict));
+                outcome.case = Some(self.case(KERNELS, &isa, &self.our_samples, verdict));
             }
             _ => outcome.failure = Some("no such operation yet".to_owned()),
         }
@@ -150,11 +150,17 @@ impl<'a> Race<'a> {
 
 type Turns = Result<(Vec<Sample>, String, Verdict), PeerError>;
 
+/// How long the slowest peers run: once they have taken this long, fewer runs than asked for are enough. It is ten times
+/// what each case gets, and never less than with the default, so that `--seconds 0` leaves the number of runs to `--runs`.
+fn patience(budget: Budget) -> Duration {
+    budget.time.saturating_mul(10).max(Duration::from_secs(5))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::VecDeque;
 
-    use super::super::workload::WORKLOADS;
+    use super::super::registry::WORKLOADS;
     use super::*;
 
     /// A peer that answers what it is told to and fails when it has no more answers.
@@ -196,7 +202,7 @@ mod tests {
         race.against("absent", Err(PeerError::NotInstalled)).unwrap();
         let outcomes = race.finish().unwrap();
         let names: Vec<_> = outcomes.iter().map(|outcome| outcome.name.as_str()).collect();
-        assert_eq!(names, [OURS, "right", "wrong", "broken", "absent"]);
+        assert_eq!(names, [KERNELS, "right", "wrong", "broken", "absent"]);
         let case = |at: usize| outcomes[at].case.as_ref().unwrap();
         assert_eq!((case(1).exact, case(2).exact, case(1).wall_s.len()), (true, false, 3));
         assert!(case(2).max_error > 0.4);

@@ -4,9 +4,9 @@ use std::fmt::Write;
 
 use super::bars::{BARS, Bar};
 use super::race::Outcome;
-use super::workload::WORKLOADS;
+use super::registry::WORKLOADS;
 use crate::record::Case;
-use crate::runner::OURS;
+use crate::record::names::KERNELS;
 use crate::standing::{counts, time};
 use crate::timing::median;
 
@@ -46,7 +46,8 @@ fn write_group(out: &mut String, id: &str, threads: usize, group: &[&Outcome]) {
     let variant = group.iter().find_map(|outcome| outcome.case.as_ref()).map_or("", |case| &case.variant);
     let plural = if threads == 1 { "" } else { "s" };
     let _ = writeln!(out, "\n{id:<14} {variant}, {threads} thread{plural}");
-    let ours = group.iter().filter(|outcome| outcome.name == OURS).find_map(|outcome| outcome.case.as_ref());
+    let ours =
+        group.iter().filter(|outcome| outcome.name == KERNELS).find_map(|outcome| outcome.case.as_ref());
     for outcome in group {
         let _ = match (&outcome.case, &outcome.failure) {
             (Some(case), _) => writeln!(
@@ -106,9 +107,11 @@ fn best<'a>(bar: &Bar, threads: usize, outcomes: &'a [Outcome]) -> Standing<'a> 
         let of = move |outcome: &&Outcome| outcome.id == id && outcome.threads == threads;
         outcomes.iter().filter(of).filter_map(|outcome| Some((outcome.name.as_str(), outcome.case.as_ref()?)))
     };
-    let Some((_, ours)) = cases(bar.ours).find(|(name, _)| *name == OURS) else { return Standing::NotOurs };
+    let Some((_, ours)) = cases(bar.ours).find(|(name, _)| *name == KERNELS) else {
+        return Standing::NotOurs;
+    };
     let counting = || {
-        let peers = cases(bar.theirs).filter(|(name, _)| *name != OURS && name.starts_with(bar.named));
+        let peers = cases(bar.theirs).filter(|(name, _)| *name != KERNELS && name.starts_with(bar.named));
         peers.filter(|(_, case)| counts(case))
     };
     let inertia = |case: &Case| case.params.get("inertia").copied().unwrap_or(0.0);
@@ -136,7 +139,7 @@ mod tests {
     #[test]
     fn bars_are_held_against_the_best_answer_that_counts() {
         let mut outcomes = vec![
-            outcome("w1", OURS, 1, 0.01, 0.0),
+            outcome("w1", KERNELS, 1, 0.01, 0.0),
             outcome("w1", "slow", 1, 0.06, 0.0),
             outcome("w1", "quick", 1, 0.04, 1e-7),
             outcome("w1", "quick but wrong", 1, 0.01, 0.1),
@@ -158,7 +161,7 @@ mod tests {
             case: None,
             failure: Some("not installed".to_owned()),
         };
-        let outcomes = [failed, outcome("w3i/128", OURS, 1, 1.0, 0.0)];
+        let outcomes = [failed, outcome("w3i/128", KERNELS, 1, 1.0, 0.0)];
         let text = table(&outcomes, false, false);
         assert!(text.contains("not installed") && text.contains("--python"), "{text}");
         assert!(text.contains("the best peer on w3/128: open: no such peer"), "{text}");
@@ -173,9 +176,9 @@ mod tests {
             outcome.case.as_mut().unwrap().params.insert("inertia".to_owned(), inertia);
             outcome
         };
-        let outcomes = [with(OURS, 1.0, 10.0), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
+        let outcomes = [with(KERNELS, 1.0, 10.0), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
         assert_eq!(best(bar, 1, &outcomes), Standing::Ratio("faiss a", 1.6));
-        let outcomes = [with(OURS, 1.0, 10.1), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
+        let outcomes = [with(KERNELS, 1.0, 10.1), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
         assert_eq!(best(bar, 1, &outcomes), Standing::Worse("faiss b"));
     }
 }

@@ -1,17 +1,11 @@
-//! The workloads that peers can answer too: the input of each, who answers it here, and how an answer is checked.
+//! A workload that peers can answer too: its input, who answers it here, and how an answer is checked.
 
 use std::io;
 use std::path::Path;
 
 use tensor_kernels::Kernels;
 
-use super::clusters::{KMeansWork, NearestWork};
 use super::contender::Contender;
-use super::int8::{Direction, Int8Work};
-use super::pairs::PairsWork;
-use super::search::SearchWork;
-use super::sparse::{Score, SparseWork};
-use super::sparse_pair::SparsePairWork;
 use crate::error::BenchError;
 use crate::work::Work;
 
@@ -89,31 +83,6 @@ pub trait Workload {
     fn check(&self, answer: &[f64]) -> Verdict;
 }
 
-/// Makes the input of a workload when its turn comes.
-pub type Maker = fn(quick: bool) -> Result<Box<dyn Workload>, BenchError>;
-
-/// Every workload that has peers, by the name that scripts and bars use. `quick` makes inputs that show only that everything runs.
-pub const WORKLOADS: &[(&str, Maker)] = &[
-    ("w1", |quick| Ok(Box::new(SearchWork::one(quick)?))),
-    ("w2/128", |quick| Ok(Box::new(SearchWork::many(128, quick)?))),
-    ("w2/768", |quick| Ok(Box::new(SearchWork::many(768, quick)?))),
-    ("w2i/128", |quick| Ok(Box::new(SearchWork::codes(128, quick)?))),
-    ("w2i/768", |quick| Ok(Box::new(SearchWork::codes(768, quick)?))),
-    ("w3/128", |quick| Ok(Box::new(PairsWork::f32(128, quick)?))),
-    ("w3/768", |quick| Ok(Box::new(PairsWork::f32(768, quick)?))),
-    ("w3i/128", |quick| Ok(Box::new(PairsWork::codes(128, quick)?))),
-    ("w3i/768", |quick| Ok(Box::new(PairsWork::codes(768, quick)?))),
-    ("w4a/cosine", |quick| Ok(Box::new(SparseWork::even(Score::Cosine, quick)?))),
-    ("w4a/jaccard", |quick| Ok(Box::new(SparseWork::even(Score::Jaccard, quick)?))),
-    ("w4b/cosine", |quick| Ok(Box::new(SparseWork::zipf(Score::Cosine, quick)?))),
-    ("w4b/jaccard", |quick| Ok(Box::new(SparseWork::zipf(Score::Jaccard, quick)?))),
-    ("w5", |quick| Ok(Box::new(KMeansWork::new(quick)?))),
-    ("w6", |quick| Ok(Box::new(NearestWork::new(quick)?))),
-    ("w7/quantize", |quick| Ok(Box::new(Int8Work::new(Direction::Quantize, quick)?))),
-    ("w7/dequantize", |quick| Ok(Box::new(Int8Work::new(Direction::Dequantize, quick)?))),
-    ("w8", |quick| Ok(Box::new(SparsePairWork::new(quick)?))),
-];
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,19 +98,5 @@ mod tests {
     fn only_whole_numbers_are_positions() {
         assert_eq!([0.0, 7.0].map(position), [Some(0), Some(7)]);
         assert_eq!([-1.0, 0.5, 1e12, f64::INFINITY, f64::NAN].map(position), [None; 5]);
-    }
-
-    /// An answer that is wrong in one place only.
-    #[test]
-    fn no_workload_takes_what_is_no_number_for_an_answer() {
-        let kernels = Kernels::detect().unwrap();
-        for (id, make) in WORKLOADS {
-            let workload = make(true).unwrap();
-            let mut answer = workload.ours(&kernels).unwrap().unwrap().answer().unwrap();
-            assert!(workload.check(&answer).max_error <= workload.tolerance(), "{id}");
-            // The first that every workload checks: the second of the first row, or of all.
-            answer[1] = f64::NAN;
-            assert_eq!(workload.check(&answer), Verdict::WRONG, "{id}");
-        }
     }
 }

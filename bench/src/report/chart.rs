@@ -5,8 +5,6 @@
 
 use std::fmt::Write;
 
-use super::escape;
-
 const WIDTH: f64 = 1_100.0;
 /// Where the axes lie; the legend stands to the right of them.
 const LEFT: f64 = 84.0;
@@ -212,6 +210,11 @@ fn short(value: f64) -> String {
     let text = format!("{:.3}", value / scale);
     let text = if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { &text };
     format!("{text}{prefix}")
+}
+
+/// Text as HTML and XML text or attribute.
+pub(super) fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

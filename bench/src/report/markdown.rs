@@ -3,20 +3,20 @@
 use std::fmt::Write;
 
 use crate::cluster;
+use crate::record::names::{CLUSTER, KERNELS};
 use crate::record::{Case, Record};
-use crate::runner::OURS;
 use crate::standing::{best_peer, time};
 
 /// Kernels: one line for each workload that we ran at one thread beside a peer, with the ratio at two threads. A cluster:
 /// one line for each load.
 #[must_use]
 pub fn markdown(record: &Record) -> String {
-    if record.cases.iter().any(|case| case.implementation == cluster::OURS) {
+    if record.cases.iter().any(|case| case.implementation == CLUSTER) {
         return cluster::markdown(record);
     }
     let mut out =
         String::from("| | work | ours | best peer | ratio | at 2 threads |\n|---|---|---:|---:|---:|---:|\n");
-    let ours = |case: &&Case| case.implementation == OURS;
+    let ours = |case: &&Case| case.implementation == KERNELS;
     for case in record.cases.iter().filter(ours).filter(|case| case.threads == 1) {
         let Some(peer) = best_peer(record, case) else { continue };
         let two = record.cases.iter().filter(ours).find(|other| {
@@ -65,13 +65,13 @@ mod tests {
             case
         };
         let cases = vec![
-            case("w1", OURS, 1, 0.01, 0.0),
+            case("w1", KERNELS, 1, 0.01, 0.0),
             case("w1", "slow", 1, 0.3, 0.0),
             case("w1", "good", 1, 0.025, 1e-7),
             case("w1", "wrong", 1, 0.001, 0.1),
-            case("w1", OURS, 2, 0.005, 0.0),
+            case("w1", KERNELS, 2, 0.005, 0.0),
             case("w1", "good", 2, 0.02, 1e-7),
-            case("w9", OURS, 1, 0.01, 0.0),
+            case("w9", KERNELS, 1, 0.01, 0.0),
         ];
         let text = markdown(&Record { cases, ..Record::new() });
         let lines: Vec<_> = text.lines().skip(2).collect();

@@ -9,6 +9,7 @@ pub use markdown::markdown;
 
 use crate::record::Record;
 use crate::table;
+use chart::escape;
 
 /// The page. A section without data says what would fill it.
 #[must_use]
@@ -112,11 +113,6 @@ fn cases(record: &Record) -> Result<String, &'static str> {
         return Err("all");
     }
     Ok(format!("<table>\n<thead>{}</thead>\n<tbody>\n{body}</tbody>\n</table>\n", line("th", &header)))
-}
-
-/// Text as HTML and XML text or attribute.
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::chart::{Axis, Chart, Series};
-use crate::limits;
+use crate::record::names::WORKLOAD;
 use crate::record::{Case, Record};
 use crate::timing::median;
 
@@ -40,7 +40,7 @@ pub(super) fn roofline(record: &Record) -> Option<String> {
             return None;
         }
         let most = series.iter().flat_map(|s| &s.points).map(|p| p.0).fold(1.0, f64::max);
-        let ceilings = here().filter(|case| case.workload == limits::WORKLOAD);
+        let ceilings = here().filter(|case| case.workload == WORKLOAD);
         series.extend(ceilings.map(|case| {
             // Memory gives operations in proportion to what is done with each byte; a unit does so many.
             let at = |x: f64| (x, if case.unit == "B" { x * case.throughput } else { case.throughput });

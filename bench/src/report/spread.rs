@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::escape;
+use super::chart::escape;
 use crate::record::Record;
 use crate::timing::median;
 

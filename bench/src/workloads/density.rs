@@ -8,7 +8,8 @@ use tensor_kernels::{Kernels, SparseBatch, Thresholds};
 use super::sparse_pairs::begins_like_the_oracle;
 use crate::error::BenchError;
 use crate::inputs::{self, Dense};
-use crate::runner::{Bench, Contender, OURS, wrong};
+use crate::record::names::KERNELS;
+use crate::runner::{Bench, Contender, wrong};
 use crate::work::Work;
 
 /// Dimension of the rows.
@@ -38,11 +39,11 @@ fn both_ways(bench: &mut Bench, work: &Work, batch: &SparseBatch<'_>) -> Result<
         let list = handle.conflict_matrix(deltas.into(), None, &thresholds)?.value;
         let same = handle.cosine_conflicts(dense, &thresholds).value == expected;
         if !same || !begins_like_the_oracle(deltas, list.pairs())? {
-            return Err(wrong(work, OURS, handle.isa().name(), handle.threads()));
+            return Err(wrong(work, KERNELS, handle.isa().name(), handle.threads()));
         }
         let case = |name: &str| work.case(name).on(handle.isa(), handle.threads());
         let (sparse, dense_rows) =
-            (case(&format!("{OURS}, sparse deltas")), case(&format!("{OURS}, dense rows")));
+            (case(&format!("{KERNELS}, sparse deltas")), case(&format!("{KERNELS}, dense rows")));
         let thresholds = &thresholds;
         let run = Box::new(move || drop(handle.conflict_matrix(deltas.into(), None, thresholds)));
         contenders.push(Contender { case: sparse, run });

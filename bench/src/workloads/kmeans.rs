@@ -10,7 +10,8 @@ use crate::error::BenchError;
 use crate::inputs;
 use crate::limits::Limit;
 use crate::options::or_default;
-use crate::runner::{Bench, OURS, wrong};
+use crate::record::names::KERNELS;
+use crate::runner::{Bench, wrong};
 use crate::work::Work;
 
 /// Rounds of Lloyd's iteration.
@@ -75,7 +76,7 @@ fn cluster(
     let kernels = bench.kernels()?;
     for handle in &kernels {
         if handle.kmeans(few, options)?.value != oracle {
-            return Err(wrong(work, OURS, handle.isa().name(), handle.threads()));
+            return Err(wrong(work, KERNELS, handle.isa().name(), handle.threads()));
         }
     }
     let before = bench.record.cases.len();

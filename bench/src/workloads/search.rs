@@ -9,7 +9,8 @@ use crate::error::BenchError;
 use crate::inputs::{self, Dense};
 use crate::limits::Limit;
 use crate::options::or_default;
-use crate::runner::{Bench, OURS};
+use crate::record::names::KERNELS;
+use crate::runner::Bench;
 use crate::work::Work;
 
 /// Queries that the oracle answers too.
@@ -81,7 +82,7 @@ fn search(
 ) -> Result<(), BenchError> {
     let queries = DenseView::new(&queries.values()[..count * queries.dim()], count, queries.dim())?;
     in_packed(bench, work, corpus.into(), queries.into())?;
-    let name = format!("{OURS}, not packed");
+    let name = format!("{KERNELS}, not packed");
     let check = |answer: &Vec<_>| like_the_oracle(corpus.into(), queries.into(), answer);
     let kernels = bench.kernels_and_gpu(&[best()?])?;
     let before = bench.record.cases.len();

@@ -1,0 +1,57 @@
+//! The list of the workloads that have peers.
+
+use super::clusters::{KMeansWork, NearestWork};
+use super::int8::{Direction, Int8Work};
+use super::pairs::PairsWork;
+use super::search::SearchWork;
+use super::sparse::{Score, SparseWork};
+use super::sparse_pair::SparsePairWork;
+use super::workload::Workload;
+use crate::error::BenchError;
+
+/// Makes the input of a workload when its turn comes.
+pub type Maker = fn(quick: bool) -> Result<Box<dyn Workload>, BenchError>;
+
+/// Every workload that has peers, by the name that scripts and bars use. `quick` makes inputs that show only that everything runs.
+pub const WORKLOADS: &[(&str, Maker)] = &[
+    ("w1", |quick| Ok(Box::new(SearchWork::one(quick)?))),
+    ("w2/128", |quick| Ok(Box::new(SearchWork::many(128, quick)?))),
+    ("w2/768", |quick| Ok(Box::new(SearchWork::many(768, quick)?))),
+    ("w2i/128", |quick| Ok(Box::new(SearchWork::codes(128, quick)?))),
+    ("w2i/768", |quick| Ok(Box::new(SearchWork::codes(768, quick)?))),
+    ("w3/128", |quick| Ok(Box::new(PairsWork::f32(128, quick)?))),
+    ("w3/768", |quick| Ok(Box::new(PairsWork::f32(768, quick)?))),
+    ("w3i/128", |quick| Ok(Box::new(PairsWork::codes(128, quick)?))),
+    ("w3i/768", |quick| Ok(Box::new(PairsWork::codes(768, quick)?))),
+    ("w4a/cosine", |quick| Ok(Box::new(SparseWork::even(Score::Cosine, quick)?))),
+    ("w4a/jaccard", |quick| Ok(Box::new(SparseWork::even(Score::Jaccard, quick)?))),
+    ("w4b/cosine", |quick| Ok(Box::new(SparseWork::zipf(Score::Cosine, quick)?))),
+    ("w4b/jaccard", |quick| Ok(Box::new(SparseWork::zipf(Score::Jaccard, quick)?))),
+    ("w5", |quick| Ok(Box::new(KMeansWork::new(quick)?))),
+    ("w6", |quick| Ok(Box::new(NearestWork::new(quick)?))),
+    ("w7/quantize", |quick| Ok(Box::new(Int8Work::new(Direction::Quantize, quick)?))),
+    ("w7/dequantize", |quick| Ok(Box::new(Int8Work::new(Direction::Dequantize, quick)?))),
+    ("w8", |quick| Ok(Box::new(SparsePairWork::new(quick)?))),
+];
+
+#[cfg(test)]
+mod tests {
+    use tensor_kernels::Kernels;
+
+    use super::super::workload::Verdict;
+    use super::*;
+
+    /// An answer that is wrong in one place only.
+    #[test]
+    fn no_workload_takes_what_is_no_number_for_an_answer() {
+        let kernels = Kernels::detect().unwrap();
+        for (id, make) in WORKLOADS {
+            let workload = make(true).unwrap();
+            let mut answer = workload.ours(&kernels).unwrap().unwrap().answer().unwrap();
+            assert!(workload.check(&answer).max_error <= workload.tolerance(), "{id}");
+            // The first that every workload checks: the second of the first row, or of all.
+            answer[1] = f64::NAN;
+            assert_eq!(workload.check(&answer), Verdict::WRONG, "{id}");
+        }
+    }
+}

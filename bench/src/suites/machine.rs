@@ -1,0 +1,32 @@
+//! Measures and records every limit of this machine.
+
+use tensor_kernels::Isa;
+
+use crate::error::BenchError;
+use crate::limits::{Limit, measure};
+use crate::record::names::WORKLOAD;
+use crate::runner::Bench;
+
+/// Measures every limit at each thread count.
+///
+/// # Errors
+/// Memory that cannot be mapped.
+pub fn run(bench: &mut Bench) -> Result<(), BenchError> {
+    bench.without_data(WORKLOAD)?;
+    for limit in Limit::ALL {
+        if !bench.options.wants(WORKLOAD, limit.name()) {
+            continue;
+        }
+        for threads in bench.options.thread_counts() {
+            bench.progress.begin(limit.name());
+            match measure(limit, Isa::best(), threads, &bench.options)? {
+                Some(case) => bench.record.cases.push(case),
+                None => {
+                    bench.skip(limit.name());
+                    break;
+                }
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,3 @@
+//! What is measured: the kernels, the chain, a cluster, peer libraries and the machine.
+
+pub(crate) mod machine;
