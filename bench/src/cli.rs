@@ -4,16 +4,16 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::cluster::{self, ClusterOptions};
-use crate::compare::{Comparison, compare};
 use crate::error::BenchError;
-use crate::options::{Options, Output};
-use crate::peers::{self, PeerOptions};
+use crate::harness::options::{Options, Output};
+use crate::harness::runner::Bench;
 use crate::record::Record;
-use crate::runner::Bench;
-use crate::suites::machine;
-use crate::workloads::Family;
-use crate::{chain, report, table};
+use crate::record::compare::{Comparison, compare};
+use crate::report::{self, text};
+use crate::suites::cluster::{self, ClusterOptions};
+use crate::suites::kernels::Family;
+use crate::suites::peers::{self, PeerOptions};
+use crate::suites::{chain, machine};
 
 /// Measures the kernels, the chain and this machine's limits; answers are checked before they are timed.
 #[derive(Debug, Parser)]
@@ -151,7 +151,7 @@ fn measured(
         }
         Output::Table => {
             let compared = comparison.as_ref().map(Comparison::table).unwrap_or_default();
-            [own_table.unwrap_or_else(|| table::table(&record)), remarks, compared].concat()
+            [own_table.unwrap_or_else(|| text::table(&record)), remarks, compared].concat()
         }
     };
     // Printed first: a file that cannot be written costs nobody the table. And a reader who has had enough of the table
@@ -161,7 +161,7 @@ fn measured(
         record.write(path)?;
     }
     if let Some(path) = &options.csv {
-        write(path, &table::csv(&record))?;
+        write(path, &text::csv(&record))?;
     }
     if let Some(name) = options.save.as_ref().filter(|_| ended.is_ok()) {
         record.write(&kept(name))?;

@@ -4,26 +4,26 @@
 //! a row. Figures are ratios within one run, because machines differ and drift.
 #![forbid(unsafe_code)]
 
-pub mod chain;
 pub mod cli;
-pub mod cluster;
-pub mod compare;
-mod disk_folder;
-pub mod environment;
 pub mod error;
-pub mod given;
-pub mod gpu;
-pub mod inputs;
-pub mod limits;
-pub mod options;
-pub mod peers;
-pub mod progress;
+mod harness;
 pub mod record;
 pub mod report;
-pub mod runner;
-pub mod standing;
 mod suites;
-pub mod table;
-pub mod timing;
-pub mod work;
-pub mod workloads;
+
+pub use harness::{gpu, inputs, options, progress, runner};
+pub use record::{compare, environment, ratios as standing, timing, work};
+pub use report::text as table;
+pub use suites::{chain, cluster, kernels as workloads, peers};
+
+/// The user's own rows, from a file or a fetched data set.
+pub mod given {
+    pub use crate::harness::user_data::Given;
+}
+
+/// The measured peak compute and memory rates of this machine.
+pub mod limits {
+    pub use crate::harness::roofline::{Limit, measure};
+    pub use crate::record::names::WORKLOAD;
+    pub use crate::suites::machine::run;
+}

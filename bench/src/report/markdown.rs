@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-use crate::cluster;
+use super::cluster;
 use crate::record::names::{CLUSTER, KERNELS};
+use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
-use crate::standing::{best_peer, time};
 
 /// Kernels: one line for each workload that we ran at one thread beside a peer, with the ratio at two threads. A cluster:
 /// one line for each load.

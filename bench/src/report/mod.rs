@@ -1,14 +1,18 @@
-//! A record as one HTML page with inline SVG and CSS, light and dark, that asks nothing of the network.
+//! Renders a record as text, Markdown or HTML.
+//!
+//! The HTML is one page with inline SVG and CSS, light and dark, that loads nothing from the network.
 
 mod chart;
+pub(crate) mod cluster;
+mod cluster_targets;
 mod markdown;
 mod plots;
 mod spread;
+pub mod text;
 
 pub use markdown::markdown;
 
 use crate::record::Record;
-use crate::table;
 use chart::escape;
 
 /// The page. A section without data says what would fill it.
@@ -100,9 +104,9 @@ fn facts(record: &Record) -> String {
 }
 
 fn cases(record: &Record) -> Result<String, &'static str> {
-    let mut rows = table::rows(record).into_iter();
+    let mut rows = text::rows(record).into_iter();
     let header = rows.next().unwrap_or_default();
-    let class = |column: usize| if column < table::NAMES { "" } else { " class=\"number\"" };
+    let class = |column: usize| if column < text::NAMES { "" } else { " class=\"number\"" };
     let line = |tag: &str, cells: &[String]| {
         let cells = cells.iter().enumerate();
         let cells = cells.map(|(column, cell)| format!("<{tag}{}>{}</{tag}>", class(column), escape(cell)));

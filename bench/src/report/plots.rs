@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::chart::{Axis, Chart, Series};
 use crate::record::names::WORKLOAD;
+use crate::record::timing::median;
 use crate::record::{Case, Record};
-use crate::timing::median;
 
 /// Throughput over `dim`: one plot for each unit, one line for whoever did the same otherwise.
 pub(super) fn over_dimension(record: &Record) -> Option<String> {

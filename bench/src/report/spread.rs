@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::chart::escape;
 use crate::record::Record;
-use crate::timing::median;
+use crate::record::timing::median;
 
 const WIDTH: f64 = 1_100.0;
 const LEFT: f64 = 520.0;

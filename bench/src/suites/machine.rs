@@ -3,9 +3,9 @@
 use tensor_kernels::Isa;
 
 use crate::error::BenchError;
-use crate::limits::{Limit, measure};
+use crate::harness::roofline::{Limit, measure};
+use crate::harness::runner::Bench;
 use crate::record::names::WORKLOAD;
-use crate::runner::Bench;
 
 /// Measures every limit at each thread count.
 ///

@@ -1,3 +1,7 @@
 //! What is measured: the kernels, the chain, a cluster, peer libraries and the machine.
 
+pub mod chain;
+pub mod cluster;
+pub mod kernels;
 pub(crate) mod machine;
+pub mod peers;

@@ -1,0 +1,114 @@
+//! What a cluster has to offer to be measured, ours or a peer's.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use super::load::{Asks, Came, Connection, Load, fill, name};
+use crate::error::ClusterError;
+use crate::record::Case;
+
+/// A cluster that runs.
+pub(super) trait System {
+    /// The software and its version.
+    fn name(&self) -> String;
+
+    /// Its processes.
+    fn processes(&self) -> Vec<u32>;
+
+    /// Connections for so many clients.
+    fn connections(&self, clients: usize) -> BoxFuture<'_, Result<Vec<Arc<dyn Connection>>, ClusterError>>;
+
+    /// Every key that begins with `prefix`, ascending.
+    ///
+    /// Fails where one was written more than once.
+    fn keys_written_once(&self, prefix: String) -> BoxFuture<'_, Result<Vec<String>, ClusterError>>;
+}
+
+/// Puts a load on a cluster, and checks that it holds what it acknowledged, once, and nothing else.
+pub(super) async fn measure(system: &dyn System, load: &Load) -> Result<Came, ClusterError> {
+    let connections = system.connections(load.clients).await?;
+    fill(load, &**connections.first().ok_or(ClusterError::Nobody)?).await?;
+    let came = load.run(&connections, &system.processes()).await?;
+    if let Asks::Writes(per_request) = load.asks {
+        let answered = came.answered.iter().enumerate();
+        let expected: Vec<String> = answered
+            .flat_map(|(client, &requests)| (0..requests * per_request).map(move |n| (client, n)))
+            .map(|(client, n)| load.key(client, n / per_request, n % per_request))
+            .collect();
+        let keys = system.keys_written_once(load.prefix.clone()).await?;
+        if keys != expected {
+            let what = name(load.asks, load.clients, load.bytes);
+            let (got, expected) = (keys.len() as u64, expected.len() as u64);
+            return Err(ClusterError::OtherKeys { what, got, expected });
+        }
+    }
+    Ok(came)
+}
+
+/// A load in the record. A run is a request; processor time is the mean of a request, of nodes and clients together.
+pub(super) fn case(system: &str, load: &Load, came: &Came) -> Case {
+    let (workload, unit, units) = match load.asks {
+        Asks::Writes(count) => ("cluster writes", "writes", count),
+        Asks::Reads(_) => ("cluster reads", "reads", 1),
+    };
+    let variant = name(load.asks, load.clients, load.bytes);
+    let wall_s = came.kept();
+    let cpu_s = (came.nodes_cpu_s + came.clients_cpu_s) / (came.requests.max(1)) as f64;
+    let cpu_s = vec![cpu_s; wall_s.len()];
+    let mut case = Case::new(workload, system, &variant).timed((wall_s, cpu_s), units as f64, unit);
+    case.throughput = (came.requests * units) as f64 / came.seconds;
+    let params = [
+        ("clients", load.clients as f64),
+        ("per_request", units as f64),
+        ("nodes_cpu_s", came.nodes_cpu_s / came.seconds),
+        ("clients_cpu_s", came.clients_cpu_s / came.seconds),
+    ];
+    case.params.extend(params.map(|(name, value)| (name.to_owned(), value)));
+    case
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::record::Record;
+    use crate::record::names::CLUSTER;
+    use crate::report::cluster::{markdown, table};
+
+    /// A record in which ours answers `ours` requests of one write each a second and etcd 1,000.
+    fn record(ours: u64) -> Record {
+        let asks = Asks::Writes(1);
+        let time = Duration::from_secs(1);
+        let load = Load { asks, clients: 256, bytes: 1_024, prefix: String::new(), time };
+        let came = |requests: u64, latency: f64| Came {
+            latency_s: vec![latency; 10],
+            seconds: 1.0,
+            requests,
+            nodes_cpu_s: 1.5,
+            clients_cpu_s: 0.25,
+            answered: Vec::new(),
+        };
+        let cases = vec![case(CLUSTER, &load, &came(ours, 2e-3)), case("etcd 3", &load, &came(1_000, 3e-3))];
+        Record { cases, ..Record::new() }
+    }
+
+    #[test]
+    fn a_load_is_compared_by_what_it_came_to() {
+        let text = markdown(&record(2_543));
+        assert!(text.contains("| etcd 3: a second |"), "{text}");
+        let lines: Vec<&str> = text.lines().skip(2).collect();
+        assert_eq!(lines, ["| writes | 256 | 1 | 2,540 | 2.00, 2.0 ms | 1,000 | 3.00, 3.0 ms | 2.5× |"]);
+    }
+
+    #[test]
+    fn bars_are_met_missed_or_open() {
+        let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
+        assert!(says(2_000, true, "beside etcd: 2x: met, 2.00x"));
+        assert!(says(1_900, true, "beside etcd: 2x: MISSED, 1.90x"));
+        assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
+        assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: open: not measured"));
+        assert!(!says(2_000, false, "bar"));
+    }
+}

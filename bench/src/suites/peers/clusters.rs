@@ -1,0 +1,192 @@
+//! `w5`: k-means++ and 20 rounds of Lloyd on 100,000 rows; W6: the nearest of 256 centroids.
+
+use std::io;
+use std::path::Path;
+
+use tensor_kernels::{Codebook, DenseView, KMeansOptions, Kernels, Metric};
+
+use super::contender::{Contender, Resident};
+use super::exchange;
+use super::oracle::{sampled, squared_distance};
+use super::workload::{Verdict, Workload, position, worse};
+use crate::error::BenchError;
+use crate::harness::inputs::{Dense, points};
+use crate::record::work::Work;
+
+const DIM: usize = 128;
+const ROUNDS: usize = 20;
+
+/// How many rows of W6 are checked.
+const CHECKED: usize = 4_096;
+
+fn rows(quick: bool) -> Result<Dense, BenchError> {
+    Ok(points(if quick { 2_000 } else { 100_000 }, DIM)?)
+}
+
+/// The most inertia that counts as a clustering, as a multiple of what the oracle reaches. Good libraries need up to 1.3
+/// times as much after a random start; centroids that are any rows of the input need 3.7 times as much.
+const MOST_INERTIA: f64 = 1.6;
+
+/// k-means.
+pub struct KMeansWork {
+    rows: Dense,
+    k: usize,
+    /// What the oracle reaches.
+    reference: f64,
+}
+
+impl KMeansWork {
+    /// The workload.
+    ///
+    /// # Errors
+    /// None for these sizes.
+    pub fn new(quick: bool) -> Result<Self, BenchError> {
+        let (rows, k) = (rows(quick)?, if quick { 16 } else { 256 });
+        // Enough rows for every centroid; all of them would take the oracle minutes.
+        let some = DenseView::new(&rows.values()[..20 * k * DIM], 20 * k, DIM)?;
+        let found = Kernels::scalar()?.kmeans(some, &options(k))?.value;
+        let reference = inertia(&rows, found.codebook.centroids());
+        Ok(Self { rows, k, reference })
+    }
+}
+
+fn options(k: usize) -> KMeansOptions {
+    KMeansOptions { k, max_iterations: ROUNDS, seed: 1, metric: Metric::L2 }
+}
+
+/// The sum of the squared distances of all rows from their nearest centroids.
+fn inertia(rows: &Dense, centroids: &[f32]) -> f64 {
+    let nearest = rows.values().chunks_exact(DIM).map(|row| {
+        centroids.chunks_exact(DIM).map(|c| squared_distance(row, c)).fold(f64::INFINITY, f64::min)
+    });
+    nearest.sum()
+}
+
+impl Workload for KMeansWork {
+    fn work(&self) -> Work {
+        Work::kmeans("w5", self.rows.rows(), DIM, self.k, ROUNDS)
+    }
+
+    fn write(&self, folder: &Path) -> io::Result<()> {
+        exchange::write(folder, "rows", self.rows.values(), Some(DIM))?;
+        exchange::write(folder, "k", &[exchange::integer(self.k)], None)
+    }
+
+    fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
+        let (rows, options) = (self.rows.view()?, options(self.k));
+        let train = move || kernels.kmeans(rows, &options);
+        Ok(Some(Box::new(Resident::new(kernels.isa().name(), train, |trained| {
+            let centroids = trained.as_ref().map(|run| run.value.codebook.centroids()).unwrap_or_default();
+            centroids.iter().map(|&x| f64::from(x)).collect()
+        }))))
+    }
+
+    /// Seeds differ, so centroids cannot be compared; what counts is the sum of squared distances, which has to be about
+    /// as small as the oracle's.
+    fn check(&self, answer: &[f64]) -> Verdict {
+        let centroids: Vec<f32> = answer.iter().map(|&x| x as f32).collect();
+        // A centroid that is no number would only never be the nearest.
+        if centroids.len() != self.k * DIM || !centroids.iter().all(|x| x.is_finite()) {
+            return Verdict::WRONG;
+        }
+        let inertia = inertia(&self.rows, &centroids);
+        if !inertia.is_finite() || inertia > MOST_INERTIA * self.reference {
+            return Verdict::WRONG;
+        }
+        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia) }
+    }
+}
+
+/// The nearest centroid of each row.
+pub struct NearestWork {
+    pub(super) rows: Dense,
+    book: Codebook,
+}
+
+impl NearestWork {
+    /// The workload; the centroids are one round of k-means away from its seeds.
+    ///
+    /// # Errors
+    /// None for these sizes.
+    pub fn new(quick: bool) -> Result<Self, BenchError> {
+        let rows = rows(quick)?;
+        let k = if quick { 16 } else { 256 };
+        let options = KMeansOptions { k, max_iterations: 1, seed: 1, metric: Metric::L2 };
+        let book = Kernels::detect()?.kmeans(rows.view()?, &options)?.value.codebook;
+        Ok(Self { rows, book })
+    }
+
+    /// The centroids, row by row.
+    pub fn centroids(&self) -> &[f32] {
+        self.book.centroids()
+    }
+}
+
+impl Workload for NearestWork {
+    fn work(&self) -> Work {
+        Work::nearest("w6", self.rows.rows(), DIM, self.book.len())
+    }
+
+    fn write(&self, folder: &Path) -> io::Result<()> {
+        exchange::write(folder, "rows", self.rows.values(), Some(DIM))?;
+        exchange::write(folder, "centroids", self.book.centroids(), Some(DIM))
+    }
+
+    fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
+        let rows = self.rows.view()?;
+        let assign = move || kernels.quantize(&self.book, rows);
+        Ok(Some(Box::new(Resident::new(kernels.isa().name(), assign, |found| {
+            let found = found.as_ref().map(|run| run.value.as_slice()).unwrap_or_default();
+            found.iter().flatten().map(|neighbor| f64::from(neighbor.row)).collect()
+        }))))
+    }
+
+    #[cfg(feature = "peers")]
+    fn linked(&self, threads: usize) -> Vec<super::workload::Linked<'_>> {
+        super::linked::nearest(self, threads)
+    }
+
+    /// The error of a wrong centroid is how much farther it is, squared, than the nearest.
+    fn check(&self, answer: &[f64]) -> Verdict {
+        let count = self.rows.rows();
+        if answer.len() != count {
+            return Verdict::WRONG;
+        }
+        let mut worst = 0.0f64;
+        for row in sampled(count, CHECKED) {
+            let values = &self.rows.values()[row * DIM..][..DIM];
+            let to = |centroid: &[f32]| squared_distance(values, centroid);
+            let nearest = self.centroids().chunks_exact(DIM).map(to).fold(f64::INFINITY, f64::min);
+            let Some(chosen) = position(answer[row]).and_then(|at| self.book.centroid(at)) else {
+                return Verdict::WRONG;
+            };
+            worst = worse(worst, to(chosen) - nearest);
+        }
+        Verdict::of(worst)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn our_answers_pass_and_wrong_ones_do_not() {
+        let kernels = Kernels::detect().unwrap();
+        let work = NearestWork::new(true).unwrap();
+        let mut answer = work.ours(&kernels).unwrap().unwrap().answer().unwrap();
+        assert!(work.check(&answer).exact);
+        answer[0] = (answer[0] + 1.0) % 16.0;
+        assert!(work.check(&answer).max_error > 0.0);
+        answer[0] = 99.0;
+        assert!(!work.check(&answer).exact);
+
+        let work = KMeansWork::new(true).unwrap();
+        let answer = work.ours(&kernels).unwrap().unwrap().answer().unwrap();
+        let moved = |by: f64| work.check(&answer.iter().map(|x| x + by).collect::<Vec<_>>());
+        let inertia = moved(0.0).inertia.unwrap();
+        assert!(inertia > 0.0 && moved(0.1).inertia.unwrap() > inertia);
+        assert_eq!(moved(5.0), Verdict::WRONG, "far from all rows");
+        assert!(work.check(&answer[1..]).inertia.is_none());
+    }
+}

@@ -1,0 +1,102 @@
+//! A workload that peers can answer too: its input, who answers it here, and how an answer is checked.
+
+use std::io;
+use std::path::Path;
+
+use tensor_kernels::Kernels;
+
+use super::contender::Contender;
+use crate::error::BenchError;
+use crate::record::work::Work;
+
+/// How an answer stands to the oracle's.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Verdict {
+    /// The largest absolute difference from the oracle.
+    pub max_error: f64,
+    /// Whether there is no difference.
+    pub exact: bool,
+    /// What is asked of a k-means: its inertia.
+    pub inertia: Option<f64>,
+}
+
+impl Verdict {
+    /// The verdict on an answer that is not even of the right shape.
+    pub const WRONG: Self = Self { max_error: f64::MAX, exact: false, inertia: None };
+
+    /// The verdict on a largest difference. What lies below the oracle's own rounding is none.
+    #[must_use]
+    pub fn of(max_error: f64) -> Self {
+        if !max_error.is_finite() {
+            return Self::WRONG;
+        }
+        let exact = max_error < 1e-12;
+        Self { max_error: if exact { 0.0 } else { max_error }, exact, inertia: None }
+    }
+}
+
+/// The larger of two errors. What is no number is infinitely wrong, while `f64::max` would pass over it.
+#[must_use]
+pub fn worse(worst: f64, error: f64) -> f64 {
+    if error.is_nan() { f64::INFINITY } else { worst.max(error) }
+}
+
+/// A position that an answer names; `None` for what is none, such as NaN or the -1 of a search that found too little.
+#[must_use]
+pub fn position(value: f64) -> Option<usize> {
+    // Whole numbers up to here are exact.
+    let is_one = value.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&value);
+    is_one.then_some(value as usize)
+}
+
+/// A contender that was linked into this program, and what it is called.
+pub type Linked<'a> = (&'static str, Box<dyn Contender + 'a>);
+
+/// One workload with its input in memory.
+pub trait Workload {
+    /// What is computed on which input.
+    fn work(&self) -> Work;
+
+    /// Writes the input for child processes.
+    ///
+    /// # Errors
+    /// Whatever the file system refuses.
+    fn write(&self, folder: &Path) -> io::Result<()>;
+
+    /// Our own side; `None` where there is no such operation yet.
+    ///
+    /// # Errors
+    /// The kernels refuse the input.
+    fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError>;
+
+    /// The peers that were linked in.
+    fn linked(&self, _threads: usize) -> Vec<Linked<'_>> {
+        Vec::new()
+    }
+
+    /// The largest error that our own answer may have: 0 but for scores that are promised in f32.
+    fn tolerance(&self) -> f64 {
+        0.0
+    }
+
+    /// How far an answer is from the oracle's.
+    fn check(&self, answer: &[f64]) -> Verdict;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_no_number_is_no_small_error() {
+        assert_eq!((worse(1.0, 2.0), worse(2.0, 1.0)), (2.0, 2.0));
+        assert_eq!((worse(1.0, f64::NAN), worse(f64::INFINITY, 1.0)), (f64::INFINITY, f64::INFINITY));
+        assert_eq!(Verdict::of(worse(0.0, f64::NAN)), Verdict::WRONG);
+    }
+
+    #[test]
+    fn only_whole_numbers_are_positions() {
+        assert_eq!([0.0, 7.0].map(position), [Some(0), Some(7)]);
+        assert_eq!([-1.0, 0.5, 1e12, f64::INFINITY, f64::NAN].map(position), [None; 5]);
+    }
+}
