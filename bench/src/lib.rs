@@ -18,7 +18,7 @@ pub use suites::{chain, cluster, kernels as workloads, peers};
 
 /// The user's own rows, from a file or a fetched data set.
 pub mod given {
-    pub use crate::harness::user_data::Given;
+    pub use crate::harness::user_data::{UserData, UserData as Given};
 }
 
 /// The measured peak compute and memory rates of this machine.

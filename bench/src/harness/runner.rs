@@ -10,7 +10,7 @@ use super::gpu;
 use super::options::{Device, Options};
 use super::progress::Progress;
 use super::roofline::{self, Limit};
-use super::user_data::Given;
+use super::user_data::UserData;
 use crate::error::BenchError;
 pub use crate::record::names::KERNELS as OURS;
 use crate::record::names::KERNELS;
@@ -28,7 +28,7 @@ pub struct Bench {
     /// A table to print in place of the usual one.
     pub table: Option<String>,
     pub(crate) progress: Progress,
-    data: Option<Arc<Given>>,
+    data: Option<Arc<UserData>>,
     /// The GPU that is measured beside the CPU.
     gpu: Option<Kernels>,
     skipped: String,
@@ -52,7 +52,7 @@ impl Bench {
     pub fn new(options: Options) -> Result<Self, BenchError> {
         let (mut record, progress) = (Record::new(), Progress::new());
         let data = match &options.data {
-            Some(name) => Some(Arc::new(Given::open(name)?)),
+            Some(name) => Some(Arc::new(UserData::open(name)?)),
             None => None,
         };
         if let Some(data) = &data {
@@ -76,7 +76,7 @@ impl Bench {
 
     /// The user's own data, in place of generated inputs.
     #[must_use]
-    pub fn data(&self) -> Option<Arc<Given>> {
+    pub fn data(&self) -> Option<Arc<UserData>> {
         self.data.clone()
     }
 

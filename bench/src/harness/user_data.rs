@@ -7,7 +7,7 @@ use crate::error::BenchError;
 
 /// Rows, what they are called and what they hash to.
 #[derive(Debug)]
-pub struct Given {
+pub struct UserData {
     /// The file's or data set's name.
     pub name: String,
     /// SHA-256 of the file.
@@ -15,7 +15,7 @@ pub struct Given {
     rows: Rows,
 }
 
-impl Given {
+impl UserData {
     /// Reads a file by its path or a fetched data set by its name.
     ///
     /// # Errors

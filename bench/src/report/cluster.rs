@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::cluster_targets::{Standing, standings};
+use super::cluster_targets::{TargetResult, target_results};
 use super::text::duration;
 use crate::record::names::CLUSTER;
 use crate::record::timing::{median, quantile};
@@ -41,7 +41,7 @@ pub fn table(record: &Record, held: bool) -> String {
     if !held {
         return out;
     }
-    for Standing { what, got, asked, met } in standings(record) {
+    for TargetResult { what, got, asked, met } in target_results(record) {
         let verdict = match (&got, met) {
             (None, _) => "open: not measured",
             (_, true) => "met",

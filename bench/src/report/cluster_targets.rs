@@ -4,18 +4,18 @@ use crate::record::names::CLUSTER;
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
-/// How a bar was met.
+/// A target and the measurement that it is compared with.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Standing {
+pub(super) struct TargetResult {
     pub(super) what: &'static str,
-    /// What was measured, in the bar's own words; `None` where nothing was.
+    /// What was measured, in the target's own unit; `None` where nothing was.
     pub(super) got: Option<String>,
     pub(super) asked: String,
     pub(super) met: bool,
 }
 
-/// Every bar, held against a record.
-pub(super) fn standings(record: &Record) -> Vec<Standing> {
+/// Compares a record with every target.
+pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
     let load = |ours: bool, workload: &str, clients: f64, per_request: f64| {
         let of = |case: &&Case| {
             let param = |name: &str| case.params.get(name).copied();
@@ -31,13 +31,13 @@ pub(super) fn standings(record: &Record) -> Vec<Standing> {
         let (ours, theirs) = (load(true, workload, 256.0, ours)?, load(false, workload, 256.0, theirs)?);
         Some(ours.throughput / theirs.throughput)
     };
-    let times = |what, got: Option<f64>, least: f64| Standing {
+    let times = |what, got: Option<f64>, least: f64| TargetResult {
         what,
         got: got.map(|got| format!("{got:.2}x")),
         asked: format!("{least:.0}x"),
         met: got.is_some_and(|got| got >= least),
     };
-    let ms = |what, got: Option<f64>, most: Option<f64>| Standing {
+    let ms = |what, got: Option<f64>, most: Option<f64>| TargetResult {
         what,
         got: got.map(|got| format!("{:.2} ms", got * 1e3)),
         asked: most.map_or_else(|| "-".to_owned(), |most| format!("{:.2} ms", most * 1e3)),
@@ -64,13 +64,13 @@ pub(super) fn standings(record: &Record) -> Vec<Standing> {
         times("linearizable reads/s of 256 clients beside etcd", ratio("cluster reads", 1.0, 1.0), 3.0),
         ms("p50 of a lone client; at most 5 fsyncs and 0.3 ms", alone, fsync.map(|fsync| 5.0 * fsync + 3e-4)),
         ms("longest gap after kill -9 of the leader", gap, Some(1.5)),
-        Standing {
+        TargetResult {
             what: "writes applied a second of one core",
             got: apply.map(|rate| format!("{rate:.0}")),
             asked: "100000".to_owned(),
             met: apply.is_some_and(|rate| rate >= 1e5),
         },
-        Standing {
+        TargetResult {
             what: "memory after 10 parts of the writes over that after 2",
             got: grown.map(|grown| format!("{grown:.2}x")),
             asked: "at most 1.25x".to_owned(),

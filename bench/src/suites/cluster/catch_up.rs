@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::load::{Asks, Load, VALUE_BYTES};
+use super::load::{Load, RequestKind, VALUE_BYTES};
 use super::ours::Nodes;
 use super::system::measure;
 use crate::error::{BenchError, ClusterError};
@@ -53,8 +53,8 @@ async fn away(program: &Path, time: Duration, snapshot: bool) -> Result<Away, Cl
     nodes.kill(follower)?;
     // Few writes an entry where the log is to be left behind, many where it is to be kept.
     let per_request = if snapshot { 1 } else { 64 };
-    let asks = Asks::Writes(per_request);
-    let load = Load { asks, clients: 16, bytes: VALUE_BYTES, prefix: "away-".to_owned(), time };
+    let kind = RequestKind::Writes(per_request);
+    let load = Load { kind, clients: 16, bytes: VALUE_BYTES, prefix: "away-".to_owned(), time };
     let writes = measure(&nodes, &load).await?.answered.iter().sum::<u64>() * per_request;
     let began = Instant::now();
     if snapshot {

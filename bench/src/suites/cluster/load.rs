@@ -28,7 +28,7 @@ pub(super) trait Connection: Send + Sync {
 
 /// What the clients do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Asks {
+pub(super) enum RequestKind {
     /// New keys, so many in each request.
     Writes(u64),
     /// Linearizable reads of one key each, among so many written before.
@@ -38,7 +38,7 @@ pub(super) enum Asks {
 /// So many clients, for so long.
 #[derive(Debug, Clone)]
 pub(super) struct Load {
-    pub(super) asks: Asks,
+    pub(super) kind: RequestKind,
     pub(super) clients: usize,
     pub(super) bytes: usize,
     /// With which all keys begin.
@@ -46,9 +46,9 @@ pub(super) struct Load {
     pub(super) time: Duration,
 }
 
-/// What a load came to, within its time.
+/// The result of a load within its measured time.
 #[derive(Debug, Default)]
-pub(super) struct Came {
+pub(super) struct LoadResult {
     /// Seconds of each request that was answered after the time had begun: those that were under way at its end, too, or
     /// none could ever take longer than that.
     pub(super) latency_s: Vec<f64>,
@@ -67,7 +67,7 @@ pub(super) struct Came {
 impl Load {
     /// The key of an item of a client's request.
     pub(super) fn key(&self, client: usize, request: u64, item: u64) -> String {
-        let per_request = if let Asks::Writes(count) = self.asks { count } else { 1 };
+        let per_request = if let RequestKind::Writes(count) = self.kind { count } else { 1 };
         let Self { prefix, .. } = self;
         format!("{prefix}{client:04}-{:09}", request * per_request + item)
     }
@@ -77,7 +77,7 @@ impl Load {
         &self,
         connections: &[Arc<dyn Connection>],
         nodes: &[u32],
-    ) -> Result<Came, ClusterError> {
+    ) -> Result<LoadResult, ClusterError> {
         let begin = Instant::now() + WARM_UP;
         let window = (begin, begin + self.time);
         let mut clients = JoinSet::new();
@@ -94,22 +94,22 @@ impl Load {
         let before = processors()?;
         tokio::time::sleep_until(window.1.into()).await;
         let (nodes, own) = processors()?;
-        let mut came = Came { seconds: self.time.as_secs_f64(), ..Came::default() };
-        (came.nodes_cpu_s, came.clients_cpu_s) = (nodes - before.0, own - before.1);
-        came.answered = vec![0; self.clients];
+        let mut result = LoadResult { seconds: self.time.as_secs_f64(), ..LoadResult::default() };
+        (result.nodes_cpu_s, result.clients_cpu_s) = (nodes - before.0, own - before.1);
+        result.answered = vec![0; self.clients];
         while let Some(client) = clients.join_next().await {
             let client = client.map_err(|_| ClusterError::Nobody)??;
-            came.requests += client.in_time;
-            came.latency_s.extend(client.latency_s);
-            if let Some(count) = came.answered.get_mut(client.number) {
+            result.requests += client.in_time;
+            result.latency_s.extend(client.latency_s);
+            if let Some(count) = result.answered.get_mut(client.number) {
                 *count = client.answered;
             }
         }
-        Ok(came)
+        Ok(result)
     }
 }
 
-impl Came {
+impl LoadResult {
     /// Two rounds of the same load as one.
     pub(super) fn and(mut self, other: Self) -> Self {
         self.latency_s.extend(other.latency_s);
@@ -173,8 +173,8 @@ enum Request {
 
 impl Request {
     fn make(load: &Load, client: usize, number: u64) -> Self {
-        match load.asks {
-            Asks::Writes(count) => {
+        match load.kind {
+            RequestKind::Writes(count) => {
                 let put = |item| {
                     let key = load.key(client, number, item);
                     let value = value(&key, load.bytes);
@@ -182,7 +182,7 @@ impl Request {
                 };
                 Self::Write((0..count).map(put).collect())
             }
-            Asks::Reads(keys) => {
+            RequestKind::Reads(keys) => {
                 // Far apart, and not the same for any two clients.
                 let key = load.key(0, (number * 7_919 + client as u64 * 104_729) % keys, 0);
                 let value = value(&key, load.bytes);
@@ -224,7 +224,7 @@ pub(super) fn value(key: &str, bytes: usize) -> String {
 /// Writes as many keys as there are to read, and waits until they are written: one after the other, so that no cluster has
 /// a burst of writes behind it when it is asked.
 pub(super) async fn fill(load: &Load, connection: &dyn Connection) -> Result<(), ClusterError> {
-    let Asks::Reads(keys) = load.asks else { return Ok(()) };
+    let RequestKind::Reads(keys) = load.kind else { return Ok(()) };
     for number in 0..keys {
         let key = load.key(0, number, 0);
         let value = value(&key, load.bytes);
@@ -234,12 +234,12 @@ pub(super) async fn fill(load: &Load, connection: &dyn Connection) -> Result<(),
 }
 
 /// The name of a load in tables and records.
-pub(super) fn name(asks: Asks, clients: usize, bytes: usize) -> String {
+pub(super) fn name(kind: RequestKind, clients: usize, bytes: usize) -> String {
     let mut name = format!("{clients} client{}", if clients == 1 { "" } else { "s" });
-    let _ = match asks {
-        Asks::Writes(1) => write!(name, ", {bytes} B"),
-        Asks::Writes(count) => write!(name, ", {count} x {bytes} B a request"),
-        Asks::Reads(_) => write!(name, ", {bytes} B"),
+    let _ = match kind {
+        RequestKind::Writes(1) => write!(name, ", {bytes} B"),
+        RequestKind::Writes(count) => write!(name, ", {count} x {bytes} B a request"),
+        RequestKind::Reads(_) => write!(name, ", {bytes} B"),
     };
     name
 }
@@ -263,10 +263,11 @@ mod tests {
 
     #[test]
     fn what_is_kept_stands_for_all() {
-        let came = Came { latency_s: (0..100_000).rev().map(f64::from).collect(), ..Came::default() };
-        let kept = came.kept();
+        let result =
+            LoadResult { latency_s: (0..100_000).rev().map(f64::from).collect(), ..LoadResult::default() };
+        let kept = result.kept();
         assert_eq!((kept.len(), kept[0], kept[989], kept[999]), (1_000, 99.0, 98_999.0, 99_999.0));
-        assert_eq!(Came { latency_s: vec![2.0, 1.0], ..Came::default() }.kept(), [1.0, 2.0]);
-        assert!(Came::default().kept().is_empty());
+        assert_eq!(LoadResult { latency_s: vec![2.0, 1.0], ..LoadResult::default() }.kept(), [1.0, 2.0]);
+        assert!(LoadResult::default().kept().is_empty());
     }
 }

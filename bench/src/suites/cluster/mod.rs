@@ -25,10 +25,9 @@ pub use crate::error::ClusterError;
 use crate::harness::runner::Bench;
 use crate::record::Case;
 pub use crate::record::names::CLUSTER as OURS;
-use crate::record::names::CLUSTER;
 pub use crate::report::cluster::{markdown, table};
 use etcd::Etcd;
-use load::{Asks, Came, Load, VALUE_BYTES};
+use load::{Load, LoadResult, RequestKind, VALUE_BYTES};
 use ours::Nodes;
 use system::{System, case, measure};
 
@@ -112,10 +111,10 @@ async fn loads(
     rounds: usize,
     peers: bool,
 ) -> Result<(), BenchError> {
-    let mut came = Vec::new();
-    let ended = in_rounds(bench, options, program, rounds, peers, &mut came).await;
+    let mut result = Vec::new();
+    let ended = in_rounds(bench, options, program, rounds, peers, &mut result).await;
     // Those that came to an end before another failed are results all the same.
-    bench.record.cases.extend(came.iter().map(|(system, load, came)| case(system, load, came)));
+    bench.record.cases.extend(result.iter().map(|(system, load, result)| case(system, load, result)));
     ended
 }
 
@@ -125,18 +124,18 @@ async fn in_rounds(
     program: &std::path::Path,
     rounds: usize,
     mut peers: bool,
-    came: &mut Vec<(String, Load, Came)>,
+    result: &mut Vec<(String, Load, LoadResult)>,
 ) -> Result<(), BenchError> {
     let clusters = (0..rounds).flat_map(|round| asked_for(bench, options, round));
     for loads in clusters.filter(|loads| !loads.is_empty()).collect::<Vec<_>>() {
         bench.progress.begin("starting three nodes");
         let ours = Nodes::start(program).await?;
-        one_after_the_other(bench, &ours, &loads, came).await?;
+        one_after_the_other(bench, &ours, &loads, result).await?;
         drop(ours);
         if peers {
             bench.progress.begin("starting etcd");
             match Etcd::start(&options.etcd).await? {
-                Some(etcd) => one_after_the_other(bench, &etcd, &loads, came).await?,
+                Some(etcd) => one_after_the_other(bench, &etcd, &loads, result).await?,
                 None => {
                     bench.skip("etcd (Debian's package etcd-server)");
                     peers = false;
@@ -151,18 +150,18 @@ async fn one_after_the_other(
     bench: &Bench,
     system: &dyn System,
     loads: &[Load],
-    all: &mut Vec<(String, Load, Came)>,
+    all: &mut Vec<(String, Load, LoadResult)>,
 ) -> Result<(), BenchError> {
     for load in loads {
         let name = system.name();
-        bench.progress.begin(&format!("{name}, {:?}, {} clients", load.asks, load.clients));
-        let came = measure(system, load).await?;
-        let same = |(other, earlier, _): &&mut (String, Load, Came)| {
-            *other == name && earlier.asks == load.asks && earlier.clients == load.clients
+        bench.progress.begin(&format!("{name}, {:?}, {} clients", load.kind, load.clients));
+        let result = measure(system, load).await?;
+        let same = |(other, earlier, _): &&mut (String, Load, LoadResult)| {
+            *other == name && earlier.kind == load.kind && earlier.clients == load.clients
         };
         match all.iter_mut().find(same) {
-            Some((_, _, earlier)) => *earlier = std::mem::take(earlier).and(came),
-            None => all.push((name, load.clone(), came)),
+            Some((_, _, earlier)) => *earlier = std::mem::take(earlier).and(result),
+            None => all.push((name, load.clone(), result)),
         }
     }
     Ok(())
@@ -179,12 +178,13 @@ fn asked_for(bench: &Bench, options: &ClusterOptions, round: usize) -> [Vec<Load
     let time = bench.options.budget().time.max(Duration::from_millis(200));
     let keys = if quick { 100 } else { KEYS_READ };
     let (mut writes, mut reads) = (Vec::new(), Vec::new());
-    for asks in [Asks::Writes(1), Asks::Writes(64), Asks::Reads(keys)] {
+    for kind in [RequestKind::Writes(1), RequestKind::Writes(64), RequestKind::Reads(keys)] {
         for &clients in &clients {
-            let loads = if matches!(asks, Asks::Reads(_)) { &mut reads } else { &mut writes };
+            let loads = if matches!(kind, RequestKind::Reads(_)) { &mut reads } else { &mut writes };
             let prefix = format!("r{round}-{:02}-", loads.len());
-            let load = Load { asks, clients, bytes: VALUE_BYTES, prefix, time };
-            let Case { workload, variant, .. } = case("", &load, &Came { seconds: 1.0, ..Came::default() });
+            let load = Load { kind, clients, bytes: VALUE_BYTES, prefix, time };
+            let Case { workload, variant, .. } =
+                case("", &load, &LoadResult { seconds: 1.0, ..LoadResult::default() });
             if bench.options.wants(&workload, &variant) {
                 loads.push(load);
             }

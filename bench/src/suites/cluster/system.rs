@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::load::{Asks, Came, Connection, Load, fill, name};
+use super::load::{Connection, Load, LoadResult, RequestKind, fill, name};
 use crate::error::ClusterError;
 use crate::record::Case;
 
@@ -26,43 +26,43 @@ pub(super) trait System {
 }
 
 /// Puts a load on a cluster, and checks that it holds what it acknowledged, once, and nothing else.
-pub(super) async fn measure(system: &dyn System, load: &Load) -> Result<Came, ClusterError> {
+pub(super) async fn measure(system: &dyn System, load: &Load) -> Result<LoadResult, ClusterError> {
     let connections = system.connections(load.clients).await?;
     fill(load, &**connections.first().ok_or(ClusterError::Nobody)?).await?;
-    let came = load.run(&connections, &system.processes()).await?;
-    if let Asks::Writes(per_request) = load.asks {
-        let answered = came.answered.iter().enumerate();
+    let result = load.run(&connections, &system.processes()).await?;
+    if let RequestKind::Writes(per_request) = load.kind {
+        let answered = result.answered.iter().enumerate();
         let expected: Vec<String> = answered
             .flat_map(|(client, &requests)| (0..requests * per_request).map(move |n| (client, n)))
             .map(|(client, n)| load.key(client, n / per_request, n % per_request))
             .collect();
         let keys = system.keys_written_once(load.prefix.clone()).await?;
         if keys != expected {
-            let what = name(load.asks, load.clients, load.bytes);
+            let what = name(load.kind, load.clients, load.bytes);
             let (got, expected) = (keys.len() as u64, expected.len() as u64);
             return Err(ClusterError::OtherKeys { what, got, expected });
         }
     }
-    Ok(came)
+    Ok(result)
 }
 
 /// A load in the record. A run is a request; processor time is the mean of a request, of nodes and clients together.
-pub(super) fn case(system: &str, load: &Load, came: &Came) -> Case {
-    let (workload, unit, units) = match load.asks {
-        Asks::Writes(count) => ("cluster writes", "writes", count),
-        Asks::Reads(_) => ("cluster reads", "reads", 1),
+pub(super) fn case(system: &str, load: &Load, result: &LoadResult) -> Case {
+    let (workload, unit, units) = match load.kind {
+        RequestKind::Writes(count) => ("cluster writes", "writes", count),
+        RequestKind::Reads(_) => ("cluster reads", "reads", 1),
     };
-    let variant = name(load.asks, load.clients, load.bytes);
-    let wall_s = came.kept();
-    let cpu_s = (came.nodes_cpu_s + came.clients_cpu_s) / (came.requests.max(1)) as f64;
+    let variant = name(load.kind, load.clients, load.bytes);
+    let wall_s = result.kept();
+    let cpu_s = (result.nodes_cpu_s + result.clients_cpu_s) / (result.requests.max(1)) as f64;
     let cpu_s = vec![cpu_s; wall_s.len()];
     let mut case = Case::new(workload, system, &variant).timed((wall_s, cpu_s), units as f64, unit);
-    case.throughput = (came.requests * units) as f64 / came.seconds;
+    case.throughput = (result.requests * units) as f64 / result.seconds;
     let params = [
         ("clients", load.clients as f64),
         ("per_request", units as f64),
-        ("nodes_cpu_s", came.nodes_cpu_s / came.seconds),
-        ("clients_cpu_s", came.clients_cpu_s / came.seconds),
+        ("nodes_cpu_s", result.nodes_cpu_s / result.seconds),
+        ("clients_cpu_s", result.clients_cpu_s / result.seconds),
     ];
     case.params.extend(params.map(|(name, value)| (name.to_owned(), value)));
     case
@@ -79,10 +79,10 @@ mod tests {
 
     /// A record in which ours answers `ours` requests of one write each a second and etcd 1,000.
     fn record(ours: u64) -> Record {
-        let asks = Asks::Writes(1);
+        let kind = RequestKind::Writes(1);
         let time = Duration::from_secs(1);
-        let load = Load { asks, clients: 256, bytes: 1_024, prefix: String::new(), time };
-        let came = |requests: u64, latency: f64| Came {
+        let load = Load { kind, clients: 256, bytes: 1_024, prefix: String::new(), time };
+        let result = |requests: u64, latency: f64| LoadResult {
             latency_s: vec![latency; 10],
             seconds: 1.0,
             requests,
@@ -90,7 +90,8 @@ mod tests {
             clients_cpu_s: 0.25,
             answered: Vec::new(),
         };
-        let cases = vec![case(CLUSTER, &load, &came(ours, 2e-3)), case("etcd 3", &load, &came(1_000, 3e-3))];
+        let cases =
+            vec![case(CLUSTER, &load, &result(ours, 2e-3)), case("etcd 3", &load, &result(1_000, 3e-3))];
         Record { cases, ..Record::new() }
     }
 

@@ -6,7 +6,6 @@
 //! peers from PyPI run as child processes of a Python that the user has filled. One that is missing or fails
 //! is named with its reason and costs nobody else a row.
 
-mod bars;
 mod child;
 mod clusters;
 mod contender;
@@ -22,6 +21,7 @@ mod search;
 mod sparse;
 mod sparse_pair;
 mod table;
+mod targets;
 mod workload;
 
 use std::path::PathBuf;

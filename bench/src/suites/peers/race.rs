@@ -99,7 +99,8 @@ impl<'a> Race<'a> {
         let verdict = self.workload.check(&answer);
         drop(answer);
         let (mut samples, mut spent) = (Vec::new(), Duration::ZERO);
-        while (samples.len() < self.budget.runs && spent < patience(self.budget)) || spent < self.budget.time
+        while (samples.len() < self.budget.runs && spent < time_limit(self.budget))
+            || spent < self.budget.time
         {
             if let Some(ours) = &mut self.ours {
                 self.our_samples.push(ours.sample()?);
@@ -152,7 +153,7 @@ type Turns = Result<(Vec<Sample>, String, Verdict), PeerError>;
 
 /// How long the slowest peers run: once they have taken this long, fewer runs than asked for are enough. It is ten times
 /// what each case gets, and never less than with the default, so that `--seconds 0` leaves the number of runs to `--runs`.
-fn patience(budget: Budget) -> Duration {
+fn time_limit(budget: Budget) -> Duration {
     budget.time.saturating_mul(10).max(Duration::from_secs(5))
 }
 

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use super::bars::{BARS, Bar};
 use super::race::Outcome;
 use super::registry::WORKLOADS;
+use super::targets::{TARGETS, Target};
 use crate::record::Case;
 use crate::record::names::KERNELS;
 use crate::record::ratios::{counts, time};
@@ -33,8 +33,8 @@ pub fn table(outcomes: &[Outcome], python: bool, quick: bool) -> String {
             let group: Vec<&Outcome> = outcomes.iter().filter(of).collect();
             if !group.is_empty() {
                 write_group(&mut out, id, threads, &group);
-                for bar in BARS.iter().filter(|bar| !quick && bar.ours == *id) {
-                    write_bar(&mut out, bar, threads, outcomes);
+                for target in TARGETS.iter().filter(|target| !quick && target.ours == *id) {
+                    write_target(&mut out, target, threads, outcomes);
                 }
             }
         }
@@ -76,25 +76,25 @@ fn quality(case: &Case) -> String {
     }
 }
 
-fn write_bar(out: &mut String, bar: &Bar, threads: usize, outcomes: &[Outcome]) {
-    let Some(asked) = bar.at(threads) else { return };
-    let who = if bar.named.is_empty() { "the best peer" } else { bar.named };
-    let over = if bar.ours == bar.theirs { String::new() } else { format!(" on {}", bar.theirs) };
-    let verdict = match best(bar, threads, outcomes) {
-        Standing::Ratio(name, ratio) if ratio >= asked => format!("met: {ratio:.2}x against {name}"),
-        Standing::Ratio(name, ratio) => {
+fn write_target(out: &mut String, target: &Target, threads: usize, outcomes: &[Outcome]) {
+    let Some(asked) = target.at(threads) else { return };
+    let who = if target.named.is_empty() { "the best peer" } else { target.named };
+    let over = if target.ours == target.theirs { String::new() } else { format!(" on {}", target.theirs) };
+    let verdict = match best(target, threads, outcomes) {
+        TargetResult::Ratio(name, ratio) if ratio >= asked => format!("met: {ratio:.2}x against {name}"),
+        TargetResult::Ratio(name, ratio) => {
             format!("MISSED by {:.0} %: {ratio:.2}x against {name}", (1.0 - ratio / asked) * 100.0)
         }
-        Standing::Worse(name) => format!("MISSED: our inertia is too high beside that of {name}"),
-        Standing::NoPeer => "open: no such peer has an answer that counts".to_owned(),
-        Standing::NotOurs => "open: no such operation of ours".to_owned(),
+        TargetResult::Worse(name) => format!("MISSED: our inertia is too high beside that of {name}"),
+        TargetResult::NoPeer => "open: no such peer has an answer that counts".to_owned(),
+        TargetResult::NotOurs => "open: no such operation of ours".to_owned(),
     };
     let _ = writeln!(out, "  bar {asked:.2}x {who}{over}: {verdict}");
 }
 
 /// Where we stand against the best peer that a bar counts.
 #[derive(Debug, PartialEq)]
-enum Standing<'a> {
+enum TargetResult<'a> {
     Ratio(&'a str, f64),
     /// Our answer is not as good as this peer's.
     Worse(&'a str),
@@ -102,27 +102,28 @@ enum Standing<'a> {
     NotOurs,
 }
 
-fn best<'a>(bar: &Bar, threads: usize, outcomes: &'a [Outcome]) -> Standing<'a> {
+fn best<'a>(target: &Target, threads: usize, outcomes: &'a [Outcome]) -> TargetResult<'a> {
     let cases = |id: &'static str| {
         let of = move |outcome: &&Outcome| outcome.id == id && outcome.threads == threads;
         outcomes.iter().filter(of).filter_map(|outcome| Some((outcome.name.as_str(), outcome.case.as_ref()?)))
     };
-    let Some((_, ours)) = cases(bar.ours).find(|(name, _)| *name == KERNELS) else {
-        return Standing::NotOurs;
+    let Some((_, ours)) = cases(target.ours).find(|(name, _)| *name == KERNELS) else {
+        return TargetResult::NotOurs;
     };
     let counting = || {
-        let peers = cases(bar.theirs).filter(|(name, _)| *name != KERNELS && name.starts_with(bar.named));
+        let peers =
+            cases(target.theirs).filter(|(name, _)| *name != KERNELS && name.starts_with(target.named));
         peers.filter(|(_, case)| counts(case))
     };
     let inertia = |case: &Case| case.params.get("inertia").copied().unwrap_or(0.0);
-    let worse = |case: &Case| inertia(ours) > bar.inertia * inertia(case);
+    let worse = |case: &Case| inertia(ours) > target.inertia * inertia(case);
     if let Some((name, _)) = counting().find(|(_, case)| worse(case)) {
-        return Standing::Worse(name);
+        return TargetResult::Worse(name);
     }
     counting()
         .map(|(name, case)| (name, time(case) / time(ours)))
         .min_by(|a, b| a.1.total_cmp(&b.1))
-        .map_or(Standing::NoPeer, |(name, ratio)| Standing::Ratio(name, ratio))
+        .map_or(TargetResult::NoPeer, |(name, ratio)| TargetResult::Ratio(name, ratio))
 }
 
 #[cfg(test)]
@@ -170,15 +171,15 @@ mod tests {
 
     #[test]
     fn a_faster_answer_has_to_be_as_good() {
-        let bar = BARS.iter().find(|bar| bar.ours == "w5").unwrap();
+        let target = TARGETS.iter().find(|target| target.ours == "w5").unwrap();
         let with = |name: &str, seconds: f64, inertia: f64| {
             let mut outcome = outcome("w5", name, 1, seconds, 0.0);
             outcome.case.as_mut().unwrap().params.insert("inertia".to_owned(), inertia);
             outcome
         };
         let outcomes = [with(KERNELS, 1.0, 10.0), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
-        assert_eq!(best(bar, 1, &outcomes), Standing::Ratio("faiss a", 1.6));
+        assert_eq!(best(target, 1, &outcomes), TargetResult::Ratio("faiss a", 1.6));
         let outcomes = [with(KERNELS, 1.0, 10.1), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
-        assert_eq!(best(bar, 1, &outcomes), Standing::Worse("faiss b"));
+        assert_eq!(best(target, 1, &outcomes), TargetResult::Worse("faiss b"));
     }
 }
