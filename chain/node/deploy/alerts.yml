@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. What to do about each is in RUNBOOK.md, under its name.
+# Alert rules for Prometheus. What to do about each is in docs/operations.md, under its name.
 # Nodes serve /metrics on loopback only: let an agent on the machine scrape it, as job "tensorchain".
 groups:
   - name: tensorchain

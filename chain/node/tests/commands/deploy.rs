@@ -6,6 +6,9 @@ use clap::Parser;
 use tensor_node::cli::{Cli, Command};
 use tensor_node::config::Config;
 
+/// Relative to the deploy folder.
+const RUNBOOK: &str = "../../../docs/operations.md";
+
 fn deploy() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy")
 }
@@ -46,7 +49,7 @@ fn every_example_configuration_loads() {
 
 #[test]
 fn every_command_of_the_runbook_is_one() {
-    let text = read("RUNBOOK.md");
+    let text = read(RUNBOOK);
     let commands: Vec<_> = text.lines().filter(|line| line.starts_with("tensorchain ")).map(parse).collect();
     assert!(commands.len() > 20, "{} commands", commands.len());
     for link in text.split("](#").skip(1).filter_map(|rest| rest.split(')').next()) {
@@ -57,7 +60,7 @@ fn every_command_of_the_runbook_is_one() {
 
 #[test]
 fn every_setting_has_its_place_in_the_runbook() {
-    let text = read("RUNBOOK.md");
+    let text = read(RUNBOOK);
     let table = text.split("## Settings").nth(1).unwrap().split("## ").next().unwrap();
     let config = Config::load(&parse("tensorchain caps").global).unwrap_or_else(|_| panic!("defaults"));
     for setting in config.settings() {
@@ -67,7 +70,7 @@ fn every_setting_has_its_place_in_the_runbook() {
 
 #[test]
 fn every_alert_has_its_line_in_the_runbook_and_the_other_way_round() {
-    let (alerts, runbook) = (read("alerts.yml"), read("RUNBOOK.md"));
+    let (alerts, runbook) = (read("alerts.yml"), read(RUNBOOK));
     let named: std::collections::BTreeSet<_> =
         alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     let table = runbook.split("## Alerts").nth(1).unwrap();
