@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The full doses of what .ci/run does in small: tests/long.sh [DOSE...], every one without a name; --list names them.
-# Together they take some hours. What came of each is written to tests/long.md, with the commit that it was tried on.
+# tests/long.sh [SUITE...]: runs stress suites at full size, all of them if none is named. --list names them.
+# Together they take hours. Each result is written to tests/long.md, with the commit that was tested.
 set -euo pipefail
 source "$(dirname "$0")/../.ci/common"
 export HAVE_STRACE=1 TENSOR_CHAIN_TEST_SMALL_STORAGE=${TENSOR_CHAIN_TEST_SMALL_STORAGE-1}
@@ -8,30 +8,30 @@ record=tests/long.md
 
 # The whole workspace and the same profile as .ci/run, so that nothing is built twice.
 tests() {
-  # A name that no test has any more would pass: it has to run one.
+  # A filter that matches no test would pass, so require that at least one test runs.
   cargo test --workspace --locked --test "$1" -- --nocapture "${@:2}" 2>&1 |
     awk '{ print; fflush() } /^running [1-9]/ { ran = 1 } END { exit !ran }'
 }
 
 declare -A what=(
-  [kills]="1,000 kill -9 of real nodes under load"
+  [kills]="1,000 kills (kill -9) of real nodes under load"
   [pauses]="100 paused leaders"
   [partitions]="200 partitions"
-  [syscalls]="a fault in each of the first 200 system calls of a node alone"
+  [syscalls]="a fault in each of the first 200 system calls of a single node"
   [faults]="200 faults in system calls of one node of three"
   [flips]="1,000 flipped bits in files of one node of three"
-  [puts]="20 times 100 killed puts on one directory, fresh seeds"
+  [puts]="20 rounds of 100 killed puts on one directory, random seeds"
   [bytes]="every byte of the block log, one flip each"
-  [power]="power losses: 3,000 moments of a chain in a directory, 500 of a node"
-  [power-files]="40 power losses of a node whose log begins and removes files"
+  [power]="power losses: 3,000 crash points of an embedded chain, 500 of a node"
+  [power-files]="40 power losses of a node whose Raft log creates and removes files"
   [divergence]="100,000 log entries on different hardware, compared at every checkpoint"
-  [simulation]="1,000 fresh seeds of the simulated cluster"
+  [simulation]="1,000 random seeds of the simulated cluster"
   [properties]="property tests, 20,000 cases each"
-  [guard]="slices against inaccessible pages: every length to 1,100 at every distance"
+  [guard]="slices next to guard pages: every length up to 1,100 at every offset"
   [asan]="AddressSanitizer: kernels, guard and agreement tests"
   [second-driver]="the GPU backend under a second driver"
 )
-doses=(kills pauses partitions syscalls faults flips puts bytes power power-files divergence simulation properties guard
+suites=(kills pauses partitions syscalls faults flips puts bytes power power-files divergence simulation properties guard
   asan second-driver)
 
 run() {
@@ -49,7 +49,7 @@ run() {
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;
     simulation) SIM_SEEDS=1000 tests/simulation.sh fresh_seeds ;;
     properties)
-      # The inputs that generators may turn down are counted over all cases: as many for each as by default.
+      # proptest counts rejected inputs over all cases, so scale its limits with the number of cases.
       local cases=20000
       export PROPTEST_CASES=$cases PROPTEST_MAX_LOCAL_REJECTS=$((256 * cases)) PROPTEST_MAX_GLOBAL_REJECTS=$((4 * cases))
       cargo test --release --locked -p tensor-tests --test agreement &&
@@ -62,23 +62,23 @@ run() {
 }
 
 if [ "${1:-}" = --list ]; then
-  for dose in "${doses[@]}"; do printf '%-14s %s\n' "$dose" "${what[$dose]}"; done
+  for suite in "${suites[@]}"; do printf '%-14s %s\n' "$suite" "${what[$suite]}"; done
   exit
 fi
-for dose in "$@"; do
-  [ -n "${what[$dose]:-}" ] || { echo "no dose is called $dose: see tests/long.sh --list" >&2 && exit 2; }
+for suite in "$@"; do
+  [ -n "${what[$suite]:-}" ] || { echo "unknown suite $suite: see tests/long.sh --list" >&2 && exit 2; }
 done
 commit=$(git rev-parse --short HEAD)
 git diff --quiet HEAD -- . ":!$record" || commit+=-dirty
 failed=0
-for dose in "${@:-${doses[@]}}"; do
-  printf '\n== %s: %s\n' "$dose" "${what[$dose]}"
+for suite in "${@:-${suites[@]}}"; do
+  printf '\n== %s: %s\n' "$suite" "${what[$suite]}"
   start=$SECONDS result=passed
-  (run "$dose") || result=FAILED failed=1
-  line="| $dose | ${what[$dose]} | $result | $((SECONDS - start)) s | $(date -u +%F) | $commit |"
+  (run "$suite") || result=FAILED failed=1
+  line="| $suite | ${what[$suite]} | $result | $((SECONDS - start)) s | $(date -u +%F) | $commit |"
   echo "$line"
-  # In place of what came of it before.
-  { grep -v "^| $dose |" "$record" || true; } >"$record.new"
+  # Replace the suite's previous result.
+  { grep -v "^| $suite |" "$record" || true; } >"$record.new"
   echo "$line" >>"$record.new"
   mv "$record.new" "$record"
 done
