@@ -302,7 +302,7 @@ impl Client {
     /// # Errors
     /// No node answered: each was asked once.
     pub async fn status(&self) -> Result<wire::Status, ClientError> {
-        self.json(&Request { is_look: true, ..Request::read("/status".to_owned()) }).await
+        self.json(&Request { once_per_node: true, ..Request::read("/status".to_owned()) }).await
     }
 
     /// Waits until one node can serve: until it knows a leader, or only until it answers.

@@ -197,7 +197,7 @@ impl Exchange {
     }
 
     /// How long a request may take in all.
-    pub(crate) const fn patience(&self) -> Duration {
+    pub(crate) const fn deadline(&self) -> Duration {
         self.config.deadline
     }
 }
@@ -229,7 +229,7 @@ impl<'e> Attempts<'e> {
             request,
             deadline: Instant::now() + exchange.config.deadline,
             // The first may be a leader that is not in the list.
-            left: match request.is_look {
+            left: match request.once_per_node {
                 true => exchange.endpoints.len() + usize::from(place.is_none()),
                 false => usize::MAX,
             },
@@ -365,7 +365,7 @@ mod tests {
         let endpoints =
             ["http://a:1", "http://b:1", "http://c:1"].map(|url| url.parse::<Endpoint>().unwrap());
         let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();
-        let request = Request { is_look: true, ..Request::read(String::new()) };
+        let request = Request { once_per_node: true, ..Request::read(String::new()) };
         let mut tried = Attempts::new(&exchange, &request, endpoints[1].clone());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         for place in [1, 2, 0] {

@@ -25,7 +25,7 @@ pub(crate) struct Request {
     /// Whether it changes nothing.
     pub(crate) is_read: bool,
     /// Whether each node is asked once: that one does not answer is what was to be known.
-    pub(crate) is_look: bool,
+    pub(crate) once_per_node: bool,
     /// Whether a node has to read much of the chain, and does so even if nobody waits any more: it has minutes.
     pub(crate) is_search: bool,
 }
@@ -40,7 +40,7 @@ impl Request {
             session: None,
             token: None,
             is_read: true,
-            is_look: false,
+            once_per_node: false,
             is_search: false,
         }
     }

@@ -86,7 +86,7 @@ impl Watch {
     /// Remembers that a node cannot go on, or fails if nodes have said so for too long.
     fn cannot_go_on(&mut self, endpoint: Endpoint, problem: Problem) -> Result<(), ClientError> {
         let since = self.failing.take().map_or_else(Instant::now, |(_, since)| since);
-        if since.elapsed() >= self.exchange.patience() {
+        if since.elapsed() >= self.exchange.deadline() {
             let last = AttemptError::Problem { endpoint: endpoint.to_string(), problem };
             return Err(ClientError::Unavailable { last });
         }

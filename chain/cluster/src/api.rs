@@ -353,8 +353,8 @@ pub struct ReplicaStatistics {
 impl ReplicaStatistics {
     /// Whether this node leads and no quorum has confirmed that for so long: nothing can be written then.
     #[must_use]
-    pub fn leads_alone(&self, patience: Duration) -> bool {
-        !self.followers.is_empty() && self.quorum_acked.is_none_or(|acked| acked > patience)
+    pub fn leads_alone(&self, timeout: Duration) -> bool {
+        !self.followers.is_empty() && self.quorum_acked.is_none_or(|acked| acked > timeout)
     }
 }
 

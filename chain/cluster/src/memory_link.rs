@@ -15,10 +15,10 @@ use crate::link::{Answers, Channel, LinkError, PeerLink, PeerService};
 
 /// Nodes of one process and the ways between them.
 #[derive(Clone, Default)]
-pub struct MemoryNetwork(Arc<Mutex<Ways>>);
+pub struct MemoryNetwork(Arc<Mutex<Links>>);
 
 #[derive(Default)]
-struct Ways {
+struct Links {
     nodes: BTreeMap<NodeId, Arc<dyn PeerService>>,
     /// From whom to whom nothing gets through, answers included.
     cut: BTreeSet<(NodeId, NodeId)>,
@@ -28,8 +28,8 @@ struct Ways {
 
 impl fmt::Debug for MemoryNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ways = self.lock();
-        f.debug_struct("MemoryNetwork").field("nodes", &ways.nodes.keys()).field("cut", &ways.cut).finish()
+        let links = self.lock();
+        f.debug_struct("MemoryNetwork").field("nodes", &links.nodes.keys()).field("cut", &links.cut).finish()
     }
 }
 
@@ -78,12 +78,12 @@ impl MemoryNetwork {
     }
 
     fn find(&self, from: NodeId, to: NodeId) -> Option<Arc<dyn PeerService>> {
-        let ways = self.lock();
-        ways.nodes.get(&to).filter(|_| !ways.cut.contains(&(from, to))).cloned()
+        let links = self.lock();
+        links.nodes.get(&to).filter(|_| !links.cut.contains(&(from, to))).cloned()
     }
 
     /// Nothing that can panic runs under the lock.
-    fn lock(&self) -> MutexGuard<'_, Ways> {
+    fn lock(&self) -> MutexGuard<'_, Links> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

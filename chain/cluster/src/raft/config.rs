@@ -122,7 +122,7 @@ impl Timing {
     }
 
     /// How long a node may be silent before it is not counted on.
-    pub(super) const fn patience(&self) -> Duration {
+    pub(super) const fn peer_timeout(&self) -> Duration {
         Duration::from_millis(self.election_max_ms.saturating_mul(2))
     }
 

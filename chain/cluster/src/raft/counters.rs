@@ -8,7 +8,7 @@ use crate::histogram::Histogram;
 
 /// What is counted as it happens, shared by those who see it happen.
 #[derive(Debug)]
-pub(super) struct Counted {
+pub(super) struct Counters {
     pub(super) log_sync: Histogram,
     pub(super) apply: Histogram,
     pub(super) batch_writes: Histogram,
@@ -20,14 +20,14 @@ pub(super) struct Counted {
     pub(super) leads_since: Mutex<Option<Instant>>,
 }
 
-impl Counted {
+impl Counters {
     /// Notes that the leader has said something.
     pub(super) fn hear_leader(&self) {
         *self.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 }
 
-impl Default for Counted {
+impl Default for Counters {
     fn default() -> Self {
         Self {
             log_sync: Histogram::of_durations(),

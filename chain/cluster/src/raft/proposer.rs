@@ -31,7 +31,7 @@ use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{TypeConfig, peer};
 
 /// Entries that are under way at once: enough that one is applied while the next is on its way to disk.
-pub(super) const ENTRIES_UNDER_WAY: usize = 3;
+pub(super) const ENTRIES_IN_FLIGHT: usize = 3;
 /// Longest time from one entry to the next while writes wait. When it is over one more goes, whatever is under way: a leader
 /// that has lost its quorum is told so by the log, and then its clients, who can go elsewhere.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
@@ -76,7 +76,7 @@ struct Caller {
 #[derive(Debug, Default)]
 struct Request {
     /// How many of them are proposed and have no outcome.
-    under_way: AtomicUsize,
+    in_flight: AtomicUsize,
     /// Why one of them was not judged.
     broken: OnceLock<SubmitError>,
 }
@@ -84,8 +84,8 @@ struct Request {
 impl Caller {
     /// Whether a write of the same request is under way, or one was not judged.
     fn is_kept(&self) -> bool {
-        // In this order: `end` notes that a request is broken before it lowers `under_way`.
-        let is_behind = |request: &Request| request.under_way.load(Ordering::Acquire) > 0;
+        // In this order: `end` notes that a request is broken before it lowers `in_flight`.
+        let is_behind = |request: &Request| request.in_flight.load(Ordering::Acquire) > 0;
         self.request.as_ref().is_some_and(|request| is_behind(request) || request.broken.get().is_some())
     }
 
@@ -96,7 +96,7 @@ impl Caller {
     /// Notes that the write is under way.
     fn begin(&self) {
         if let Some(request) = &self.request {
-            request.under_way.fetch_add(1, Ordering::Relaxed);
+            request.in_flight.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -104,7 +104,7 @@ impl Caller {
     fn end(self, outcome: Outcome) {
         if let Some(request) = &self.request {
             self.note(&outcome);
-            request.under_way.fetch_sub(1, Ordering::Release);
+            request.in_flight.fetch_sub(1, Ordering::Release);
         }
         self.tell(outcome);
     }
@@ -257,17 +257,17 @@ fn keep_back(waiting: &mut Vec<Waiting>, kept: &mut Vec<Waiting>) {
 
 /// Entries that are not applied yet.
 #[derive(Debug, Default)]
-struct UnderWay {
+struct InFlight {
     /// Each ends with its number of writes.
     entries: JoinSet<usize>,
     writes: usize,
 }
 
-impl UnderWay {
+impl InFlight {
     /// Whether an entry of so many writes may go now.
     fn may_follow(&self, waiting: usize) -> bool {
         let company = waiting >= self.writes.min(CONSIDERED);
-        waiting > 0 && (self.entries.is_empty() || company && self.entries.len() < ENTRIES_UNDER_WAY)
+        waiting > 0 && (self.entries.is_empty() || company && self.entries.len() < ENTRIES_IN_FLIGHT)
     }
 }
 
@@ -277,23 +277,23 @@ pub(super) async fn run(
     raft: Raft<TypeConfig, StateMachine>,
     chain: Arc<ReplicatedChain>,
 ) {
-    let mut under_way = UnderWay::default();
+    let mut in_flight = InFlight::default();
     // Those who may go next, and those who may not before an entry is done.
     let (mut waiting, mut kept) = (Vec::new(), Vec::new());
     // Times of this node's batches never go back, though the one before may not be applied yet.
     let mut last_ms = 0;
     let mut too_long = pin!(sleep(LONGEST_WAIT));
     loop {
-        while !under_way.may_follow(waiting.len()) {
+        while !in_flight.may_follow(waiting.len()) {
             tokio::select! {
                 biased;
                 arrived = queue.receiver.recv(), if waiting.len() < CONSIDERED => match arrived {
                     Some(request) => queue.gather(request, &mut waiting),
                     // Their writers still hear of them.
-                    None => return under_way.entries.detach_all(),
+                    None => return in_flight.entries.detach_all(),
                 },
-                Some(writes) = under_way.entries.join_next() => {
-                    under_way.writes -= writes.unwrap_or_default();
+                Some(writes) = in_flight.entries.join_next() => {
+                    in_flight.writes -= writes.unwrap_or_default();
                     waiting.append(&mut kept); // behind what is left of their requests, which was here before
                 }
                 () = too_long.as_mut(), if !waiting.is_empty() => break,
@@ -333,8 +333,8 @@ pub(super) async fn run(
             callers.into_iter().for_each(|caller| caller.end(Err(error.clone())));
             continue;
         }
-        under_way.writes += callers.len();
-        under_way.entries.spawn(async move {
+        in_flight.writes += callers.len();
+        in_flight.entries.spawn(async move {
             let writes = callers.len();
             let mut outcomes = outcomes(result.await.ok(), writes).into_iter();
             // Each ends: a write that stayed under way would keep the rest of its request for ever.

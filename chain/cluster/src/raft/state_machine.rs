@@ -15,7 +15,7 @@ use tensor_chain::replicated::{
     Electorate, EntryOutcome, MembershipChange, ReplicatedChain, ReplicatedEntry,
 };
 
-use crate::raft::counters::Counted;
+use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::durable_index::Durable;
 use crate::raft::runtime::blocking::blocking;
@@ -34,7 +34,7 @@ pub(super) struct StateMachine {
     snapshots: Arc<Snapshots>,
     /// How much of the log is on disk.
     durable: Durable,
-    counted: Arc<Counted>,
+    counters: Arc<Counters>,
     failure: FirstFailure,
     /// Last: whoever stops the replica waits for this one, which may be writing a snapshot, as for those that have the log.
     _in_use: Arc<()>,
@@ -45,11 +45,11 @@ impl StateMachine {
         chain: Arc<ReplicatedChain>,
         snapshots: Arc<Snapshots>,
         durable: Durable,
-        counted: Arc<Counted>,
+        counters: Arc<Counters>,
         failure: FirstFailure,
         in_use: Arc<()>,
     ) -> Self {
-        Self { chain, snapshots, durable, counted, failure, _in_use: in_use }
+        Self { chain, snapshots, durable, counters, failure, _in_use: in_use }
     }
 
     fn snapshot_failed(&self, error: io::Error) -> io::Error {
@@ -64,7 +64,7 @@ impl StateMachine {
             Payload::Normal(command) => {
                 let entry = command.take().map_err(io::Error::other)?;
                 if let ReplicatedEntry::Batch(batch) = &*entry {
-                    self.counted.batch_writes.count(batch.writes().len() as u64);
+                    self.counters.batch_writes.count(batch.writes().len() as u64);
                 }
                 self.chain.apply(position, &entry).map(Some)
             }
@@ -73,7 +73,7 @@ impl StateMachine {
                 self.chain.advance(position, Some(change)).map(|()| None)
             }
         };
-        self.counted.apply.took(began.elapsed());
+        self.counters.apply.took(began.elapsed());
         applied.map_err(|error| self.failure.keep(error.into()))
     }
 }
@@ -212,10 +212,10 @@ mod tests {
         let mut machine = machine(dir.path(), &FirstFailure::default());
         machine.durable.raise(ENTRIES);
         let turns = Arc::new(AtomicU64::new(0));
-        let counted = Arc::clone(&turns);
+        let counters = Arc::clone(&turns);
         let other = tokio::spawn(async move {
             loop {
-                counted.fetch_add(1, Ordering::Relaxed);
+                counters.fetch_add(1, Ordering::Relaxed);
                 tokio::task::yield_now().await;
             }
         });

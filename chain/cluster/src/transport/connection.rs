@@ -20,7 +20,7 @@ use super::answering::Answering;
 use super::config::TransportConfig;
 use super::frame::{Binding, Exchange, Frame, FrameError, ResetReason, StreamId};
 use super::outbox::{Outbox, message_cost};
-use super::pace::Pace;
+use super::rate_limiter::PeerRateLimiter;
 use super::stream::{MessageStream, RecvHalf, SendHalf, StreamError};
 use crate::link::MAX_FRAME_BYTES;
 
@@ -107,12 +107,12 @@ pub(super) enum ConnectionError {
     #[error("{0}")]
     Frame(#[from] FrameError),
     #[error("the peer broke the rules: {0:?}")]
-    Breach(Breach),
+    ProtocolViolation(ProtocolViolation),
 }
 
 /// A rule of the conversation that a peer broke.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Breach {
+pub(super) enum ProtocolViolation {
     /// A stream opened by who did not dial, or with a number that is not above the last.
     Open,
     /// A frame for a stream that was never opened.
@@ -216,13 +216,13 @@ impl Connection {
         transport: T,
         bindings: Bindings,
         role: Role,
-        pace: Arc<Pace>,
+        rate_limiter: Arc<PeerRateLimiter>,
         config: TransportConfig,
     ) -> ConnectionError {
         let (reading, writing) = tokio::io::split(transport);
         let _end = End(Arc::clone(&self));
         let result = tokio::select! {
-            read = self.read(reading, bindings.incoming, &role, &pace, &config) => read,
+            read = self.read(reading, bindings.incoming, &role, &rate_limiter, &config) => read,
             written = self.write(writing, bindings.outgoing, &config) => written,
             () = self.grace_over(&config) => Err(ConnectionError::ShutDown),
         };
@@ -274,14 +274,14 @@ impl Connection {
         mut reading: ReadHalf<T>,
         binding: Binding,
         role: &Role,
-        pace: &Pace,
+        rate_limiter: &PeerRateLimiter,
         config: &TransportConfig,
     ) -> Result<(), ConnectionError> {
         let mut received = BytesMut::new();
         loop {
             while let Some(frame) = Frame::decode(&mut received, binding)? {
-                pace.wait(&frame).await;
-                self.handle(frame, role).map_err(ConnectionError::Breach)?;
+                rate_limiter.wait(&frame).await;
+                self.handle(frame, role).map_err(ConnectionError::ProtocolViolation)?;
             }
             received.reserve(READ_BYTES);
             let read = timeout(config.idle_timeout, reading.read_buf(&mut received));
@@ -292,7 +292,7 @@ impl Connection {
         }
     }
 
-    fn handle(self: &Arc<Self>, frame: Frame, role: &Role) -> Result<(), Breach> {
+    fn handle(self: &Arc<Self>, frame: Frame, role: &Role) -> Result<(), ProtocolViolation> {
         match frame {
             Frame::Alive => {}
             Frame::Open(id, exchange) => self.opened(id, exchange, role)?,
@@ -301,7 +301,7 @@ impl Connection {
                 let mut streams = self.streams();
                 let Some(entry) = streams.get(id)? else { return Ok(()) };
                 if std::mem::replace(&mut entry.got_end, true) {
-                    return Err(Breach::AfterEnd);
+                    return Err(ProtocolViolation::AfterEnd);
                 }
                 let _ = entry.inbox.send(None); // fails only if nobody reads any more
                 if entry.sent_end {
@@ -320,19 +320,24 @@ impl Connection {
                 let Some(entry) = streams.get(id)? else { return Ok(()) };
                 let bytes = bytes as usize;
                 if bytes > WINDOW_BYTES.saturating_sub(entry.credit.available_permits()) {
-                    return Err(Breach::Credit);
+                    return Err(ProtocolViolation::Credit);
                 }
                 entry.credit.add_permits(bytes);
             }
         }
-        if self.outbox.crowded() { Err(Breach::Flood) } else { Ok(()) }
+        if self.outbox.crowded() { Err(ProtocolViolation::Flood) } else { Ok(()) }
     }
 
-    fn opened(self: &Arc<Self>, id: StreamId, exchange: Exchange, role: &Role) -> Result<(), Breach> {
-        let Role::Listener(answering) = role else { return Err(Breach::Open) };
+    fn opened(
+        self: &Arc<Self>,
+        id: StreamId,
+        exchange: Exchange,
+        role: &Role,
+    ) -> Result<(), ProtocolViolation> {
+        let Role::Listener(answering) = role else { return Err(ProtocolViolation::Open) };
         let mut streams = self.streams();
         if id.0 <= streams.last {
-            return Err(Breach::Open);
+            return Err(ProtocolViolation::Open);
         }
         streams.last = id.0;
         if streams.open.len() >= MAX_STREAMS {
@@ -345,14 +350,14 @@ impl Connection {
         Ok(())
     }
 
-    fn arrived(&self, id: StreamId, message: Bytes) -> Result<(), Breach> {
+    fn arrived(&self, id: StreamId, message: Bytes) -> Result<(), ProtocolViolation> {
         let mut streams = self.streams();
         let Some(entry) = streams.get(id)? else { return Ok(()) };
         if entry.got_end {
-            return Err(Breach::AfterEnd);
+            return Err(ProtocolViolation::AfterEnd);
         }
         let cost = message_cost(message.len());
-        entry.window = entry.window.checked_sub(cost).ok_or(Breach::Overrun)?;
+        entry.window = entry.window.checked_sub(cost).ok_or(ProtocolViolation::Overrun)?;
         let share = Arc::clone(&self.buffer).try_acquire_many_owned(cost as u32); // at most a window
         match share {
             Ok(share) => {
@@ -397,8 +402,8 @@ impl Drop for End {
 
 impl Streams {
     /// The stream if it is open, nothing if it once was.
-    fn get(&mut self, id: StreamId) -> Result<Option<&mut Entry>, Breach> {
-        if id.0 > self.last { Err(Breach::NeverOpened) } else { Ok(self.open.get_mut(&id)) }
+    fn get(&mut self, id: StreamId) -> Result<Option<&mut Entry>, ProtocolViolation> {
+        if id.0 > self.last { Err(ProtocolViolation::NeverOpened) } else { Ok(self.open.get_mut(&id)) }
     }
 }
 

@@ -11,7 +11,7 @@ use super::config::TransportConfig;
 use super::connection::Bindings;
 use super::frame::Binding;
 use super::known_nodes::KnownNodes;
-use super::pace::Pace;
+use super::rate_limiter::PeerRateLimiter;
 
 pub(super) struct Context {
     pub(super) identity: Arc<Identity>,
@@ -23,7 +23,7 @@ pub(super) struct Context {
     pub(super) tasks: TaskTracker,
     /// Says that the transport shuts down.
     pub(super) closing: CancellationToken,
-    paces: Mutex<BTreeMap<NodeId, Arc<Pace>>>,
+    rate_limiters: Mutex<BTreeMap<NodeId, Arc<PeerRateLimiter>>>,
 }
 
 impl Context {
@@ -41,14 +41,14 @@ impl Context {
             config,
             tasks: TaskTracker::new(),
             closing: CancellationToken::new(),
-            paces: Mutex::default(),
+            rate_limiters: Mutex::default(),
         })
     }
 
     /// The pace of a peer, one for all its connections.
-    pub(super) fn pace(&self, peer: NodeId) -> Arc<Pace> {
-        let mut paces = self.paces.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(paces.entry(peer).or_insert_with(|| Arc::new(Pace::new(&self.config))))
+    pub(super) fn rate_limiter(&self, peer: NodeId) -> Arc<PeerRateLimiter> {
+        let mut rate_limiters = self.rate_limiters.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(rate_limiters.entry(peer).or_insert_with(|| Arc::new(PeerRateLimiter::new(&self.config))))
     }
 
     /// The bindings of frames between this node and a peer.

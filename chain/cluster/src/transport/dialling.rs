@@ -48,14 +48,14 @@ pub(super) enum DialError {
 
 pub(super) struct Dialler {
     context: Arc<Context>,
-    ways: Mutex<BTreeMap<(NodeId, Channel), SharedWay>>,
+    slots: Mutex<BTreeMap<(NodeId, Channel), SharedPeerConnection>>,
 }
 
 /// Locked for as long as an attempt takes, so that there is one at a time.
-type SharedWay = Arc<tokio::sync::Mutex<Way>>;
+type SharedPeerConnection = Arc<tokio::sync::Mutex<PeerConnection>>;
 
 /// The way to a peer.
-struct Way {
+struct PeerConnection {
     connection: Option<Arc<Connection>>,
     failures: u32,
     last_error: Option<DialError>,
@@ -64,25 +64,26 @@ struct Way {
 
 impl Dialler {
     pub(super) fn new(context: Arc<Context>) -> Self {
-        Self { context, ways: Mutex::default() }
+        Self { context, slots: Mutex::default() }
     }
 
     /// The connection to a peer, which may have to be made.
     pub(super) async fn connection(&self, to: &Peer, channel: Channel) -> Result<Arc<Connection>, DialError> {
-        let mut way = self.way(to.node, channel).lock_owned().await;
-        if let Some(connection) = way.connection.as_ref().filter(|connection| connection.is_open()) {
+        let mut slot = self.slot(to.node, channel).lock_owned().await;
+        if let Some(connection) = slot.connection.as_ref().filter(|connection| connection.is_open()) {
             return Ok(Arc::clone(connection));
         }
-        way.connection = None;
+        slot.connection = None;
         if self.context.closing.is_cancelled() {
             return Err(DialError::ShutDown);
         }
-        if let Some(error) = way.last_error.as_ref().filter(|_| Instant::now() < way.not_before) {
+        if let Some(error) = slot.last_error.as_ref().filter(|_| Instant::now() < slot.not_before) {
             return Err(error.clone());
         }
         let (context, mut to) = (Arc::clone(&self.context), to.clone());
         to.peer_address = context.known.address(to.node).unwrap_or(to.peer_address);
-        let attempt = self.context.tasks.spawn(async move { Way::dial(way, &context, &to, channel).await });
+        let attempt =
+            self.context.tasks.spawn(async move { PeerConnection::dial(slot, &context, &to, channel).await });
         attempt.await.unwrap_or(Err(DialError::ShutDown)) // a task that did not end went with the runtime
     }
 
@@ -90,22 +91,23 @@ impl Dialler {
     pub(super) fn heard_from(&self, peer: NodeId) {
         for channel in [Channel::Urgent, Channel::Bulk] {
             // A way that is in use is being tried right now.
-            if let Ok(mut way) = self.way(peer, channel).try_lock_owned() {
-                way.not_before = Instant::now();
+            if let Ok(mut slot) = self.slot(peer, channel).try_lock_owned() {
+                slot.not_before = Instant::now();
             }
         }
     }
 
-    fn way(&self, peer: NodeId, channel: Channel) -> SharedWay {
-        let mut ways = self.ways.lock().unwrap_or_else(PoisonError::into_inner);
-        let way = || Way { connection: None, failures: 0, last_error: None, not_before: Instant::now() };
-        Arc::clone(ways.entry((peer, channel)).or_insert_with(|| Arc::new(tokio::sync::Mutex::new(way()))))
+    fn slot(&self, peer: NodeId, channel: Channel) -> SharedPeerConnection {
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let slot =
+            || PeerConnection { connection: None, failures: 0, last_error: None, not_before: Instant::now() };
+        Arc::clone(slots.entry((peer, channel)).or_insert_with(|| Arc::new(tokio::sync::Mutex::new(slot()))))
     }
 }
 
-impl Way {
+impl PeerConnection {
     async fn dial(
-        mut way: OwnedMutexGuard<Self>,
+        mut slot: OwnedMutexGuard<Self>,
         context: &Arc<Context>,
         to: &Peer,
         channel: Channel,
@@ -117,20 +119,20 @@ impl Way {
         match shaken {
             Ok(stream) => {
                 let connection = start(context, to.node, channel, stream);
-                way.failures = 0;
-                way.connection = Some(Arc::clone(&connection));
+                slot.failures = 0;
+                slot.connection = Some(Arc::clone(&connection));
                 Ok(connection)
             }
             Err(error) => {
                 // For operators once, not with every attempt.
-                if way.failures == 0 && !matches!(error, DialError::ShutDown) {
+                if slot.failures == 0 && !matches!(error, DialError::ShutDown) {
                     tracing::warn!(node = %to.node, ?channel, %error, "peer not reached");
                 } else {
                     tracing::debug!(node = %to.node, ?channel, %error, "peer not reached");
                 }
-                way.not_before = Instant::now() + pause(&context.config, way.failures);
-                way.failures = way.failures.saturating_add(1);
-                way.last_error = Some(error.clone());
+                slot.not_before = Instant::now() + pause(&context.config, slot.failures);
+                slot.failures = slot.failures.saturating_add(1);
+                slot.last_error = Some(error.clone());
                 Err(error)
             }
         }
@@ -188,9 +190,9 @@ fn start(
     context.tasks.spawn(async move {
         let context = context_of_task;
         tracing::info!(node = %peer, ?channel, "connected");
-        let (bindings, pace) = (context.bindings(peer), context.pace(peer));
+        let (bindings, rate_limiter) = (context.bindings(peer), context.rate_limiter(peer));
         tokio::select! {
-            why = running.run(stream, bindings, Role::Dialler, pace, context.config) => {
+            why = running.run(stream, bindings, Role::Dialler, rate_limiter, context.config) => {
                 tracing::info!(node = %peer, ?channel, %why, "connection ended");
             }
             () = context.known.departed(peer) => {

@@ -43,7 +43,7 @@ pub(super) enum Refusal {
 
 impl Hello {
     /// What `listener` of `cluster` answers to this hello, from a peer that has proved to be `peer`.
-    pub(super) fn judge(&self, cluster: ChainId, listener: NodeId, peer: NodeId) -> Answer {
+    pub(super) fn validate(&self, cluster: ChainId, listener: NodeId, peer: NodeId) -> Answer {
         if self.cluster != cluster {
             Answer::Refused(Refusal::Cluster)
         } else if self.to != listener {
@@ -115,10 +115,10 @@ mod tests {
 
     #[test]
     fn a_hello_must_name_cluster_addressee_and_sender() {
-        assert_eq!(HELLO.judge(CLUSTER, B, A), Answer::Welcome);
-        assert_eq!(HELLO.judge(ChainId([9; 32]), B, A), Answer::Refused(Refusal::Cluster));
-        assert_eq!(HELLO.judge(CLUSTER, A, A), Answer::Refused(Refusal::Addressee));
-        assert_eq!(HELLO.judge(CLUSTER, B, B), Answer::Refused(Refusal::Sender));
+        assert_eq!(HELLO.validate(CLUSTER, B, A), Answer::Welcome);
+        assert_eq!(HELLO.validate(ChainId([9; 32]), B, A), Answer::Refused(Refusal::Cluster));
+        assert_eq!(HELLO.validate(CLUSTER, A, A), Answer::Refused(Refusal::Addressee));
+        assert_eq!(HELLO.validate(CLUSTER, B, B), Answer::Refused(Refusal::Sender));
     }
 
     #[test]

@@ -102,7 +102,7 @@ impl Listener {
         let mut bytes = [0; HELLO_BYTES];
         stream.read_exact(&mut bytes).await?;
         let hello = Hello::from_bytes(&bytes)?;
-        let answer = hello.judge(self.context.cluster, self.context.node, peer);
+        let answer = hello.validate(self.context.cluster, self.context.node, peer);
         stream.write_u8(answer.to_byte()).await?;
         stream.flush().await?;
         match answer {
@@ -126,7 +126,7 @@ impl Listener {
             stream,
             context.bindings(peer),
             Role::Listener(answering),
-            context.pace(peer),
+            context.rate_limiter(peer),
             context.config,
         );
         tokio::select! {

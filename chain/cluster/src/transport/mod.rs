@@ -19,7 +19,7 @@ mod hello;
 mod known_nodes;
 mod listening;
 mod outbox;
-mod pace;
+mod rate_limiter;
 mod stream;
 #[cfg(test)]
 mod tests;

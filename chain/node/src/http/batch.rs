@@ -19,7 +19,7 @@ use super::request::{Consistency, Params, Session};
 use super::service::Service;
 
 /// Most bytes of values that one answer repeats to those who expected others.
-const MOST_TOLD_BYTES: usize = 256 << 10;
+const MAX_ECHOED_BYTES: usize = 256 << 10;
 
 /// Issues a client id: writes that carry it and a number of their own are applied once, however often they are sent.
 #[utoipa::path(post, path = "/v1/session",
@@ -109,7 +109,7 @@ pub(super) async fn batches(
     if let Some(problem) = answer_of_all(&submitted, session.is_some()) {
         return Err(problem.into());
     }
-    let (mut submitted, mut room) = (submitted.into_iter(), MOST_TOLD_BYTES);
+    let (mut submitted, mut room) = (submitted.into_iter(), MAX_ECHOED_BYTES);
     let outcome = |parsed: Result<(), Problem>| match parsed
         .and_then(|()| submitted.next().unwrap_or(Err(Problem::UnknownOutcome)))
     {

@@ -244,9 +244,9 @@ impl HealthLimits {
 
 /// Tells what happened lately from what has happened since the start.
 #[derive(Debug)]
-pub(super) struct Lately(Mutex<[(Instant, Distribution); 2]>);
+pub(super) struct SlidingWindow(Mutex<[(Instant, Distribution); 2]>);
 
-impl Lately {
+impl SlidingWindow {
     pub(super) fn new() -> Self {
         let nothing = || (Instant::now(), Distribution::default());
         Self(Mutex::new([nothing(), nothing()]))

@@ -54,7 +54,7 @@ pub(super) async fn get(
         Ok((key, value))
     };
     let (key, value) = match params.at {
-        None => service.glance(question).await?,
+        None => service.read_inline(question).await?,
         // What a key held earlier is read from its block.
         Some(_) => service.look_up(question).await?,
     };

@@ -23,8 +23,8 @@ mod request;
 mod routes;
 mod search;
 mod service;
-mod stalls;
 mod watch;
+mod write_timeout;
 
 pub use crate::upstream;
 pub use config::{HttpConfig, Token};

@@ -24,7 +24,7 @@ use tokio::time::{interval, sleep, timeout};
 use super::config::HttpConfig;
 use super::routes::Router;
 use super::service::Service;
-use super::stalls::Stalls;
+use super::write_timeout::WriteTimeout;
 use crate::upstream::Upstream;
 
 /// Most header fields of one request.
@@ -34,7 +34,7 @@ const REFUSALS: usize = 64;
 /// How long a connection too many may take for its request and to hear that it is refused.
 const REFUSAL_DEADLINE: Duration = Duration::from_secs(1);
 /// How often what happened lately is told from what was before.
-const LOOK_EVERY: Duration = Duration::from_secs(15);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long to wait when the system has no socket to give: trying again at once would only burn a core.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -92,20 +92,20 @@ impl Server {
     pub async fn serve(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
         let Self { listener, config, .. } = self;
         let shutdown_deadline = config.shutdown_deadline;
-        let places = Arc::new(Semaphore::new(config.max_connections));
+        let slots = Arc::new(Semaphore::new(config.max_connections));
         let refusals = Arc::new(Semaphore::new(REFUSALS));
         let service = Arc::new(Service::new(upstream, config, stop.clone()));
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
-        let mut looks = interval(LOOK_EVERY);
+        let mut samples = interval(SAMPLE_INTERVAL);
         loop {
             tokio::select! {
-                _ = looks.tick() => service.look(),
+                _ = samples.tick() => service.sample(),
                 accepted = listener.accept() => match accepted {
-                    Ok((stream, _)) => match Arc::clone(&places).try_acquire_owned() {
+                    Ok((stream, _)) => match Arc::clone(&slots).try_acquire_owned() {
                         Ok(permit) => {
-                            let place = Place::take(&service, permit);
-                            connections.spawn(serve_connection(stream, place, Arc::clone(&router), stop.clone()));
+                            let slot = ConnectionSlot::take(&service, permit);
+                            connections.spawn(serve_connection(stream, slot, Arc::clone(&router), stop.clone()));
                         }
                         Err(_) => {
                             service.metrics.connections_refused.inc();
@@ -140,19 +140,19 @@ pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
 }
 
 /// One of the connections that may be open; free again when this is dropped, however the connection ends.
-struct Place {
+struct ConnectionSlot {
     service: Arc<Service>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Place {
+impl ConnectionSlot {
     fn take(service: &Arc<Service>, permit: OwnedSemaphorePermit) -> Self {
         service.metrics.connections.inc();
         Self { service: Arc::clone(service), _permit: permit }
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.service.metrics.connections.dec();
     }
@@ -160,20 +160,20 @@ impl Drop for Place {
 
 async fn serve_connection(
     stream: TcpStream,
-    place: Place,
+    slot: ConnectionSlot,
     router: Arc<Router>,
     mut stop: watch::Receiver<bool>,
 ) {
     // Answers are small and waited for. Failing to set it only makes them later.
     let _ = stream.set_nodelay(true);
-    let config = &place.service.config;
+    let config = &slot.service.config;
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
         .header_read_timeout(config.header_deadline)
         .max_headers(MAX_HEADERS)
         .max_header_size(config.max_header_bytes);
-    let io = TokioIo::new(Stalls::new(stream, config.write_deadline));
+    let io = TokioIo::new(WriteTimeout::new(stream, config.write_deadline));
     let answers = service_fn(|request| router.answer(request).map(Ok::<_, Infallible>));
     let mut connection = std::pin::pin!(builder.serve_connection(io, answers));
     let served = tokio::select! {

@@ -12,7 +12,7 @@ use tensor_kernels::Kernels;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::config::HttpConfig;
-use super::evaluator::{Lately, Seen};
+use super::evaluator::{Seen, SlidingWindow};
 use super::metrics::{Fallbacks, Metrics};
 use super::refusal::Refusal;
 use super::request::Consistency;
@@ -29,8 +29,8 @@ pub(super) struct Service {
     pub(super) incoming_bytes: Semaphore,
     /// One permit a byte of an answer that is on its way out.
     pub(super) outgoing_bytes: Arc<Semaphore>,
-    commits_lately: Lately,
-    syncs_lately: Lately,
+    recent_commits: SlidingWindow,
+    recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
     searches: Arc<Semaphore>,
     /// Glances that are still to be looked up.
@@ -56,8 +56,8 @@ impl Service {
             metrics: Metrics::new(&config),
             stop,
             started: Instant::now(),
-            commits_lately: Lately::new(),
-            syncs_lately: Lately::new(),
+            recent_commits: SlidingWindow::new(),
+            recent_syncs: SlidingWindow::new(),
             incoming_bytes: Semaphore::new(config.max_incoming_bytes),
             outgoing_bytes: Arc::new(Semaphore::new(config.max_outgoing_bytes)),
             lookups: Arc::new(Semaphore::new(config.max_lookups)),
@@ -73,9 +73,9 @@ impl Service {
     }
 
     /// Keeps apart what happened lately and what was before, also where nobody asks how the node is.
-    pub(super) fn look(&self) {
-        self.commits_lately.of(self.metrics.commits());
-        self.syncs_lately.of(self.upstream.statistics().log_sync);
+    pub(super) fn sample(&self) {
+        self.recent_commits.of(self.metrics.commits());
+        self.recent_syncs.of(self.upstream.statistics().log_sync);
     }
 
     /// How well the node is.
@@ -83,8 +83,8 @@ impl Service {
         let statistics = self.upstream.statistics();
         self.config.health.evaluate(&Seen {
             status,
-            commits: self.commits_lately.of(self.metrics.commits()),
-            log_sync: self.syncs_lately.of(statistics.log_sync.clone()),
+            commits: self.recent_commits.of(self.metrics.commits()),
+            log_sync: self.recent_syncs.of(statistics.log_sync.clone()),
             statistics: &statistics,
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
             fallbacks: &self.fallbacks(),
@@ -112,7 +112,7 @@ impl Service {
     /// Asks the chain for as little as the value of a key, on the spot: to hand the question to another thread and to
     /// wait for its answer would take longer than the answer. Not so for a while after a disk was waited for: this thread
     /// answers other nodes, too.
-    pub(super) async fn glance<T: Send + 'static>(
+    pub(super) async fn read_inline<T: Send + 'static>(
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, ChainError> + Send + 'static,
     ) -> Result<T, Refusal> {

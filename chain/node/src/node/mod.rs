@@ -37,7 +37,7 @@ use supervisor::Supervisor;
 use upstream::ReplicaUpstream;
 
 /// How long another node may take to take over the leadership of one that stops.
-const HAND_OVER: Duration = Duration::from_secs(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a node is started with.
 #[derive(Debug)]
@@ -211,20 +211,20 @@ impl Node {
     }
 
     /// Lets another node lead before this one goes, so that the cluster need not wait until the leader is missed.
-    async fn hand_over(&self) {
+    async fn transfer_leadership(&self) {
         let status = self.replica.status();
         if status.role != Role::Leader {
             return;
         }
         let votes = |node| status.members.iter().any(|member| member.voter && member.peer.node == node);
-        let answers = |last: Option<Duration>| last.is_some_and(|last| last < HAND_OVER);
+        let answers = |last: Option<Duration>| last.is_some_and(|last| last < TRANSFER_TIMEOUT);
         let followers = self.replica.statistics().followers;
         let heirs = followers.into_iter().filter(|heir| votes(heir.node) && answers(heir.last_contact));
         let Some(heir) = heirs.min_by_key(|heir| heir.lag) else { return };
         if self.replica.transfer_leader(heir.node).await.is_ok() {
             let mut status = self.replica.watch();
             // If nobody has taken over by then, the others elect one.
-            let _ = timeout(HAND_OVER, status.until(|status| status.role != Role::Leader)).await;
+            let _ = timeout(TRANSFER_TIMEOUT, status.until(|status| status.role != Role::Leader)).await;
         }
     }
 
@@ -233,7 +233,7 @@ impl Node {
     /// # Errors
     /// Data that cannot be written; what was acknowledged is durable all the same.
     pub async fn shutdown(self) -> Result<(), Failure> {
-        self.hand_over().await;
+        self.transfer_leadership().await;
         self.stop_http.send_replace(true);
         // Until the API has ended: writes that it has taken still get their outcomes.
         self.stop_http.closed().await;

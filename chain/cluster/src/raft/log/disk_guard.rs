@@ -11,7 +11,7 @@ use crate::api::SubmitError;
 use crate::raft::config::ReplicaConfig;
 
 /// How often the disk is looked at.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// How far below the limit a warning is worth its while, in percent of the disk.
 const MARGIN_PERCENT: u8 = 15;
 
@@ -25,7 +25,7 @@ pub(in crate::raft) struct DiskGuard {
 
 /// What a disk with so much in use means for writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::raft) enum Room {
+pub(in crate::raft) enum DiskHeadroom {
     Ample,
     /// Writes are taken, and soon may not be.
     Scarce,
@@ -36,7 +36,7 @@ impl DiskGuard {
     pub(in crate::raft) fn new(config: &ReplicaConfig) -> Self {
         let (dir, limit_percent) = (config.dir.clone(), config.disk_limit_percent);
         let guard = Self { dir, limit_percent, used_percent: AtomicU8::new(0) };
-        guard.look();
+        guard.sample();
         guard
     }
 
@@ -45,31 +45,33 @@ impl DiskGuard {
     pub(in crate::raft) fn check(&self) -> Result<(), SubmitError> {
         let used_percent = self.used_percent.load(Ordering::Relaxed);
         match self.room_with(used_percent) {
-            Room::Ample | Room::Scarce => Ok(()),
-            Room::None => Err(SubmitError::DiskFull { used_percent, limit_percent: self.limit_percent }),
+            DiskHeadroom::Ample | DiskHeadroom::Scarce => Ok(()),
+            DiskHeadroom::None => {
+                Err(SubmitError::DiskFull { used_percent, limit_percent: self.limit_percent })
+            }
         }
     }
 
     /// Looks at the disk again and again, and says when it becomes another matter.
     pub(in crate::raft) async fn watch(&self) {
-        let mut before = Room::Ample;
+        let mut before = DiskHeadroom::Ample;
         loop {
-            let used_percent = self.look();
+            let used_percent = self.sample();
             let room = self.room_with(used_percent);
             if room != before {
                 let (dir, limit_percent) = (self.dir.display(), self.limit_percent);
                 match room {
-                    Room::Ample => tracing::info!(%dir, used_percent, "the disk has room again"),
-                    Room::Scarce => tracing::warn!(
+                    DiskHeadroom::Ample => tracing::info!(%dir, used_percent, "the disk has room again"),
+                    DiskHeadroom::Scarce => tracing::warn!(
                         %dir, used_percent, limit_percent, "the disk fills up; at the limit writes are refused"
                     ),
-                    Room::None => tracing::error!(
+                    DiskHeadroom::None => tracing::error!(
                         %dir, used_percent, limit_percent, "DISK FULL: writes are refused until there is room"
                     ),
                 }
                 before = room;
             }
-            tokio::time::sleep(BETWEEN_LOOKS).await;
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
         }
     }
 
@@ -79,20 +81,20 @@ impl DiskGuard {
     }
 
     /// What there was at the last look.
-    pub(in crate::raft) fn room(&self) -> Room {
+    pub(in crate::raft) fn room(&self) -> DiskHeadroom {
         self.room_with(self.used_percent.load(Ordering::Relaxed))
     }
 
-    fn room_with(&self, used_percent: u8) -> Room {
+    fn room_with(&self, used_percent: u8) -> DiskHeadroom {
         match used_percent {
-            used if used >= self.limit_percent => Room::None,
-            used if used >= self.limit_percent.saturating_sub(MARGIN_PERCENT) => Room::Scarce,
-            _ => Room::Ample,
+            used if used >= self.limit_percent => DiskHeadroom::None,
+            used if used >= self.limit_percent.saturating_sub(MARGIN_PERCENT) => DiskHeadroom::Scarce,
+            _ => DiskHeadroom::Ample,
         }
     }
 
     /// A disk that does not say how full it is counts as it did before: the log finds out when it is.
-    fn look(&self) -> u8 {
+    fn sample(&self) -> u8 {
         if let Ok(disk) = rustix::fs::statvfs(&self.dir) {
             let used = used_percent(disk.f_blocks, disk.f_bfree, disk.f_bavail);
             self.used_percent.store(used, Ordering::Relaxed);
@@ -137,6 +139,9 @@ mod tests {
         let full = SubmitError::DiskFull { used_percent: 95, limit_percent: 95 };
         assert_eq!(guard(95).check(), Err(full));
         assert_eq!(guard(96).check(), Ok(()));
-        assert_eq!([95, 96, 111].map(|limit| guard(limit).room()), [Room::None, Room::Scarce, Room::Ample]);
+        assert_eq!(
+            [95, 96, 111].map(|limit| guard(limit).room()),
+            [DiskHeadroom::None, DiskHeadroom::Scarce, DiskHeadroom::Ample]
+        );
     }
 }

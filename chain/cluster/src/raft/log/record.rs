@@ -27,21 +27,21 @@ pub(in crate::raft) const HEAD_BYTES: usize = FIELDS_BYTES + 4 + 4;
 
 /// A place in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::raft) struct Place(pub(in crate::raft) LogPosition);
+pub(in crate::raft) struct RecordPosition(pub(in crate::raft) LogPosition);
 
-impl From<&LogId> for Place {
+impl From<&LogId> for RecordPosition {
     fn from(id: &LogId) -> Self {
         Self(position(id))
     }
 }
 
-impl From<Place> for LogId {
-    fn from(Place(position): Place) -> Self {
+impl From<RecordPosition> for LogId {
+    fn from(RecordPosition(position): RecordPosition) -> Self {
         log_id(position)
     }
 }
 
-impl Encode for Place {
+impl Encode for RecordPosition {
     fn encode<W: Write>(&self, mut writer: W) -> io::Result<usize> {
         writer.write_all(&self.0.term.to_le_bytes())?;
         writer.write_all(&self.0.index.to_le_bytes())?;
@@ -49,7 +49,7 @@ impl Encode for Place {
     }
 }
 
-impl Decode for Place {
+impl Decode for RecordPosition {
     fn decode<R: Read>(mut reader: R) -> io::Result<Self> {
         let [term, index] = [read_u64(&mut reader)?, read_u64(&mut reader)?];
         Ok(Self(LogPosition { term, index }))
@@ -86,7 +86,7 @@ impl Decode for VoteRecord {
 /// What an entry holds, and where it belongs.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct PayloadRecord {
-    pub(in crate::raft) place: Place,
+    pub(in crate::raft) place: RecordPosition,
     pub(in crate::raft) payload: Payload,
 }
 
@@ -141,7 +141,7 @@ impl Decode for PayloadRecord {
             return Err(entry());
         }
         let payload = postcard::from_bytes(&body).map_err(|_| entry())?;
-        Ok(Self { place: Place(position), payload })
+        Ok(Self { place: RecordPosition(position), payload })
     }
 }
 
@@ -193,7 +193,7 @@ mod tests {
     #[test]
     fn every_flipped_byte_of_a_payload_is_damage_and_never_a_short_read() {
         let payload = Payload::Normal(Command::new(ReplicatedEntry::Session));
-        let record = PayloadRecord { place: Place(LogPosition { term: 3, index: 7 }), payload };
+        let record = PayloadRecord { place: RecordPosition(LogPosition { term: 3, index: 7 }), payload };
         let mut bytes = Vec::new();
         assert_eq!(record.encode(&mut bytes).unwrap(), bytes.len());
         let back = PayloadRecord::decode(&bytes[..]).unwrap();

@@ -27,10 +27,10 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::raft::command::Command;
-use crate::raft::counters::Counted;
+use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::durable_index::Durable;
-use crate::raft::log::record::{PayloadRecord, Place, VoteRecord, damaged};
+use crate::raft::log::record::{PayloadRecord, RecordPosition, VoteRecord, damaged};
 use crate::raft::log::torn_tail;
 use crate::raft::log::types::{LogTypes, Synced, Waiting, command, size};
 #[cfg(feature = "simulation")]
@@ -59,7 +59,7 @@ pub(in crate::raft) struct LogStore {
     log: Arc<OpenLog>,
     /// Whether something was noted as committed and is only in memory so far.
     noted: Arc<AtomicBool>,
-    counted: Arc<Counted>,
+    counters: Arc<Counters>,
     failure: FirstFailure,
     durable: Durable,
     /// Says when a sync ends instead of the disk below.
@@ -90,7 +90,7 @@ impl LogStore {
     /// A log that is damaged or cannot be read or written.
     pub(in crate::raft) fn open(
         dir: &Path,
-        counted: Arc<Counted>,
+        counters: Arc<Counters>,
         failure: FirstFailure,
     ) -> io::Result<Self> {
         settle_dir(dir).map_err(io::Error::other)?;
@@ -118,12 +118,12 @@ impl LogStore {
         })?;
         warn_of_torn_tail(dir, &before)?;
         let durable = Durable::default();
-        durable.set(log.log_state().last().map(|place: &Place| place.0.index));
+        durable.set(log.log_state().last().map(|place: &RecordPosition| place.0.index));
         Ok(Self {
             chain: None,
             log: Arc::new(OpenLog { log: Mutex::new(log), open: Arc::default() }),
             noted: Arc::default(),
-            counted,
+            counters,
             failure,
             durable,
             #[cfg(feature = "simulation")]
@@ -196,7 +196,7 @@ impl LogStore {
             waiting,
             began: Instant::now(),
             appended,
-            counted: Arc::clone(&self.counted),
+            counters: Arc::clone(&self.counters),
             failure: self.failure.clone(),
             durable: self.durable.clone(),
         };
@@ -452,7 +452,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// each entry, and one that is too old means no more than that the leader tells again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(committed) = committed else { return Ok(()) };
-        let place = Place::from(&committed);
+        let place = RecordPosition::from(&committed);
         let mut log = self.lock();
         let state = log.log_state();
         if Some(&place) <= state.committed() || Some(&place) > state.last() {
@@ -475,7 +475,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let record = |Entry { log_id, payload }| {
-            let place = Place::from(&log_id);
+            let place = RecordPosition::from(&log_id);
             (place, PayloadRecord { place, payload })
         };
         let records: Vec<_> = entries.into_iter().map(record).collect();
@@ -497,7 +497,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
-        self.change(|log| log.purge(Place::from(&log_id)).map(drop)).await?;
+        self.change(|log| log.purge(RecordPosition::from(&log_id)).map(drop)).await?;
         // It may be behind a snapshot that was installed.
         self.durable.raise(log_id.index());
         Ok(())

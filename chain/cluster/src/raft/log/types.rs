@@ -9,23 +9,23 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::raft::command::Command;
-use crate::raft::counters::Counted;
+use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::durable_index::Durable;
-use crate::raft::log::record::{PayloadRecord, Place, VoteRecord};
+use crate::raft::log::record::{PayloadRecord, RecordPosition, VoteRecord};
 use crate::raft::types::{Addresses, Payload, TypeConfig};
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(in crate::raft) struct LogTypes;
 
 impl raft_log::Types for LogTypes {
-    type LogId = Place;
+    type LogId = RecordPosition;
     type LogPayload = PayloadRecord;
     type Vote = VoteRecord;
     type Callback = Synced;
     type UserData = String;
 
-    fn log_index(log_id: &Place) -> u64 {
+    fn log_index(log_id: &RecordPosition) -> u64 {
         log_id.0.index
     }
 
@@ -60,7 +60,7 @@ pub(in crate::raft) struct Synced {
     pub(in crate::raft) began: Instant,
     /// The last entry that it appended, if it did.
     pub(in crate::raft) appended: Option<u64>,
-    pub(in crate::raft) counted: Arc<Counted>,
+    pub(in crate::raft) counters: Arc<Counters>,
     pub(in crate::raft) failure: FirstFailure,
     pub(in crate::raft) durable: Durable,
 }
@@ -74,7 +74,7 @@ pub(in crate::raft) enum Waiting {
 impl Callback for Synced {
     fn send(self, result: io::Result<()>) {
         if result.is_ok() {
-            self.counted.log_sync.took(self.began.elapsed());
+            self.counters.log_sync.took(self.began.elapsed());
         }
         let result = result.map_err(|error| self.failure.keep(ReplicaError::LogWrite(error)));
         match (&result, self.appended) {

@@ -16,7 +16,7 @@ type Question<T> = BoxFuture<'static, Option<T>>;
 
 /// Who asks alone asks at once; those who come meanwhile ask together when that has been answered.
 #[derive(Clone)]
-pub(in crate::raft) struct SharedQuestion<T: Clone> {
+pub(in crate::raft) struct Coalescer<T: Clone> {
     asked: Arc<Mutex<Asked<T>>>,
 }
 
@@ -27,13 +27,13 @@ struct Asked<T: Clone> {
     last: Option<WeakShared<Question<T>>>,
 }
 
-impl<T: Clone> Default for SharedQuestion<T> {
+impl<T: Clone> Default for Coalescer<T> {
     fn default() -> Self {
         Self { asked: Arc::new(Mutex::new(Asked { next: None, last: None })) }
     }
 }
 
-impl<T: Clone + Send + Sync + 'static> SharedQuestion<T> {
+impl<T: Clone + Send + Sync + 'static> Coalescer<T> {
     /// The answer to a question that nobody has begun to ask when this is called: `question`, or that of somebody before.
     /// `None` where the runtime has ended or the question has panicked.
     pub(in crate::raft) fn ask(
@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_comes_before_it_is_asked_shares_it_and_who_comes_later_does_not() {
-        let (shared, asked, open) = (SharedQuestion::default(), Arc::default(), Arc::new(Semaphore::new(0)));
+        let (shared, asked, open) = (Coalescer::default(), Arc::default(), Arc::new(Semaphore::new(0)));
         let ask = || shared.ask(count(&asked, &open));
         let first: Vec<_> = (0..10).map(|_| tokio::spawn(ask())).collect();
         until_asked(&asked, 1).await;
@@ -115,7 +115,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_question_that_nobody_waits_for_any_more_is_not_asked() {
-        let (shared, asked, open) = (SharedQuestion::default(), Arc::default(), Arc::new(Semaphore::new(0)));
+        let (shared, asked, open) = (Coalescer::default(), Arc::default(), Arc::new(Semaphore::new(0)));
         let first = shared.ask(count(&asked, &open));
         until_asked(&asked, 1).await;
         // This one waits for the answer to the first.

@@ -31,7 +31,7 @@ pub(in crate::raft) struct Sent {
 #[derive(Debug)]
 pub(in crate::raft) struct Confirmations {
     /// How long a read waits for them.
-    patience: Duration,
+    peer_timeout: Duration,
     next: AtomicU64,
     /// The last request that each node has accepted as its leader's.
     followed: Mutex<BTreeMap<RaftNode, Sent>>,
@@ -39,8 +39,8 @@ pub(in crate::raft) struct Confirmations {
 }
 
 impl Confirmations {
-    pub(in crate::raft) fn new(patience: Duration) -> Self {
-        Self { patience, next: AtomicU64::new(0), followed: Mutex::default(), arrived: Notify::new() }
+    pub(in crate::raft) fn new(peer_timeout: Duration) -> Self {
+        Self { peer_timeout, next: AtomicU64::new(0), followed: Mutex::default(), arrived: Notify::new() }
     }
 
     /// Numbers a request, before it is sent.
@@ -79,7 +79,7 @@ impl Confirmations {
                 arrived.await;
             }
         };
-        timeout(self.patience, decided).await.unwrap_or(Err(ReadError::NoQuorum))
+        timeout(self.peer_timeout, decided).await.unwrap_or(Err(ReadError::NoQuorum))
     }
 
     /// Whether a majority of each set of voters has followed the leader since a request, in the term of that. `term` and

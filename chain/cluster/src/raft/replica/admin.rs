@@ -43,7 +43,7 @@ impl Replica {
         match self.raft().initialize(members).await {
             Ok(()) => {
                 // Whoever asks next is told of a cluster.
-                let (mut status, elected) = (self.watch(), 2 * self.patience());
+                let (mut status, elected) = (self.watch(), 2 * self.peer_timeout());
                 let _ = tokio::time::timeout(elected, status.until(|status| status.leader.is_some())).await;
                 Ok(())
             }
@@ -118,7 +118,7 @@ impl Replica {
         self.check_leads()?;
         let since_change = self.voters_changed().map(|at| at.elapsed());
         let seen = self.seen();
-        membership_checks::check_promotion(&seen, node, since_change, self.patience(), force)?;
+        membership_checks::check_promotion(&seen, node, since_change, self.peer_timeout(), force)?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([node.into()]));
         self.change_voters(&seen, change, true).await
     }
@@ -135,7 +135,7 @@ impl Replica {
         members.get_node(&removed).ok_or(AdminError::NodeNotFound { node })?;
         let voter = members.voter_ids().any(|voter| voter == removed);
         if voter {
-            membership_checks::check_removal(&seen, removed, self.patience())?;
+            membership_checks::check_removal(&seen, removed, self.peer_timeout())?;
         }
         let nodes = BTreeSet::from([removed]);
         if voter {
@@ -162,7 +162,7 @@ impl Replica {
         let followers = self.statistics().followers;
         let last_contact =
             followers.iter().find(|follower| follower.node == to).and_then(|heir| heir.last_contact);
-        if last_contact.is_none_or(|last| last > self.patience()) {
+        if last_contact.is_none_or(|last| last > self.peer_timeout()) {
             return Err(AdminError::MemberUnhealthy { node: to });
         }
         self.raft().trigger().transfer_leader(to.into()).await.map_err(|_| AdminError::Stopped)

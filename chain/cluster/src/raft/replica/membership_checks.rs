@@ -20,7 +20,7 @@ const ENOUGH_VOTERS: usize = 3;
 
 /// What the leader knows of the cluster that decides whether a learner may vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Outlook {
+struct ClusterView {
     voters: usize,
     /// Voters that have been heard of lately, the leader among them.
     answering: usize,
@@ -40,7 +40,7 @@ pub(super) fn check_promotion(
     metrics: &Metrics,
     node: NodeId,
     since_change: Option<Duration>,
-    patience: Duration,
+    peer_timeout: Duration,
     force: bool,
 ) -> Result<(), AdminError> {
     let learner = RaftNode::from(node);
@@ -50,17 +50,17 @@ pub(super) fn check_promotion(
     if voters.contains(&learner) {
         return Err(AdminError::NotALearner { node });
     }
-    let Some(answers) = answering(metrics, patience) else {
+    let Some(answers) = answering(metrics, peer_timeout) else {
         return Ok(()); // whoever leads is asked, and this one answers who that is
     };
-    let outlook = Outlook {
+    let view = ClusterView {
         voters: voters.len(),
         answering: voters.iter().filter(|&voter| answers(voter)).count(),
         answers: answers(&learner),
         lag: lag(metrics, &learner),
         since_change,
     };
-    outlook.allows(node, force)
+    view.allows(node, force)
 }
 
 /// Entries that another node is not known to have.
@@ -78,10 +78,10 @@ pub(super) fn lag(metrics: &Metrics, node: &RaftNode) -> u64 {
 pub(super) fn check_removal(
     metrics: &Metrics,
     removed: RaftNode,
-    patience: Duration,
+    peer_timeout: Duration,
 ) -> Result<(), AdminError> {
     let voters: Vec<RaftNode> = metrics.membership_config.membership().voter_ids().collect();
-    let Some(answers) = answering(metrics, patience) else {
+    let Some(answers) = answering(metrics, peer_timeout) else {
         return Ok(()); // as above
     };
     let staying: Vec<RaftNode> = voters.iter().copied().filter(|voter| *voter != removed).collect();
@@ -94,11 +94,11 @@ pub(super) fn check_removal(
 }
 
 /// Tells who has been heard of lately, this node included, if it leads.
-fn answering(metrics: &Metrics, patience: Duration) -> Option<impl Fn(&RaftNode) -> bool> {
+fn answering(metrics: &Metrics, peer_timeout: Duration) -> Option<impl Fn(&RaftNode) -> bool> {
     let heard = metrics.heartbeat.as_ref().filter(|_| metrics.state == ServerState::Leader)?;
     Some(move |node: &RaftNode| {
         let heard = heard.get(node).and_then(Option::as_ref);
-        *node == metrics.id || heard.is_some_and(|at| at.elapsed() < patience)
+        *node == metrics.id || heard.is_some_and(|at| at.elapsed() < peer_timeout)
     })
 }
 
@@ -106,7 +106,7 @@ const fn needs_quorum(voters: usize, answering: usize) -> Result<(), AdminError>
     if 2 * answering > voters { Ok(()) } else { Err(AdminError::QuorumAtRisk { voters, answering }) }
 }
 
-impl Outlook {
+impl ClusterView {
     fn allows(self, node: NodeId, force: bool) -> Result<(), AdminError> {
         let Self { voters, answering, answers, lag, since_change } = self;
         let (voters, answering) = (voters + 1, answering + usize::from(answers));
@@ -128,7 +128,7 @@ impl Outlook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::log::record::Place;
+    use crate::raft::log::record::RecordPosition;
     use crate::raft::types::{Addresses, LogId, TypeConfig};
     use openraft::type_config::TypeConfigExt;
     use openraft::{Membership, StoredMembership};
@@ -140,7 +140,7 @@ mod tests {
         let addresses = || Addresses { peer: "a:1".to_owned(), http: "a:2".to_owned() };
         let nodes: std::collections::BTreeMap<_, _> =
             [leader, current, late].into_iter().map(|node| (node, addresses())).collect();
-        let at = |index| LogId::from(Place(LogPosition { term: 1, index }));
+        let at = |index| LogId::from(RecordPosition(LogPosition { term: 1, index }));
         let voters = nodes.keys().copied().collect();
         let membership = Membership::new(vec![voters], nodes).unwrap();
         let heard = |node| (node, Some(TypeConfig::now().into()));
@@ -161,17 +161,18 @@ mod tests {
     const NODE: NodeId = NodeId([1; 32]);
 
     /// A sound learner of a sound cluster of three.
-    const SOUND: Outlook = Outlook { voters: 3, answering: 3, answers: true, lag: 0, since_change: None };
+    const SOUND: ClusterView =
+        ClusterView { voters: 3, answering: 3, answers: true, lag: 0, since_change: None };
 
     #[test]
     fn a_learner_that_lags_or_is_silent_is_refused_unless_by_force() {
         assert_eq!(SOUND.allows(NODE, false), Ok(()));
-        assert_eq!(Outlook { lag: 99, ..SOUND }.allows(NODE, false), Ok(()));
-        let lagging = Outlook { lag: 100, ..SOUND };
+        assert_eq!(ClusterView { lag: 99, ..SOUND }.allows(NODE, false), Ok(()));
+        let lagging = ClusterView { lag: 100, ..SOUND };
         let refused = AdminError::LearnerLagging { node: NODE, lag: 100, limit: 100 };
         assert_eq!(lagging.allows(NODE, false), Err(refused));
         assert_eq!(lagging.allows(NODE, true), Ok(()));
-        let silent = Outlook { answers: false, ..SOUND };
+        let silent = ClusterView { answers: false, ..SOUND };
         assert_eq!(silent.allows(NODE, false), Err(AdminError::MemberUnhealthy { node: NODE }));
         assert_eq!(silent.allows(NODE, true), Ok(()), "three of four are a quorum");
     }
@@ -179,12 +180,12 @@ mod tests {
     #[test]
     fn no_force_takes_the_quorum_away_or_makes_too_many_voters() {
         for force in [false, true] {
-            let one_down = Outlook { answering: 2, ..SOUND };
+            let one_down = ClusterView { answering: 2, ..SOUND };
             assert_eq!(one_down.allows(NODE, force), Ok(()), "three of four");
-            let and_silent = Outlook { answers: false, ..one_down };
+            let and_silent = ClusterView { answers: false, ..one_down };
             let refused = AdminError::QuorumAtRisk { voters: 4, answering: 2 };
             assert_eq!(and_silent.allows(NODE, force), Err(refused));
-            let many = Outlook { voters: 100, answering: 100, ..SOUND };
+            let many = ClusterView { voters: 100, answering: 100, ..SOUND };
             assert_eq!(many.allows(NODE, force), Err(AdminError::TooManyVoters { limit: 100 }));
         }
     }
@@ -193,12 +194,12 @@ mod tests {
     fn three_voters_and_more_are_changed_at_intervals() {
         let recent = Some(Duration::from_secs(299));
         let wait = Duration::from_secs(1);
-        let changed = Outlook { since_change: recent, ..SOUND };
+        let changed = ClusterView { since_change: recent, ..SOUND };
         assert_eq!(changed.allows(NODE, false), Err(AdminError::MembershipChangeTooRecent { wait }));
         assert_eq!(changed.allows(NODE, true), Ok(()));
         let long_ago = Some(Duration::from_secs(300));
-        assert_eq!(Outlook { since_change: long_ago, ..SOUND }.allows(NODE, false), Ok(()));
-        let new = Outlook { voters: 2, answering: 2, ..changed };
+        assert_eq!(ClusterView { since_change: long_ago, ..SOUND }.allows(NODE, false), Ok(()));
+        let new = ClusterView { voters: 2, answering: 2, ..changed };
         assert_eq!(new.allows(NODE, false), Ok(()), "a cluster that is being made");
     }
 }

@@ -35,12 +35,12 @@ use crate::api::{Committed, Member, ReadError, ReplicaStatus, Role, SubmitError,
 use crate::link::{Channel, PeerLink, PeerService};
 use crate::raft::command::Command;
 use crate::raft::config::ReplicaConfig;
-use crate::raft::counters::Counted;
+use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::disk_guard::DiskGuard;
 use crate::raft::log::store::{Hold, LogFigures, LogStore};
 use crate::raft::proposer::{self, Queue, submit_error};
-use crate::raft::read::coalesce::SharedQuestion;
+use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::peer_service::Service;
 use crate::raft::rpc::messages::{Request, Response};
@@ -49,9 +49,9 @@ use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::tasks::checkpoints::CheckpointSigner;
-use crate::raft::tasks::health_monitor::Watched;
+use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::tasks::leader_changes::count_leaders;
-use crate::raft::tasks::leader_transfer::Handover;
+use crate::raft::tasks::leader_transfer::LeaderTransfer;
 use crate::raft::tasks::snapshot_trigger::snapshot_after;
 use crate::raft::types::{Addresses, LogId, Metrics, RaftNode, TypeConfig, peer};
 
@@ -76,10 +76,10 @@ struct Inner {
     link: Arc<dyn PeerLink>,
     log: Hold,
     queue: Queue,
-    reads: SharedQuestion<Result<u64, ReadError>>,
+    reads: Coalescer<Result<u64, ReadError>>,
     confirmations: Arc<Confirmations>,
-    counted: Arc<Counted>,
-    watched: Arc<Watched>,
+    counters: Arc<Counters>,
+    monitor: Arc<HealthMonitor>,
     /// When this node, leading, changed the voters last.
     voters_changed: Mutex<Option<tokio::time::Instant>>,
     disk: Arc<DiskGuard>,
@@ -108,8 +108,8 @@ impl Replica {
 
     async fn open(config: ReplicaConfig, link: Arc<dyn PeerLink>) -> Result<Self, ReplicaError> {
         let raft_config = config.raft().map_err(ReplicaError::Config)?;
-        let (counted, failure) = (Arc::<Counted>::default(), FirstFailure::default());
-        let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counted), failure.clone());
+        let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
+        let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
         let open = move || -> Result<_, ReplicaError> {
             let store = open_store(&opening).map_err(ChainError::from)?;
             let node = store.identity().map_err(ChainError::from)?.node_id();
@@ -128,20 +128,20 @@ impl Replica {
         };
         let (node, chain, snapshots, log) =
             blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
-        let patience = config.timing.patience();
+        let peer_timeout = config.timing.peer_timeout();
         let (hold, durable) = (log.hold(), log.durable());
-        let confirmations = Arc::new(Confirmations::new(patience));
+        let confirmations = Arc::new(Confirmations::new(peer_timeout));
         let network = Network {
             link: Arc::clone(&link),
             node: node.into(),
-            patience,
+            peer_timeout,
             confirmations: Arc::clone(&confirmations),
         };
         let machine = StateMachine::new(
             Arc::clone(&chain),
             Arc::clone(&snapshots),
             durable.clone(),
-            Arc::clone(&counted),
+            Arc::clone(&counters),
             failure.clone(),
             log.in_use(),
         );
@@ -162,7 +162,7 @@ impl Replica {
             deadline: config.write_timeout,
         };
         tasks.spawn(stop_on_panic("checkpoint_signer", signer.run(), raft.clone()));
-        tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counted), node));
+        tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node));
         let noting = hold.clone().write_what_is_noted(config.look_every);
         tasks.spawn(stop_on_panic("write_what_is_noted", noting, raft.clone()));
         let growing =
@@ -171,16 +171,16 @@ impl Replica {
         let disk = Arc::new(DiskGuard::new(&config));
         let guard = Arc::clone(&disk);
         tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));
-        let watched = Arc::new(Watched::new(
+        let monitor = Arc::new(HealthMonitor::new(
             Arc::clone(&chain),
             Arc::clone(&disk),
-            Arc::clone(&counted),
+            Arc::clone(&counters),
             durable,
             config.look_every,
         ));
-        let handover =
-            Handover { raft: raft.clone(), link: Arc::clone(&link), watched: Arc::clone(&watched) };
-        tasks.spawn(stop_on_panic("handover", handover.run(), raft.clone()));
+        let transfer =
+            LeaderTransfer { raft: raft.clone(), link: Arc::clone(&link), monitor: Arc::clone(&monitor) };
+        tasks.spawn(stop_on_panic("handover", transfer.run(), raft.clone()));
         let tasks = tokio::sync::Mutex::new(tasks);
         Ok(Self {
             inner: Arc::new(Inner {
@@ -192,10 +192,10 @@ impl Replica {
                 link,
                 log: hold,
                 queue,
-                reads: SharedQuestion::default(),
+                reads: Coalescer::default(),
                 confirmations,
-                counted,
-                watched,
+                counters,
+                monitor,
                 voters_changed: Mutex::default(),
                 disk,
                 failure,
@@ -207,13 +207,13 @@ impl Replica {
     /// What answers the other nodes: to be handed everything that arrives from them.
     #[must_use]
     pub fn service(&self) -> Arc<dyn PeerService> {
-        let Inner { raft, chain, snapshots, watched, counted, confirmations, config, .. } = &*self.inner;
+        let Inner { raft, chain, snapshots, monitor, counters, confirmations, config, .. } = &*self.inner;
         Arc::new(Service {
             raft: raft.clone(),
             chain: Arc::downgrade(chain),
             snapshots: Arc::clone(snapshots),
-            watched: Arc::clone(watched),
-            counted: Arc::clone(counted),
+            monitor: Arc::clone(monitor),
+            counters: Arc::clone(counters),
             confirmations: Arc::clone(confirmations),
             deadline: config.write_timeout,
         })
@@ -333,9 +333,9 @@ impl Replica {
         let own = *self.inner.raft.metrics().borrow_watched().membership_config.log_id();
         let own = own.as_ref().map(LogId::index);
         let others = self.status().members.into_iter().filter(|member| member.peer.node != self.inner.node);
-        let (link, patience) = (&*self.inner.link, self.patience());
+        let (link, peer_timeout) = (&*self.inner.link, self.peer_timeout());
         let told = join_all(others.map(|member| async move {
-            network::ask(link, &member.peer, Channel::Urgent, &Request::Members, patience).await
+            network::ask(link, &member.peer, Channel::Urgent, &Request::Members, peer_timeout).await
         }));
         let members = told.await.into_iter().filter_map(|answer| match answer {
             Ok(Response::Members { since, members }) if since > own => Some(members),
@@ -412,8 +412,8 @@ impl Replica {
         &self.inner.snapshots
     }
 
-    pub(super) fn counted(&self) -> &Counted {
-        &self.inner.counted
+    pub(super) fn counters(&self) -> &Counters {
+        &self.inner.counters
     }
 
     pub(super) fn queue(&self) -> &Queue {
@@ -428,8 +428,8 @@ impl Replica {
         self.inner.log.figures()
     }
 
-    pub(super) fn patience(&self) -> Duration {
-        self.inner.config.timing.patience()
+    pub(super) fn peer_timeout(&self) -> Duration {
+        self.inner.config.timing.peer_timeout()
     }
 
     /// Since when the voters are as this node, leading, has made them.

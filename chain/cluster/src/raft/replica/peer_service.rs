@@ -13,7 +13,7 @@ use tensor_chain::replicated::{ReplicatedChain, ReplicatedEntry};
 use tracing::Instrument;
 
 use crate::link::PeerService;
-use crate::raft::counters::Counted;
+use crate::raft::counters::Counters;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::validation::is_snapshot;
@@ -21,7 +21,7 @@ use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::{StateMachine, describe};
 use crate::raft::tasks::checkpoints::append;
-use crate::raft::tasks::health_monitor::Watched;
+use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::types::{LogId, RaftNode, TypeConfig, Vote};
 
 /// Answers by asking the consensus library.
@@ -31,8 +31,8 @@ pub(super) struct Service {
     /// Gone when the replica is: whoever holds this must not keep the directory in use.
     pub(super) chain: Weak<ReplicatedChain>,
     pub(super) snapshots: Arc<Snapshots>,
-    pub(super) watched: Arc<Watched>,
-    pub(super) counted: Arc<Counted>,
+    pub(super) monitor: Arc<HealthMonitor>,
+    pub(super) counters: Arc<Counters>,
     pub(super) confirmations: Arc<Confirmations>,
     /// How long an entry may take that is proposed for another node.
     pub(super) deadline: Duration,
@@ -82,7 +82,7 @@ impl Service {
             {
                 Some(Response::Proposed(append(&self.raft, command, self.deadline).await))
             }
-            Request::Condition => Some(Response::Condition(self.watched.condition(&self.raft))),
+            Request::HealthReport => Some(Response::HealthReport(self.monitor.report(&self.raft))),
             Request::Members => {
                 let metrics = self.raft.metrics();
                 let seen = metrics.borrow_watched();
@@ -153,14 +153,14 @@ impl PeerService for Service {
 
     fn stream(&self, from: NodeId, requests: BoxStream<'static, Bytes>) -> BoxStream<'static, Bytes> {
         // No more of this node than that: a stream may outlast it.
-        let (raft, counted) = (self.raft.clone(), Arc::clone(&self.counted));
+        let (raft, counters) = (self.raft.clone(), Arc::clone(&self.counters));
         // Of what the library does with them it has spans of its own.
         let span = tracing::debug_span!("follow", %from);
         let appends = requests
             .map(move |frame| match span.in_scope(|| question(&raft, from, &frame)) {
                 Some(Request::Append(request)) if speaks_for_itself(from, &request.vote) => {
                     if raft.metrics().borrow_watched().current_leader == Some(RaftNode::from(from)) {
-                        counted.hear_leader();
+                        counters.hear_leader();
                     }
                     Some(request)
                 }

@@ -50,7 +50,7 @@ impl Replica {
     /// How often it has handed the leadership over by itself.
     #[must_use]
     pub fn handovers(&self) -> u64 {
-        self.counted().handovers.load(Ordering::Relaxed)
+        self.counters().handovers.load(Ordering::Relaxed)
     }
 
     pub(super) fn index_without_quorum(&self) -> Option<u64> {

@@ -19,21 +19,21 @@ impl Replica {
     #[must_use]
     pub fn statistics(&self) -> ReplicaStatistics {
         let metrics = self.raft().metrics().borrow_watched().clone();
-        let (counted, queue) = (self.counted(), self.queue());
+        let (counters, queue) = (self.counters(), self.queue());
         let ago = |since: &Mutex<Option<Instant>>| {
             since.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
         };
         let LogFigures { bytes: log_bytes, syncs: log_syncs } = self.log_figures();
         ReplicaStatistics {
-            leader_changes: counted.leader_changes.load(Ordering::Relaxed),
-            handovers: counted.handovers.load(Ordering::Relaxed),
+            leader_changes: counters.leader_changes.load(Ordering::Relaxed),
+            handovers: counters.handovers.load(Ordering::Relaxed),
             writes_waiting: queue.waiting(),
             write_room_used: queue.room_used(),
-            batch_writes: counted.batch_writes.distribution(),
-            log_sync: counted.log_sync.distribution(),
+            batch_writes: counters.batch_writes.distribution(),
+            log_sync: counters.log_sync.distribution(),
             log_syncs,
             log_bytes,
-            apply: counted.apply.distribution(),
+            apply: counters.apply.distribution(),
             disk_used: self.disk().used(),
             snapshot: metrics.snapshot.as_ref().map(|id| id.index()),
             snapshot_age: self.snapshots().age(),
@@ -42,8 +42,8 @@ impl Replica {
                 true => Some(Duration::ZERO), // it is the quorum
                 false => metrics.last_quorum_acked.map(|acked| acked.elapsed()),
             },
-            leader_heard: ago(&counted.leader_heard),
-            leads_for: ago(&counted.leads_since),
+            leader_heard: ago(&counters.leader_heard),
+            leads_for: ago(&counters.leads_since),
             followers: followers(&metrics, RaftNode::from(self.node())),
         }
     }

@@ -104,14 +104,14 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let chain = open(to_dir.path());
     let snapshots = Snapshots::open(to_dir.path(), &chain).unwrap();
     let link = Arc::new(Breaking { chain, snapshots, left: Mutex::new(0), chunks: Mutex::default() });
-    let (node, patience) = (RaftNode::from(SENDER), Duration::from_secs(60));
+    let (node, peer_timeout) = (RaftNode::from(SENDER), Duration::from_secs(60));
     let target = RaftNode([2; 32]);
-    let confirmations = Arc::new(Confirmations::new(patience));
-    let mut network = Network { link: Arc::<Breaking>::clone(&link), node, patience, confirmations };
+    let confirmations = Arc::new(Confirmations::new(peer_timeout));
+    let mut network = Network { link: Arc::<Breaking>::clone(&link), node, peer_timeout, confirmations };
     let mut connection = network.new_client(target, &Addresses::default()).await;
     let mut send = async || {
         let snapshot = describe(own.current().unwrap().unwrap()).unwrap();
-        let option = RPCOption::new(patience);
+        let option = RPCOption::new(peer_timeout);
         connection.full_snapshot(Vote::new_committed(1, node), snapshot, pending(), option).await
     };
     for answered in [0, 1, 3, 2] {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::command::Command;
-use crate::raft::log::disk_guard::Room;
+use crate::raft::log::disk_guard::DiskHeadroom;
 use crate::raft::snapshot::files::{Part, SnapshotDigest};
 use crate::raft::snapshot::receiver::Held;
 use crate::raft::types::{RaftNode, TypeConfig, Vote};
@@ -42,7 +42,7 @@ pub(in crate::raft) enum Request {
         vote: Vote,
     },
     /// How well the node could lead.
-    Condition,
+    HealthReport,
     /// Who takes part, as far as the node knows.
     Members,
 }
@@ -60,7 +60,7 @@ impl Request {
             Self::Offer { .. } => "offer",
             Self::Chunk { .. } => "chunk",
             Self::Install { .. } => "install",
-            Self::Condition => "condition",
+            Self::HealthReport => "condition",
             Self::Members => "members",
         }
     }
@@ -82,7 +82,7 @@ pub(in crate::raft) enum Response {
     Install {
         vote: Vote,
     },
-    Condition(Condition),
+    HealthReport(HealthReport),
     Members {
         /// Index of the log entry that made them members.
         since: Option<u64>,
@@ -92,21 +92,21 @@ pub(in crate::raft) enum Response {
 
 /// What a node says of itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::raft) struct Condition {
+pub(in crate::raft) struct HealthReport {
     /// The last entry that it has applied.
     pub(in crate::raft) applied: Option<u64>,
     /// The height of its tip.
     pub(in crate::raft) height: u64,
     /// What there is on its disk for writes.
-    pub(in crate::raft) room: Room,
+    pub(in crate::raft) room: DiskHeadroom,
     /// What its log takes to reach the disk; `None` where too little was written lately to tell.
-    pub(in crate::raft) sync: Option<Syncs>,
+    pub(in crate::raft) sync: Option<SyncLatency>,
 }
 
 /// Times within which 99 % of the changes of a log were on disk, look by look: of the last looks the shortest and the
 /// longest. Like the histogram that they come from they are upper bounds, each twice the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::raft) struct Syncs {
+pub(in crate::raft) struct SyncLatency {
     pub(in crate::raft) best: Duration,
     pub(in crate::raft) worst: Duration,
 }
@@ -158,16 +158,21 @@ mod tests {
     /// What the library for encodings takes at once for a list that says it is long.
     const LIST_BYTES: usize = 1 << 20;
 
-    fn conditions() -> Vec<Condition> {
+    fn reports() -> Vec<HealthReport> {
         let ms = Duration::from_millis;
-        let sync = |best, worst| Some(Syncs { best, worst });
+        let sync = |best, worst| Some(SyncLatency { best, worst });
         vec![
-            Condition { applied: None, height: 0, room: Room::Ample, sync: None },
-            Condition { applied: Some(0), height: 1, room: Room::Scarce, sync: sync(ms(1), ms(500)) },
-            Condition {
+            HealthReport { applied: None, height: 0, room: DiskHeadroom::Ample, sync: None },
+            HealthReport {
+                applied: Some(0),
+                height: 1,
+                room: DiskHeadroom::Scarce,
+                sync: sync(ms(1), ms(500)),
+            },
+            HealthReport {
                 applied: Some(u64::MAX),
                 height: u64::MAX,
-                room: Room::None,
+                room: DiskHeadroom::None,
                 sync: sync(Duration::ZERO, Duration::MAX),
             },
         ]
@@ -175,14 +180,14 @@ mod tests {
 
     #[test]
     fn a_condition_is_asked_for_and_told_in_a_few_bytes() {
-        let question = encode(&Request::Condition).unwrap();
+        let question = encode(&Request::HealthReport).unwrap();
         assert_eq!(&question[..], [KIND]);
-        assert!(matches!(decode(&question), Some(Request::Condition)));
-        for condition in conditions() {
-            let frame = encode(&Response::Condition(condition)).unwrap();
+        assert!(matches!(decode(&question), Some(Request::HealthReport)));
+        for report in reports() {
+            let frame = encode(&Response::HealthReport(report)).unwrap();
             assert!(frame[0] == KIND && frame.len() < 64, "{frame:?}");
             let told: Option<Response> = decode(&frame);
-            assert!(matches!(told, Some(Response::Condition(told)) if told == condition));
+            assert!(matches!(told, Some(Response::HealthReport(told)) if told == report));
             for end in 0..frame.len() {
                 assert!(decode::<Response>(&frame[..end]).is_none(), "cut at {end}: {frame:?}");
             }
@@ -230,15 +235,15 @@ mod tests {
             at in any::<prop::sample::Index>(),
             byte in any::<u8>(),
         ) {
-            let mut frame = encode(&Response::Condition(conditions()[which])).unwrap().to_vec();
+            let mut frame = encode(&Response::HealthReport(reports()[which])).unwrap().to_vec();
             let at = at.index(frame.len());
             frame[at] = byte;
             let (told, peak) = peak_bytes(|| decode::<Response>(&frame));
             prop_assert!(peak <= LIST_BYTES + 16_384, "{peak}");
-            if let Some(Response::Condition(condition)) = told {
-                let again = encode(&Response::Condition(condition)).unwrap();
+            if let Some(Response::HealthReport(report)) = told {
+                let again = encode(&Response::HealthReport(report)).unwrap();
                 let told: Option<Response> = decode(&again);
-                prop_assert!(matches!(told, Some(Response::Condition(told)) if told == condition));
+                prop_assert!(matches!(told, Some(Response::HealthReport(told)) if told == report));
             }
         }
     }

@@ -42,7 +42,7 @@ pub(in crate::raft) struct Network {
     pub(in crate::raft) link: Arc<dyn PeerLink>,
     pub(in crate::raft) node: RaftNode,
     /// How long a follower may be silent while it owes an answer.
-    pub(in crate::raft) patience: Duration,
+    pub(in crate::raft) peer_timeout: Duration,
     pub(in crate::raft) confirmations: Arc<Confirmations>,
 }
 
@@ -197,8 +197,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let owed = Arc::<Owed>::default();
-            let (owing, confirmations) = (Arc::clone(&owed), Arc::clone(&self.network.confirmations));
+            let pending = Arc::<PendingResponses>::default();
+            let (owing, confirmations) = (Arc::clone(&pending), Arc::clone(&self.network.confirmations));
             let frames = piggybacked(input)
                 .map(move |request| {
                     let request = Request::Append(request);
@@ -209,10 +209,10 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 .take_while(|frame| std::future::ready(frame.is_some()))
                 .filter_map(std::future::ready);
             let opening = self.network.link.stream(&self.peer, Channel::Urgent, frames.boxed());
-            let patience = self.network.patience;
+            let peer_timeout = self.network.peer_timeout;
             // One for all requests of the stream: many are under way at once.
             let span = tracing::debug_span!("replicate", to = %self.peer.node);
-            let answers = tokio::time::timeout(patience, opening).instrument(span.clone()).await;
+            let answers = tokio::time::timeout(peer_timeout, opening).instrument(span.clone()).await;
             let answers =
                 answers.map_err(|_| AskError::Timeout).and_then(|opened| opened.map_err(AskError::from));
             let answers = match answers {
@@ -220,13 +220,13 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 Err(error) => {
                     // The library waits between attempts only where requests have been asked for.
                     tokio::time::sleep(PAUSE).await;
-                    return Err(self.error(RPCTypes::AppendEntries, patience, &error));
+                    return Err(self.error(RPCTypes::AppendEntries, peer_timeout, &error));
                 }
             };
             let connection = &*self;
-            let results = stream::unfold(Some((answers, owed, span)), move |state| async move {
-                let (mut answers, owed, span) = state?;
-                let answer = next_answer(&mut answers, &owed, patience).instrument(span.clone());
+            let results = stream::unfold(Some((answers, pending, span)), move |state| async move {
+                let (mut answers, pending, span) = state?;
+                let answer = next_answer(&mut answers, &pending, peer_timeout).instrument(span.clone());
                 let result = match answer.await? {
                     Ok((sent, Response::Streamed(result))) => {
                         if matches!(result, Ok(_) | Err(StreamAppendError::Conflict(_))) {
@@ -235,11 +235,11 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                         Ok(result)
                     }
                     Ok(_) => Err(other_answer()),
-                    Err(error) => Err(connection.error(RPCTypes::AppendEntries, patience, &error)),
+                    Err(error) => Err(connection.error(RPCTypes::AppendEntries, peer_timeout, &error)),
                 };
                 // Nothing can follow an error.
                 let goes_on = matches!(result, Ok(Ok(_)));
-                Some((result, goes_on.then_some((answers, owed, span))))
+                Some((result, goes_on.then_some((answers, pending, span))))
             });
             Ok(Box::pin(results) as BoxStream<'s, _>)
         })
@@ -295,9 +295,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
 
 /// The requests of a stream that have no answer yet, in their order.
 #[derive(Default)]
-struct Owed(Mutex<VecDeque<Sent>>);
+struct PendingResponses(Mutex<VecDeque<Sent>>);
 
-impl Owed {
+impl PendingResponses {
     fn lock(&self) -> MutexGuard<'_, VecDeque<Sent>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -307,14 +307,14 @@ impl Owed {
 /// long as it likes, and one that begins to owe one while it is waited for has all of its time from then on.
 async fn next_answer(
     answers: &mut Answers,
-    owed: &Owed,
-    patience: Duration,
+    pending: &PendingResponses,
+    peer_timeout: Duration,
 ) -> Option<Result<(Sent, Response), AskError>> {
     loop {
-        let owes = !owed.lock().is_empty();
-        match tokio::time::timeout(patience, answers.next()).await {
+        let owes = !pending.lock().is_empty();
+        match tokio::time::timeout(peer_timeout, answers.next()).await {
             Ok(Some(Ok(frame))) => {
-                let sent = owed.lock().pop_front().ok_or(AskError::Answer);
+                let sent = pending.lock().pop_front().ok_or(AskError::Answer);
                 return Some(sent.and_then(|sent| Ok((sent, sound(&frame, sent.term)?))));
             }
             Ok(Some(Err(error))) => return Some(Err(error.into())),

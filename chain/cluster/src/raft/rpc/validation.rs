@@ -80,7 +80,7 @@ impl Request {
             | Self::Propose(_)
             | Self::Offer { .. }
             | Self::Chunk { .. }
-            | Self::Condition
+            | Self::HealthReport
             | Self::Members => true,
         }
     }
@@ -111,7 +111,7 @@ impl Response {
             | Self::Proposed(_)
             | Self::Offer(_)
             | Self::Chunk
-            | Self::Condition(_)
+            | Self::HealthReport(_)
             | Self::Members { .. } => true,
         }
     }

@@ -8,14 +8,14 @@ use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use tensor_chain::NodeId;
 
-use crate::raft::counters::Counted;
+use crate::raft::counters::Counters;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::TypeConfig;
 
 /// Logs who leads, and counts every leader that is another than the one before, until the replica stops.
 pub(in crate::raft) async fn count_leaders(
     raft: Raft<TypeConfig, StateMachine>,
-    counted: Arc<Counted>,
+    counters: Arc<Counters>,
     me: NodeId,
 ) {
     let (mut metrics, mut known, mut last) = (raft.server_metrics(), None, None);
@@ -25,7 +25,7 @@ pub(in crate::raft) async fn count_leaders(
             (now.current_leader.map(NodeId::from), now.vote.leader_id.term)
         };
         if leader != known {
-            *counted.leads_since.lock().unwrap_or_else(PoisonError::into_inner) =
+            *counters.leads_since.lock().unwrap_or_else(PoisonError::into_inner) =
                 (leader == Some(me)).then(Instant::now);
         }
         match leader {
@@ -34,7 +34,7 @@ pub(in crate::raft) async fn count_leaders(
             Some(leader) => {
                 tracing::info!(%leader, term, "the cluster has a leader");
                 if last.replace(leader).is_some_and(|last| last != leader) {
-                    counted.leader_changes.fetch_add(1, Ordering::Relaxed);
+                    counters.leader_changes.fetch_add(1, Ordering::Relaxed);
                 }
             }
         }

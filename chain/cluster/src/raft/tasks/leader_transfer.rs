@@ -21,13 +21,13 @@ use tensor_chain::{Height, NodeId};
 use tokio::time::{Instant, sleep};
 
 use crate::link::{Channel, PeerLink};
-use crate::raft::log::disk_guard::Room;
-use crate::raft::proposer::ENTRIES_UNDER_WAY;
-use crate::raft::rpc::messages::{Condition, Request, Response, Syncs};
+use crate::raft::log::disk_guard::DiskHeadroom;
+use crate::raft::proposer::ENTRIES_IN_FLIGHT;
+use crate::raft::rpc::messages::{HealthReport, Request, Response, SyncLatency};
 use crate::raft::rpc::network;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::tasks::health_monitor::Watched;
+use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig, peer};
 
 /// Looks for which a leader leads before it hands over, and between two attempts.
@@ -37,15 +37,15 @@ const SLOW: u32 = 2;
 /// A log is clearly faster than another that takes so many times as long.
 const CLEARLY: u32 = 4;
 /// Entries that a voter may lack: as many as are under way while it is asked.
-const MAX_LAG: u64 = ENTRIES_UNDER_WAY as u64;
+const MAX_LAG: u64 = ENTRIES_IN_FLIGHT as u64;
 /// Half way between the same direction and the opposite one.
 const UNKNOWN_NEARNESS: f64 = 0.5;
 
 /// Looks at this node, and while it leads at the others if need be.
-pub(in crate::raft) struct Handover {
+pub(in crate::raft) struct LeaderTransfer {
     pub(in crate::raft) raft: Raft<TypeConfig, StateMachine>,
     pub(in crate::raft) link: Arc<dyn PeerLink>,
-    pub(in crate::raft) watched: Arc<Watched>,
+    pub(in crate::raft) monitor: Arc<HealthMonitor>,
 }
 
 /// Another voter, as the leader sees it.
@@ -55,15 +55,15 @@ struct Voter {
     /// The last entry that it is known to have.
     matched: Option<u64>,
     /// `None` where it did not answer.
-    condition: Option<Condition>,
+    report: Option<HealthReport>,
 }
 
 /// What decides.
 #[derive(Debug, Clone)]
-struct Outlook {
+struct ClusterView {
     /// From when on a log is slow.
     slow: Duration,
-    own: Condition,
+    own: HealthReport,
     /// The last entry of the leader's log, before it asked.
     last_log: Option<u64>,
     /// How long it has led, or since it asked somebody else to lead.
@@ -76,13 +76,13 @@ struct Outlook {
 
 /// What is wrong with a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ailment {
+enum Degradation {
     DiskFull,
     /// At the best of the last looks it took so long.
     SlowLog(Duration),
 }
 
-impl fmt::Display for Ailment {
+impl fmt::Display for Degradation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DiskFull => f.write_str("its disk is full"),
@@ -91,69 +91,69 @@ impl fmt::Display for Ailment {
     }
 }
 
-impl Condition {
+impl HealthReport {
     /// What is wrong for certain: no look said otherwise.
-    fn ailment(&self, slow: Duration) -> Option<Ailment> {
+    fn degradation(&self, slow: Duration) -> Option<Degradation> {
         match (self.room, self.sync) {
-            (Room::None, _) => Some(Ailment::DiskFull),
-            (_, Some(Syncs { best, .. })) if best >= slow => Some(Ailment::SlowLog(best)),
+            (DiskHeadroom::None, _) => Some(Degradation::DiskFull),
+            (_, Some(SyncLatency { best, .. })) if best >= slow => Some(Degradation::SlowLog(best)),
             _ => None,
         }
     }
 
     /// Whether there is nothing wrong: no look said so.
-    fn is_well(&self, slow: Duration) -> bool {
-        self.room != Room::None && self.sync.is_none_or(|sync| sync.worst < slow)
+    fn is_healthy(&self, slow: Duration) -> bool {
+        self.room != DiskHeadroom::None && self.sync.is_none_or(|sync| sync.worst < slow)
     }
 
     /// Whether it is far from what is wrong with another.
-    fn clearly_lacks(&self, ailment: Ailment) -> bool {
-        match ailment {
-            Ailment::DiskFull => self.room == Room::Ample,
-            Ailment::SlowLog(took) => {
+    fn clearly_lacks(&self, degradation: Degradation) -> bool {
+        match degradation {
+            Degradation::DiskFull => self.room == DiskHeadroom::Ample,
+            Degradation::SlowLog(took) => {
                 self.sync.is_some_and(|sync| sync.worst.saturating_mul(CLEARLY) <= took)
             }
         }
     }
 }
 
-impl Outlook {
+impl ClusterView {
     /// Who should lead instead, and why: of those that are clearly better the one whose state is nearest to the
     /// leader's, then the one that has most, then the one with the lowest id. `nearness` is of the state at a height.
-    fn heir(&self, nearness: impl Fn(Height) -> f64) -> Option<(NodeId, Ailment)> {
-        let ailment = self.own.ailment(self.slow)?;
+    fn heir(&self, nearness: impl Fn(Height) -> f64) -> Option<(NodeId, Degradation)> {
+        let degradation = self.own.degradation(self.slow)?;
         if self.calm < self.cool_down {
             return None;
         }
         let end = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
         let caught_up = |index| end(self.last_log).saturating_sub(end(index)) <= MAX_LAG;
-        let condition = |voter: &Voter| {
-            let condition = voter.condition.filter(|condition| condition.is_well(self.slow))?;
-            (caught_up(voter.matched) && caught_up(condition.applied)).then_some(condition)
+        let report = |voter: &Voter| {
+            let report = voter.report.filter(|report| report.is_healthy(self.slow))?;
+            (caught_up(voter.matched) && caught_up(report.applied)).then_some(report)
         };
-        let well: Vec<_> = self.others.iter().filter_map(|voter| Some((voter, condition(voter)?))).collect();
+        let well: Vec<_> = self.others.iter().filter_map(|voter| Some((voter, report(voter)?))).collect();
         // Otherwise every write would wait for this node as before, or for another that is no better.
         if 2 * well.len() <= self.others.len() + 1 {
             return None;
         }
-        let better = well.into_iter().filter(|(_, condition)| condition.clearly_lacks(ailment));
-        let near = better.map(|(voter, condition)| (nearness(Height(condition.height)), voter));
+        let better = well.into_iter().filter(|(_, report)| report.clearly_lacks(degradation));
+        let near = better.map(|(voter, report)| (nearness(Height(report.height)), voter));
         let (_, heir) = near.max_by(|(near, voter), (other_near, other)| {
             let rank = |voter: &Voter| (voter.matched, Reverse(voter.node));
             near.total_cmp(other_near).then_with(|| rank(voter).cmp(&rank(other)))
         })?;
-        Some((heir.node, ailment))
+        Some((heir.node, degradation))
     }
 }
 
-impl Handover {
+impl LeaderTransfer {
     /// Looks until the replica stops.
     pub(in crate::raft) async fn run(self) {
-        let every = self.watched.every;
+        let every = self.monitor.every;
         let (mut reign, mut since) = (None, Instant::now());
         loop {
             sleep(every).await;
-            self.watched.look(&self.raft);
+            self.monitor.sample(&self.raft);
             let metrics = self.raft.metrics().borrow_watched().clone();
             if metrics.running_state.is_err() {
                 return;
@@ -163,21 +163,21 @@ impl Handover {
                 (reign, since) = (leads, Instant::now());
             }
             let (own, slow, cool_down) =
-                (self.watched.condition(&self.raft), every / SLOW, every.saturating_mul(COOL_DOWN));
+                (self.monitor.report(&self.raft), every / SLOW, every.saturating_mul(COOL_DOWN));
             // Nobody is asked for nothing.
-            if leads.is_none() || since.elapsed() < cool_down || own.ailment(slow).is_none() {
+            if leads.is_none() || since.elapsed() < cool_down || own.degradation(slow).is_none() {
                 continue;
             }
             let Some(others) = self.ask_others(&metrics).await else { continue };
             let (last_log, calm) = (metrics.last_log_index, since.elapsed());
-            let outlook = Outlook { slow, own, last_log, calm, cool_down, others };
-            let chain = Arc::clone(self.watched.chain.chain());
+            let view = ClusterView { slow, own, last_log, calm, cool_down, others };
+            let chain = Arc::clone(self.monitor.chain.chain());
             let nearness = move |height| chain.nearness(height).unwrap_or(UNKNOWN_NEARNESS);
-            let Ok(heir) = blocking(move || outlook.heir(nearness)).await else { return };
+            let Ok(heir) = blocking(move || view.heir(nearness)).await else { return };
             let leads_on = reign == reign_of(&self.raft.metrics().borrow_watched());
             if let Some((heir, why)) = heir.filter(|_| leads_on) {
                 tracing::info!(%heir, %why, term = metrics.current_term, "this leader is not well and hands over");
-                self.watched.counted.handovers.fetch_add(1, Ordering::Relaxed);
+                self.monitor.counters.handovers.fetch_add(1, Ordering::Relaxed);
                 since = Instant::now();
                 // An error says that the replica has stopped, and so does the next look.
                 let _ = self.raft.trigger().transfer_leader(heir.into()).await;
@@ -195,13 +195,13 @@ impl Handover {
             let (node, peer) = (*node, peer(node.to_owned(), at));
             let matched = matched.get(&node).and_then(Option::as_ref).map(|id| id.index());
             async move {
-                let (request, deadline) = (Request::Condition, self.watched.every);
+                let (request, deadline) = (Request::HealthReport, self.monitor.every);
                 let asked = network::ask(&*self.link, &peer, Channel::Urgent, &request, deadline);
-                let condition = match asked.await {
-                    Ok(Response::Condition(condition)) => Some(condition),
+                let report = match asked.await {
+                    Ok(Response::HealthReport(report)) => Some(report),
                     _ => None,
                 };
-                Voter { node: node.into(), matched, condition }
+                Voter { node: node.into(), matched, report }
             }
         };
         Some(join_all(others.map(ask)).await)
@@ -221,24 +221,24 @@ mod tests {
     const SLOW: Duration = Duration::from_millis(500);
     const COOL_DOWN: Duration = Duration::from_secs(60);
 
-    const fn syncs(best: u64, worst: u64) -> Option<Syncs> {
-        Some(Syncs { best: Duration::from_millis(best), worst: Duration::from_millis(worst) })
+    const fn syncs(best: u64, worst: u64) -> Option<SyncLatency> {
+        Some(SyncLatency { best: Duration::from_millis(best), worst: Duration::from_millis(worst) })
     }
 
     /// A voter that has all there is on a fast disk.
-    const WELL: Condition =
-        Condition { applied: Some(100), height: 100, room: Room::Ample, sync: syncs(1, 2) };
-    const SLOW_LOG: Condition = Condition { sync: syncs(800, 1_600), ..WELL };
-    const DISK_FULL: Condition = Condition { room: Room::None, ..WELL };
+    const WELL: HealthReport =
+        HealthReport { applied: Some(100), height: 100, room: DiskHeadroom::Ample, sync: syncs(1, 2) };
+    const SLOW_LOG: HealthReport = HealthReport { sync: syncs(800, 1_600), ..WELL };
+    const DISK_FULL: HealthReport = HealthReport { room: DiskHeadroom::None, ..WELL };
 
     fn node(number: u8) -> NodeId {
         NodeId([number; 32])
     }
 
     /// A leader in this condition that has led for long, and others in theirs, numbered from 1.
-    fn outlook<const N: usize>(own: Condition, others: [Option<Condition>; N]) -> Outlook {
-        let voter = |(number, condition)| Voter { node: node(number), matched: Some(100), condition };
-        Outlook {
+    fn view<const N: usize>(own: HealthReport, others: [Option<HealthReport>; N]) -> ClusterView {
+        let voter = |(number, report)| Voter { node: node(number), matched: Some(100), report };
+        ClusterView {
             slow: SLOW,
             own,
             last_log: Some(100),
@@ -253,32 +253,32 @@ mod tests {
         (height.0.saturating_sub(90) as f64) / 10.0
     }
 
-    fn heir(outlook: &Outlook) -> Option<u8> {
-        outlook.heir(near).map(|(NodeId(bytes), _)| bytes[0])
+    fn heir(view: &ClusterView) -> Option<u8> {
+        view.heir(near).map(|(NodeId(bytes), _)| bytes[0])
     }
 
     #[test]
     fn a_leader_that_is_not_well_lets_one_lead_that_is() {
         for own in [SLOW_LOG, DISK_FULL] {
-            let mut two = outlook(own, [Some(WELL), Some(WELL)]);
+            let mut two = view(own, [Some(WELL), Some(WELL)]);
             assert_eq!(heir(&two), Some(1), "of equals the one with the lowest id");
             two.others[0].matched = Some(99);
             assert_eq!(heir(&two), Some(2), "the one that has more");
             two.calm -= Duration::from_millis(1);
             assert_eq!(heir(&two), None, "not yet");
         }
-        assert_eq!(heir(&outlook(WELL, [Some(WELL), Some(WELL)])), None);
+        assert_eq!(heir(&view(WELL, [Some(WELL), Some(WELL)])), None);
         assert_eq!(
-            outlook(SLOW_LOG, [Some(WELL); 2]).heir(near).unwrap().1,
-            Ailment::SlowLog(Duration::from_millis(800))
+            view(SLOW_LOG, [Some(WELL); 2]).heir(near).unwrap().1,
+            Degradation::SlowLog(Duration::from_millis(800))
         );
-        assert_eq!(outlook(DISK_FULL, [Some(WELL); 2]).heir(near).unwrap().1, Ailment::DiskFull);
+        assert_eq!(view(DISK_FULL, [Some(WELL); 2]).heir(near).unwrap().1, Degradation::DiskFull);
     }
 
     #[test]
     fn of_those_that_are_better_the_nearest_is_asked() {
-        let [far, near] = [99, 100].map(|height| Some(Condition { height, ..WELL }));
-        let mut four = outlook(SLOW_LOG, [far, near, near, Some(Condition { sync: None, ..WELL })]);
+        let [far, near] = [99, 100].map(|height| Some(HealthReport { height, ..WELL }));
+        let mut four = view(SLOW_LOG, [far, near, near, Some(HealthReport { sync: None, ..WELL })]);
         assert_eq!(heir(&four), Some(2));
         (four.others[1].matched, four.others[2].matched) = (Some(98), Some(99));
         assert_eq!(heir(&four), Some(3), "nearness comes before what it has, and that before its id");
@@ -286,59 +286,55 @@ mod tests {
 
     #[test]
     fn one_slow_look_is_none_and_one_slow_look_of_a_voter_is_one() {
-        let sometimes = Condition { sync: syncs(400, 1_600), ..WELL };
-        assert_eq!(heir(&outlook(sometimes, [Some(WELL), Some(WELL)])), None);
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(WELL), Some(sometimes)])), None, "who would be the quorum?");
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(sometimes), Some(WELL), Some(WELL), Some(WELL)])), Some(2));
+        let sometimes = HealthReport { sync: syncs(400, 1_600), ..WELL };
+        assert_eq!(heir(&view(sometimes, [Some(WELL), Some(WELL)])), None);
+        assert_eq!(heir(&view(SLOW_LOG, [Some(WELL), Some(sometimes)])), None, "who would be the quorum?");
+        assert_eq!(heir(&view(SLOW_LOG, [Some(sometimes), Some(WELL), Some(WELL), Some(WELL)])), Some(2));
     }
 
     #[test]
     fn where_the_others_are_no_quorum_nothing_is_gained() {
-        assert_eq!(heir(&outlook(SLOW_LOG, [])), None);
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(WELL)])), None, "two cannot do without one of them");
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(WELL), None])), None, "nor three without two");
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(WELL), Some(WELL), None])), None, "nor four");
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(WELL), None, Some(WELL), Some(WELL)])), Some(1));
+        assert_eq!(heir(&view(SLOW_LOG, [])), None);
+        assert_eq!(heir(&view(SLOW_LOG, [Some(WELL)])), None, "two cannot do without one of them");
+        assert_eq!(heir(&view(SLOW_LOG, [Some(WELL), None])), None, "nor three without two");
+        assert_eq!(heir(&view(SLOW_LOG, [Some(WELL), Some(WELL), None])), None, "nor four");
+        assert_eq!(heir(&view(SLOW_LOG, [Some(WELL), None, Some(WELL), Some(WELL)])), Some(1));
         for sick in [SLOW_LOG, DISK_FULL] {
-            assert_eq!(heir(&outlook(sick, [Some(sick); 4])), None, "all are sick");
+            assert_eq!(heir(&view(sick, [Some(sick); 4])), None, "all are sick");
         }
     }
 
     #[test]
     fn a_heir_is_clearly_better_in_what_is_wrong() {
-        let hardly = Condition { sync: syncs(201, 201), ..WELL };
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(hardly), Some(hardly)])), None);
-        let clearly = Condition { sync: syncs(200, 200), ..WELL };
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(hardly), Some(clearly)])), Some(2));
-        let unknown = Condition { sync: None, ..WELL };
-        assert_eq!(
-            heir(&outlook(SLOW_LOG, [Some(unknown), Some(unknown)])),
-            None,
-            "nobody has seen it write"
-        );
+        let hardly = HealthReport { sync: syncs(201, 201), ..WELL };
+        assert_eq!(heir(&view(SLOW_LOG, [Some(hardly), Some(hardly)])), None);
+        let clearly = HealthReport { sync: syncs(200, 200), ..WELL };
+        assert_eq!(heir(&view(SLOW_LOG, [Some(hardly), Some(clearly)])), Some(2));
+        let unknown = HealthReport { sync: None, ..WELL };
+        assert_eq!(heir(&view(SLOW_LOG, [Some(unknown), Some(unknown)])), None, "nobody has seen it write");
         // Where nothing can be written nothing is known of logs.
-        assert_eq!(heir(&outlook(DISK_FULL, [Some(unknown), Some(unknown)])), Some(1));
-        let soon = Condition { room: Room::Scarce, ..WELL };
-        assert_eq!(heir(&outlook(DISK_FULL, [Some(soon), Some(soon)])), None, "its turn would come next");
-        assert_eq!(heir(&outlook(DISK_FULL, [Some(soon), Some(WELL)])), Some(2));
+        assert_eq!(heir(&view(DISK_FULL, [Some(unknown), Some(unknown)])), Some(1));
+        let soon = HealthReport { room: DiskHeadroom::Scarce, ..WELL };
+        assert_eq!(heir(&view(DISK_FULL, [Some(soon), Some(soon)])), None, "its turn would come next");
+        assert_eq!(heir(&view(DISK_FULL, [Some(soon), Some(WELL)])), Some(2));
     }
 
     #[test]
     fn a_voter_that_lags_is_not_asked() {
-        let mut two = outlook(SLOW_LOG, [Some(WELL), Some(WELL)]);
+        let mut two = view(SLOW_LOG, [Some(WELL), Some(WELL)]);
         two.last_log = Some(100 + MAX_LAG);
         assert_eq!(heir(&two), Some(1));
         two.last_log = Some(101 + MAX_LAG);
         assert_eq!(heir(&two), None);
-        let behind = Condition { applied: Some(99 - MAX_LAG), ..WELL };
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(behind), Some(WELL), Some(WELL), Some(WELL)])), Some(2));
-        assert_eq!(heir(&outlook(SLOW_LOG, [Some(behind), Some(WELL)])), None);
+        let behind = HealthReport { applied: Some(99 - MAX_LAG), ..WELL };
+        assert_eq!(heir(&view(SLOW_LOG, [Some(behind), Some(WELL), Some(WELL), Some(WELL)])), Some(2));
+        assert_eq!(heir(&view(SLOW_LOG, [Some(behind), Some(WELL)])), None);
     }
 
-    fn any_condition() -> impl Strategy<Value = Condition> {
+    fn any_condition() -> impl Strategy<Value = HealthReport> {
         let sync = proptest::option::of((1_u64..2_000, 1_u64..2_000));
-        let room = prop_oneof![4 => Just(Room::Ample), 1 => Just(Room::Scarce), 1 => Just(Room::None)];
-        (90_u64..=100, 80_u64..=100, room, sync).prop_map(|(applied, height, room, sync)| Condition {
+        let room = prop_oneof![4 => Just(DiskHeadroom::Ample), 1 => Just(DiskHeadroom::Scarce), 1 => Just(DiskHeadroom::None)];
+        (90_u64..=100, 80_u64..=100, room, sync).prop_map(|(applied, height, room, sync)| HealthReport {
             applied: Some(applied),
             height,
             room,
@@ -356,16 +352,16 @@ mod tests {
             ),
             last_log in 100_u64..104,
             calm in 50_u64..200,
-        ) -> Outlook {
-            let voter = |(number, (matched, height, condition)): (u8, (u64, u64, Option<Condition>))| {
-                let condition = condition.map(|condition| Condition { height, ..condition });
-                Voter { node: node(number), matched: Some(matched), condition }
+        ) -> ClusterView {
+            let voter = |(number, (matched, height, report)): (u8, (u64, u64, Option<HealthReport>))| {
+                let report = report.map(|report| HealthReport { height, ..report });
+                Voter { node: node(number), matched: Some(matched), report }
             };
-            Outlook {
+            ClusterView {
                 last_log: Some(last_log),
                 calm: Duration::from_secs(calm),
                 others: (1..).zip(others).map(voter).collect(),
-                ..outlook(own, [])
+                ..view(own, [])
             }
         }
     }
@@ -375,31 +371,31 @@ mod tests {
 
         /// Said in other words than the code does.
         #[test]
-        fn an_heir_is_reachable_and_caught_up_and_better(outlook in any_outlook()) {
-            let Some((heir, _)) = outlook.heir(near) else { return Ok(()) };
-            prop_assert!(outlook.calm >= outlook.cool_down);
-            let full = |condition: &Condition| condition.room == Room::None;
-            let ms = |sync: Option<Syncs>, of: fn(Syncs) -> Duration| sync.map(|sync| of(sync).as_millis());
-            let own = outlook.own;
+        fn an_heir_is_reachable_and_caught_up_and_better(view in any_outlook()) {
+            let Some((heir, _)) = view.heir(near) else { return Ok(()) };
+            prop_assert!(view.calm >= view.cool_down);
+            let full = |report: &HealthReport| report.room == DiskHeadroom::None;
+            let ms = |sync: Option<SyncLatency>, of: fn(SyncLatency) -> Duration| sync.map(|sync| of(sync).as_millis());
+            let own = view.own;
             let own_best = ms(own.sync, |sync| sync.best);
             prop_assert!(full(&own) || own_best.is_some_and(|ms| ms >= 500));
-            let voter = outlook.others.iter().find(|voter| voter.node == heir).unwrap();
-            let condition = voter.condition.unwrap();
-            let last = outlook.last_log.unwrap();
-            prop_assert!(last - voter.matched.unwrap() <= 3 && last - condition.applied.unwrap() <= 3);
-            let worst = ms(condition.sync, |sync| sync.worst);
-            prop_assert!(!full(&condition) && worst.is_none_or(|ms| ms < 500));
+            let voter = view.others.iter().find(|voter| voter.node == heir).unwrap();
+            let report = voter.report.unwrap();
+            let last = view.last_log.unwrap();
+            prop_assert!(last - voter.matched.unwrap() <= 3 && last - report.applied.unwrap() <= 3);
+            let worst = ms(report.sync, |sync| sync.worst);
+            prop_assert!(!full(&report) && worst.is_none_or(|ms| ms < 500));
             let faster = worst.zip(own_best).is_some_and(|(worst, best)| 4 * worst <= best);
-            prop_assert!(if full(&own) { condition.room == Room::Ample } else { faster }, "{:?}", condition);
-            let well = outlook.others.iter().filter_map(|voter| voter.condition).filter(|condition| {
-                !full(condition) && ms(condition.sync, |sync| sync.worst).is_none_or(|ms| ms < 500)
+            prop_assert!(if full(&own) { report.room == DiskHeadroom::Ample } else { faster }, "{:?}", report);
+            let well = view.others.iter().filter_map(|voter| voter.report).filter(|report| {
+                !full(report) && ms(report.sync, |sync| sync.worst).is_none_or(|ms| ms < 500)
             });
-            prop_assert!(2 * well.count() > outlook.others.len() + 1);
+            prop_assert!(2 * well.count() > view.others.len() + 1);
         }
 
         #[test]
-        fn nobody_stands_in_for_a_leader_that_is_well(outlook in any_outlook()) {
-            prop_assert_eq!(Outlook { own: WELL, ..outlook }.heir(near), None);
+        fn nobody_stands_in_for_a_leader_that_is_well(view in any_outlook()) {
+            prop_assert_eq!(ClusterView { own: WELL, ..view }.heir(near), None);
         }
     }
 }

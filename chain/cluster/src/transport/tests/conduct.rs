@@ -11,11 +11,11 @@ use tokio_util::task::TaskTracker;
 
 use super::super::answering::Answering;
 use super::super::connection::{
-    Bindings, Breach, Connection, ConnectionError, MAX_STREAMS, Role, WINDOW_BYTES,
+    Bindings, Connection, ConnectionError, MAX_STREAMS, ProtocolViolation, Role, WINDOW_BYTES,
 };
 use super::super::frame::{Binding, Exchange, Frame, ResetReason, StreamId};
 use super::super::outbox::message_cost;
-use super::super::pace::Pace;
+use super::super::rate_limiter::PeerRateLimiter;
 use super::super::stream::StreamError;
 use super::*;
 use crate::link::MAX_FRAME_BYTES;
@@ -41,7 +41,13 @@ impl Rogue {
         let closing = CancellationToken::new();
         let connection = Connection::new(closing.clone());
         let bindings = Bindings { outgoing: binding(1, 2), incoming: binding(2, 1) };
-        let run = Arc::clone(&connection).run(other, bindings, role, Arc::new(Pace::new(&config)), config);
+        let run = Arc::clone(&connection).run(
+            other,
+            bindings,
+            role,
+            Arc::new(PeerRateLimiter::new(&config)),
+            config,
+        );
         let running = tokio::spawn(run);
         Self { io, received: BytesMut::new(), connection, running, closing, bindings }
     }
@@ -73,9 +79,9 @@ impl Rogue {
         }
     }
 
-    async fn breach(self) -> Breach {
+    async fn breach(self) -> ProtocolViolation {
         match self.running.await.unwrap() {
-            ConnectionError::Breach(breach) => breach,
+            ConnectionError::ProtocolViolation(breach) => breach,
             other => panic!("{other}"),
         }
     }
@@ -93,17 +99,20 @@ fn message(number: u32, len: usize) -> Frame {
 async fn every_breach_ends_the_connection() {
     let one = StreamId(1);
     for (frames, breach) in [
-        (vec![open(2), open(2)], Breach::Open),
-        (vec![open(2), open(1)], Breach::Open),
-        (vec![message(1, 0)], Breach::NeverOpened),
-        (vec![Frame::End(one)], Breach::NeverOpened),
-        (vec![Frame::Reset(one, ResetReason::Cancelled)], Breach::NeverOpened),
-        (vec![open(1), Frame::Credit(StreamId(2), 1)], Breach::NeverOpened),
-        (vec![open(1), Frame::End(one), message(1, 0)], Breach::AfterEnd),
-        (vec![open(1), Frame::End(one), Frame::End(one)], Breach::AfterEnd),
-        (vec![open(1), Frame::Credit(one, 1)], Breach::Credit),
-        (vec![open(1), Frame::Credit(one, u32::MAX)], Breach::Credit),
-        (vec![open(1), message(1, MAX_FRAME_BYTES), message(1, MAX_FRAME_BYTES / 4)], Breach::Overrun),
+        (vec![open(2), open(2)], ProtocolViolation::Open),
+        (vec![open(2), open(1)], ProtocolViolation::Open),
+        (vec![message(1, 0)], ProtocolViolation::NeverOpened),
+        (vec![Frame::End(one)], ProtocolViolation::NeverOpened),
+        (vec![Frame::Reset(one, ResetReason::Cancelled)], ProtocolViolation::NeverOpened),
+        (vec![open(1), Frame::Credit(StreamId(2), 1)], ProtocolViolation::NeverOpened),
+        (vec![open(1), Frame::End(one), message(1, 0)], ProtocolViolation::AfterEnd),
+        (vec![open(1), Frame::End(one), Frame::End(one)], ProtocolViolation::AfterEnd),
+        (vec![open(1), Frame::Credit(one, 1)], ProtocolViolation::Credit),
+        (vec![open(1), Frame::Credit(one, u32::MAX)], ProtocolViolation::Credit),
+        (
+            vec![open(1), message(1, MAX_FRAME_BYTES), message(1, MAX_FRAME_BYTES / 4)],
+            ProtocolViolation::Overrun,
+        ),
     ] {
         let mut rogue = Rogue::face_listener(Stuck::default());
         soon(rogue.send(frames.clone())).await;
@@ -111,7 +120,7 @@ async fn every_breach_ends_the_connection() {
     }
     let mut rogue = Rogue::face(Role::Dialler);
     soon(rogue.send([open(1)])).await;
-    assert_eq!(soon(rogue.breach()).await, Breach::Open);
+    assert_eq!(soon(rogue.breach()).await, ProtocolViolation::Open);
 }
 
 #[tokio::test]
@@ -217,7 +226,7 @@ async fn who_causes_answers_and_reads_none_is_cut_off() {
     };
     let sent = soon(sending).await;
     assert!(sent < 20_000, "{sent} streams asked for");
-    assert_eq!(soon(rogue.breach()).await, Breach::Flood);
+    assert_eq!(soon(rogue.breach()).await, ProtocolViolation::Flood);
 }
 
 #[tokio::test]

@@ -15,12 +15,12 @@ use crate::link::MAX_FRAME_BYTES;
 const LONGEST_KIB: NonZeroU32 = NonZeroU32::new((MAX_FRAME_BYTES >> 10) as u32).unwrap();
 
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct PeerRateLimiter {
     frames: DefaultDirectRateLimiter,
     kib: DefaultDirectRateLimiter,
 }
 
-impl Pace {
+impl PeerRateLimiter {
     pub(super) fn new(config: &TransportConfig) -> Self {
         let kib = Quota::per_second(config.kib_per_s).allow_burst(config.kib_per_s.max(LONGEST_KIB));
         Self {
@@ -50,8 +50,8 @@ mod tests {
     use super::super::frame::StreamId;
     use super::*;
 
-    fn passes(pace: &Pace, frame: &Frame) -> bool {
-        pace.wait(frame).now_or_never().is_some()
+    fn passes(rate_limiter: &PeerRateLimiter, frame: &Frame) -> bool {
+        rate_limiter.wait(frame).now_or_never().is_some()
     }
 
     #[tokio::test]
@@ -59,11 +59,12 @@ mod tests {
         let slow = NonZeroU32::MIN;
         let longest = Frame::Message(StreamId(1), vec![0; MAX_FRAME_BYTES].into());
 
-        let frames = Pace::new(&TransportConfig { frames_per_s: slow, ..TransportConfig::default() });
+        let frames =
+            PeerRateLimiter::new(&TransportConfig { frames_per_s: slow, ..TransportConfig::default() });
         assert!(passes(&frames, &Frame::Alive));
         assert!(!passes(&frames, &Frame::Alive));
 
-        let bytes = Pace::new(&TransportConfig { kib_per_s: slow, ..TransportConfig::default() });
+        let bytes = PeerRateLimiter::new(&TransportConfig { kib_per_s: slow, ..TransportConfig::default() });
         assert!(passes(&bytes, &longest), "no limit keeps a message out for ever");
         assert!(!passes(&bytes, &longest));
         assert!(passes(&bytes, &Frame::Alive));

@@ -15,14 +15,14 @@ const MOST_JOINED_BYTES: usize = 2 << 10;
 
 /// A stream whose writes fail once none has got on for the deadline.
 #[derive(Debug)]
-pub(super) struct Stalls<S> {
+pub(super) struct WriteTimeout<S> {
     stream: S,
     deadline: Duration,
     timer: Pin<Box<Sleep>>,
     waiting: bool,
 }
 
-impl<S> Stalls<S> {
+impl<S> WriteTimeout<S> {
     pub(super) fn new(stream: S, deadline: Duration) -> Self {
         Self { stream, deadline, timer: Box::pin(sleep(deadline)), waiting: false }
     }
@@ -42,7 +42,7 @@ impl<S> Stalls<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Stalls<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -52,7 +52,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Stalls<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Stalls<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.watch(cx, written)
@@ -97,7 +97,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             let (near, mut far) = tokio::io::duplex(8);
-            let mut near = Stalls::new(near, Duration::from_millis(50));
+            let mut near = WriteTimeout::new(near, Duration::from_millis(50));
             near.write_all(&[1; 8]).await.unwrap();
             // The pipe is full; a reader makes room in time.
             let mut taken = [0; 12];
