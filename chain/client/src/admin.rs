@@ -1,4 +1,4 @@
-//! What operators ask of a cluster, and how a node joins one.
+//! Admin requests, and joining a cluster.
 
 use std::time::Duration;
 
@@ -14,24 +14,25 @@ use crate::wire;
 /// How long a stream may pause.
 const SILENCE: Duration = Duration::from_secs(60);
 
-/// Why a snapshot was not received.
+/// Why a snapshot download failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// It did not begin.
+    /// The request failed before the download started.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// It broke off.
-    #[error("the node broke off: {0}")]
+    /// The download was interrupted.
+    #[error("the snapshot download was interrupted: {0}")]
     Broken(String),
-    /// Nothing came for a minute.
-    #[error("the node sends no more")]
+    /// No data arrived for a minute.
+    #[error("the snapshot download timed out")]
     Silent,
-    /// It could not be taken.
+    /// The callback that stores the data failed.
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
 
-/// A client that may change the cluster. Every request but [`initialize`](Self::initialize) goes to the leader.
+/// A client for admin requests. All but [`initialize`](Self::initialize) and the snapshot requests go to the
+/// leader.
 #[derive(Debug, Clone)]
 pub struct Admin {
     client: Client,
@@ -39,49 +40,49 @@ pub struct Admin {
 }
 
 impl Client {
-    /// A client that shows the admin token.
+    /// Returns an admin client that authenticates with `token`.
     #[must_use]
     pub fn admin(&self, token: impl Into<String>) -> Admin {
         Admin { client: self.clone(), token: token.into() }
     }
 
-    /// Asks the node that issued a ticket to let another node join.
+    /// Asks the node that issued `ticket` to add `peer` as a learner.
     ///
     /// # Errors
-    /// A ticket that admits nobody; no leader in time.
+    /// The ticket is invalid, or no leader responds before the deadline.
     pub async fn join(&self, ticket: &str, peer: &wire::Peer) -> Result<(), ClientError> {
         self.done(&json_body("/v1/join".to_owned(), &json!({ "ticket": ticket, "peer": peer }))).await
     }
 }
 
 impl Admin {
-    /// Makes a cluster of one node: the one that is asked.
+    /// Initializes a cluster whose only member is the contacted node.
     ///
     /// # Errors
-    /// A node that is part of a cluster; the wrong token.
+    /// The node is already in a cluster, or the token is wrong.
     pub async fn initialize(&self) -> Result<(), ClientError> {
         self.change("initialize", &json!({})).await
     }
 
-    /// A ticket with which one node may join.
+    /// Issues a ticket that lets one node join.
     ///
     /// # Errors
-    /// No leader in time; the wrong token.
+    /// No leader responds before the deadline, or the token is wrong.
     pub async fn issue_ticket(&self, valid_for_s: u64) -> Result<String, ClientError> {
         let request = self.request("tickets", &json!({ "valid_for_s": valid_for_s }));
         let issued: wire::IssuedTicket = self.client.json(&request).await?;
         Ok(issued.ticket)
     }
 
-    /// Adds a node that receives the log and does not vote.
+    /// Adds a learner: a node that receives the log but does not vote.
     ///
     /// # Errors
-    /// What the cluster refuses; [`ClientError::Unknown`] where it may have been done.
+    /// The cluster refuses the change; [`ClientError::Unknown`] if it may have been applied.
     pub async fn add_learner(&self, peer: &wire::Peer) -> Result<(), ClientError> {
         self.change("learners", &json!(peer)).await
     }
 
-    /// Gives a learner a vote that has caught up.
+    /// Promotes a caught-up learner to voter.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
@@ -89,7 +90,7 @@ impl Admin {
         self.change("promote", &json!({ "node": node })).await
     }
 
-    /// Gives a learner a vote whether it has caught up or not, unless that would take the quorum away.
+    /// Promotes a learner even if it lags, unless the cluster would lose its quorum.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
@@ -105,7 +106,7 @@ impl Admin {
         self.change("remove", &json!({ "node": node })).await
     }
 
-    /// Makes another voter lead.
+    /// Transfers leadership to another voter.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
@@ -113,7 +114,7 @@ impl Admin {
         self.change("transfer", &json!({ "node": node })).await
     }
 
-    /// Has the node that is asked write a snapshot.
+    /// Triggers a snapshot on the contacted node.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
@@ -121,11 +122,11 @@ impl Admin {
         self.change("snapshot", &json!({})).await
     }
 
-    /// Has the node that is asked send everything that its chain has come to, a part after the other, to `take`.
-    /// Without `stale` that is everything that was acknowledged anywhere; with it, what that node has applied.
+    /// Downloads a snapshot of the whole chain from the contacted node and passes it to `take` in chunks. It
+    /// includes every acknowledged write or, with `stale`, only what that node has applied.
     ///
     /// # Errors
-    /// What the node refuses; a stream that breaks off or pauses for too long; whatever `take` says.
+    /// The node refuses, the download is interrupted or stalls, or `take` fails.
     pub async fn snapshot_to(
         &self,
         stale: bool,

@@ -1,4 +1,4 @@
-//! The client for programs that do one thing after the other.
+//! A blocking client for synchronous programs.
 
 use std::future::Future;
 use std::io;
@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::client::{Client, ClientConfig};
 use crate::error::ClientError;
 
-/// A client with a runtime of its own.
+/// A client with its own async runtime.
 ///
 /// ```no_run
 /// let node = tensor_client::blocking::Node::new(["http://127.0.0.1:8080"], Default::default())?;
@@ -23,10 +23,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// A client of the nodes that listen at these addresses.
+    /// Creates a client for the nodes at these endpoints.
     ///
     /// # Errors
-    /// As [`Client::new`]; a runtime that cannot be started.
+    /// As [`Client::new`], or the runtime cannot be started.
     pub fn new(
         endpoints: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
@@ -37,13 +37,13 @@ impl Node {
         Ok(Self { runtime: runtime.map_err(ClientError::Runtime)?, client })
     }
 
-    /// What to ask.
+    /// Returns the async client. Pass its futures to [`wait`](Self::wait).
     #[must_use]
     pub const fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Waits for an answer. Not to be called from asynchronous code.
+    /// Blocks until the future completes. Must not be called from async code.
     pub fn wait<F: Future>(&self, question: F) -> F::Output {
         // Boxed: the runtime is compiled once for a type of answer, not for each question.
         self.runtime.block_on(Box::pin(question) as Pin<Box<dyn Future<Output = F::Output> + '_>>)

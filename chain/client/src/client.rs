@@ -1,4 +1,4 @@
-//! The client: questions and single writes.
+//! [`Client`]: reads, queries and writes outside a session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +17,13 @@ use crate::watch::Watch;
 use crate::wire::{self, Problem, ProblemBody, ProblemDetail};
 use crate::workspace::Workspace;
 
-/// How long a client tries.
+/// Timeouts of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientConfig {
-    /// How long one node has for its answer, where another one can be asked the same. Default 5 s.
+    /// Timeout of one attempt, for requests that can be retried on another node. Default 5 s.
     pub attempt_timeout: Duration,
-    /// How long a request may take in all, over as many attempts as that allows. Default 15 s. A node that has begun to
-    /// search the chain may take ten minutes.
+    /// Total timeout of a request, including retries. Default 15 s. A search that a node has started may take
+    /// up to ten minutes.
     pub deadline: Duration,
 }
 
@@ -33,13 +33,13 @@ impl Default for ClientConfig {
     }
 }
 
-/// How fresh a read has to be.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consistency {
-    /// It sees everything that was acknowledged before it was sent.
+    /// Sees every write acknowledged before the read was sent.
     #[default]
     Linearizable,
-    /// It sees what the node that answers happens to have applied.
+    /// Sees whatever the responding node has applied, which may be out of date.
     Stale,
 }
 
@@ -52,16 +52,16 @@ impl Consistency {
 /// A value, and the height of the state it was read from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
-    /// The value; `None` where the key has none.
+    /// The value, or `None` if the key does not exist.
     pub value: Option<Vec<u8>>,
     /// Height of the state.
     pub height: u64,
 }
 
-/// A client of a cluster. Cheap to clone; share it between tasks.
+/// A cluster client. Cheap to clone; share it between tasks.
 ///
-/// Writes made here are sent again only where it is certain that nothing was done. For writes that are applied once
-/// however often they are sent, open a [`Session`].
+/// A write is retried only if it is certain that the earlier attempt was not applied. For idempotent writes,
+/// which are always safe to retry, open a [`Session`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), tensor_client::ClientError> {
@@ -80,15 +80,15 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client of the nodes that listen at these addresses. Connects when it is first used.
+    /// Creates a client for the nodes at these endpoints. Connects on first use.
     ///
     /// # Errors
-    /// No address, or one that is not `http://host:port`.
+    /// There is no endpoint, or one is not `http://host:port`.
     pub fn new(endpoints: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self, ClientError> {
         Self::with_config(endpoints, ClientConfig::default())
     }
 
-    /// As [`new`](Self::new), with other deadlines.
+    /// Like [`new`](Self::new), with custom timeouts.
     ///
     /// # Errors
     /// As [`new`](Self::new).
@@ -102,17 +102,17 @@ impl Client {
         Ok(Self { exchange, consistency: Consistency::default() })
     }
 
-    /// The same client, whose reads are as fresh as this: of keys, lists, histories, proofs, blocks and searches. Only
-    /// transactions begin at the newest state whatever is said here.
+    /// Returns a client that uses this consistency level for gets, lists, histories, proofs, blocks and
+    /// searches. Transactions always begin at the latest state.
     #[must_use]
     pub fn with_consistency(&self, consistency: Consistency) -> Self {
         Self { consistency, ..self.clone() }
     }
 
-    /// Opens a session: its writes are applied exactly once.
+    /// Opens a session, whose writes are applied exactly once.
     ///
     /// # Errors
-    /// No node did it in time. A session that was opened by an attempt without an answer is forgotten.
+    /// No node responds before the deadline. A session opened by an unanswered attempt is left unused.
     pub async fn session(&self) -> Result<Session, ClientError> {
         // An unused session does no harm, so this may be asked again.
         let request = Request { method: Method::POST, ..Request::read("/v1/session".to_owned()) };
@@ -120,27 +120,27 @@ impl Client {
         Ok(Session::new(self.clone(), session.client_id))
     }
 
-    /// Begins a transaction at the present state.
+    /// Begins a transaction at the latest state.
     ///
     /// # Errors
-    /// No node answered in time.
+    /// No node responds before the deadline.
     pub async fn begin(&self) -> Result<Workspace, ClientError> {
         let begun: wire::Begun = self.json(&Request::read("/v1/begin".to_owned())).await?;
         Ok(Workspace::new(self.clone(), begun.height))
     }
 
-    /// The value of a key.
+    /// Reads the value of a key.
     ///
     /// # Errors
-    /// No node answered in time; a key that is empty or too long.
+    /// No node responds before the deadline, or the key is empty or too long.
     pub async fn get(&self, key: &str) -> Result<Found, ClientError> {
         self.get_with(key, None, self.consistency).await
     }
 
-    /// The value of a key, as of a height and as fresh as asked.
+    /// Reads the value of a key at a given height and consistency level.
     ///
     /// # Errors
-    /// As [`get`](Self::get); a height above the tip.
+    /// As [`get`](Self::get), or the height is above the tip.
     pub async fn get_with(
         &self,
         key: &str,
@@ -162,24 +162,25 @@ impl Client {
     /// Writes a value.
     ///
     /// # Errors
-    /// [`ClientError::Unknown`] where it may have been written nonetheless.
+    /// [`ClientError::Unknown`] if the write may have been applied.
     pub async fn put(&self, key: &str, value: impl Into<Vec<u8>>) -> Result<wire::Receipt, ClientError> {
         self.json(&put(key, value.into())).await
     }
 
-    /// Removes a key.
+    /// Deletes a key.
     ///
     /// # Errors
-    /// [`ClientError::Unknown`] where it may have been removed nonetheless.
+    /// [`ClientError::Unknown`] if the deletion may have been applied.
     pub async fn delete(&self, key: &str) -> Result<wire::Receipt, ClientError> {
         self.json(&delete(key)).await
     }
 
-    /// Writes a value where the present one is as expected, or where there is none if none is.
+    /// Compare and swap: writes `new` if the current value is `expected`. `None` means that the key must not
+    /// exist.
     ///
     /// # Errors
-    /// [`Problem::ValueDiffers`] with what was found, or [`Problem::LongValueDiffers`] where that is
-    /// long; [`ClientError::Unknown`] where it may have been written.
+    /// [`Problem::ValueDiffers`] with the current value, or [`Problem::LongValueDiffers`] if the values are
+    /// too long to include; [`ClientError::Unknown`] if the write may have been applied.
     pub async fn cas(
         &self,
         key: &str,
@@ -189,19 +190,19 @@ impl Client {
         self.json(&cas(key, expected, new)).await
     }
 
-    /// Commits operations together.
+    /// Commits a batch of operations atomically.
     ///
     /// # Errors
-    /// What the node refuses; [`ClientError::Unknown`] where they may have been committed.
+    /// The node rejects the batch; [`ClientError::Unknown`] if it may have been committed.
     pub async fn commit(&self, batch: &wire::Batch) -> Result<wire::Receipt, ClientError> {
         self.json(&commit(batch)).await
     }
 
-    /// Commits many batches that have nothing to do with each other in one request, each with its own outcome, in their
-    /// order: a receipt, or why there is none. Those on the same keys are applied in their order. At most 1,000.
+    /// Commits up to 1,000 independent batches in one request, and returns a receipt or an error for each, in
+    /// order. Batches on the same keys are applied in that order.
     ///
     /// # Errors
-    /// None of them was committed; [`ClientError::Unknown`] where any may have been.
+    /// [`ClientError::Unknown`] if any batch may have been committed. Any other error means that none was.
     pub async fn commit_many(
         &self,
         batches: Vec<wire::Batch>,
@@ -229,86 +230,87 @@ impl Client {
         Ok(outcomes.into_iter().map(outcome).collect())
     }
 
-    /// A page of the keys that start with `prefix`, above `after`.
+    /// Lists one page of the keys that start with `prefix` and sort after `after`.
     ///
     /// # Errors
-    /// No node answered in time.
+    /// No node responds before the deadline.
     pub async fn list(&self, prefix: &str, after: Option<&str>) -> Result<wire::Keys, ClientError> {
         self.look_up("/v1/kv", [("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))])
             .await
     }
 
-    /// A page of a key's history, from a height on.
+    /// Returns one page of a key's history, starting at height `from`.
     ///
     /// # Errors
-    /// No node answered in time.
+    /// No node responds before the deadline.
     pub async fn history(&self, key: &str, from: u64) -> Result<wire::History, ClientError> {
         let path = format!("/v1/history/{}", encoded(key));
         self.look_up(&path, [("from", Some(from.to_string()))]).await
     }
 
-    /// A proof of what the state says of a key.
+    /// Returns a proof of a key's value or absence.
     ///
     /// # Errors
-    /// No node answered in time.
+    /// No node responds before the deadline.
     pub async fn prove(&self, key: &str) -> Result<wire::Proof, ClientError> {
         self.look_up(&format!("/v1/proof/{}", encoded(key)), []).await
     }
 
-    /// The `k` blocks whose change was most like that of a block.
+    /// Returns the `k` blocks whose deltas are most similar to that of the block at `height`.
     ///
     /// # Errors
-    /// A height above the tip; no node answered in time.
+    /// The height is above the tip, or no node responds before the deadline.
     pub async fn similar_to_block(&self, height: u64, k: usize) -> Result<wire::Similar, ClientError> {
         let params = [("block", Some(height.to_string())), ("k", Some(k.to_string()))];
         self.search(self.question("/v1/similar", params)).await
     }
 
-    /// The `k` blocks whose change was most like a vector.
+    /// Returns the `k` blocks whose deltas are most similar to `vector`.
     ///
     /// # Errors
-    /// A vector of another dimension than the chain's; no node answered in time.
+    /// The vector's dimension differs from the chain's, or no node responds before the deadline.
     pub async fn similar_to_vector(&self, vector: Vec<f32>, k: usize) -> Result<wire::Similar, ClientError> {
         let target = with_query("/v1/similar", &[self.consistency.param()]);
         let request = json_body(target, &wire::SimilarQuery { vector, k });
         self.search(Request { is_read: true, ..request }).await
     }
 
-    /// How much the codebook misses of the changes of a range of blocks.
+    /// Returns the codebook's quantization error over a range of blocks, and its trend.
     ///
     /// # Errors
-    /// A height above the tip; no node answered in time.
+    /// A height is above the tip, or no node responds before the deadline.
     pub async fn drift(&self, from: Option<u64>, to: Option<u64>) -> Result<wire::Drift, ClientError> {
         let params = [("from", from.map(|from| from.to_string())), ("to", to.map(|to| to.to_string()))];
         self.search(self.question("/v1/drift", params)).await
     }
 
-    /// A block.
+    /// Returns the block at `height`.
     ///
     /// # Errors
-    /// A height above the tip; no node answered in time.
+    /// The height is above the tip, or no node responds before the deadline.
     pub async fn block(&self, height: u64) -> Result<wire::Block, ClientError> {
         self.look_up(&format!("/v1/blocks/{height}"), []).await
     }
 
-    /// Blocks from a height on, as they come.
+    /// Subscribes to blocks, starting at height `from`.
     #[must_use]
     pub fn watch(&self, from: u64) -> Watch {
         Watch::new(Arc::clone(&self.exchange), from)
     }
 
-    /// How one node sees itself and the cluster: the one that answered last, or the next that answers now.
+    /// Returns one node's status: that of the node that responded last or, if it is down, of the next one.
     ///
     /// # Errors
-    /// No node answered: each was asked once.
+    /// No node responds. Each is tried once.
     pub async fn status(&self) -> Result<wire::Status, ClientError> {
         self.json(&Request { once_per_node: true, ..Request::read("/status".to_owned()) }).await
     }
 
-    /// Waits until one node can serve: until it knows a leader, or only until it answers.
+    /// Waits until a node is ready: until it knows a leader or, if `with_leader` is false, until it responds
+    /// at all.
     ///
     /// # Errors
-    /// It could not before the deadline.
+    /// No node is ready before the deadline.
     pub async fn ready(&self, with_leader: bool) -> Result<(), ClientError> {
         let target = if with_leader { "/readyz" } else { "/readyz?noleader" };
         self.done(&Request::read(target.to_owned())).await

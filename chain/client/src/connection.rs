@@ -1,7 +1,7 @@
-//! HTTP/1.1 on one connection: a request, then its answer.
+//! HTTP/1.1 on one connection, one request at a time.
 //!
-//! The task that asks writes and reads by itself: a task for each connection, and the channels to and from it, would cost
-//! as much as the system calls.
+//! The calling task does the I/O itself. A task per connection, with its channels, would cost as much as the
+//! system calls.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -85,7 +85,7 @@ impl Connection {
     /// Waits for more bytes; `false` where the node has hung up.
     async fn receive(&mut self) -> io::Result<bool> {
         if self.unread.len() > MOST_UNREAD_BYTES {
-            return Err(io::Error::new(ErrorKind::InvalidData, "a head that does not end"));
+            return Err(io::Error::new(ErrorKind::InvalidData, "the response header is too large"));
         }
         poll_fn(|cx| {
             // On the stack, which is in the caches as the buffers of a thousand connections would not be.
@@ -129,5 +129,5 @@ impl Body {
 }
 
 fn closed() -> io::Error {
-    io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed before the answer was complete")
+    io::Error::new(ErrorKind::UnexpectedEof, "the connection closed before the response was complete")
 }

@@ -1,4 +1,4 @@
-//! Answers in every form that a node or a proxy may give them, and which connections serve again.
+//! Tests of every response framing that a node or proxy may use, and of connection reuse.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Where a node listens, and the addresses of requests.
+//! Node endpoints and request URLs.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;

@@ -1,37 +1,37 @@
-//! How a request can fail, and what is known about it then.
+//! Client errors, and whether a failed request may have been applied.
 
 use http::StatusCode;
 
 use crate::wire::{BatchError, Kind, Problem};
 
-/// Why a client could not do what was asked.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// An address that is not of the form `http://host:port`.
+    /// An endpoint is not of the form `http://host:port`.
     #[error("endpoint {endpoint:?}: expected http://host:port")]
     BadEndpoint {
         /// The address.
         endpoint: String,
     },
-    /// A client without any address.
+    /// No endpoint was given.
     #[error("no endpoint was given")]
     NoEndpoint,
-    /// A batch that cannot be sent.
+    /// The batch is invalid and was not sent.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// The node refused, and would again: no attempt has done it.
+    /// The node refused the request, and a retry would fail too. No attempt was applied.
     #[error("{0}")]
     Refused(Problem),
-    /// No node did it before the deadline, and none will later: nothing was done.
-    #[error("nothing was done: {last}")]
+    /// No node served the request before the deadline. It was not applied and never will be.
+    #[error("the request was not applied: {last}")]
     Unavailable {
-        /// What the last attempt came to.
+        /// The error of the last attempt.
         last: AttemptError,
     },
-    /// It may have been done, or be done later.
+    /// The request may have been applied, or may still be applied later.
     #[error("the outcome is unknown: {last}")]
     Unknown {
-        /// What the last attempt came to.
+        /// The error of the last attempt.
         last: AttemptError,
     },
     /// The runtime that a blocking client needs could not be started.
@@ -39,44 +39,44 @@ pub enum ClientError {
     Runtime(std::io::Error),
 }
 
-/// What one attempt came to, where it has no answer.
+/// Why one attempt of a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AttemptError {
     /// The deadline passed before the first attempt.
-    #[error("no attempt was made in time")]
+    #[error("the deadline passed before the first attempt")]
     NotTried,
-    /// No connection.
+    /// The connection could not be established.
     #[error("cannot reach {endpoint}: {reason}")]
     NotConnected {
-        /// The node.
+        /// The node's endpoint.
         endpoint: String,
-        /// What the system says.
+        /// The operating system's error.
         reason: String,
     },
-    /// The connection broke, or the answer did not come in time.
-    #[error("{endpoint} did not answer: {reason}")]
+    /// The connection broke, or the response timed out.
+    #[error("{endpoint} did not respond: {reason}")]
     Broken {
-        /// The node.
+        /// The node's endpoint.
         endpoint: String,
-        /// How.
+        /// The cause.
         reason: String,
     },
-    /// Something else than a node of ours answered.
-    #[error("{endpoint} answered {status} with what no node says: {body}")]
+    /// The response did not come from a Tensor Chain node.
+    #[error("{endpoint} returned {status}, but not a Tensor Chain response: {body}")]
     Unintelligible {
-        /// Where.
+        /// The node's endpoint.
         endpoint: String,
-        /// The status.
+        /// The HTTP status.
         status: StatusCode,
-        /// The first bytes of the answer.
+        /// The first bytes of the response body.
         body: String,
     },
-    /// The node could not do it at the moment.
+    /// The node could not serve the request at the moment.
     #[error("{endpoint}: {problem}")]
     Problem {
-        /// The node.
+        /// The node's endpoint.
         endpoint: String,
-        /// Why not.
+        /// The error that it returned.
         problem: Problem,
     },
 }
@@ -93,13 +93,13 @@ impl AttemptError {
 }
 
 impl ClientError {
-    /// Whether a write that failed so may have been applied nonetheless.
+    /// Returns whether a write that failed with this error may still have been applied.
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown { .. })
     }
 
-    /// What the node said, where it refused.
+    /// Returns the node's error, if it refused the request.
     #[must_use]
     pub const fn problem(&self) -> Option<&Problem> {
         match self {

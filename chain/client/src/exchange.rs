@@ -1,8 +1,7 @@
-//! One request until it has an outcome: over several nodes, to the leader, again where that is safe, and never
-//! beyond the deadline.
+//! The retry loop of a request: fails over between nodes and follows the leader until the deadline.
 //!
-//! What may be sent again is decided by what is known of the attempt before. Nothing was done: always. It may have
-//! been done: only if doing it twice is doing it once, that is for reads, and for writes with a session's number.
+//! A request that was certainly not applied is always retried. One that may have been applied is retried only
+//! if it is idempotent: a read, or a write with a session's sequence number.
 
 use std::io;
 use std::iter::{Cycle, Skip};
@@ -143,7 +142,7 @@ impl Exchange {
         let bytes = request.to_bytes(endpoint).map_err(not_sent)?;
         match timeout_at(deadline, connection.ask(bytes)).await {
             Ok(response) => response.map_err(|error| broken(endpoint, error.to_string())),
-            Err(_) => Err(broken(endpoint, "no answer in time".to_owned())),
+            Err(_) => Err(broken(endpoint, "timed out waiting for the response".to_owned())),
         }
     }
 
@@ -158,14 +157,14 @@ impl Exchange {
         let reading = async {
             while coming.read(&mut body).await? {
                 if body.len() > MAX_ANSWER_BYTES {
-                    return Err(io::Error::other(format!("an answer of more than {MAX_ANSWER_BYTES} bytes")));
+                    return Err(io::Error::other(format!("the response exceeds {MAX_ANSWER_BYTES} bytes")));
                 }
             }
             Ok(())
         };
         match timeout_at(deadline, reading).await {
             Ok(read) => read.map_err(|error| broken(endpoint, error.to_string()))?,
-            Err(_) => return Err(broken(endpoint, "the answer did not end in time".to_owned())),
+            Err(_) => return Err(broken(endpoint, "timed out reading the response body".to_owned())),
         }
         if let Some(connection) = coming.into_connection() {
             self.pool.keep(endpoint, connection);
@@ -196,7 +195,7 @@ impl Exchange {
         behind.chain(&self.endpoints).next()
     }
 
-    /// How long a request may take in all.
+    /// The total timeout of a request.
     pub(crate) const fn deadline(&self) -> Duration {
         self.config.deadline
     }

@@ -1,4 +1,5 @@
-//! Where the head of an answer ends, and where its body does (RFC 9112, sections 6.3 and 7.1). Knows no socket.
+//! HTTP response framing: finds the end of the header and of the body (RFC 9112, sections 6.3 and 7.1). Does
+//! no I/O.
 
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
@@ -43,7 +44,7 @@ impl Head {
             (100..200 | 204 | 304, ..) => Rest::Nothing,
             (_, None, _) => Rest::UntilClosed,
             (_, Some(Some(body)), None) => body,
-            _ => return Err(invalid("it is not clear where the body ends")),
+            _ => return Err(invalid("invalid or conflicting content-length and transfer-encoding headers")),
         };
         let closes = field("connection").any(|option| option.eq_ignore_ascii_case(b"close"));
         let stays_open = head.version == Some(1) && !closes && body != Rest::UntilClosed;
@@ -87,7 +88,7 @@ impl Rest {
             Self::UntilClosed => take(u64::MAX, |_| Self::UntilClosed),
             // The library would take a line without a number for the last one.
             Self::ChunkSize if arrived.first().is_some_and(|first| !first.is_ascii_hexdigit()) => {
-                return Err(invalid("a chunk without a size"));
+                return Err(invalid("a chunk has no size"));
             }
             Self::ChunkSize => match httparse::parse_chunk_size(arrived).map_err(invalid)? {
                 Status::Complete((used, 0)) => (used, Self::Trailers),
@@ -96,7 +97,7 @@ impl Rest {
             },
             Self::Chunk(0) => match arrived.first_chunk() {
                 Some(b"\r\n") => (2, Self::ChunkSize),
-                Some(_) => return Err(invalid("a chunk longer than its size")),
+                Some(_) => return Err(invalid("a chunk is longer than its declared size")),
                 None => return Ok(0),
             },
             Self::Chunk(left) => take(left, Self::Chunk),

@@ -1,8 +1,8 @@
-//! HTTP client of a cluster: command line, tests and benches share it.
+//! The HTTP client of a cluster, used by the command line, tests and benchmarks.
 //!
-//! Begin with [`Client`]. It follows the leader, tries other nodes, and sends a request again only where that is
-//! safe; every outcome is one of done, not done, and unknown ([`ClientError::is_unknown`]). In a [`Session`] writes
-//! are applied exactly once. What goes over the wire is in [`wire`], which the node uses as well.
+//! Start with [`Client`]. It follows the leader, fails over to other nodes, and retries only when that is
+//! safe. Every request ends as applied, not applied, or unknown ([`ClientError::is_unknown`]). In a
+//! [`Session`], writes are applied exactly once. The JSON types are in [`wire`], which the node uses too.
 #![forbid(unsafe_code)]
 
 pub mod blocking;

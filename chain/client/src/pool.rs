@@ -1,5 +1,4 @@
-//! Connections that wait for their next request. Those that have waited too long are closed when one comes, or with the
-//! client.
+//! A pool of idle connections. Expired ones are closed at the next request, or when the client is dropped.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};

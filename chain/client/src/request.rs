@@ -1,4 +1,4 @@
-//! What is asked of a node, and its bytes in HTTP/1.1.
+//! A request and its HTTP/1.1 encoding.
 
 use std::io::{self, ErrorKind};
 
@@ -24,7 +24,7 @@ pub(crate) struct Request {
     pub(crate) token: Option<String>,
     /// Whether it changes nothing.
     pub(crate) is_read: bool,
-    /// Whether each node is asked once: that one does not answer is what was to be known.
+    /// Whether to try each node only once, because an unreachable node is itself the result.
     pub(crate) once_per_node: bool,
     /// Whether a node has to read much of the chain, and does so even if nobody waits any more: it has minutes.
     pub(crate) is_search: bool,

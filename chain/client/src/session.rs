@@ -1,5 +1,5 @@
-//! Writes that are applied exactly once: each carries the session's client id and a number of its own, and the
-//! cluster remembers the outcome of each number.
+//! Sessions make writes idempotent: each write carries the client id and a sequence number, and the cluster
+//! caches the result of each number.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,7 +8,7 @@ use crate::error::ClientError;
 use crate::request::Request;
 use crate::wire::{self, Problem};
 
-/// A client's session. Share it between tasks: writes may be under way at the same time, up to about a thousand.
+/// A client session. Share it between tasks: about a thousand writes may be in flight at once.
 #[derive(Debug)]
 pub struct Session {
     client: Client,
@@ -21,13 +21,13 @@ impl Session {
         Self { client, id, next: AtomicU64::new(1) }
     }
 
-    /// The id that the cluster knows it by.
+    /// Returns the session's client id.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// The client it was opened with.
+    /// Returns the client that opened the session.
     #[must_use]
     pub const fn client(&self) -> &Client {
         &self.client
@@ -36,12 +36,12 @@ impl Session {
     /// Writes a value.
     ///
     /// # Errors
-    /// [`ClientError::Unknown`] where no node told the outcome before the deadline.
+    /// [`ClientError::Unknown`] if no node reported the result before the deadline.
     pub async fn put(&self, key: &str, value: impl Into<Vec<u8>>) -> Result<wire::Receipt, ClientError> {
         self.write(client::put(key, value.into())).await
     }
 
-    /// Removes a key.
+    /// Deletes a key.
     ///
     /// # Errors
     /// As [`put`](Self::put).
@@ -49,11 +49,12 @@ impl Session {
         self.write(client::delete(key)).await
     }
 
-    /// Writes a value where the present one is as expected, or where there is none if none is.
+    /// Compare and swap: writes `new` if the current value is `expected`. `None` means that the key must not
+    /// exist.
     ///
     /// # Errors
-    /// [`Problem::ValueDiffers`] with what was found, or [`Problem::LongValueDiffers`] where that is
-    /// long; otherwise as [`put`](Self::put).
+    /// [`Problem::ValueDiffers`] with the current value, or [`Problem::LongValueDiffers`] if the values are
+    /// too long to include; otherwise as [`put`](Self::put).
     pub async fn cas(
         &self,
         key: &str,
@@ -63,15 +64,15 @@ impl Session {
         self.write(client::cas(key, expected, new)).await
     }
 
-    /// Commits operations together.
+    /// Commits a batch of operations atomically.
     ///
     /// # Errors
-    /// What the node refuses; otherwise as [`put`](Self::put).
+    /// The node rejects the batch; otherwise as [`put`](Self::put).
     pub async fn commit(&self, batch: &wire::Batch) -> Result<wire::Receipt, ClientError> {
         self.write(client::commit(batch)).await
     }
 
-    /// Commits many batches in one request, each with its own outcome: see [`Client::commit_many`].
+    /// Commits independent batches in one request: see [`Client::commit_many`].
     ///
     /// # Errors
     /// As [`put`](Self::put).

@@ -1,10 +1,12 @@
-//! Bytes for people and for JSON: text where they are text, hexadecimal where they are not or where that is shorter.
+//! Binary values in JSON and on a terminal: as text if they are UTF-8, or as hexadecimal if they are not or
+//! that is shorter.
 
 use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
-/// A stored value, as JSON: `{"text": …}` or `{"hex": …}`. Shown to people without its control characters.
+/// A stored value in JSON: `{"text": …}` or `{"hex": …}`. Control characters are escaped when it is
+/// displayed.
 ///
 /// ```
 /// use tensor_client::text::Data;
@@ -19,18 +21,19 @@ use serde::{Deserialize, Serialize};
 pub enum Data {
     /// UTF-8 text.
     Text(String),
-    /// Anything else, and text that is shorter so: JSON escapes a control character with up to six bytes.
+    /// Hexadecimal: for binary data, and for text whose JSON escapes (up to six bytes per control character)
+    /// would be longer.
     Hex(String),
 }
 
-/// Text that should be hexadecimal and is not.
+/// A string is not valid hexadecimal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("expected pairs of hexadecimal digits")]
 pub struct NotHex;
 
 impl Data {
-    /// The bytes as text if they are and if that is no longer in JSON, else as hexadecimal: never more than twice as
-    /// long as they are.
+    /// Encodes bytes as text if they are UTF-8 and that is not longer in JSON, otherwise as hexadecimal. The
+    /// result is at most twice as long as the input.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
         match std::str::from_utf8(bytes) {
@@ -39,10 +42,10 @@ impl Data {
         }
     }
 
-    /// The bytes.
+    /// Decodes the bytes.
     ///
     /// # Errors
-    /// [`Hex`](Self::Hex) with anything else in it.
+    /// A [`Hex`](Self::Hex) value is not valid hexadecimal.
     pub fn into_bytes(self) -> Result<Vec<u8>, NotHex> {
         match self {
             Self::Text(text) => Ok(text.into_bytes()),
@@ -74,14 +77,14 @@ fn escaped_len(text: &str) -> usize {
     text.bytes().map(escaped).sum()
 }
 
-/// Lower-case hexadecimal.
+/// Encodes bytes as lower-case hexadecimal.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
-/// The bytes of a hexadecimal text, if it is one.
+/// Decodes hexadecimal text; `None` if it is invalid.
 #[must_use]
 pub fn unhex(text: &str) -> Option<Vec<u8>> {
     let (pairs, rest) = text.as_bytes().as_chunks::<2>();

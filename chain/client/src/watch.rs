@@ -1,4 +1,4 @@
-//! Blocks as they come: a stream of server-sent events that goes on where it was when a connection ends.
+//! Block subscriptions: a stream of server-sent events that resumes after a disconnect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,11 +35,11 @@ impl Watch {
         Self { exchange, next: from, stream: None, pause: FIRST_PAUSE, failing: None }
     }
 
-    /// The next block, as soon as there is one. A connection that ends is opened anew, at another node if need be, and
-    /// at another one if a node says that it cannot go on. Nothing is lost when this is dropped and called again.
+    /// Waits for the next block. Reconnects after a disconnect, and fails over if a node is unreachable or
+    /// reports an error. Cancel-safe.
     ///
     /// # Errors
-    /// No node could be reached, or all that could said that they cannot go on, for as long as the client's deadline.
+    /// Every node was unreachable or reported errors for the length of the client's deadline.
     pub async fn next(&mut self) -> Result<BlockSeen, ClientError> {
         loop {
             let stream = match &mut self.stream {

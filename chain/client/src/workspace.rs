@@ -1,4 +1,4 @@
-//! A transaction while it is open. It lives here, at the client: the cluster hears of it when it is committed.
+//! Client-side transactions. The cluster learns of a transaction only when it commits.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::session::Session;
 use crate::text::Data;
 use crate::wire::{Batch, BatchError, Operation, Receipt, parse_vector};
 
-/// Operations based on the state at one height, committed together or not at all.
+/// An open transaction: it reads the state at one height, and commits its operations atomically.
 ///
 /// ```no_run
 /// # async fn example(client: tensor_client::Client) -> Result<(), tensor_client::ClientError> {
@@ -18,7 +18,7 @@ use crate::wire::{Batch, BatchError, Operation, Receipt, parse_vector};
 /// let from = transfer.get("from").await?;
 /// transfer.put("from", b"0");
 /// transfer.put("to", from.unwrap_or_default());
-/// transfer.commit().await?; // refused if anyone wrote `from` or `to` meanwhile
+/// transfer.commit().await?; // fails if `from` or `to` was written since `begin`
 /// # Ok(())
 /// # }
 /// ```
@@ -36,18 +36,17 @@ impl Workspace {
         Self { client, begin_height, reads: BTreeSet::new(), ops: Vec::new(), embedding: None }
     }
 
-    /// The height whose state it sees.
+    /// Returns the height of the state that it reads.
     #[must_use]
     pub const fn begin_height(&self) -> u64 {
         self.begin_height
     }
 
-    /// The value a key has in this workspace: as its own operations leave it, or else as it was when the workspace
-    /// began. A key looked up in the chain is part of the read set: if someone writes it before this is committed,
-    /// the commit is refused.
+    /// Reads a key: the transaction's own latest write to it, or else its value at the begin height. A key
+    /// read from the chain joins the read set, so the commit fails if someone else writes it first.
     ///
     /// # Errors
-    /// No node answered in time; a value in hexadecimal that is none.
+    /// No node responds before the deadline, or a value is not valid hexadecimal.
     pub async fn get(&mut self, key: &str) -> Result<Option<Vec<u8>>, ClientError> {
         if let Some(operation) = self.ops.iter().rev().find(|operation| operation.key() == key) {
             return Ok(written(operation)?);
@@ -62,32 +61,32 @@ impl Workspace {
         self.add(Operation::Put { key: key.into(), value: Data::of(value.as_ref()) });
     }
 
-    /// Adds a removal.
+    /// Adds a deletion.
     pub fn delete(&mut self, key: impl Into<String>) {
         self.add(Operation::Delete { key: key.into() });
     }
 
-    /// Adds an operation of any kind, to be applied in order with the others.
+    /// Adds any operation. Operations are applied in the order they were added.
     pub fn add(&mut self, operation: Operation) {
         self.ops.push(operation);
     }
 
-    /// Says what the change is as a vector, as many components as the chain's deltas have.
+    /// Sets the transaction's delta vector, which must have the chain's dimension.
     pub fn set_embedding(&mut self, embedding: Vec<f32>) {
         self.embedding = Some(embedding);
     }
 
-    /// Commits it.
+    /// Commits the transaction.
     ///
     /// # Errors
-    /// [`Problem::KeyConflict`](crate::wire::Problem::KeyConflict) and its neighbours where another commit came first:
-    /// begin again. [`ClientError::Unknown`] where it may have been committed.
+    /// [`Problem::KeyConflict`](crate::wire::Problem::KeyConflict) or another conflict if a concurrent commit
+    /// won: retry the transaction. [`ClientError::Unknown`] if it may have been committed.
     pub async fn commit(self) -> Result<Receipt, ClientError> {
         let (client, batch) = self.into_batch();
         client.commit(&batch).await
     }
 
-    /// Commits it exactly once, in a session.
+    /// Commits the transaction in a session, so that it is applied exactly once.
     ///
     /// # Errors
     /// As [`commit`](Self::commit).

@@ -1,5 +1,5 @@
-//! What a replica is asked and what it answers: plain data, so that whoever serves clients or moves bytes between
-//! nodes needs to know nothing of the consensus library behind it.
+//! Request, response and error types of a replica. They are plain data, so the HTTP API and the transport do
+//! not depend on openraft.
 
 use std::fmt;
 use std::io::Read;
@@ -12,24 +12,24 @@ use tensor_chain::{BlockHash, Height, NodeId, Rejection, StateRoot};
 
 use crate::histogram::Distribution;
 
-/// A node of the cluster and where it listens. The node's id is the hash of its public key, so whoever knows the id
-/// can tell the node from an impostor at any address.
+/// A cluster node and its addresses. The node id is the hash of its public key, so the id alone authenticates
+/// the node at any address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Peer {
-    /// The hash of its public key.
+    /// Node id: the hash of its public key.
     pub node: NodeId,
-    /// Where it listens for other nodes, as `host:port`.
+    /// Address for connections from other nodes, as `host:port`.
     pub peer_address: String,
-    /// Where it listens for clients, as `host:port`.
+    /// Address for client connections, as `host:port`.
     pub http_address: String,
 }
 
-/// The longest `host:port` in bytes: a domain name has at most 253 characters.
+/// Maximum length of a `host:port` address in bytes. A domain name has at most 253 characters.
 pub const MAX_ADDRESS_BYTES: usize = 260;
 
 impl Peer {
-    /// Whether both addresses are such as a member may have: `host:port`, at most [`MAX_ADDRESS_BYTES`] long, and of one
-    /// host, not of any.
+    /// Returns whether both addresses are valid for a member: `host:port`, at most [`MAX_ADDRESS_BYTES`]
+    /// long, and not a wildcard such as `0.0.0.0`.
     #[must_use]
     pub fn has_sound_addresses(&self) -> bool {
         [&self.peer_address, &self.http_address].into_iter().all(|address| is_address(address))
@@ -48,62 +48,64 @@ fn is_address(text: &str) -> bool {
         })
 }
 
-/// A node of the cluster and what it counts for.
+/// A cluster member: a voter or a learner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The node.
+    /// Its id and addresses.
     pub peer: Peer,
-    /// Whether it votes; a learner only receives the log.
+    /// True for a voter. A learner receives the log but does not vote.
     pub voter: bool,
 }
 
-/// Where a write went. It is on the disks of a majority.
+/// Location of a committed write. It is durable on a majority of the voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Committed {
-    /// Height of the block that holds it.
+    /// Height of the block that contains the write.
     pub height: Height,
     /// That block's hash.
     pub block_hash: BlockHash,
-    /// Index of the log entry that held it. A read at an applied index that is not below sees the write.
+    /// Index of the log entry that contains the write. Any read at this applied index or later sees it.
     pub log_index: u64,
 }
 
-/// Why a write has no block. What is known about it, and so what the client may do, differs with each.
+/// Why a write did not commit. Each variant says whether the write may have been applied and whether to
+/// retry.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SubmitError {
-    /// Nothing was appended; ask the leader.
-    #[error("this node does not lead the cluster")]
+    /// Nothing was appended. Retry on the leader.
+    #[error("this node is not the leader")]
     NotLeader {
-        /// Who does, where that is known.
+        /// The current leader, if known.
         leader: Option<Peer>,
     },
-    /// Nothing was appended; ask here again: this node leads or will soon know who does.
+    /// Nothing was appended. Retry on this node: it is the leader or will soon learn who is.
     #[error("the leader is not ready yet")]
     Retry,
-    /// It may have been applied, or be applied later.
+    /// The write may have been applied, or may still be applied later.
     #[error("the outcome is unknown")]
     Unknown,
-    /// Nothing was appended: too many writes wait already.
-    #[error("too many writes wait")]
+    /// Nothing was appended: the write queue is full (backpressure).
+    #[error("the write queue is full")]
     Busy,
-    /// Nothing was appended: the disk is so full that the log might not fit. Writes are taken again when there is room.
-    #[error("the disk is {used_percent} % full: at {limit_percent} % no writes are taken")]
+    /// Nothing was appended: disk usage has reached the limit, so the log might not fit. Writes resume when
+    /// space is freed.
+    #[error("the disk is {used_percent} % full: writes are refused at {limit_percent} %")]
     DiskFull {
-        /// How much of it is in use.
+        /// Disk usage in percent.
         used_percent: u8,
-        /// From how much on writes are refused.
+        /// Disk usage, in percent, at which writes are refused.
         limit_percent: u8,
     },
-    /// It was judged and turned down. Sending it again changes nothing.
+    /// The write was validated and rejected. A retry does not change the result.
     #[error(transparent)]
     Rejected(Rejection),
-    /// The cluster does not know the client id: never issued, or forgotten because so many others came after it.
+    /// Unknown client id: it was never issued, or was evicted by newer sessions.
     #[error("the session has expired")]
     SessionExpired,
-    /// The sequence number is so far below the client's highest that its outcome is no longer remembered.
-    #[error("the request is no longer remembered, the oldest that is has number {oldest}")]
+    /// The sequence number is so far below the client's highest that its result is no longer cached.
+    #[error("the sequence number is too old: results are kept only from number {oldest} on")]
     SequenceTooOld {
-        /// The lowest number that is still accepted.
+        /// The lowest sequence number that is still accepted.
         oldest: u64,
     },
     /// The node has stopped.
@@ -111,16 +113,16 @@ pub enum SubmitError {
     Stopped,
 }
 
-/// Why a read was not answered with the newest state.
+/// Why a linearizable read failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// Ask the leader.
-    #[error("this node does not lead the cluster and cannot reach who does")]
+    /// Retry on the leader.
+    #[error("this node is not the leader and cannot reach the leader")]
     NotLeader {
-        /// Who does, where that is known.
+        /// The current leader, if known.
         leader: Option<Peer>,
     },
-    /// The leader could not learn from a majority in time that it still leads, or this node lags behind it.
+    /// A quorum did not confirm the leader before the timeout, or this node lags behind the leader.
     #[error("no quorum confirmed the leader in time, or this node lags behind")]
     NoQuorum,
     /// The node has stopped.
@@ -128,112 +130,112 @@ pub enum ReadError {
     Stopped,
 }
 
-/// Why the cluster was not changed.
+/// Why an admin operation failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AdminError {
-    /// Ask the leader.
-    #[error("this node does not lead the cluster")]
+    /// Retry on the leader.
+    #[error("this node is not the leader")]
     NotLeader {
-        /// Who does, where that is known.
+        /// The current leader, if known.
         leader: Option<Peer>,
     },
-    /// Members are changed one at a time, and an earlier change is still going on.
+    /// Only one membership change can run at a time, and an earlier one has not finished.
     #[error("another membership change is in progress, at log index {log_index:?}")]
     MembershipChangeInProgress {
-        /// Index of the log entry that began it, where that is known.
+        /// Log index of that change, if known.
         log_index: Option<u64>,
     },
-    /// The cluster has no such member, or not one that this can be asked of.
-    #[error("node {node} is no such member")]
+    /// The node is not a member, or its role does not allow this operation.
+    #[error("node {node} is not a member, or not in the required role")]
     NodeNotFound {
         /// The node.
         node: NodeId,
     },
-    /// It is a member already, with other addresses. Only an operator changes those.
-    #[error("node {node} is a member already, with other addresses")]
+    /// The node is already a member with different addresses. Only an operator can change them.
+    #[error("node {node} is already a member with different addresses")]
     AlreadyAMember {
         /// The node.
         node: NodeId,
     },
-    /// An address that no member can have.
-    #[error("node {node}: an address is HOST:PORT, and of one host")]
+    /// An address is not a valid `host:port`, or is a wildcard.
+    #[error("node {node}: addresses must be HOST:PORT, and not a wildcard such as 0.0.0.0")]
     Address {
         /// The node.
         node: NodeId,
     },
-    /// A cluster has no more members.
-    #[error("a cluster has at most {limit} members, voters and learners")]
+    /// The cluster has reached its member limit.
+    #[error("a cluster can have at most {limit} members, counting voters and learners")]
     TooManyMembers {
         /// The limit.
         limit: usize,
     },
-    /// It votes already.
-    #[error("node {node} is no learner")]
+    /// The node is already a voter.
+    #[error("node {node} is not a learner")]
     NotALearner {
         /// The node.
         node: NodeId,
     },
-    /// As a voter it would hold up every write until it has caught up.
-    #[error("node {node} lacks {lag} log entries, a voter may lack fewer than {limit}")]
+    /// The learner is too far behind. As a voter it would delay every write until it caught up.
+    #[error("node {node} is {lag} log entries behind; promotion needs a lag below {limit}")]
     LearnerLagging {
         /// The node.
         node: NodeId,
-        /// Entries that it lacks.
+        /// Number of log entries it is behind.
         lag: u64,
-        /// As many are too many.
+        /// The lag must be below this.
         limit: u64,
     },
-    /// The leader has not heard of it lately.
-    #[error("node {node} does not answer the leader")]
+    /// The node has not responded to the leader recently.
+    #[error("node {node} is not responding to the leader")]
     MemberUnhealthy {
         /// The node.
         node: NodeId,
     },
-    /// Those that answer would not be a majority of the voters any more.
-    #[error("of {voters} voters {answering} would answer, which is no quorum")]
+    /// After the change, the reachable voters would not form a quorum.
+    #[error("only {answering} of {voters} voters would be reachable, which is not a quorum")]
     QuorumAtRisk {
-        /// Voters after the change.
+        /// Number of voters after the change.
         voters: usize,
-        /// Those of them that answer.
+        /// How many of them are reachable.
         answering: usize,
     },
-    /// The voters were changed a short time ago.
-    #[error("the voters were changed lately, the next change may come in {} s", wait.as_secs())]
+    /// The cooldown after the last change of voters has not expired.
+    #[error("the voters were changed recently; retry in {} s", wait.as_secs())]
     MembershipChangeTooRecent {
-        /// How long it must wait.
+        /// Time until the next change is allowed.
         wait: Duration,
     },
-    /// A cluster has no more voters.
-    #[error("a cluster has at most {limit} voters")]
+    /// The cluster has reached its voter limit.
+    #[error("a cluster can have at most {limit} voters")]
     TooManyVoters {
         /// The limit.
         limit: usize,
     },
-    /// The log is not empty.
-    #[error("the cluster has been initialized already")]
+    /// The Raft log is not empty.
+    #[error("the cluster is already initialized")]
     AlreadyInitialized,
-    /// A cluster needs a voter.
+    /// A cluster needs at least one voter.
     #[error("this would leave the cluster without voters")]
     NoVoters,
-    /// The initial members must include the node that is asked.
+    /// The initial members must include this node.
     #[error("the initial members do not include this node")]
     NotAMember,
-    /// There is no snapshot to be had.
-    #[error("no snapshot: {reason}")]
+    /// A snapshot could not be created or read.
+    #[error("cannot create a snapshot: {reason}")]
     SnapshotFailed {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// A ticket could not be made.
-    #[error("no ticket: {reason}")]
+    /// A join ticket could not be issued.
+    #[error("cannot issue a ticket: {reason}")]
     TicketFailed {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The ticket admits nobody.
-    #[error("the ticket was not issued by this node, or another node has shown it first, or it has expired")]
+    /// The join ticket is unknown, already used or expired.
+    #[error("the ticket has expired, was already used, or was not issued by this node")]
     TicketRefused,
-    /// It was not finished in time and may be later.
+    /// The operation timed out and may still complete.
     #[error("the outcome is unknown")]
     Unknown,
     /// The node has stopped.
@@ -241,67 +243,67 @@ pub enum AdminError {
     Stopped,
 }
 
-/// What a node is to the cluster at the moment.
+/// A node's current Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Takes writes.
+    /// Accepts writes and replicates the log.
     Leader,
     /// Receives the log and votes.
     Follower,
-    /// Asks for votes.
+    /// Is requesting votes in an election.
     Candidate,
-    /// Receives the log.
+    /// Receives the log but does not vote.
     Learner,
-    /// Takes part no more.
+    /// Has stopped.
     Stopped,
 }
 
-/// How a node sees itself and the cluster. Indices are of log entries; `None` where there is none.
+/// A node's view of itself and the cluster. A log index is `None` if there is no such entry yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// What it is.
+    /// Its Raft role.
     pub role: Role,
-    /// Its term.
+    /// Its current Raft term.
     pub term: u64,
-    /// Who leads, where that is known.
+    /// The current leader, if known.
     pub leader: Option<Peer>,
-    /// The last entry of its log.
+    /// Index of its last log entry.
     pub last_log: Option<u64>,
-    /// The last entry that it knows to be committed.
+    /// Its commit index.
     pub committed: Option<u64>,
-    /// The last entry that it has applied.
+    /// Index of the last entry it has applied.
     pub applied: Option<u64>,
-    /// Height of its tip.
+    /// Height of its latest block (the tip).
     pub height: Height,
-    /// Hash of its tip; all zeros before the chain begins.
+    /// Hash of the tip; all zeros before the genesis block.
     pub tip_hash: BlockHash,
-    /// Root of its state at the tip; all zeros before the chain begins.
+    /// State root at the tip; all zeros before the genesis block.
     pub state_hash: StateRoot,
-    /// The highest block that a quorum of the voters has signed.
+    /// The latest finalized checkpoint: the highest block signed by a quorum of voters.
     pub finalized: Option<Checkpoint>,
-    /// Every member, by node id.
+    /// All members, sorted by node id.
     pub members: Vec<Member>,
 }
 
 impl ReplicaStatus {
-    /// Whether this node leads, as far as it knows.
+    /// Returns whether this node believes it is the leader.
     #[must_use]
     pub fn leads(&self) -> bool {
         self.leader.as_ref().is_some_and(|leader| leader.node == self.node)
     }
 }
 
-/// A snapshot and the blocks it stands on, in one: what a new cluster can be begun with.
+/// A snapshot and its blocks as one byte stream, from which a new cluster can be restored.
 pub struct Export {
-    /// Index of the last log entry that it reflects.
+    /// Index of the last log entry included.
     pub log_index: u64,
     /// Height of its tip.
     pub height: Height,
-    /// Number of its bytes.
+    /// Length in bytes.
     pub len: u64,
-    /// Its bytes. Reading them takes nothing from the cluster.
+    /// The content. Reading it does not block the cluster.
     pub bytes: Box<dyn Read + Send>,
 }
 
@@ -311,66 +313,67 @@ impl fmt::Debug for Export {
     }
 }
 
-/// What a replica has counted since it started, and how its parts do at the moment.
+/// A replica's counters since it started, and its current gauges.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ReplicaStatistics {
-    /// How often it saw another leader than the one before.
+    /// Number of leader changes it has seen.
     pub leader_changes: u64,
-    /// How often it, leading and not well, asked a voter to lead that was.
+    /// Number of leadership transfers it started because its disk was slow or full.
     pub handovers: u64,
-    /// Writes that wait to be proposed.
+    /// Number of writes queued and not yet proposed.
     pub writes_waiting: u64,
-    /// Share of the room for such writes that is taken.
+    /// Fraction of the write queue's byte capacity in use.
     pub write_room_used: f64,
-    /// Writes that were proposed together, each batch.
+    /// Number of writes per batch.
     pub batch_writes: Distribution,
-    /// Seconds from a change of the log until it was on disk, the wait for others' included.
+    /// Seconds from a log write until it was durable, including time in the queue.
     pub log_sync: Distribution,
-    /// Syncs of the log.
+    /// Number of log fsyncs.
     pub log_syncs: u64,
-    /// Bytes of the log's files.
+    /// Total size of the log files in bytes.
     pub log_bytes: u64,
-    /// Seconds that it took to apply an entry.
+    /// Seconds to apply one entry.
     pub apply: Distribution,
-    /// How full the disk is, as a share of how full it may be until writes are refused.
+    /// Disk usage as a fraction of the limit at which writes are refused.
     pub disk_used: f64,
-    /// The log entry that the newest snapshot reaches to.
+    /// Index of the last log entry in the latest snapshot.
     pub snapshot: Option<u64>,
-    /// How long ago that snapshot was made, as far as its file says.
+    /// Age of that snapshot, from its file's modification time.
     pub snapshot_age: Option<Duration>,
-    /// The last entry that the log has forgotten.
+    /// Index of the last purged log entry.
     pub purged: Option<u64>,
-    /// How long ago a quorum confirmed that this node leads; only while it does.
+    /// Time since a quorum last acknowledged this node as leader. `None` on other nodes.
     pub quorum_acked: Option<Duration>,
-    /// For how long this node has led; only while it does.
+    /// Time since this node became leader. `None` on other nodes.
     pub leads_for: Option<Duration>,
-    /// How long ago this node heard a leader that was not itself.
+    /// Time since this node last heard from another node as leader.
     pub leader_heard: Option<Duration>,
-    /// The other members as the leader sees them; empty on any other node.
+    /// Replication state of the other members. Empty unless this node is the leader.
     pub followers: Vec<Follower>,
 }
 
 impl ReplicaStatistics {
-    /// Whether this node leads and no quorum has confirmed that for so long: nothing can be written then.
+    /// Returns whether this node is a leader that no quorum has acknowledged within the given timeout. Such a
+    /// leader cannot commit writes.
     #[must_use]
     pub fn leads_alone(&self, timeout: Duration) -> bool {
         !self.followers.is_empty() && self.quorum_acked.is_none_or(|acked| acked > timeout)
     }
 }
 
-/// A member as the leader sees it.
+/// Replication state of one member, as seen by the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Follower {
     /// The member.
     pub node: NodeId,
-    /// Log entries that it is not known to have.
+    /// Number of log entries it has not acknowledged.
     pub lag: u64,
-    /// How long ago it answered; `None` where it has not yet.
+    /// Time since its last response; `None` if it has not responded yet.
     pub last_contact: Option<Duration>,
 }
 
 impl Follower {
-    /// For how long the leader has been waiting to hear of it.
+    /// Time since its last response or, if there was none, since the leader was elected.
     #[must_use]
     pub fn silent_for(&self, statistics: &ReplicaStatistics) -> Duration {
         self.last_contact.or(statistics.leads_for).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! How values are distributed, counted without a lock: buckets whose bounds double.
+//! Lock-free histograms with exponential buckets.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Number of bounds. What lies above the last is counted without one.
 const BOUNDS: usize = 18;
 
-/// Counts values of one kind as they come.
+/// A histogram that threads update concurrently.
 #[derive(Debug)]
 pub struct Histogram {
     /// How many make one of what is shown.
@@ -18,13 +18,13 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Of durations, shown in seconds: bounds from 100 µs to 13 s.
+    /// Creates a histogram of durations, reported in seconds, with bucket bounds from 100 µs to 13 s.
     #[must_use]
     pub fn of_durations() -> Self {
         Self::new(1e6, 100)
     }
 
-    /// Of numbers: bounds from 1 to 131,072.
+    /// Creates a histogram of counts, with bucket bounds from 1 to 131,072.
     #[must_use]
     pub fn of_numbers() -> Self {
         Self::new(1.0, 1)
@@ -34,12 +34,12 @@ impl Histogram {
         Self { scale, first, counts: Default::default(), sum: AtomicU64::new(0) }
     }
 
-    /// Counts a duration.
+    /// Records a duration.
     pub fn took(&self, duration: Duration) {
         self.count(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX));
     }
 
-    /// Counts a number.
+    /// Records a value.
     pub fn count(&self, value: u64) {
         let bucket = (0..BOUNDS).find(|&bucket| value <= self.bound(bucket)).unwrap_or(BOUNDS);
         self.counts[bucket].fetch_add(1, Ordering::Relaxed);
@@ -50,7 +50,7 @@ impl Histogram {
         self.first << bucket
     }
 
-    /// What has been counted so far.
+    /// Returns a copy of the current counts.
     #[must_use]
     pub fn distribution(&self) -> Distribution {
         let bounds = (0..BOUNDS).map(|bucket| self.bound(bucket) as f64 / self.scale).chain([f64::INFINITY]);
@@ -62,25 +62,25 @@ impl Histogram {
     }
 }
 
-/// How values were distributed at some moment.
+/// The counts of a [`Histogram`] at one point in time.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Distribution {
-    /// Upper bounds, ascending, the last infinite, each with the number of values that are not above it but above the
-    /// bound before.
+    /// Pairs of inclusive upper bound and count, ascending. The last bound is infinite. Counts are not
+    /// cumulative.
     pub buckets: Vec<(f64, u64)>,
     /// Sum of the values.
     pub sum: f64,
 }
 
 impl Distribution {
-    /// How many values there were.
+    /// Returns the number of recorded values.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|(_, count)| count).sum()
     }
 
-    /// A bound that this share of the values does not exceed: that of the bucket in which the share is reached, and
-    /// for what lies above every bound the last of them. `None` where there were no values.
+    /// Returns the upper bound of the bucket that contains the quantile `share`, or the last finite bound if
+    /// that is the overflow bucket. `None` if there are no values.
     #[must_use]
     pub fn quantile(&self, share: f64) -> Option<f64> {
         let wanted = (self.count() as f64 * share).ceil().max(1.0);
@@ -95,7 +95,7 @@ impl Distribution {
         None
     }
 
-    /// What was counted after an earlier moment.
+    /// Returns the values recorded since `earlier` was taken.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         let before = |bucket: usize| earlier.buckets.get(bucket).map_or(0, |(_, count)| *count);

@@ -1,7 +1,7 @@
-//! A replicated chain: Raft under the ledger, and how nodes reach each other.
+//! A chain replicated with Raft, and the transport between its nodes.
 //!
-//! A [`Replica`] is one node. It asks others through a [`PeerLink`](link::PeerLink) and answers them through the
-//! [`PeerService`](link::PeerService) that it hands out; what carries the bytes is chosen outside.
+//! A [`Replica`] is one node. It sends requests through a [`PeerLink`](link::PeerLink) and serves them
+//! through its [`PeerService`](link::PeerService). The caller chooses the transport.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -11,7 +11,7 @@
 //! use tensor_cluster::{Replica, ReplicaConfig};
 //!
 //! # tokio::runtime::Runtime::new()?.block_on(async {
-//! // A cluster of one: there is nobody to reach.
+//! // A single-node cluster, so the link is never used.
 //! let dir = tempfile::tempdir()?;
 //! let link = Arc::new(MemoryNetwork::default().link(NodeId::default()));
 //! let replica = Replica::start(ReplicaConfig::new(dir.path(), ChainConfig::default()), link).await?;

@@ -1,7 +1,7 @@
-//! How replicas reach each other: opaque frames, one at a time or in ordered streams.
+//! The interface between replicas and a transport: opaque frames, as single calls or ordered streams.
 //!
-//! A replica asks through a [`PeerLink`] and answers through a [`PeerService`]. What the frames say is the business
-//! of the replicas alone; that a frame comes from the node that it is said to come from is the business of the link.
+//! A replica sends requests through a [`PeerLink`] and serves them through a [`PeerService`]. Only replicas
+//! interpret the frames. The link authenticates the sender.
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -10,19 +10,19 @@ use tensor_chain::NodeId;
 
 use crate::api::Peer;
 
-/// Most bytes of a frame that a replica sends.
+/// Maximum size in bytes of a frame that a replica sends.
 pub const MAX_FRAME_BYTES: usize = 4 << 20;
 
-/// Which way a frame goes, so that a large transfer never delays a heartbeat.
+/// Traffic class of a frame. The classes are kept apart so that a large transfer never delays a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Channel {
-    /// The log, votes, heartbeats, questions.
+    /// Log entries, votes, heartbeats and other small requests.
     Urgent,
     /// Snapshots.
     Bulk,
 }
 
-/// Why frames did not arrive, or their answers did not.
+/// Why a request or its response was not delivered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
     /// No connection: the request was not sent.
@@ -30,18 +30,18 @@ pub enum LinkError {
     Unreachable {
         /// The node.
         node: NodeId,
-        /// What the transport says.
+        /// The cause.
         reason: String,
     },
-    /// The connection ended before the answer: the request may have arrived.
+    /// The connection closed before the response. The peer may have received the request.
     #[error("the connection to node {node} was lost: {reason}")]
     Lost {
         /// The node.
         node: NodeId,
-        /// What the transport says.
+        /// The cause.
         reason: String,
     },
-    /// The other side could not make sense of the request, or had no answer to it.
+    /// The peer could not decode the request, or did not respond to it.
     #[error("node {node} refused the request")]
     Refused {
         /// The node.
@@ -49,16 +49,14 @@ pub enum LinkError {
     },
 }
 
-/// Answers to the frames of a stream, in their order. Ends when the requests have ended and all are answered, or
-/// after an error.
+/// Responses of a stream, in request order. Ends after the response to the last request, or after an error.
 pub type Answers = BoxStream<'static, Result<Bytes, LinkError>>;
 
-/// Asks other nodes. Frames of one stream arrive in order; nothing else is promised about order.
+/// Sends requests to other nodes. Order is guaranteed only within one stream.
 ///
-/// Deadlines are the replica's: it drops a future or a stream that has taken too long, and the link gives up the
-/// request then.
+/// The replica enforces timeouts by dropping the future or stream. The link then cancels the request.
 pub trait PeerLink: Send + Sync + 'static {
-    /// Sends one frame and waits for the answer.
+    /// Sends one frame and waits for the response.
     fn call(
         &self,
         to: &Peer,
@@ -66,7 +64,7 @@ pub trait PeerLink: Send + Sync + 'static {
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, LinkError>>;
 
-    /// Sends frames as they come, without waiting for the answers to those before.
+    /// Sends frames pipelined, without waiting for earlier responses.
     fn stream(
         &self,
         to: &Peer,
@@ -75,12 +73,12 @@ pub trait PeerLink: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Answers, LinkError>>;
 }
 
-/// Answers other nodes. The link calls it with what has arrived and the node that it has arrived from.
+/// Serves requests from other nodes. The link passes each request with its authenticated sender.
 pub trait PeerService: Send + Sync + 'static {
-    /// The answer to one frame; `None` where it makes no sense.
+    /// Returns the response to one frame, or `None` if the request is invalid.
     fn call(&self, from: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>>;
 
-    /// The answers to a stream of frames, in their order. It ends early after a frame that makes no sense and when
-    /// no further answer can follow; the link then ends the stream for the other side.
+    /// Returns the responses to a stream of frames, in order. The stream ends early after an invalid frame,
+    /// or when no more responses can follow; the link then closes it for the sender.
     fn stream(&self, from: NodeId, requests: BoxStream<'static, Bytes>) -> BoxStream<'static, Bytes>;
 }

@@ -1,4 +1,4 @@
-//! Links inside one process, which can be cut or held up: for tests and simulations.
+//! An in-process network with partitions and delays, for tests and simulations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink, PeerService};
 
-/// Nodes of one process and the ways between them.
+/// The nodes of one process and the links between them.
 #[derive(Clone, Default)]
 pub struct MemoryNetwork(Arc<Mutex<Links>>);
 
@@ -34,27 +34,27 @@ impl fmt::Debug for MemoryNetwork {
 }
 
 impl MemoryNetwork {
-    /// Puts a node where others reach it, or replaces it.
+    /// Registers a node's service, replacing any earlier one.
     pub fn attach(&self, node: NodeId, service: Arc<dyn PeerService>) {
         self.lock().nodes.insert(node, service);
     }
 
-    /// Takes a node away.
+    /// Removes a node from the network.
     pub fn detach(&self, node: NodeId) {
         self.lock().nodes.remove(&node);
     }
 
-    /// Lets nothing through between two nodes.
+    /// Partitions two nodes from each other, in both directions.
     pub fn cut(&self, a: NodeId, b: NodeId) {
         self.lock().cut.extend([(a, b), (b, a)]);
     }
 
-    /// Lets everything through again.
+    /// Removes all partitions.
     pub fn heal(&self) {
         self.lock().cut.clear();
     }
 
-    /// Holds up what one node sends to another, questions and answers, until the result is dropped.
+    /// Delays all requests and responses from one node to another until the returned guard is dropped.
     #[must_use]
     pub fn hold(&self, from: NodeId, to: NodeId) -> impl Drop + use<> {
         let end = CancellationToken::new();
@@ -71,7 +71,7 @@ impl MemoryNetwork {
         message
     }
 
-    /// The link by which a node reaches the others.
+    /// Returns the link through which `node` reaches the others.
     #[must_use]
     pub fn link(&self, node: NodeId) -> MemoryLink {
         MemoryLink { network: self.clone(), node }
@@ -88,7 +88,7 @@ impl MemoryNetwork {
     }
 }
 
-/// How one node of a [`MemoryNetwork`] reaches the others.
+/// One node's [`PeerLink`] in a [`MemoryNetwork`].
 #[derive(Debug, Clone)]
 pub struct MemoryLink {
     network: MemoryNetwork,
@@ -131,7 +131,7 @@ impl PeerLink for MemoryLink {
 }
 
 fn unreachable(node: NodeId) -> LinkError {
-    LinkError::Unreachable { node, reason: "not there".to_owned() }
+    LinkError::Unreachable { node, reason: "not attached, or partitioned".to_owned() }
 }
 
 fn lost(node: NodeId) -> LinkError {

@@ -1,7 +1,8 @@
-//! What an operator hands to a new node so that it can join: one line of text.
+//! Join tickets: one line of text that lets a new node join a cluster.
 //!
-//! It names the cluster and its nodes, whose ids pin their keys, and holds a secret that whoever issued it accepts
-//! once and for a time. Letters and digits only, so that it survives being copied; a checksum finds what did not.
+//! A ticket names the cluster and its nodes, whose ids pin their keys. It also holds a secret that the issuer
+//! accepts once, until it expires. It uses only letters and digits so that it survives copy and paste, and a
+//! checksum detects damage.
 
 use std::fmt;
 
@@ -17,62 +18,62 @@ const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 const CHECKSUM: Domain = Domain::new("join-ticket");
 const CHECKSUM_BYTES: usize = 8;
 
-/// Nodes that a ticket may name: any one of them is enough to join.
+/// Maximum number of nodes named in a ticket. Any one of them is enough to join.
 pub const MAX_TICKET_PEERS: usize = 16;
 /// The longest ticket in bytes: peers, and less than 100 for all else.
 const MAX_BODY_BYTES: usize = MAX_TICKET_PEERS * (32 + 2 * (2 + MAX_ADDRESS_BYTES)) + 100;
 const MAX_TEXT_BYTES: usize = PREFIX.len() + MAX_BODY_BYTES * 8 / 5 + 1;
 
-/// Admits one node to a cluster.
+/// Permission for one node to join a cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Ticket {
-    /// The cluster.
+    /// The cluster id.
     pub cluster: ChainId,
-    /// Nodes to ask, at most [`MAX_TICKET_PEERS`].
+    /// Nodes to contact, at most [`MAX_TICKET_PEERS`].
     pub peers: Vec<Peer>,
-    /// Known to those who issued the ticket, who accept it from the first node that shows it.
+    /// A single-use secret. The issuer accepts it from the first node that presents it.
     pub secret: [u8; 16],
-    /// When they cease to accept it, in seconds since 1970.
+    /// Expiry time in seconds since the Unix epoch.
     pub expires_unix_s: u64,
 }
 
-/// Text that is no ticket, or a ticket that has no text.
+/// Why a ticket could not be encoded or decoded.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum TicketError {
-    /// The text does not begin as tickets do.
-    #[error("a ticket begins with {PREFIX}")]
+    /// The text does not start with the ticket prefix.
+    #[error("not a ticket: it must start with {PREFIX}")]
     Prefix,
-    /// No ticket is so long.
-    #[error("a text of {got} bytes: a ticket has at most {MAX_TEXT_BYTES}")]
+    /// The text is longer than any ticket.
+    #[error("the ticket is too long: {got} bytes, at most {MAX_TEXT_BYTES} allowed")]
     TooLong {
         /// Length of the text in bytes.
         got: usize,
     },
-    /// A character that tickets do not use.
-    #[error("a character that tickets do not have, at position {position}")]
+    /// The text contains an invalid character.
+    #[error("the ticket has an invalid character at position {position}")]
     Character {
-        /// Where, in bytes.
+        /// Its byte offset.
         position: usize,
     },
-    /// Something was lost or altered on the way.
+    /// The checksum does not match: the text is truncated or altered.
     #[error("the ticket is incomplete or altered")]
     Checksum,
-    /// What it says makes no sense.
+    /// The content cannot be decoded.
     #[error("ticket: {0}")]
     Malformed(#[from] DecodeError),
-    /// Too many peers, none, or an address that no member can have.
-    #[error("a ticket names 1 to {MAX_TICKET_PEERS} nodes, with an address of each, as HOST:PORT")]
+    /// There are no peers, too many, or one has an invalid address.
+    #[error("a ticket must name 1 to {MAX_TICKET_PEERS} nodes, each with HOST:PORT addresses")]
     Peers,
-    /// The system gave no random bytes.
-    #[error("no random bytes for a secret: {0}")]
+    /// The system's random number generator failed.
+    #[error("cannot generate a random secret: {0}")]
     Random(getrandom::Error),
 }
 
 impl Ticket {
-    /// A ticket with a new secret.
+    /// Creates a ticket with a new random secret.
     ///
     /// # Errors
-    /// Peers that no ticket can name; no random bytes.
+    /// The peer list is invalid, or the random number generator fails.
     pub fn issue(cluster: ChainId, peers: Vec<Peer>, expires_unix_s: u64) -> Result<Self, TicketError> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(TicketError::Random)?;
@@ -80,10 +81,10 @@ impl Ticket {
         ticket.check().map(|()| ticket)
     }
 
-    /// The ticket as text. Whoever reads it can join: it is a secret.
+    /// Encodes the ticket as text. Keep it secret: anyone who has it can join.
     ///
     /// # Errors
-    /// Peers that no ticket can name.
+    /// The peer list is invalid.
     pub fn encode(&self) -> Result<String, TicketError> {
         self.check()?;
         let mut bytes = self.to_bytes();
@@ -92,10 +93,10 @@ impl Ticket {
         Ok(PREFIX.chars().chain(to_base32(&bytes)).collect())
     }
 
-    /// Reads a ticket; spaces around it do not matter.
+    /// Parses a ticket, ignoring surrounding whitespace.
     ///
     /// # Errors
-    /// Anything that [`encode`](Self::encode) would not have written.
+    /// The text is not something that [`encode`](Self::encode) produces.
     pub fn decode(text: &str) -> Result<Self, TicketError> {
         let text = text.trim();
         if text.len() > MAX_TEXT_BYTES {

@@ -1,4 +1,5 @@
-//! What the HTTP API needs of the node behind it. A replica of a cluster is one; tests bring a chain in memory.
+//! The interface between a client protocol, such as the HTTP API, and the node behind it. A cluster replica
+//! implements it; tests use an in-memory chain.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,71 +12,73 @@ use tensor_cluster::api::{
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
 
-/// The ledger that writes go to and that reads come from.
+/// The ledger that serves reads and writes.
 pub trait Upstream: Send + Sync + 'static {
     /// Commits a write. `Ok` means that it is durable.
     fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>>;
 
-    /// Commits writes, each with its own outcome, in their order. Those on the same keys are applied in that order.
+    /// Commits several writes and returns one result for each, in order. Writes to the same keys are applied
+    /// in that order.
     fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>>;
 
-    /// Issues a client id.
+    /// Opens a session and returns its client id.
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>>;
 
     /// Waits until reads of [`chain`](Self::chain) see everything that was committed before this call, and
     /// returns the index of the last log entry applied.
     fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
 
-    /// The chain as far as this node has applied it.
+    /// Returns the chain, as far as this node has applied it.
     fn chain(&self) -> Arc<TensorChain>;
 
-    /// How the node sees itself and the cluster.
+    /// Returns the node's view of itself and the cluster.
     fn status(&self) -> ReplicaStatus;
 
-    /// What the node has counted, and how its parts do.
+    /// Returns the node's counters and gauges.
     fn statistics(&self) -> ReplicaStatistics;
 
-    /// The height of the tip, whenever it moves.
+    /// Subscribes to the height of the tip.
     fn heights(&self) -> watch::Receiver<Height>;
 
-    /// A ticket with which one node may join within the time, as text. Only the leader issues any.
+    /// Issues an encoded ticket that lets one node join within `valid_for`. Only the leader can do this.
     ///
     /// # Errors
     /// As [`administer`](Self::administer).
     fn issue_ticket(&self, valid_for: Duration) -> Result<String, AdminError>;
 
-    /// A snapshot of everything that is applied here, and the blocks that it stands on.
+    /// Exports a snapshot of everything applied on this node, with its blocks.
     fn export(&self) -> BoxFuture<'_, Result<Export, AdminError>>;
 
-    /// Changes the cluster.
+    /// Carries out an admin request.
     fn administer(&self, change: AdminRequest) -> BoxFuture<'_, Result<(), AdminError>>;
 }
 
-/// What an operator may ask of the cluster.
+/// An admin operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AdminRequest {
-    /// Makes the cluster, of the node that is asked. No other could be reached yet.
+    /// Initializes a cluster with this node as its only member. No other node is reachable yet.
     Initialize,
-    /// Adds a node that shows a ticket.
+    /// Adds a node that presents a join ticket.
     Join {
-        /// The ticket.
+        /// The join ticket.
         ticket: Ticket,
-        /// The node.
+        /// The joining node.
         peer: Peer,
     },
-    /// Adds a node that receives the log and does not vote.
+    /// Adds a learner, which receives the log but does not vote.
     AddLearner(Peer),
-    /// Gives a learner a vote.
+    /// Promotes a learner to voter.
     Promote {
         /// The learner.
         node: NodeId,
-        /// Whether it has caught up or not.
+        /// Skips the checks of lag, health and cooldown. The promotion is still refused if the cluster would
+        /// lose its quorum.
         force: bool,
     },
     /// Removes a member.
     Remove(NodeId),
-    /// Makes another voter lead.
+    /// Transfers leadership to another voter.
     TransferLeader(NodeId),
-    /// Writes a snapshot now.
+    /// Triggers a snapshot on this node.
     Snapshot,
 }

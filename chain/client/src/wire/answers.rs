@@ -1,5 +1,5 @@
-//! What a chain answers: the same for a node's clients and for the command line on a directory.
-//! `Serialize` is for programs, `Display` for people.
+//! Response types, shared by the HTTP API and by commands on a local directory. `Serialize` gives the JSON
+//! output and `Display` the table output.
 
 use std::fmt;
 
@@ -9,11 +9,11 @@ use super::problem::ProblemBody;
 use super::requests::OperationName;
 use crate::text::Data;
 
-/// Where a write went.
+/// The block in which a write was committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Receipt {
-    /// Height of the block that holds it.
+    /// Height of the block that contains the write.
     pub height: u64,
     /// Hash of that block.
     pub hash: String,
@@ -25,22 +25,22 @@ impl fmt::Display for Receipt {
     }
 }
 
-/// What became of each of several batches, in their order.
+/// The results of several batches, in request order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Outcomes {
-    /// The outcomes.
+    /// One result per batch.
     pub outcomes: Vec<Outcome>,
 }
 
-/// What became of one of several batches: as the whole answer says it of a single one.
+/// The result of one batch, in the same form as the response to a single batch.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub enum Outcome {
-    /// It is durable.
+    /// The batch is committed and durable.
     Durable(Receipt),
-    /// It was refused, or its outcome is unknown.
+    /// The batch was refused, or its outcome is unknown.
     Refused(ProblemBody),
 }
 
@@ -48,19 +48,19 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Session {
-    /// Goes into the `x-client-id` header of the session's writes.
+    /// Send this in the `x-client-id` header of the session's writes.
     pub client_id: String,
 }
 
-/// Where a transaction begins.
+/// The response to beginning a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Begun {
-    /// Height whose state its reads see: `?at=` of each, and `begin_height` of its batch.
+    /// The transaction's snapshot height. Pass it as `?at=` in each read and as `begin_height` in the batch.
     pub height: u64,
 }
 
-/// Keys that have a value, ascending.
+/// One page of existing keys, in ascending order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Keys {
@@ -68,7 +68,7 @@ pub struct Keys {
     pub height: u64,
     /// The keys.
     pub keys: Vec<String>,
-    /// Whether there are more: ask again with `after` set to the last of these.
+    /// True if there are more keys. To get them, repeat the request with `after` set to the last key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
 }
@@ -79,7 +79,7 @@ impl fmt::Display for Keys {
     }
 }
 
-/// Operations on a key, in order.
+/// One page of the operations on a key, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct History {
@@ -87,7 +87,7 @@ pub struct History {
     pub key: String,
     /// The operations.
     pub changes: Vec<Change>,
-    /// Height to ask on `from`, where there are more.
+    /// If there are more operations, the `from` value of the next page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
 }
@@ -98,9 +98,9 @@ pub struct History {
 pub struct Change {
     /// Height of its block.
     pub height: u64,
-    /// What it did.
+    /// The kind of operation.
     pub operation: OperationName,
-    /// What it wrote, unless that is a vector.
+    /// The value written. Omitted for deletions and vectors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Data>,
 }
@@ -117,15 +117,15 @@ impl fmt::Display for History {
     }
 }
 
-/// A proof of what the state says of a key, as `tensorchain verify-proof` reads it.
+/// A proof of a key's value or absence, in the format that `tensorchain verify-proof` reads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Proof {
-    /// The key it speaks of.
+    /// The key that the proof is about.
     pub key: String,
-    /// The block whose state it speaks of; compare it with a hash you trust.
+    /// Hash of the block whose state the proof refers to. Compare it with a hash you trust.
     pub block_hash: String,
-    /// Canonical bytes of header and path, in hexadecimal.
+    /// The block header and the Merkle path in canonical encoding, as hexadecimal.
     pub proof: String,
 }
 
@@ -136,7 +136,7 @@ impl fmt::Display for Proof {
     }
 }
 
-/// Blocks whose change was most alike, nearest first.
+/// The blocks with the most similar deltas, most similar first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Similar {
@@ -144,7 +144,7 @@ pub struct Similar {
     pub blocks: Vec<Near>,
 }
 
-/// One block of them.
+/// One result of a similarity search.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Near {
@@ -152,7 +152,7 @@ pub struct Near {
     pub height: u64,
     /// Its hash.
     pub hash: String,
-    /// Cosine of its change and the one that was asked about.
+    /// Cosine similarity between its delta and the query.
     pub cosine: f64,
 }
 
@@ -164,7 +164,7 @@ impl fmt::Display for Similar {
     }
 }
 
-/// How much a codebook misses of the changes of a range of blocks.
+/// The quantization error of a codebook over the deltas of a range of blocks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Drift {
@@ -172,28 +172,28 @@ pub struct Drift {
     pub from: u64,
     /// Last block of the range.
     pub to: u64,
-    /// Which codebook.
+    /// The codebook that was used.
     pub codebook: CodebookUsed,
-    /// Blocks of the range that have a change and a code.
+    /// Number of blocks in the range that have both a delta and a code.
     pub blocks: usize,
-    /// Sum of their errors, each relative to the length of the change.
+    /// Sum of their errors, each relative to the norm of its delta.
     pub total: f64,
     /// Mean error.
     pub mean: f64,
-    /// Greatest error.
+    /// Maximum error.
     pub max: f64,
-    /// Growth of the error per block.
+    /// Trend: the change of the error per block.
     pub slope: f64,
 }
 
-/// Which codebook a drift was measured with.
+/// The codebook used to measure drift.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum CodebookUsed {
-    /// Those in force when the blocks were written.
+    /// The codebooks that were active when the blocks were written.
     #[serde(rename = "of the chain")]
     Chain,
-    /// One trained for the purpose.
+    /// A codebook trained on the range for this query.
     #[serde(rename = "trained on the range")]
     Trained,
 }
@@ -205,11 +205,11 @@ impl fmt::Display for Drift {
             CodebookUsed::Chain => "of the chain",
             CodebookUsed::Trained => "trained on the range",
         };
-        writeln!(f, "blocks {from} to {to}, codebook {codebook}: {blocks} blocks with a change and a code")?;
+        writeln!(f, "blocks {from} to {to}, codebook {codebook}: {blocks} blocks with a delta and a code")?;
         if *blocks == 0 {
             return write!(f, "nothing to measure; --train K fits a codebook to the range");
         }
-        write!(f, "error mean {mean:.4}, max {max:.4}, total {total:.4}, slope {slope:+.3e} a block")
+        write!(f, "error mean {mean:.4}, max {max:.4}, total {total:.4}, slope {slope:+.3e} per block")
     }
 }
 
@@ -217,23 +217,23 @@ impl fmt::Display for Drift {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Block {
-    /// Blocks before it.
+    /// Its height: the number of blocks before it.
     pub height: u64,
-    /// Its name: the hash of its header.
+    /// Its hash: the hash of its header.
     pub hash: String,
-    /// Hash of the block before.
+    /// Hash of the previous block.
     pub prev_hash: String,
-    /// Root over its changesets.
+    /// Merkle root of its changesets.
     pub tx_root: String,
-    /// Root of the state after it.
+    /// State root after this block.
     pub state_root: String,
     /// Milliseconds since 1970-01-01 UTC.
     pub timestamp_ms: u64,
     /// The node that proposed it.
     pub proposer: String,
-    /// Epoch of the codebook in force; 0 without one.
+    /// Epoch of the active codebook, or 0 if there is none.
     pub codebook_epoch: u64,
-    /// Commits in it.
+    /// Number of changesets (commits) in the block.
     pub changesets: usize,
     /// Their operations, in order.
     pub operations: Vec<BlockOperation>,
@@ -245,14 +245,14 @@ pub struct Block {
 pub struct BlockOperation {
     /// The key.
     pub key: String,
-    /// What was done with it.
+    /// The kind of operation.
     pub operation: OperationName,
-    /// What was written, unless that is a vector; in a watched block always left out.
+    /// The value written. Omitted for deletions and vectors, and always in watch events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Data>,
 }
 
-/// A block as `GET /v1/watch` announces it: which keys it wrote, not what.
+/// A block event of `GET /v1/watch`. It lists the keys written, without their values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BlockSeen {

@@ -1,7 +1,7 @@
-//! What a node and its clients say to each other, as JSON. One definition for both sides, so that neither can
-//! drift from the other; the node's OpenAPI document is derived from these types as well.
+//! The JSON types of the HTTP API. Node and client share these definitions, and the node's OpenAPI document
+//! is derived from them.
 //!
-//! Values travel as they are where they are a whole body, and as [`Data`](crate::text::Data) inside JSON.
+//! A value is sent as raw bytes when it is the whole body, and as [`Data`](crate::text::Data) inside JSON.
 
 mod answers;
 mod node;
@@ -16,14 +16,14 @@ pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Pee
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
 
-/// Header of a write: the client id that a session was given.
+/// Request header of a write: the session's client id.
 pub const CLIENT_ID_HEADER: &str = "x-client-id";
-/// Header of a write: its number in the session. A write with the number of an earlier one is answered with the
-/// outcome of that one, and not applied again.
+/// Request header of a write: its sequence number in the session. A repeated number returns the earlier
+/// result and is not applied again.
 pub const SEQUENCE_HEADER: &str = "x-sequence";
-/// Header of an answer: the height of the state that it speaks of, or of the block that holds the write.
+/// Response header: the height of the state that was read, or of the block that contains the write.
 pub const HEIGHT_HEADER: &str = "x-height";
-/// Header of an answer: the last log entry that the node had applied.
+/// Response header: the index of the last log entry that the node had applied.
 pub const APPLIED_INDEX_HEADER: &str = "x-applied-index";
-/// Header of an answer to a write: the log entry that holds it.
+/// Response header of a write: the index of the log entry that contains it.
 pub const LOG_INDEX_HEADER: &str = "x-log-index";

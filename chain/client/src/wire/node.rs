@@ -1,54 +1,56 @@
-//! What a node says of itself and of its cluster.
+//! Status, membership and health responses.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// `GET /status`: the node and the cluster as it sees it. Log indices are left out where there is no entry.
+/// Response of `GET /status`: a node's view of itself and the cluster. A log index is omitted if there is no
+/// such entry yet.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Status {
     /// The node's id: the hash of its public key.
     pub node: String,
-    /// leader, follower, candidate, learner or stopped.
+    /// Its Raft role: leader, follower, candidate, learner or stopped.
     pub role: String,
-    /// Its term.
+    /// Its current Raft term.
     pub term: u64,
-    /// Who leads, where that is known.
+    /// The current leader, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
-    /// Last entry of its log.
+    /// Index of its last log entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_log: Option<u64>,
-    /// Last entry that it knows to be on the disks of a majority.
+    /// Its commit index: the last entry it knows to be durable on a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<u64>,
-    /// Last entry that it has applied.
+    /// Index of the last entry it has applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<u64>,
-    /// Height of its tip.
+    /// Height of its latest block (the tip).
     pub height: u64,
     /// Hash of its tip.
     pub tip_hash: String,
-    /// Root of the state at that height: equal on all nodes.
+    /// State root at that height. It is the same on all nodes.
     pub state_hash: String,
-    /// The highest block that a quorum of the voters has signed: no node has another there.
+    /// The latest finalized block: the highest one signed by a quorum of voters. No node has a different
+    /// block at that height.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finalized: Option<Finalized>,
-    /// Members of the cluster, by id.
+    /// All members, sorted by node id.
     pub members: Vec<Member>,
-    /// How often it, leading and not well, asked a better voter to lead.
+    /// Number of leadership transfers it started because its disk was slow or full.
     #[serde(default)]
     pub handovers: u64,
     /// Version of the program.
     pub version: String,
-    /// Instruction set that computes.
+    /// The CPU instruction set that the kernels use.
     pub isa: String,
-    /// Device beside it that is asked first; `cpu` where there is none.
+    /// The accelerator that is tried first, or `cpu` if there is none.
     pub device: String,
-    /// Milliseconds since it began to listen.
+    /// Milliseconds since the node started listening.
     pub uptime_ms: u64,
-    /// How well it is.
+    /// Its health checks.
     pub health: Health,
 }
 
@@ -62,32 +64,32 @@ pub struct Finalized {
     pub block_hash: String,
 }
 
-/// A ticket with which a node may join.
+/// A join ticket for one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuedTicket {
-    /// A line of text. Whoever reads it can join.
+    /// The ticket, one line of text. Keep it secret: anyone who has it can join.
     pub ticket: String,
 }
 
-/// A node and where it listens.
+/// A node and its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its id.
+    /// The node id.
     pub node: String,
-    /// Where it listens for other nodes, as `host:port`.
+    /// Address for connections from other nodes, as `host:port`.
     pub peer_address: String,
-    /// Where it listens for clients, as `host:port`.
+    /// Address for client connections, as `host:port`.
     pub http_address: String,
 }
 
-/// The leader of the cluster, and where it listens.
+/// The cluster's leader and its address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Leader {
-    /// Its id.
+    /// The node id.
     pub node: String,
-    /// Where it listens for clients, as `host:port`.
+    /// Address for client connections, as `host:port`.
     pub http_address: String,
 }
 
@@ -96,56 +98,56 @@ pub struct Leader {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Member {
-    /// Its id.
+    /// The node id.
     pub node: String,
-    /// Where it listens for other nodes, as `host:port`.
+    /// Address for connections from other nodes, as `host:port`.
     pub peer_address: String,
-    /// Where it listens for clients, as `host:port`.
+    /// Address for client connections, as `host:port`.
     pub http_address: String,
-    /// Whether it votes; a learner only receives the log.
+    /// True for a voter. A learner receives the log but does not vote.
     pub voter: bool,
 }
 
-/// `GET /health`: the worst of the checks, and each of them.
+/// Response of `GET /health`: the overall level and the individual checks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Health {
-    /// The worst band of all checks.
+    /// The worst level of all checks.
     pub status: Band,
-    /// The checks, by name.
+    /// The individual checks.
     pub checks: Vec<Check>,
 }
 
-/// One value that is watched, and what it means.
+/// One health check: a measured value and its thresholds.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Check {
-    /// Name of the value.
+    /// Name of the check.
     pub name: String,
-    /// What it is, in words.
+    /// Description of the value.
     pub what: String,
-    /// The value.
+    /// The measured value.
     pub value: f64,
-    /// The band it lies in.
+    /// The resulting health level.
     pub band: Band,
-    /// From which value on someone should look at it; none where no value is that bad.
+    /// Threshold at or above which an operator should investigate. Omitted if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<f64>,
-    /// From which value on clients are not served.
+    /// Threshold at or above which the node cannot serve clients. Omitted if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub critical: Option<f64>,
 }
 
-/// How bad a value is.
+/// A health level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Band {
-    /// As it should be.
+    /// No action is needed.
     Healthy,
-    /// Someone should look at it.
+    /// An operator should investigate.
     Warning,
-    /// Clients are not served.
+    /// The node cannot serve clients.
     Critical,
 }
 
@@ -159,7 +161,7 @@ impl fmt::Display for Band {
     }
 }
 
-/// Why a value is not as it should be, in a line.
+/// Formats the check as one line, with the threshold that it reached.
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, what, value, band, warning, critical } = self;

@@ -1,59 +1,56 @@
-//! Why a request was not answered as asked. One type for the node that says it and the client that hears it:
-//! the code, the HTTP status and the data that belong together are written down once.
+//! API errors. Node and client share one type, so each error's code, HTTP status and fields are defined once.
 
 use serde::{Deserialize, Serialize};
 
 use super::node::Leader;
 use crate::text::Data;
 
-/// A refusal with its data. As JSON `{"error": {"code": "value_differs", "message": …, "key": …, …}}`.
+/// An API error with its details. In JSON: `{"error": {"code": "value_differs", "message": …, "key": …, …}}`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, thiserror::Error)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "code", rename_all = "snake_case")]
 pub enum Problem {
-    /// A header, a query or a body that says something else than is understood.
+    /// A header, the query string or the body is invalid.
     #[error("{what}: {reason}")]
     InvalidRequest {
-        /// Which part of the request.
+        /// The invalid part of the request.
         what: String,
         /// What is wrong with it.
         reason: String,
     },
-    /// There is no such address.
-    #[error("there is nothing at this address")]
+    /// The path does not exist.
+    #[error("no such route")]
     NoSuchRoute,
-    /// The address exists, the method does not.
-    #[error("this address has no such method")]
+    /// The path does not support this method.
+    #[error("method not allowed for this route")]
     MethodNotAllowed,
-    /// More bytes than are accepted.
-    #[error("{what} of more than {limit} bytes")]
+    /// A size limit was exceeded.
+    #[error("{what} exceeds the limit of {limit} bytes")]
     TooLarge {
         /// What is too large.
         what: String,
-        /// The limit.
+        /// The limit in bytes.
         limit: u64,
     },
-    /// The body did not arrive in time.
+    /// The request body timed out.
     #[error("the body did not arrive within {limit_ms} ms")]
     BodyTimeout {
-        /// The limit.
+        /// The timeout in milliseconds.
         limit_ms: u64,
     },
-    /// An admin request without the right token.
+    /// The admin token is missing or wrong.
     #[error("the admin token is missing or wrong")]
     Unauthorized,
-    /// This node was given no admin token, so it takes no admin requests.
-    #[error(
-        "this node takes no admin requests: it was started without an admin token (TENSORCHAIN_ADMIN_TOKEN)"
-    )]
+    /// Admin requests are disabled, because the node has no admin token.
+    #[error("admin requests are disabled: the node was started without TENSORCHAIN_ADMIN_TOKEN")]
     AdminDisabled,
-    /// Too many requests of this kind are being served. Nothing was done.
-    #[error("too many requests wait: try again later")]
+    /// Too many requests of this kind are in flight. Nothing was applied.
+    #[error("too many requests in flight; retry later")]
     Busy,
-    /// More connections than the node holds.
-    #[error("too many connections: try again later")]
+    /// The node has reached its connection limit.
+    #[error("too many connections; retry later")]
     TooManyConnections,
-    /// The key has no value.
+    /// The key does not exist.
     #[error("{key:?} has no value at height {height}")]
     NoValue {
         /// The key.
@@ -61,168 +58,167 @@ pub enum Problem {
         /// Height of the state that was read.
         height: u64,
     },
-    /// A height above the tip.
+    /// The height is above the tip.
     #[error("there is no block at height {height}")]
     NoBlock {
         /// The height.
         height: u64,
     },
-    /// A key that the transaction read or wrote was written since it began. Begin again.
+    /// A key that the transaction read or wrote has been written since it began. Retry the transaction.
     #[error("conflict with the block at height {with}: key {key:?} was written since the transaction began")]
     KeyConflict {
         /// The key.
         key: String,
-        /// The block that wrote it.
+        /// Height of the block that wrote it.
         with: u64,
     },
-    /// The change is too like one that was committed since the transaction began. Begin again.
+    /// The delta is too similar to one committed since the transaction began. Retry the transaction.
     #[error("conflict with the block at height {with}: the deltas conflict (similarity {similarity:.4})")]
     DeltaConflict {
-        /// Cosine of the two.
+        /// Cosine similarity of the two deltas.
         similarity: f64,
-        /// The block that holds the other.
+        /// Height of the block that contains the other delta.
         with: u64,
     },
-    /// The transaction began too long ago, or above the tip. Begin again.
-    #[error("transaction began at height {begin}, which cannot be judged at the tip {tip}")]
+    /// The transaction's begin height is too old, or above the tip. Retry the transaction.
+    #[error("transaction began at height {begin}, which is too old or above the tip {tip}")]
     BeginOutOfRange {
-        /// Where it began.
+        /// The begin height.
         begin: u64,
-        /// The tip.
+        /// Height of the tip.
         tip: u64,
     },
-    /// An update of a key without a value.
+    /// An update of a key that does not exist.
     #[error("transaction failed: update of key {key:?}, which is absent")]
     KeyAbsent {
         /// The key.
         key: String,
     },
-    /// A compare-and-swap that found another value.
+    /// A compare-and-swap found a different value.
     #[error("transaction failed: key {key:?} holds {}, expected {}", shown(found), shown(expected))]
     ValueDiffers {
         /// The key.
         key: String,
-        /// The value it should have; left out for none.
+        /// The expected value. Omitted if the key was expected not to exist.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expected: Option<Data>,
-        /// The value it has; left out for none.
+        /// The current value. Omitted if the key does not exist.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         found: Option<Data>,
     },
-    /// As [`ValueDiffers`](Self::ValueDiffers), where the two values are too long to be told, or all those of an answer are.
-    #[error(
-        "transaction failed: key {key:?} holds another value than expected; they are too long to be told"
-    )]
+    /// A compare-and-swap found a different value, and the values are omitted: they are too long, or the
+    /// response already includes too many.
+    #[error("transaction failed: key {key:?} does not hold the expected value (values too long to show)")]
     LongValueDiffers {
         /// The key.
         key: String,
     },
-    /// The operations can be part of no block of this chain.
+    /// The operations are invalid for this chain.
     #[error("transaction failed: {reason}")]
     TransactionFailed {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// Members are changed one at a time.
+    /// Only one membership change can run at a time, and an earlier one has not finished.
     #[error("another membership change is in progress")]
     MembershipChangeInProgress,
-    /// A learner that would hold up every write if it voted. Ask again when it has caught up.
-    #[error("the node lacks {lag} log entries, a voter may lack fewer than {limit}")]
+    /// The learner is too far behind, and as a voter would delay every write. Retry when it has caught up.
+    #[error("the node is {lag} log entries behind; promotion needs a lag below {limit}")]
     LearnerLagging {
-        /// Entries that it lacks.
+        /// Number of log entries it is behind.
         lag: u64,
-        /// As many are too many.
+        /// The lag must be below this.
         limit: u64,
     },
-    /// A member that the leader has not heard of lately.
-    #[error("the node does not answer the leader")]
+    /// The node has not responded to the leader recently.
+    #[error("the node is not responding to the leader")]
     MemberUnhealthy,
-    /// A node that votes already.
-    #[error("the node is no learner")]
+    /// The node is already a voter.
+    #[error("the node is not a learner")]
     NotALearner,
-    /// A change after which those that answer would not be a majority of the voters.
-    #[error("of {voters} voters {answering} would answer, which is no quorum")]
+    /// After the change, the reachable voters would not form a quorum.
+    #[error("only {answering} of {voters} voters would be reachable, which is not a quorum")]
     QuorumAtRisk {
-        /// Voters after the change.
+        /// Number of voters after the change.
         voters: usize,
-        /// Those of them that answer.
+        /// How many of them are reachable.
         answering: usize,
     },
-    /// Voters are not changed so often.
-    #[error("the voters were changed lately, the next change may come in {wait_s} s")]
+    /// The cooldown after the last change of voters has not expired.
+    #[error("the voters were changed recently; retry in {wait_s} s")]
     MembershipChangeTooRecent {
-        /// Seconds to wait.
+        /// Seconds until the next change is allowed.
         wait_s: u64,
     },
-    /// More voters than a cluster may have.
-    #[error("a cluster has at most {limit} voters")]
+    /// The cluster has reached its voter limit.
+    #[error("a cluster can have at most {limit} voters")]
     TooManyVoters {
         /// The limit.
         limit: usize,
     },
-    /// An admin request that cannot be carried out as the cluster is.
+    /// The admin request is not possible in the cluster's current state.
     #[error("{reason}")]
     AdminRefused {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The session was never issued, or has been forgotten. Open another.
+    /// The session was never opened, or has been evicted. Open a new one.
     #[error("the session has expired")]
     SessionExpired,
-    /// A number of a write so old that its outcome is no longer remembered.
-    #[error("the request is no longer remembered, the oldest that is has number {oldest}")]
+    /// The sequence number is so old that its result is no longer cached.
+    #[error("the sequence number is too old: results are kept only from number {oldest} on")]
     SequenceTooOld {
-        /// The lowest that is accepted.
+        /// The lowest sequence number that is still accepted.
         oldest: u64,
     },
-    /// The disk of the node is so full that it takes no writes. Nothing was done; it takes them again when there is room.
-    #[error("the disk is {used_percent} % full: at {limit_percent} % no writes are taken")]
+    /// The node's disk usage has reached its limit. Nothing was applied. Writes resume when space is freed.
+    #[error("the disk is {used_percent} % full: writes are refused at {limit_percent} %")]
     DiskFull {
-        /// How much of it is in use.
+        /// Disk usage in percent.
         used_percent: u8,
-        /// From how much on writes are refused.
+        /// Disk usage, in percent, at which writes are refused.
         limit_percent: u8,
     },
-    /// Another node leads, and this one has not done anything. The answer also has a `location` header.
-    #[error("this node does not lead; the leader is {leader}")]
+    /// Another node is the leader. Nothing was applied. The response also has a `location` header.
+    #[error("this node is not the leader; the leader is {leader}")]
     NotLeader {
-        /// Who leads.
+        /// The current leader.
         leader: Leader,
     },
-    /// Nobody leads, or not yet. Nothing was done.
+    /// There is no leader, or it is not ready yet. Nothing was applied.
     #[error("no leader is ready")]
     NoLeader,
-    /// The leader could not confirm with a majority that it still leads, or the node that was asked lags behind it. Nothing
+    /// A quorum did not confirm the leader before the timeout, or this node lags behind the leader. Nothing
     /// was read.
     #[error("no quorum confirmed the leader in time, or this node lags behind")]
     NoQuorum,
-    /// The write may have been applied, or be applied later.
+    /// The write may have been applied, or may still be applied later.
     #[error("the outcome is unknown")]
     UnknownOutcome,
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
-    /// The node cannot read its data or could not compute the answer.
+    /// The node could not read its data or compute the result.
     #[error("the node failed: {reason}")]
     NodeFailed {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
 
-/// What a problem means for whoever wants the request done.
+/// Whether a failed request can be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// It will fail in the same way however often it is sent.
+    /// Permanent: a retry fails in the same way.
     Final,
-    /// Nothing was done: it may be sent again, here or elsewhere.
+    /// Nothing was applied. It is safe to retry, on this node or another.
     NothingDone,
-    /// It may have been done.
+    /// The request may have been applied.
     Unknown,
 }
 
 impl Problem {
-    /// The status of an answer with this problem.
+    /// Returns the HTTP status of this error.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
@@ -261,7 +257,7 @@ impl Problem {
         }
     }
 
-    /// What it means for whoever wants the request done.
+    /// Returns whether the request can be retried.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         match self {
@@ -279,8 +275,8 @@ impl Problem {
         }
     }
 
-    /// Whether a write was judged, in its place among all others, and turned down. In a session that is what its number
-    /// is answered with from then on; any other refusal says nothing about an attempt before it.
+    /// Returns whether the write was validated in log order and rejected. In a session, retries of its
+    /// sequence number return the same result. Any other error says nothing about earlier attempts.
     #[must_use]
     pub const fn is_verdict(&self) -> bool {
         matches!(
@@ -296,21 +292,21 @@ impl Problem {
     }
 }
 
-/// The body of every answer that is a problem.
+/// The body of every error response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ProblemBody {
-    /// The problem, and in words.
+    /// The error.
     pub error: ProblemDetail,
 }
 
-/// A problem, and in words.
+/// An error with its message.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ProblemDetail {
-    /// The problem for people.
+    /// A human-readable description.
     pub message: String,
-    /// Its code and data.
+    /// The error code and its fields.
     #[serde(flatten)]
     pub problem: Problem,
 }
@@ -349,6 +345,6 @@ mod tests {
             assert_eq!(body.error.problem, problem, "{text}");
         }
         let text = serde_json::to_string(&ProblemBody::from(Problem::Busy)).unwrap();
-        assert_eq!(text, r#"{"error":{"message":"too many requests wait: try again later","code":"busy"}}"#);
+        assert_eq!(text, r#"{"error":{"message":"too many requests in flight; retry later","code":"busy"}}"#);
     }
 }

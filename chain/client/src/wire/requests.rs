@@ -1,4 +1,4 @@
-//! What a client asks for.
+//! Request bodies.
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::{Changeset, ChangesetError, Height, Transaction};
@@ -6,33 +6,34 @@ use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 
 use crate::text::{Data, NotHex};
 
-/// Operations that are applied together or not at all: what `POST /v1/batch` takes.
+/// Body of `POST /v1/batch`: operations that are applied atomically.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// Height that `begin` gave. The batch is refused if a key of it, or a key that was read, was written since.
-    /// Left out, the batch is based on no earlier state.
+    /// The height returned by `/v1/begin`. The batch is rejected if a key that it writes or read has been
+    /// written since. If omitted, the batch does not depend on any earlier state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub begin_height: Option<u64>,
-    /// Keys that were looked at, in any order.
+    /// The read set: keys that the transaction read, in any order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reads: Vec<String>,
     /// The operations, in order.
     pub ops: Vec<Operation>,
-    /// The change as a vector, as many components as the chain's deltas have. Left out, an encoder supplies one
-    /// that never conflicts.
+    /// The delta vector of the change, with the chain's dimension. If omitted, an encoder derives one that
+    /// never conflicts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub embedding: Option<Vec<f32>>,
 }
 
-/// Batches that have nothing to do with each other but their way: what `POST /v1/batches` takes. Each is applied or
-/// refused by itself; those on the same keys are applied in their order.
+/// Body of `POST /v1/batches`: independent batches in one request. Each is committed or rejected on its own.
+/// Batches on the same keys are applied in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batches {
-    /// The batches, 1 to 1,000. In a session the first has the number in the header, and each of the others the next.
+    /// 1 to 1,000 batches. In a session, the first has the sequence number in the header and the others count
+    /// up from it.
     pub batches: Vec<Batch>,
 }
 
@@ -41,30 +42,30 @@ pub struct Batches {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Operation {
-    /// Writes a value, whether or not the key has one.
+    /// Writes a value, whether or not the key exists.
     Put {
         /// The key.
         key: String,
         /// Its new value.
         value: Data,
     },
-    /// Writes a value where the key has one; fails where it has none.
+    /// Overwrites the value of an existing key. Fails if the key does not exist.
     Update {
         /// The key.
         key: String,
         /// Its new value.
         value: Data,
     },
-    /// Removes a key; removing an absent key succeeds.
+    /// Deletes a key. Succeeds even if the key does not exist.
     Delete {
         /// The key.
         key: String,
     },
-    /// Writes a value where the present one is as expected; fails otherwise.
+    /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
     Cas {
         /// The key.
         key: String,
-        /// The value it must have; left out, it must have none.
+        /// The expected value. If omitted, the key must not exist.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expected: Option<Data>,
         /// Its new value.
@@ -79,26 +80,26 @@ pub enum Operation {
     },
 }
 
-/// What `POST /v1/kv/{key}/cas` takes.
+/// Body of `POST /v1/kv/{key}/cas`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Cas {
-    /// The value the key must have; left out, it must have none.
+    /// The expected value. If omitted, the key must not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<Data>,
     /// Its new value.
     pub new: Data,
 }
 
-/// What `POST /v1/similar` takes.
+/// Body of `POST /v1/similar`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SimilarQuery {
-    /// A change, as many components as the chain's deltas have.
+    /// The query vector, with the chain's dimension.
     pub vector: Vec<f32>,
-    /// How many blocks are wanted. Default 10.
+    /// Number of blocks to return. Default 10.
     #[serde(default = "ten")]
     pub k: usize,
 }
@@ -107,30 +108,30 @@ const fn ten() -> usize {
     10
 }
 
-/// A batch that no block can hold.
+/// Why a batch is invalid.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum BatchError {
-    /// A value in hexadecimal that is none.
+    /// A value is not valid hexadecimal.
     #[error(transparent)]
     NotHex(#[from] NotHex),
-    /// A vector with a component that is not finite, or that is too long.
+    /// A vector is too long or has a non-finite component.
     #[error(transparent)]
     Vector(#[from] KernelError),
-    /// Sizes and counts out of range.
+    /// A size or count is out of range.
     #[error(transparent)]
     Changeset(#[from] ChangesetError),
 }
 
-/// The vector of a list of numbers.
+/// Converts dense components to a delta vector.
 ///
 /// # Errors
-/// A component that is not finite; more components than a vector may have.
+/// A component is not finite, or there are too many.
 pub fn parse_vector(components: &[f32]) -> Result<DeltaVector, KernelError> {
     DeltaVector::from_sparse(&SparseVec::from_dense(components)?)
 }
 
 impl Operation {
-    /// The key it works on.
+    /// Returns the operation's key.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -142,7 +143,7 @@ impl Operation {
         }
     }
 
-    /// The operation as a block holds it.
+    /// Converts to the operation type that blocks store.
     ///
     /// # Errors
     /// As [`Batch::into_changeset`].
@@ -162,10 +163,10 @@ impl Operation {
 }
 
 impl Batch {
-    /// The batch as the chain takes it.
+    /// Validates the batch and converts it to a changeset.
     ///
     /// # Errors
-    /// The first thing in it that is out of range.
+    /// Reports the first value that is invalid or out of range.
     pub fn into_changeset(self) -> Result<Changeset, BatchError> {
         let operations = self.ops.into_iter().map(Operation::into_transaction);
         let transactions = operations.collect::<Result<_, _>>()?;
@@ -175,25 +176,25 @@ impl Batch {
     }
 }
 
-/// The name of an operation in listings.
+/// The kind of an operation, in histories and blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OperationName {
-    /// Any value was overwritten.
+    /// An unconditional write.
     Put,
-    /// A present value was overwritten.
+    /// A write to an existing key.
     Update,
-    /// An expected value was overwritten.
+    /// A compare-and-swap.
     Cas,
-    /// A vector was written.
+    /// A write of a vector.
     Embed,
-    /// The key was removed.
+    /// A deletion.
     Delete,
 }
 
 impl OperationName {
-    /// The name of an operation of a block, and the value it wrote; vectors are not shown.
+    /// Returns the kind of a stored operation and the value it wrote. Vectors are omitted.
     #[must_use]
     pub fn of(transaction: &Transaction) -> (Self, Option<&[u8]>) {
         match transaction {

@@ -1,7 +1,8 @@
-//! What an entry of the log holds: the canonical bytes of the chain's entry, encoded once for the log and all peers.
+//! The payload of a log entry: a chain entry in canonical bytes, encoded once for the log and all peers.
 //!
-//! The log keeps its newest entries in memory long after they were applied, and only to send them. Decoded, an entry is
-//! thousands of small allocations: they go when it is applied, and serve the next one while they are still in the caches.
+//! The log caches recent entries long after they are applied, only to send them to followers. A decoded entry
+//! is thousands of small allocations, so it is dropped once applied and the next entry reuses that memory
+//! while it is still in the CPU cache.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

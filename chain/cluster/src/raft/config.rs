@@ -1,4 +1,4 @@
-//! How a replica is run.
+//! Settings of a replica.
 
 use std::num::NonZeroU64;
 use std::path::PathBuf;
@@ -15,40 +15,41 @@ use crate::raft::runtime::hooks::{Planted, Simulated};
 pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
 const CHECKPOINT_EVERY: NonZeroU64 = NonZeroU64::new(1_000).unwrap();
 
-/// How a replica is run.
+/// Settings of a replica.
 #[derive(Debug, Clone)]
 pub struct ReplicaConfig {
-    /// The directory of its data.
+    /// The data directory.
     pub dir: PathBuf,
-    /// How the chain is run, and with what parameters it begins where this node begins it.
+    /// Chain settings. The genesis parameters apply only if this node creates the genesis block.
     pub chain: ChainConfig,
-    /// When it takes others for dead.
+    /// Election timeout and heartbeat interval.
     pub timing: Timing,
-    /// Log entries after which a snapshot is made. Default 10,000.
+    /// Take a snapshot after this many log entries. Default 10,000.
     pub snapshot_every: u64,
-    /// Bytes by which the log grows before one is made, however few its entries are. Default 1 GiB.
+    /// Also take a snapshot when the log has grown by this many bytes. Default 1 GiB.
     pub snapshot_every_bytes: u64,
-    /// Log entries below a snapshot that are kept for followers that lag. Default 1,000.
+    /// Number of log entries before a snapshot to keep for lagging followers. Default 1,000.
     pub keep_entries: u64,
-    /// Every node votes on the blocks at the heights that this divides; those that a quorum signs are final. Nodes that
-    /// are run with different values have fewer in common. Default 1,000.
+    /// Checkpoint interval in blocks. Each node signs the blocks whose height is a multiple of it, and a
+    /// block signed by a quorum is final. Nodes with different intervals have fewer checkpoints in common.
+    /// Default 1,000.
     pub checkpoint_every: NonZeroU64,
-    /// From how full a disk on writes are refused, in percent of it. Default 95.
+    /// Disk usage, in percent, at which writes are refused. Default 95.
     pub disk_limit_percent: u8,
-    /// How often a node looks at itself and at the growth of its log, and a leader at whether another voter should lead. A log
-    /// is slow whose changes take half of this time to reach the disk. Default 1 s.
+    /// Health-check interval: how often a node samples its fsync latency and log size, and a leader considers
+    /// a leadership transfer. A log counts as slow if a sync takes at least half this interval. Default 1 s.
     pub look_every: Duration,
-    /// How long a write may take before its outcome is called unknown. Default 10 s.
+    /// Timeout of a write, after which its outcome is reported as unknown. Default 10 s.
     pub write_timeout: Duration,
-    /// How long a read may wait for a quorum. Default 5 s.
+    /// Timeout of a linearizable read. Default 5 s.
     pub read_timeout: Duration,
-    /// What is replaced, and what is broken on purpose. Default: nothing.
+    /// The simulator's disk and injected bug. Default: none.
     #[cfg(feature = "simulation")]
     pub simulated: Option<Simulated>,
 }
 
 impl ReplicaConfig {
-    /// The defaults, for a replica in a directory.
+    /// Returns the default settings for a replica in `dir`.
     #[must_use]
     pub fn new(dir: impl Into<PathBuf>, chain: ChainConfig) -> Self {
         Self {
@@ -96,37 +97,37 @@ impl ReplicaConfig {
     }
 }
 
-/// When a node takes the leader for dead, and how often the leader says that it is not. Milliseconds.
+/// Raft election timeout and heartbeat interval, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// The least that a follower waits for the leader.
+    /// Minimum election timeout.
     pub election_min_ms: u64,
-    /// The most that it waits; how long is drawn anew each time, so that two seldom stand at once.
+    /// Maximum election timeout. The timeout is randomized each time, so that split votes are rare.
     pub election_max_ms: u64,
-    /// How often the leader lets itself be heard.
+    /// Heartbeat interval.
     pub heartbeat_ms: u64,
 }
 
 impl Default for Timing {
-    /// 250 to 500, every 50.
+    /// Election timeout 250 to 500 ms, heartbeat every 50 ms.
     fn default() -> Self {
         Self { election_min_ms: 250, election_max_ms: 500, heartbeat_ms: 50 }
     }
 }
 
 impl Timing {
-    /// For nodes of one room: 150 to 300, every 50.
+    /// For a local network: election timeout 150 to 300 ms, heartbeat every 50 ms.
     #[must_use]
     pub const fn lan() -> Self {
         Self { election_min_ms: 150, election_max_ms: 300, heartbeat_ms: 50 }
     }
 
-    /// How long a node may be silent before it is not counted on.
+    /// Time without a response after which a peer counts as unreachable.
     pub(super) const fn peer_timeout(&self) -> Duration {
         Duration::from_millis(self.election_max_ms.saturating_mul(2))
     }
 
-    /// For nodes far apart: 1,500 to 3,000, every 500.
+    /// For a wide-area network: election timeout 1,500 to 3,000 ms, heartbeat every 500 ms.
     #[must_use]
     pub const fn wan() -> Self {
         Self { election_min_ms: 1_500, election_max_ms: 3_000, heartbeat_ms: 500 }

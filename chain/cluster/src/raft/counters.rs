@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::histogram::Histogram;
 
-/// What is counted as it happens, shared by those who see it happen.
+/// Counters and timestamps, updated by the parts of a replica.
 #[derive(Debug)]
 pub(super) struct Counters {
     pub(super) log_sync: Histogram,

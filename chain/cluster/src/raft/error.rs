@@ -1,7 +1,7 @@
-//! Why a replica did not start, or what ended it.
+//! Errors that keep a replica from starting, or stop it.
 //!
-//! The consensus library stops a node when its storage fails, but hands on only the text of the error. What an operator
-//! has to do depends on more than the text, so the first failure is kept here as it was met.
+//! openraft stops a node when its storage fails, but passes on only the error's text. The operator's remedy
+//! depends on the kind of error, so the first failure is kept here unchanged.
 
 use std::fmt::Display;
 use std::io;
@@ -9,28 +9,29 @@ use std::sync::{Arc, OnceLock};
 
 use tensor_chain::ChainError;
 
-/// Why a replica did not start, or could not go on.
+/// Why a replica failed to start or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaError {
     /// The chain could not be opened, or an entry could not be applied.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    /// The Raft log could not be opened or read; the message names the damage.
+    /// The Raft log could not be opened or read. The message names the corruption or the unsupported format
+    /// version.
     #[error("Raft log: {0}")]
     Log(io::Error),
-    /// The Raft log could not be written or synced. Nothing that was not synced has been acknowledged.
+    /// The Raft log could not be written or synced. No unsynced write has been acknowledged.
     #[error("the Raft log could not be written: {0}")]
     LogWrite(io::Error),
     /// A snapshot could not be read, written or installed.
     #[error("snapshot: {0}")]
     Snapshot(io::Error),
-    /// A configuration that makes no sense.
+    /// The configuration is invalid.
     #[error("configuration: {0}")]
     Config(openraft::ConfigError),
-    /// What the disk holds does not fit together.
+    /// openraft failed to start, for example because the stored state is inconsistent.
     #[error("{0}")]
     Raft(String),
-    /// What the storage failed of while the log was applied at the start.
+    /// Storage failed while the log was replayed at start-up.
     #[error(transparent)]
     Start(Arc<ReplicaError>),
 }

@@ -1,12 +1,13 @@
-//! Raft under the chain. Only this directory knows the consensus library and the library of its log, so that both can
-//! be replaced here.
+//! Raft replication of the chain. Only this directory uses openraft and `raft_log`, so both can be replaced
+//! here.
 //!
 //! ```text
-//! submit ─► proposer ─► log ─► peers (rpc, replica::peer_service) ─► state_machine ─► the chain ─► each writer's answer
+//! submit ─► proposer ─► log ─► peers (rpc, replica::peer_service) ─► state_machine ─► the chain ─► responses
 //! ```
 //!
-//! The log carries batches of writes; verdicts, blocks and answers come from applying them. This log, not the
-//! block log, is the truth until a snapshot has made the blocks and the state durable.
+//! Log entries carry batches of writes. Applying an entry produces the verdicts, the block and the responses.
+//! The Raft log, not the block log, is the source of truth until a snapshot has made the blocks and the state
+//! durable.
 
 mod command;
 mod config;
@@ -23,9 +24,10 @@ mod state_machine;
 mod tasks;
 mod types;
 
-/// Where the log lines of the consensus library come from.
+/// The `tracing` target of openraft's log lines.
 pub const LIBRARY_TARGET: &str = "openraft";
-/// Where it calls ordinary things errors: a request that another node must answer, or that comes while it ends.
+/// openraft targets that log routine events as errors, such as a request that must be forwarded to the leader
+/// or that arrives during shutdown.
 pub const LIBRARY_NOISE: [&str; 2] = ["openraft::raft", "openraft::core::heartbeat"];
 
 pub use config::{ReplicaConfig, Timing};

@@ -1,12 +1,13 @@
-//! Group commit: writes that wait together share one log entry, and so one sync on each node.
+//! Group commit: queued writes share one log entry, and so one fsync on each node.
 //!
-//! One task takes whoever waits, has the chain choose those that may share a batch, and hands the batch to the log. A
-//! lone write goes at once. While entries are under way the next one waits a little until it has as many writes as they
-//! have together, or they are done: what an entry costs by itself (signature, syncs, messages) is paid for many.
-//! Everyone gets an outcome of their own when the entry is applied.
+//! One task takes the queued writes, lets the chain choose those that can share a batch, and proposes the
+//! batch. A single write is proposed at once. While entries are in flight, the next batch waits briefly until
+//! it has as many writes as they have together, or until they finish. This spreads the fixed cost of an entry
+//! (signature, fsyncs, messages) over many writes. Each write gets its own result when the entry is applied.
 //!
-//! The writes of one request are applied in its order or, from some write on, not at all: a log that has refused one entry
-//! may take the next, so none of them is proposed while another one's fate is open, or after one that was not judged.
+//! The writes of one request are applied in order, and a gap is not allowed. The log may refuse one entry and
+//! accept the next, so no write is proposed while an earlier write of its request is in flight, or after one
+//! has failed without a verdict.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -30,7 +31,7 @@ use crate::raft::command::Command;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{TypeConfig, peer};
 
-/// Entries that are under way at once: enough that one is applied while the next is on its way to disk.
+/// Maximum entries in flight: enough to apply one while the next is being written.
 pub(super) const ENTRIES_IN_FLIGHT: usize = 3;
 /// Longest time from one entry to the next while writes wait. When it is over one more goes, whatever is under way: a leader
 /// that has lost its quorum is told so by the log, and then its clients, who can go elsewhere.
@@ -75,7 +76,7 @@ struct Caller {
 /// Writes that were asked for together.
 #[derive(Debug, Default)]
 struct Request {
-    /// How many of them are proposed and have no outcome.
+    /// How many of them are in flight.
     in_flight: AtomicUsize,
     /// Why one of them was not judged.
     broken: OnceLock<SubmitError>,
@@ -255,7 +256,7 @@ fn keep_back(waiting: &mut Vec<Waiting>, kept: &mut Vec<Waiting>) {
     kept.splice(0..0, newly);
 }
 
-/// Entries that are not applied yet.
+/// Entries that are proposed and not yet applied.
 #[derive(Debug, Default)]
 struct InFlight {
     /// Each ends with its number of writes.

@@ -1,7 +1,8 @@
-//! The chain as the consensus library drives it: committed entries in, answers out.
+//! The Raft state machine: applies committed entries to the chain.
 //!
-//! An entry is applied without a sync; the Raft log is the truth until a snapshot has made everything up to its index
-//! durable, and the log is purged only below a snapshot. An error here is no verdict on an entry: it stops the node.
+//! Applying does not sync. The Raft log is the source of truth until a snapshot has made everything up to its
+//! index durable, and the log is purged only below a snapshot. An error here does not reject the entry: it
+//! stops the node.
 
 use std::collections::BTreeSet;
 use std::io;

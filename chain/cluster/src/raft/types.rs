@@ -1,5 +1,4 @@
-//! What the consensus library is told to work with: node ids, addresses, what an entry holds and what applying it
-//! answers.
+//! The type configuration of openraft: node ids, addresses, entry payloads and responses.
 
 use std::fmt;
 

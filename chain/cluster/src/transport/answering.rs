@@ -1,7 +1,7 @@
-//! What happens on the streams that a peer opened: its messages go to the service, the answers back.
+//! Serves streams opened by a peer: passes requests to the service and sends the responses back.
 //!
-//! Each stream has a task of its own, which ends with the stream: a peer that gives up a question stops the work on
-//! its answer.
+//! Each stream has its own task, which ends with the stream, so a cancelled request stops the work on its
+//! response.
 
 use std::sync::Arc;
 

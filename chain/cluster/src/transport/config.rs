@@ -1,32 +1,32 @@
-//! How patient and how generous the transport is.
+//! Timeouts and limits of the transport.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Deadlines and limits. The defaults suit a local network; every step has a deadline.
+/// Timeouts and limits of the transport. The defaults suit a local network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransportConfig {
-    /// How long a TCP connection may take to come about.
+    /// Timeout for establishing a TCP connection.
     pub connect_timeout: Duration,
-    /// How long TLS and the hello may take together.
+    /// Timeout for the TLS handshake and the hello together.
     pub handshake_timeout: Duration,
-    /// A connection on which nothing is sent for so long carries a sign of life.
+    /// A keep-alive frame is sent after this long without other frames.
     pub keep_alive: Duration,
-    /// A connection from which nothing arrives for so long is dead.
+    /// A connection is closed after this long without incoming data.
     pub idle_timeout: Duration,
-    /// A peer that takes nothing off our hands for so long is dead.
+    /// A connection is closed if a write is blocked for this long.
     pub write_timeout: Duration,
-    /// Pause after the first failed attempt to reach a peer; it doubles with each further one.
+    /// Backoff after the first failed connection attempt. It doubles with each further failure.
     pub backoff_min: Duration,
-    /// Longest pause between attempts.
+    /// Maximum backoff between attempts.
     pub backoff_max: Duration,
-    /// How long [`shutdown`](super::Transport::shutdown) lets connections send what is queued.
+    /// How long [`shutdown`](super::Transport::shutdown) waits for queued frames to be sent.
     pub shutdown_grace: Duration,
-    /// How many strangers may be shaking hands at once; one more displaces the one that has been at it longest.
+    /// Maximum concurrent inbound handshakes. One more evicts the oldest.
     pub max_handshakes: usize,
-    /// Frames a second that one peer may send, over all its connections; it is slowed down to that.
+    /// Rate limit per peer in frames per second, over all its connections. A faster peer is throttled.
     pub frames_per_s: NonZeroU32,
-    /// KiB a second that one peer may send, likewise.
+    /// Rate limit per peer in KiB per second, applied in the same way.
     pub kib_per_s: NonZeroU32,
 }
 

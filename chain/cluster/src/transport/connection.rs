@@ -1,11 +1,11 @@
-//! Many streams over one connection.
+//! Multiplexes streams over one connection, with credit-based flow control.
 //!
-//! Each end of a stream may send up to [`WINDOW_BYTES`] before the other has read any of it, so a slow reader holds
-//! up its own stream and no other. A connection in all holds at most [`BUFFER_BYTES`] unread: beyond it the stream
-//! that asks for more is given up. A peer that breaks these rules loses the connection.
+//! Each end of a stream may have up to [`WINDOW_BYTES`] in flight, so a slow reader blocks only its own
+//! stream. A connection buffers at most [`BUFFER_BYTES`] of unread data; a stream that would exceed this is
+//! reset. A peer that violates these rules is disconnected.
 //!
-//! Streams are opened by the end that dialled. Frames for a stream that is gone may still be on their way and are
-//! ignored; frames for one that never was are a breach.
+//! Only the dialling end opens streams. Frames for a closed stream may still be in flight and are ignored.
+//! Frames for a stream that was never opened are a protocol violation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -100,17 +100,17 @@ pub(super) enum ConnectionError {
     ShutDown,
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    #[error("nothing arrived for {ms} ms")]
+    #[error("idle timeout: nothing received for {ms} ms")]
     Idle { ms: u128 },
-    #[error("the peer took nothing for {ms} ms")]
+    #[error("write timeout: the peer read nothing for {ms} ms")]
     Stalled { ms: u128 },
     #[error("{0}")]
     Frame(#[from] FrameError),
-    #[error("the peer broke the rules: {0:?}")]
+    #[error("protocol violation: {0:?}")]
     ProtocolViolation(ProtocolViolation),
 }
 
-/// A rule of the conversation that a peer broke.
+/// A protocol violation by the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ProtocolViolation {
     /// A stream opened by who did not dial, or with a number that is not above the last.

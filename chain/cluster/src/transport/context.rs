@@ -1,4 +1,4 @@
-//! What all connections of a node share.
+//! State shared by all connections of a node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -45,7 +45,7 @@ impl Context {
         })
     }
 
-    /// The pace of a peer, one for all its connections.
+    /// Returns a peer's rate limiter, which all its connections share.
     pub(super) fn rate_limiter(&self, peer: NodeId) -> Arc<PeerRateLimiter> {
         let mut rate_limiters = self.rate_limiters.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(rate_limiters.entry(peer).or_insert_with(|| Arc::new(PeerRateLimiter::new(&self.config))))

@@ -1,8 +1,8 @@
-//! Connections to other nodes: made when they are wanted, one a peer and channel, and made again when they end.
+//! Outbound connections: one per peer and channel, opened on demand and reopened after a failure.
 //!
-//! Whoever wants a peer that cannot be reached is told so at once: after a failure nobody tries again before a
-//! pause is over that doubles with every failure and is different for every node. An attempt outlives whoever
-//! wanted it, so that a caller less patient than a handshake is long gets its connection next time.
+//! After a failed attempt, requests to that peer fail at once until an exponential backoff with jitter has
+//! expired. An attempt continues if its caller gives up, so a caller whose timeout is shorter than the
+//! handshake finds the connection ready next time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -30,17 +30,17 @@ use crate::link::Channel;
 pub(super) enum DialError {
     #[error("connecting to {address}: {source}")]
     Connect { address: String, source: Arc<std::io::Error> },
-    #[error("connecting to {address}: not within {ms} ms")]
+    #[error("connecting to {address}: timed out after {ms} ms")]
     ConnectTimeout { address: String, ms: u128 },
     #[error("handshake with {address}: {source}")]
     Handshake { address: String, source: Arc<std::io::Error> },
-    #[error("handshake with {address}: not within {ms} ms")]
+    #[error("handshake with {address}: timed out after {ms} ms")]
     HandshakeTimeout { address: String, ms: u128 },
     #[error("TLS: {0}")]
     Tls(#[from] rustls::Error),
-    #[error("{address} answers the hello with: {source}")]
+    #[error("invalid hello response from {address}: {source}")]
     Answer { address: String, source: DecodeError },
-    #[error("{address} refuses: {refusal}")]
+    #[error("{address} refused the connection: {refusal}")]
     Refused { address: String, refusal: Refusal },
     #[error("shut down")]
     ShutDown,
@@ -54,7 +54,7 @@ pub(super) struct Dialler {
 /// Locked for as long as an attempt takes, so that there is one at a time.
 type SharedPeerConnection = Arc<tokio::sync::Mutex<PeerConnection>>;
 
-/// The way to a peer.
+/// The connection to a peer and its backoff state.
 struct PeerConnection {
     connection: Option<Arc<Connection>>,
     failures: u32,
@@ -126,9 +126,9 @@ impl PeerConnection {
             Err(error) => {
                 // For operators once, not with every attempt.
                 if slot.failures == 0 && !matches!(error, DialError::ShutDown) {
-                    tracing::warn!(node = %to.node, ?channel, %error, "peer not reached");
+                    tracing::warn!(node = %to.node, ?channel, %error, "cannot reach peer");
                 } else {
-                    tracing::debug!(node = %to.node, ?channel, %error, "peer not reached");
+                    tracing::debug!(node = %to.node, ?channel, %error, "cannot reach peer");
                 }
                 slot.not_before = Instant::now() + pause(&context.config, slot.failures);
                 slot.failures = slot.failures.saturating_add(1);

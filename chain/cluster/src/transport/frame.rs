@@ -1,13 +1,13 @@
-//! What goes over a connection between nodes: frames, each a length, a header and perhaps a message.
+//! The wire format between nodes: frames of a length, a header and an optional payload.
 //!
 //! ```text
 //! length u32 | binding u64 | kind u8 | stream u32 | payload
 //! ```
 //!
-//! Integers are little-endian; `length` counts what follows it. TLS below vouches for every byte, so a frame needs no
-//! checksum of its own. The *binding* is a digest of cluster, sender and addressee, repeated in every frame: a
-//! frame that went astray is refused whatever it says. A message of 256 bytes or more travels
-//! as LZ4 where that is shorter; a long one only where a sample of it is clearly so.
+//! Integers are little-endian; `length` counts the bytes after it. TLS authenticates every byte, so frames
+//! have no checksum. The *binding* is a digest of cluster, sender and recipient; a misrouted frame is refused
+//! whatever it contains. A message of 256 bytes or more is compressed with LZ4 if that makes it shorter. A
+//! long message is compressed only if a sample of it shrinks clearly.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use lz4_flex::block::{compress_into, decompress_into, get_maximum_output_size};
@@ -90,19 +90,19 @@ pub(super) enum ResetReason {
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub(super) enum FrameError {
     /// A length below that of a header or above that of the longest message.
-    #[error("a frame of {got} bytes: expected {HEADER_BYTES} to {LONGEST_BYTES}")]
+    #[error("invalid frame length {got}: expected {HEADER_BYTES} to {LONGEST_BYTES} bytes")]
     Length { got: usize },
     /// A frame of another cluster, or of other nodes than the connection's.
-    #[error("a frame of another cluster, sender or addressee")]
+    #[error("the frame has the wrong cluster, sender or recipient")]
     Astray,
     /// A header or a payload that is not of its kind.
     #[error("frame: {0}")]
     Malformed(#[from] DecodeError),
     /// A compressed message that declares more than LZ4 can make of it, or than a message may have.
-    #[error("a message of {declared} bytes in {compressed} compressed ones")]
+    #[error("invalid decompressed size: {declared} bytes declared for {compressed} compressed bytes")]
     Inflation { declared: usize, compressed: usize },
     /// A compressed message that is not what was declared.
-    #[error("a compressed message that is damaged")]
+    #[error("a compressed message is corrupt")]
     Damaged,
 }
 

@@ -1,8 +1,8 @@
-//! The first words on a connection: which cluster, from whom, to whom, and for what.
+//! The hello that follows the TLS handshake: cluster, sender, recipient and channel.
 //!
-//! TLS has proved by now who both ends are. The hello says what each takes the other for, so that a node that was
-//! dialled by mistake (an old address, another cluster on the same machines) says so instead of answering.
-//! Question and answer have fixed lengths: nothing in them can be too long.
+//! TLS has already authenticated both ends. The hello states whom the dialler meant to reach, so a node
+//! dialled by mistake (a stale address, another cluster on the same machines) refuses the connection. Hello
+//! and response have fixed lengths.
 
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use tensor_chain::{ChainId, NodeId};
@@ -34,10 +34,10 @@ pub(super) enum Refusal {
     #[error("it belongs to another cluster")]
     Cluster,
     /// It is not the node that was meant.
-    #[error("it is not the node that was meant")]
+    #[error("it is not the node that was dialled")]
     Addressee,
     /// The caller's key is not that of the node it said it was.
-    #[error("the key presented is not that of the sender named")]
+    #[error("the presented key does not match the sender's node id")]
     Sender,
 }
 

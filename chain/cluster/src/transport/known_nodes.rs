@@ -1,7 +1,7 @@
-//! Which nodes this node lets in, and where it finds them.
+//! The allowlist of nodes that may connect, and their current addresses.
 //!
-//! This is the membership as the transport sees it: whoever is not in it is turned away during the handshake, and
-//! whoever leaves it loses the connections it has.
+//! This is the transport's view of the membership. Other nodes are refused during the handshake, and a node
+//! that is removed loses its connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,7 +21,7 @@ struct Inner {
 }
 
 impl KnownNodes {
-    /// These nodes.
+    /// Creates an allowlist of these nodes.
     #[must_use]
     pub fn new(nodes: impl IntoIterator<Item = NodeId>) -> Self {
         let known = Self::default();
@@ -29,13 +29,13 @@ impl KnownNodes {
         known
     }
 
-    /// From now on these nodes.
+    /// Replaces the allowlist.
     pub fn set(&self, nodes: impl IntoIterator<Item = NodeId>) {
         self.0.nodes.send_replace(nodes.into_iter().collect());
     }
 
-    /// From now on nodes are dialled at these addresses. Whoever asks them may have older ones: the consensus library keeps
-    /// those that it has begun with.
+    /// Sets the addresses at which nodes are dialled. They override the addresses in requests, which may be
+    /// stale because openraft keeps the ones it started with.
     pub fn locate(&self, addresses: impl IntoIterator<Item = (NodeId, String)>) {
         *self.0.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses.into_iter().collect();
     }
@@ -44,7 +44,7 @@ impl KnownNodes {
         self.0.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
     }
 
-    /// Whether the node may connect.
+    /// Returns whether the node may connect.
     #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
         self.0.nodes.borrow().contains(&node)
@@ -59,8 +59,8 @@ impl KnownNodes {
         known
     }
 
-    /// Waits until somebody is turned away, since this returned last. It may be anybody, or a member that this node has
-    /// not heard of yet.
+    /// Waits until a connection has been refused since this last returned. The caller could be anyone,
+    /// including a new member that this node does not know yet.
     pub async fn turned_away(&self) {
         self.0.turned_away.notified().await;
     }

@@ -1,8 +1,8 @@
-//! Connections from other nodes.
+//! Inbound connections from other nodes.
 //!
-//! A stranger costs little and not for long: handshakes have a deadline, and only so many go on at once. One more
-//! displaces the oldest, so a flood of connections that say nothing cannot keep a peer out. Who has shaken hands has
-//! at most one connection a channel: a new one replaces the old, which a restarted peer has forgotten.
+//! Handshakes have a timeout and a concurrency limit. One more evicts the oldest, so a flood of idle
+//! connections cannot lock a peer out. An authenticated peer has at most one connection per channel: a new
+//! one replaces the old, which a restarted peer no longer uses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -71,7 +71,7 @@ impl Listener {
                     handshakes.push_back(handshake.abort_handle());
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "connection not accepted");
+                    tracing::warn!(%error, "cannot accept a peer connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -91,7 +91,7 @@ impl Listener {
                 let listener = Arc::clone(&self);
                 self.context.tasks.spawn(listener.carry(stream, peer, channel));
             }
-            Err(error) => tracing::debug!(?address, %error, "caller not let in"),
+            Err(error) => tracing::debug!(?address, %error, "refused an inbound connection"),
         }
     }
 
@@ -130,10 +130,10 @@ impl Listener {
             context.config,
         );
         tokio::select! {
-            why = running => tracing::info!(node = %peer, ?channel, %why, "connection of peer ended"),
+            why = running => tracing::info!(node = %peer, ?channel, %why, "inbound connection ended"),
             // It was known when it was admitted.
             () = context.known.without(peer) => {
-                tracing::info!(node = %peer, ?channel, "connection of peer ended: no longer a member");
+                tracing::info!(node = %peer, ?channel, "inbound connection ended: no longer a member");
             }
         }
     }

@@ -1,13 +1,12 @@
-//! Nodes talk to nodes: a [`PeerLink`] over TCP, encrypted, each end sure who the other is.
+//! The transport between nodes: a [`PeerLink`] over TCP with mutually authenticated TLS.
 //!
-//! To follow a message from one node to another, read `dialling.rs` (a connection is made), `tls.rs` and `hello.rs`
-//! (both ends prove who they are and say whom they mean), `stream.rs` and `outbox.rs` (the message waits for credit
-//! and room), `connection.rs` (streams share the connection), `frame.rs` (what is on the wire), `listening.rs` (the
-//! other end of all that) and `answering.rs` (the answer).
+//! To follow a message, read `dialling.rs` (connecting), `tls.rs` and `hello.rs` (authentication),
+//! `stream.rs` and `outbox.rs` (flow control and queueing), `connection.rs` (multiplexing), `frame.rs` (wire
+//! format), `listening.rs` (the accepting end) and `answering.rs` (the response).
 //!
-//! Each node dials the nodes that it asks, with one connection a [`Channel`], and answers on connections that were
-//! dialled to it. Every queue is bounded and every step has a deadline ([`TransportConfig`]), apart from the answer,
-//! which takes as long as the one who asked will wait.
+//! A node sends requests on connections that it dials, one per [`Channel`], and serves requests on
+//! connections that it accepts. Every queue is bounded and every step has a timeout ([`TransportConfig`]),
+//! except waiting for a response, which the caller limits.
 
 mod answering;
 mod config;
@@ -60,7 +59,7 @@ pub struct Transport {
 pub struct TlsError(#[from] rustls::Error);
 
 impl Transport {
-    /// A node that can ask others. Nothing is connected yet.
+    /// Creates a transport. Connections are opened on first use.
     #[must_use]
     pub fn new(
         identity: Arc<Identity>,
@@ -72,7 +71,8 @@ impl Transport {
         Self { dialler: Arc::new(Dialler::new(Arc::clone(&context))), context }
     }
 
-    /// Answers the nodes that connect to `listener`, until [`shutdown`](Self::shutdown). To be called in the runtime.
+    /// Serves the nodes that connect to `listener` until [`shutdown`](Self::shutdown). Must be called inside
+    /// a tokio runtime.
     ///
     /// # Errors
     /// TLS could not be set up.
@@ -89,7 +89,7 @@ impl Transport {
         Ok(())
     }
 
-    /// Ends all connections, after what is queued has been sent or the grace is over.
+    /// Closes all connections once queued frames are sent or the grace period has expired.
     pub async fn shutdown(&self) {
         self.context.closing.cancel();
         self.context.tasks.close();

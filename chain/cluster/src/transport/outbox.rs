@@ -1,7 +1,8 @@
-//! Frames waiting to be written to a connection, in order.
+//! The send queue of a connection.
 //!
-//! Whoever sends a message waits until there is room for it; frames about streams never wait, so that dropping a
-//! stream cannot block. Of those an honest peer can cause only a few at a time: more means that it does not read.
+//! Messages wait for space in the queue (backpressure). Control frames never wait, so dropping a stream
+//! cannot block. A correct peer causes only a few control frames at a time; a backlog of them means that it
+//! is not reading.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,6 +1,6 @@
-//! How fast a peer may talk: frames and bytes a second, over all its connections together.
+//! Per-peer rate limits, in frames and bytes per second over all its connections.
 //!
-//! A peer that is faster is not punished: its frames wait, and TCP makes it wait in turn.
+//! A peer over the limit is not disconnected: reading pauses, and TCP backpressure slows it down.
 
 use std::num::NonZeroU32;
 

@@ -1,4 +1,4 @@
-//! One conversation with a peer: messages each way, each way ended by itself.
+//! A bidirectional message stream to a peer. Each direction is closed separately.
 
 use std::sync::Arc;
 
@@ -23,13 +23,13 @@ pub(super) struct MessageStream {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum StreamError {
     /// One of the ends gave it up.
-    #[error("the stream was given up: {0}")]
+    #[error("the stream was reset: {0}")]
     Reset(ResetReason),
     /// The connection below it ended. What became of the last messages is unknown.
     #[error("the connection ended")]
     Disconnected,
     /// The message was not sent: it is too long.
-    #[error("a message of {got} bytes: at most {max}")]
+    #[error("the message is too large: {got} bytes, at most {max} allowed")]
     TooLong {
         /// Its length in bytes.
         got: usize,
@@ -37,7 +37,7 @@ pub(super) enum StreamError {
         max: usize,
     },
     /// The stream was not opened: too many are.
-    #[error("{max} streams are open to the peer already")]
+    #[error("reached the limit of {max} open streams to the peer")]
     TooManyStreams {
         /// How many may be.
         max: usize,

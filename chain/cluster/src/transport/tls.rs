@@ -1,9 +1,9 @@
-//! Who is at the other end: TLS 1.3 between nodes, each proving that it holds the key its name is made of.
+//! Mutual authentication with TLS 1.3: each node proves that it holds the key behind its node id.
 //!
-//! A node id is the hash of a public key, so the id alone pins the key: there is no certificate, no authority and
-//! nothing to renew. Both ends present raw public keys (RFC 7250). Who dials accepts the one node it dialled; who
-//! listens accepts the nodes that it knows. Sessions are never resumed, so every connection is checked against
-//! what is known at the time.
+//! A node id is the hash of a public key, so the id pins the key and there are no certificates, authorities
+//! or renewals. Both ends present raw public keys (RFC 7250). The dialler accepts only the node it dialled;
+//! the listener accepts the nodes on its allowlist. Sessions are never resumed, so every connection is
+//! checked against the current allowlist.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl SigningKey for HandshakeKey {
 
 impl Signer for HandshakeKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let refused = || Error::General("not the message of a handshake".to_owned());
+        let refused = || Error::General("refused to sign a message that is not a TLS handshake".to_owned());
         self.0.sign_handshake(message).map(Vec::from).ok_or_else(refused)
     }
 

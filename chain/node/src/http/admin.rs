@@ -1,4 +1,4 @@
-//! Changes of the cluster: `/v1/admin`, under a token.
+//! The admin routes under `/v1/admin`, which need the admin token, and `/v1/join`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,15 +19,15 @@ use crate::upstream::AdminRequest;
 
 type Done = Result<StatusCode, Refusal>;
 
-/// A node, and where it listens.
+/// A node and its addresses.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PeerBody {
-    /// Its id.
+    /// The node id.
     node: String,
-    /// Where it listens for other nodes, as `host:port`.
+    /// Address for connections from other nodes, as `host:port`.
     peer_address: String,
-    /// Where it listens for clients, as `host:port`.
+    /// Address for client connections, as `host:port`.
     http_address: String,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct PeerBody {
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeBody {
-    /// Its id.
+    /// The node id.
     node: String,
 }
 
@@ -60,16 +60,16 @@ async fn administer(service: &Service, change: AdminRequest) -> Done {
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Makes the cluster: of the node that is asked. Others join with tickets.
+/// Initializes a cluster with this node as its only member. Other nodes join with tickets.
 #[utoipa::path(post, path = "/v1/admin/initialize", security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "Not the token", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
 pub(super) async fn initialize(State(service): State<Arc<Service>>, _: Admin) -> Done {
     administer(&service, AdminRequest::Initialize).await
 }
 
-/// Adds a node that receives the log and does not vote. Answered when the change is committed.
+/// Adds a learner, which receives the log but does not vote. Responds when the change is committed.
 #[utoipa::path(post, path = "/v1/admin/learners", request_body = PeerBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "Not the token", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
 pub(super) async fn add_learner(
     State(service): State<Arc<Service>>,
     _: Admin,
@@ -78,27 +78,28 @@ pub(super) async fn add_learner(
     administer(&service, AdminRequest::AddLearner(peer.peer()?)).await
 }
 
-/// How long a ticket is good for.
+/// A request for a join ticket.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TicketBody {
-    /// Seconds.
+    /// The ticket's lifetime in seconds.
     valid_for_s: u64,
 }
 
-/// A ticket, and the node that joins with it.
+/// A request to join the cluster.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct JoinBody {
-    /// The ticket.
+    /// The join ticket.
     ticket: String,
-    /// The node.
+    /// The joining node.
     peer: PeerBody,
 }
 
-/// Issues a ticket: the first node that shows it within the time may join. The node that issued it must still lead then.
+/// Issues a join ticket for the first node that presents it before it expires. The issuing node must still be
+/// the leader then.
 #[utoipa::path(post, path = "/v1/admin/tickets", request_body = TicketBody, security(("admin" = [])),
-    responses((status = 200, description = "The ticket", body = wire::IssuedTicket), (status = 401, description = "Not the token", body = wire::ProblemBody)))]
+    responses((status = 200, description = "The ticket", body = wire::IssuedTicket), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
 pub(super) async fn issue_ticket(
     State(service): State<Arc<Service>>,
     _: Admin,
@@ -108,9 +109,9 @@ pub(super) async fn issue_ticket(
     Ok(axum::Json(wire::IssuedTicket { ticket }))
 }
 
-/// Adds a node that shows a ticket: it receives the log and does not vote.
+/// Adds a node that presents a join ticket, as a learner.
 #[utoipa::path(post, path = "/v1/join", request_body = JoinBody,
-    responses((status = 204, description = "Done"), (status = 409, description = "Not a ticket that admits", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 409, description = "The ticket is unknown, already used or expired", body = wire::ProblemBody)))]
 pub(super) async fn join(
     State(service): State<Arc<Service>>,
     Json(JoinBody { ticket, peer }): Json<JoinBody>,
@@ -123,22 +124,22 @@ pub(super) async fn join(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// A learner that is to vote.
+/// A request to promote a learner.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PromoteBody {
-    /// Its id.
+    /// The node id.
     node: String,
-    /// Whether it has caught up or not, and however short after the last change. Never where that would take the quorum
-    /// away.
+    /// Skips the checks of lag, health and cooldown. The promotion is still refused if the cluster would lose
+    /// its quorum.
     #[serde(default)]
     force: bool,
 }
 
-/// Gives a learner a vote. It must answer and lack fewer than 100 log entries.
+/// Promotes a learner to voter. It must be reachable and fewer than 100 log entries behind.
 #[utoipa::path(post, path = "/v1/admin/promote", request_body = PromoteBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "Not the token", body = wire::ProblemBody),
-        (status = 409, description = "It lags, or the cluster does not allow it", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody),
+        (status = 409, description = "The learner lags, or another promotion check failed", body = wire::ProblemBody)))]
 pub(super) async fn promote(
     State(service): State<Arc<Service>>,
     _: Admin,
@@ -149,7 +150,7 @@ pub(super) async fn promote(
 
 /// Removes a member.
 #[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "Not the token", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
 pub(super) async fn remove(
     State(service): State<Arc<Service>>,
     _: Admin,
@@ -158,9 +159,9 @@ pub(super) async fn remove(
     administer(&service, AdminRequest::Remove(node_id(&node)?)).await
 }
 
-/// Makes another voter lead.
+/// Transfers leadership to another voter.
 #[utoipa::path(post, path = "/v1/admin/transfer", request_body = NodeBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "Not the token", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
 pub(super) async fn transfer(
     State(service): State<Arc<Service>>,
     _: Admin,
@@ -169,9 +170,9 @@ pub(super) async fn transfer(
     administer(&service, AdminRequest::TransferLeader(node_id(&node)?)).await
 }
 
-/// Writes a snapshot now.
+/// Triggers a snapshot on this node.
 #[utoipa::path(post, path = "/v1/admin/snapshot", security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "Not the token", body = wire::ProblemBody)))]
+    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
 pub(super) async fn snapshot(State(service): State<Arc<Service>>, _: Admin) -> Done {
     administer(&service, AdminRequest::Snapshot).await
 }

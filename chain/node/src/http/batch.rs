@@ -1,5 +1,5 @@
-//! Transactions of clients: `/v1/session`, `/v1/begin`, `/v1/batch`, `/v1/batches`. The workspace is the client's:
-//! between `begin` and `batch` the node knows nothing of it.
+//! The transaction routes: `/v1/session`, `/v1/begin`, `/v1/batch` and `/v1/batches`. The client holds the
+//! open transaction; the node keeps no state between `begin` and `batch`.
 
 use std::sync::Arc;
 
@@ -18,14 +18,15 @@ use super::refusal::{AsProblem, Refusal};
 use super::request::{Consistency, Params, Session};
 use super::service::Service;
 
-/// Most bytes of values that one answer repeats to those who expected others.
+/// Maximum value bytes echoed in the compare-and-swap errors of one response.
 const MAX_ECHOED_BYTES: usize = 256 << 10;
 
-/// Issues a client id: writes that carry it and a number of their own are applied once, however often they are sent.
+/// Opens a session. Writes that carry its client id and a sequence number are idempotent: each is applied
+/// once, however often it is retried.
 #[utoipa::path(post, path = "/v1/session",
     responses(
         (status = 200, description = "A client id", body = wire::Session),
-        (status = 507, description = "The disk is full, nothing was done", body = wire::ProblemBody),
+        (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
     ))]
 pub(super) async fn session(State(service): State<Arc<Service>>) -> Result<Answer<wire::Session>, Refusal> {
     let client = service.upstream.open_session().await?;
@@ -36,14 +37,14 @@ pub(super) async fn session(State(service): State<Arc<Service>>) -> Result<Answe
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct BeginParams {
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
 }
 
-/// The height that a transaction begins at.
+/// Begins a transaction: returns the height at which to read.
 #[utoipa::path(get, path = "/v1/begin", params(BeginParams),
-    responses((status = 200, description = "Where to begin", body = wire::Begun,
+    responses((status = 200, description = "The transaction's begin height", body = wire::Begun,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]
 pub(super) async fn begin(
     State(service): State<Arc<Service>>,
@@ -54,15 +55,15 @@ pub(super) async fn begin(
     Ok(kv::as_read_at(point, Answer(begun)))
 }
 
-/// Commits operations together or not at all.
+/// Commits a batch of operations atomically.
 #[utoipa::path(post, path = "/v1/batch", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Number of the write in its session; one that was sent before is answered as then")), request_body = wire::Batch, responses(
-    (status = 200, description = "Durable", body = wire::Receipt),
-    (status = 400, description = "Operations that can be part of no block", body = wire::ProblemBody),
-    (status = 409, description = "Another commit came first", body = wire::ProblemBody),
-    (status = 503, description = "The outcome is unknown, or nothing was done", body = wire::ProblemBody),
-    (status = 507, description = "The disk is full, nothing was done", body = wire::ProblemBody),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Batch, responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    (status = 400, description = "The operations are invalid", body = wire::ProblemBody),
+    (status = 409, description = "Conflict with another commit, or a precondition failed", body = wire::ProblemBody),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn batch(
     State(service): State<Arc<Service>>,
@@ -72,14 +73,16 @@ pub(super) async fn batch(
     kv::submit(&service, session, batch.into_changeset()?).await
 }
 
-/// Commits many batches, each by itself: what becomes of one is no concern of the others. Refused as a whole where all that
-/// can be read have to be sent again, and in a session where any has to be: those that were done are answered as before.
+/// Commits several independent batches, each with its own result.
+///
+/// The whole request fails if every valid batch needs a retry or, in a session, if any batch does. When a
+/// session retries the request, batches that were already applied return their earlier results.
 #[utoipa::path(post, path = "/v1/batches", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Number of the first batch in its session; each of the others has the next")), request_body = wire::Batches, responses(
-    (status = 200, description = "What became of each", body = wire::Outcomes),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = wire::Batches, responses(
+    (status = 200, description = "One result per batch", body = wire::Outcomes),
     (status = 400, description = "No batches, or too many", body = wire::ProblemBody),
-    (status = 503, description = "The outcome is unknown, or nothing was done", body = wire::ProblemBody),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn batches(
     State(service): State<Arc<Service>>,
@@ -92,7 +95,10 @@ pub(super) async fn batches(
         return Err(Problem::InvalidRequest { what: "batches".to_owned(), reason }.into());
     }
     if session.is_some_and(|first| first.sequence.checked_add(count as u64).is_none()) {
-        let (what, reason) = (wire::SEQUENCE_HEADER.to_owned(), "no numbers are left above it".to_owned());
+        let (what, reason) = (
+            wire::SEQUENCE_HEADER.to_owned(),
+            "too large: the sequence numbers of the batches would overflow".to_owned(),
+        );
         return Err(Problem::InvalidRequest { what, reason }.into());
     }
     let mut writes = Vec::with_capacity(count);

@@ -1,5 +1,5 @@
-//! Bodies: bounded in size, in time, and in how much of them all connections together may have on the way. Nothing
-//! is ever allocated for a length that is only declared.
+//! Reads request bodies, with a size limit, a timeout and a memory budget shared by all connections. Memory
+//! is never allocated from a declared length.
 
 use std::sync::Arc;
 

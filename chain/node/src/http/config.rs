@@ -1,5 +1,5 @@
-//! Addresses, limits and deadlines of the HTTP API. Every limit has a default that holds against careless and
-//! malicious clients alike.
+//! Addresses, limits and timeouts of the HTTP API. The defaults protect against both careless and malicious
+//! clients.
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,41 +9,43 @@ use tensor_kernels::{Isa, Kernels};
 
 use super::evaluator::HealthLimits;
 
-/// How the HTTP API listens.
+/// Settings of the HTTP API.
 #[derive(Debug, Clone)]
 pub struct HttpConfig {
-    /// Where to listen. Must be a loopback address: the API has neither TLS nor client authentication.
+    /// Listen address. Must be a loopback address, because the API has neither TLS nor client authentication.
     /// Default 127.0.0.1:8080.
     pub listen: SocketAddr,
-    /// Another address, HOST:PORT, under which requests come in: from a proxy on this machine. Default: none.
+    /// An additional `host:port` that requests may name, such as that of a local proxy. Default: none.
     pub advertised: Option<String>,
-    /// What the chain behind it computes with, for status and metrics. Without it: the best instruction set there is.
+    /// The chain's kernels, reported in status and metrics. If `None`, the best available instruction set is
+    /// reported.
     pub kernels: Option<Kernels>,
-    /// What makes a node healthy.
+    /// Thresholds of the health checks.
     pub health: HealthLimits,
-    /// Token of the admin requests; without one they are refused.
+    /// Token for admin requests. Without one they are refused.
     pub admin_token: Option<Token>,
-    /// Most connections at a time; more are answered with 503 and closed. Default 2,048.
+    /// Maximum concurrent connections. Further ones get a 503 and are closed. Default 2,048.
     pub max_connections: usize,
-    /// How long a connection may take to send the header of a request, counted from when it could begin: so this is
-    /// also how long a connection may be idle. Default 30 s.
+    /// Timeout for receiving a request's header. It starts when the connection is ready for a request, so it
+    /// is also the idle timeout. Default 30 s.
     pub header_deadline: Duration,
-    /// How long the body of a request may take to arrive. Default 30 s.
+    /// Timeout for receiving a request's body. Default 30 s.
     pub body_deadline: Duration,
-    /// How long a client may go without taking any byte of an answer that waits for it. Default 30 s.
+    /// Write timeout: how long a client may go without reading any of a pending response. Default 30 s.
     pub write_deadline: Duration,
-    /// How long requests may go on when the server is told to stop. Default 10 s.
+    /// Grace period for requests in flight at shutdown. Default 10 s.
     pub shutdown_deadline: Duration,
-    /// Most bytes of the headers of one request. Default 32 KiB.
+    /// Maximum size of one request's headers. Default 32 KiB.
     pub max_header_bytes: usize,
-    /// Most bytes of bodies that are on their way in, of all connections together, small ones aside. Default 64 MiB.
+    /// Maximum bytes of request bodies in flight over all connections. Small bodies are exempt. Default 64
+    /// MiB.
     pub max_incoming_bytes: usize,
-    /// Most bytes of answers to reads that are on their way out, of all connections together, small ones aside. Default
+    /// Maximum bytes of read responses in flight over all connections. Small responses are exempt. Default
     /// 256 MiB.
     pub max_outgoing_bytes: usize,
-    /// Most look-ups at a time; more wait for their turn. Default 64.
+    /// Maximum concurrent lookups. Further ones are queued. Default 64.
     pub max_lookups: usize,
-    /// Most searches of the whole chain at a time; more are answered with 429. Default 2.
+    /// Maximum concurrent searches of the whole chain. Further ones get a 429. Default 2.
     pub max_searches: usize,
 }
 
@@ -83,24 +85,24 @@ impl HttpConfig {
     }
 }
 
-/// A secret that requests must show. Never printed.
+/// A bearer token. `Debug` does not print it.
 #[derive(Clone)]
 pub struct Token(String);
 
 impl Token {
-    /// A token; `None` for fewer than 16 bytes, which could be guessed.
+    /// Creates a token. Returns `None` for fewer than 16 bytes, which could be guessed.
     #[must_use]
     pub fn new(secret: impl Into<String>) -> Option<Self> {
         Some(secret.into()).filter(|secret| secret.len() >= 16).map(Self)
     }
 
-    /// The secret, to be shown to a node.
+    /// Returns the secret, to send it to a node.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// Whether the two are equal, in a time that does not tell how far they agree.
+    /// Compares with a presented token, in a time that does not reveal how many bytes match.
     #[must_use]
     pub fn is(&self, shown: &str) -> bool {
         let (mine, other) = (self.0.as_bytes(), shown.as_bytes());

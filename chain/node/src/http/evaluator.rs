@@ -1,4 +1,4 @@
-//! What makes a node healthy: values that are watched, and the bands they lie in.
+//! Health checks: the measured values and their thresholds.
 
 use std::str::FromStr;
 use std::sync::{Mutex, PoisonError};
@@ -90,21 +90,19 @@ impl Measure {
 
     const fn says(self) -> &'static str {
         match self {
-            Self::QuorumMissing => "no leader is known, or it is not heard",
-            Self::ReplicationQueueDepth => "entries that are committed and not applied here",
-            Self::QuorumAcked => "since a quorum confirmed that this node leads",
-            Self::MembersSilent => "members that have not answered the leader for 5 s",
-            Self::FollowerLag => "entries that a member is not known to have",
-            Self::CommitP99 => "time in which 99 % of the latest writes were done",
-            Self::LogSyncP99 => "time in which 99 % of the latest changes of the log were on disk",
-            Self::WriteQueue => "share of the room for waiting writes that is taken",
-            Self::DiskUsed => {
-                "how full the disk is, as a share of how full it may be until writes are refused"
-            }
-            Self::EntriesSinceSnapshot => "entries to be applied again after a restart",
-            Self::WalSize => "bytes of the log's files",
-            Self::HttpConnections => "share of the connections that may be open",
-            Self::KernelFaults => "times that a fault of the device made the CPU compute",
+            Self::QuorumMissing => "no leader is known, or it is out of contact",
+            Self::ReplicationQueueDepth => "committed entries not yet applied on this node",
+            Self::QuorumAcked => "seconds since a quorum acknowledged this leader",
+            Self::MembersSilent => "members that have not responded to the leader for 5 s",
+            Self::FollowerLag => "largest replication lag of any member, in entries",
+            Self::CommitP99 => "p99 latency of recent writes",
+            Self::LogSyncP99 => "p99 latency of recent Raft log syncs",
+            Self::WriteQueue => "fraction of the write queue in use",
+            Self::DiskUsed => "disk usage as a fraction of the limit at which writes are refused",
+            Self::EntriesSinceSnapshot => "log entries since the last snapshot, replayed after a restart",
+            Self::WalSize => "size of the Raft log files",
+            Self::HttpConnections => "fraction of the connection limit in use",
+            Self::KernelFaults => "CPU fallbacks caused by a device fault",
         }
     }
 
@@ -184,7 +182,7 @@ impl Bounds {
     }
 }
 
-/// What makes a node healthy, as the operator wants it.
+/// Thresholds of the health checks.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HealthLimits([Bounds; MEASURES.len()]);
 
@@ -195,10 +193,10 @@ impl Default for HealthLimits {
 }
 
 impl FromStr for HealthLimits {
-    /// What is wrong.
+    /// A description of the invalid part.
     type Err = String;
 
-    /// Reads `NAME=WARNING:CRITICAL`, several with commas; `never` is a bound that nothing reaches.
+    /// Parses a comma-separated list of `NAME=WARNING:CRITICAL`. The value `never` disables a threshold.
     fn from_str(text: &str) -> Result<Self, String> {
         let mut limits = Self::default();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
@@ -210,12 +208,16 @@ impl FromStr for HealthLimits {
                 text => text.parse().ok().filter(|bound| *bound >= 0.0).ok_or_else(wrong),
             };
             let place = MEASURES.iter().position(|measure| measure.name() == name);
-            let unknown =
-                || format!("no value {name:?}: there are {}", MEASURES.map(Measure::name).join(", "));
+            let unknown = || {
+                format!(
+                    "unknown health check {name:?}: expected one of {}",
+                    MEASURES.map(Measure::name).join(", ")
+                )
+            };
             let place = limits.0.get_mut(place.ok_or_else(unknown)?).ok_or_else(wrong)?;
             *place = Bounds { warning: bound(warning)?, critical: bound(critical)? };
             if place.warning > place.critical {
-                return Err(format!("{part:?}: the warning comes after the worst"));
+                return Err(format!("{part:?}: the warning threshold is above the critical threshold"));
             }
         }
         Ok(limits)
@@ -242,7 +244,7 @@ impl HealthLimits {
     }
 }
 
-/// Tells what happened lately from what has happened since the start.
+/// Turns a cumulative histogram into one of recent values.
 #[derive(Debug)]
 pub(super) struct SlidingWindow(Mutex<[(Instant, Distribution); 2]>);
 
@@ -252,7 +254,7 @@ impl SlidingWindow {
         Self(Mutex::new([nothing(), nothing()]))
     }
 
-    /// What was counted in the last minute at least, and since the question before the last at most.
+    /// Returns the values of at least the last minute, and at most those since the call before the last.
     pub(super) fn of(&self, all: Distribution) -> Distribution {
         let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let [older, newer] = &mut *marks;
@@ -309,8 +311,8 @@ mod tests {
             ("members_silent=1", "is not NAME=WARNING:CRITICAL"),
             ("members_silent=-1:2", "is not NAME=WARNING:CRITICAL"),
             ("members_silent=NaN:2", "is not NAME=WARNING:CRITICAL"),
-            ("members=1:2", "no value \"members\": there are quorum_missing"),
-            ("members_silent=3:2", "the warning comes after the worst"),
+            ("members=1:2", "unknown health check \"members\": expected one of quorum_missing"),
+            ("members_silent=3:2", "the warning threshold is above the critical threshold"),
         ] {
             let error = HealthLimits::from_str(wrong).unwrap_err();
             assert!(error.contains(says), "{wrong}: {error}");

@@ -1,4 +1,4 @@
-//! `GET /v1/admin/snapshot`: state and blocks as one stream, as large as they are, a part at a time.
+//! `GET /v1/admin/snapshot`: streams the state and the blocks in chunks, whatever their size.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -23,16 +23,16 @@ const PART_BYTES: u64 = 1 << 18;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ExportParams {
-    /// How fresh: linearizable (default) or stale, which needs no leader.
+    /// Consistency level: linearizable (default), or stale, which needs no leader.
     #[serde(default)]
     consistency: Consistency,
 }
 
-/// Everything that the chain has come to: what `tensorchain snapshot restore` begins a new cluster with.
+/// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`.
 #[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), security(("admin" = [])), responses(
     (status = 200, description = "The snapshot", body = [u8], content_type = "application/octet-stream"),
-    (status = 401, description = "Not the token", body = wire::ProblemBody),
-    (status = 503, description = "No quorum to be up to date with", body = wire::ProblemBody)))]
+    (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody),
+    (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
 pub(super) async fn export(
     State(service): State<Arc<Service>>,
     _: Admin,

@@ -1,4 +1,4 @@
-//! What probes and operators ask: `/livez`, `/readyz`, `/health`, `/metrics`, `/status`, `/leader`.
+//! Routes for probes and monitoring: `/livez`, `/readyz`, `/health`, `/metrics`, `/status` and `/leader`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,8 +21,8 @@ use super::service::Service;
 /// What `/metrics` is written in.
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Answers as long as the process serves at all.
-#[utoipa::path(get, path = "/livez", responses((status = 200, description = "It lives", body = str)))]
+/// Liveness probe: succeeds as long as the process serves requests.
+#[utoipa::path(get, path = "/livez", responses((status = 200, description = "The process is alive", body = str)))]
 pub(super) async fn live() -> &'static str {
     "ok\n"
 }
@@ -31,14 +31,15 @@ pub(super) async fn live() -> &'static str {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ReadyParams {
-    /// Ready without a leader too: for nodes that are to be added to a cluster, or asked for stale reads only.
+    /// Report ready even without a leader: for nodes that have yet to join a cluster, or that serve only
+    /// stale reads.
     noleader: Option<String>,
 }
 
-/// Whether clients should be sent here.
+/// Readiness probe: whether clients should be sent to this node.
 #[utoipa::path(get, path = "/readyz", params(ReadyParams), responses(
     (status = 200, description = "Ready", body = str),
-    (status = 503, description = "No leader is known, or no quorum hears it", body = wire::ProblemBody),
+    (status = 503, description = "No leader is known, or it has lost its quorum", body = wire::ProblemBody),
 ))]
 pub(super) async fn ready(
     State(service): State<Arc<Service>>,
@@ -62,7 +63,7 @@ pub(super) fn is_led(status: &ReplicaStatus, statistics: &ReplicaStatistics) -> 
     status.leader.is_some() && is_heard
 }
 
-/// The checks, and the worst of them. 503 where that is critical.
+/// Returns the health checks and the worst level among them. The status is 503 if that is critical.
 #[utoipa::path(get, path = "/health", responses(
     (status = 200, description = "Healthy, or with warnings", body = wire::Health),
     (status = 503, description = "Critical", body = wire::Health),
@@ -76,7 +77,7 @@ pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
     (code, Answer(health)).into_response()
 }
 
-/// What the node counts, for Prometheus.
+/// Returns the node's metrics, for Prometheus.
 #[utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str)))]
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Response, Refusal> {
     let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
@@ -85,7 +86,7 @@ pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Respo
     Ok(([(CONTENT_TYPE, OPEN_METRICS)], text).into_response())
 }
 
-/// The node, and the cluster as it sees it.
+/// Returns this node's view of itself and the cluster.
 #[utoipa::path(get, path = "/status", responses((status = 200, description = "Status", body = wire::Status)))]
 pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::Status> {
     let status = service.upstream.status();
@@ -135,7 +136,7 @@ pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::
     })
 }
 
-/// Who leads.
+/// Returns the current leader.
 #[utoipa::path(get, path = "/leader", responses(
     (status = 200, description = "The leader", body = Leader),
     (status = 503, description = "No leader is known", body = wire::ProblemBody),

@@ -1,4 +1,4 @@
-//! Keys and their values: `/v1/kv`.
+//! The key-value routes under `/v1/kv`.
 
 use std::sync::Arc;
 
@@ -29,18 +29,18 @@ const FULL_PAGE_BYTES: usize = 1 << 20;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct GetParams {
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
-    /// As of this block, instead of the last one.
+    /// Read the value at this block height instead of the latest.
     at: Option<u64>,
 }
 
-/// The value of a key, byte for byte.
+/// Returns the value of a key as raw bytes.
 #[utoipa::path(get, path = "/v1/kv/{key}", params(("key" = String, Path), GetParams), responses(
     (status = 200, description = "The value", body = [u8], content_type = "application/octet-stream",
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 404, description = "The key has no value", body = wire::ProblemBody),
+    (status = 404, description = "The key does not exist", body = wire::ProblemBody),
 ))]
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
@@ -72,15 +72,15 @@ pub(super) fn as_read_at(point: ReadPoint, answer: impl IntoResponse) -> Respons
     response
 }
 
-/// Writes a value: the body, byte for byte. Answered when it is durable.
+/// Writes the request body as the key's value. Responds when the write is durable.
 #[utoipa::path(put, path = "/v1/kv/{key}", params(("key" = String, Path),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Number of the write in its session; one that was sent before is answered as then")),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
     request_body(content = [u8], content_type = "application/octet-stream"), responses(
-    (status = 200, description = "Durable", body = wire::Receipt),
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
     (status = 413, description = "The value is too large", body = wire::ProblemBody),
-    (status = 503, description = "The outcome is unknown, or nothing was done", body = wire::ProblemBody),
-    (status = 507, description = "The disk is full, nothing was done", body = wire::ProblemBody),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
@@ -91,13 +91,13 @@ pub(super) async fn put(
     submit_one(&service, session, Transaction::Put { key, data }).await
 }
 
-/// Removes a key. Removing an absent key succeeds.
+/// Deletes a key. Succeeds even if the key does not exist.
 #[utoipa::path(delete, path = "/v1/kv/{key}", params(("key" = String, Path),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Number of the write in its session; one that was sent before is answered as then")), responses(
-    (status = 200, description = "Durable", body = wire::Receipt),
-    (status = 503, description = "The outcome is unknown, or nothing was done", body = wire::ProblemBody),
-    (status = 507, description = "The disk is full, nothing was done", body = wire::ProblemBody),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
@@ -107,14 +107,14 @@ pub(super) async fn delete(
     submit_one(&service, session, Transaction::Delete { key }).await
 }
 
-/// Writes a value if the present one is as expected.
+/// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
 #[utoipa::path(post, path = "/v1/kv/{key}/cas", params(("key" = String, Path),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Number of the write in its session; one that was sent before is answered as then")), request_body = wire::Cas, responses(
-    (status = 200, description = "Durable", body = wire::Receipt),
-    (status = 409, description = "The key holds another value", body = wire::ProblemBody),
-    (status = 503, description = "The outcome is unknown, or nothing was done", body = wire::ProblemBody),
-    (status = 507, description = "The disk is full, nothing was done", body = wire::ProblemBody),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Cas, responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    (status = 409, description = "The current value is not the expected one", body = wire::ProblemBody),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn cas(
     State(service): State<Arc<Service>>,
@@ -151,19 +151,19 @@ pub(super) async fn submit(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ListParams {
-    /// Only keys that start with this.
+    /// Return only keys with this prefix.
     #[serde(default)]
     prefix: String,
-    /// Only keys above this one: the last of the page before.
+    /// Return only keys that sort after this one. Pass the last key of the previous page.
     after: Option<String>,
-    /// Most keys of the page, at most 1,000; long ones fill it earlier.
+    /// Maximum keys per page, at most 1,000. A page of long keys may have fewer.
     limit: Option<usize>,
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
 }
 
-/// Keys that have a value, ascending, a page at a time.
+/// Lists existing keys in ascending order, one page at a time.
 #[utoipa::path(get, path = "/v1/kv", params(ListParams),
     responses((status = 200, description = "A page of keys", body = wire::Keys,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]

@@ -1,9 +1,8 @@
-//! A node's HTTP API: what clients, operators and their tools talk to.
+//! A node's HTTP API, for clients, operators and monitoring.
 //!
-//! Reading order: [`upstream`] (what is asked of the node behind it) → `routes` (every address) → one file for each
-//! family of addresses → `request` (what is refused before a handler runs) → [`server`] (connections, deadlines and
-//! limits). The JSON on the wire is [`tensor_client::wire`], which clients use as well. This is the only place that
-//! names axum.
+//! Reading order: [`upstream`] (the interface to the node) → `routes` (all paths) → one file per group of
+//! routes → `request` (validation before a handler runs) → [`server`] (connections, timeouts and limits). The
+//! JSON types are in [`tensor_client::wire`], which clients use too. Only this module uses axum.
 
 pub mod server;
 

@@ -1,4 +1,4 @@
-//! The API's own description, derived from the handlers and from the types that are sent.
+//! The OpenAPI document, derived from the handlers and the JSON types.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -32,15 +32,15 @@ impl Modify for AdminToken {
     }
 }
 
-/// The description of the API.
+/// Returns the OpenAPI document as JSON.
 ///
 /// # Errors
-/// None in practice: the document is made of strings and numbers.
+/// None in practice: the document contains only strings and numbers.
 pub fn document() -> Result<String, serde_json::Error> {
     Api::openapi().to_pretty_json()
 }
 
-/// This document.
+/// Returns this OpenAPI document.
 #[utoipa::path(get, path = "/openapi.json", responses((status = 200, description = "OpenAPI", body = Object)))]
 pub(super) async fn serve() -> Result<Response, Refusal> {
     let document = document().map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;

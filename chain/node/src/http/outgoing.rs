@@ -1,5 +1,4 @@
-//! Answers that are on their way out: of what clients ask for and take slowly, all connections together may hold only so
-//! many bytes.
+//! A memory budget, shared by all connections, for responses that slow clients have not read yet.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Problems as HTTP answers, and the errors of the node as problems.
+//! Maps the node's errors to API errors, and those to HTTP responses.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};

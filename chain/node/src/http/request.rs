@@ -1,5 +1,4 @@
-//! What a request says beside its body: key, query, session and token. Whatever is not understood is refused before
-//! a handler runs.
+//! Extracts and validates a request's key, query string, session and token before its handler runs.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
@@ -21,14 +20,14 @@ use tensor_cluster::api::SessionRequest;
 use super::refusal::Refusal;
 use super::service::Service;
 
-/// How fresh a read has to be.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Consistency {
-    /// It sees everything that was acknowledged before it was sent.
+    /// Sees every write acknowledged before the read was sent.
     #[default]
     Linearizable,
-    /// It sees what this node happens to have applied.
+    /// Sees whatever the responding node has applied, which may be out of date.
     Stale,
 }
 
@@ -130,8 +129,8 @@ impl FromRequestParts<Arc<Service>> for Session {
         match (client, sequence) {
             (None, None) => Ok(Self(None)),
             (Some(client), Some(sequence)) => Ok(Self(Some(SessionRequest { client, sequence }))),
-            (Some(_), None) => Err(invalid(SEQUENCE_HEADER, "missing beside the client id")),
-            (None, Some(_)) => Err(invalid(CLIENT_ID_HEADER, "missing beside the sequence")),
+            (Some(_), None) => Err(invalid(SEQUENCE_HEADER, "required together with x-client-id")),
+            (None, Some(_)) => Err(invalid(CLIENT_ID_HEADER, "required together with x-sequence")),
         }
     }
 }
@@ -145,7 +144,7 @@ fn number(headers: &HeaderMap, name: &str) -> Result<Option<u64>, Refusal> {
     }
     let digits = value.to_str().ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
     let number = digits.and_then(|digits| digits.parse().ok());
-    number.map(Some).ok_or_else(|| invalid(name, "expected a decimal number of 64 bits"))
+    number.map(Some).ok_or_else(|| invalid(name, "expected an unsigned 64-bit decimal number"))
 }
 
 /// Proof that the request showed the admin token.

@@ -1,4 +1,4 @@
-//! Every address, and what happens around each handler: it is counted, timed, and sent on to the leader if need be.
+//! The route table, and the steps around every handler: metrics, timing and redirects to the leader.
 
 use std::sync::Arc;
 use std::time::Instant;

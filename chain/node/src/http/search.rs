@@ -1,4 +1,4 @@
-//! The chain read back: proofs, histories, blocks, and questions to the whole of it.
+//! Query routes: proofs, histories, blocks, similarity search and drift.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ const MAX_NEAR: usize = 1_000;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ReadParams {
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
 }
@@ -33,7 +33,7 @@ fn as_of(point: ReadPoint, answer: impl Serialize) -> Response {
     kv::as_read_at(point, Answer(answer))
 }
 
-/// A proof of what the state says of a key, for whoever knows nothing but a block hash.
+/// Returns a proof of a key's value or absence, which can be verified with only a block hash.
 #[utoipa::path(get, path = "/v1/proof/{key}", params(("key" = String, Path), ReadParams),
     responses((status = 200, description = "A proof", body = wire::Proof,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]
@@ -51,15 +51,15 @@ pub(super) async fn proof(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct HistoryParams {
-    /// First block: `next` of the page before. Default 0.
+    /// Height to start at. Pass `next` of the previous page. Default 0.
     #[serde(default)]
     from: u64,
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
 }
 
-/// Every operation on a key, a page at a time.
+/// Lists all operations on a key, one page at a time.
 #[utoipa::path(get, path = "/v1/history/{key}", params(("key" = String, Path), HistoryParams),
     responses((status = 200, description = "A page of its history", body = wire::History,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]
@@ -73,11 +73,11 @@ pub(super) async fn history(
     Ok(as_of(point, history))
 }
 
-/// A block with its operations.
+/// Returns a block with its operations.
 #[utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), ReadParams), responses(
     (status = 200, description = "The block", body = wire::Block,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 404, description = "A height above the tip", body = wire::ProblemBody),
+    (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
 ))]
 pub(super) async fn block(
     State(service): State<Arc<Service>>,
@@ -98,20 +98,21 @@ pub(super) async fn block(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct SimilarParams {
-    /// The block whose change others are compared with.
+    /// Height of the block whose delta is the query.
     block: u64,
-    /// How many blocks are wanted, at most 1,000. Default 10.
+    /// Number of blocks to return, at most 1,000. Default 10.
     k: Option<usize>,
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
 }
 
-/// Blocks whose change was most like that of a block. Reads every block this node has applied.
+/// Finds the blocks whose deltas are most similar to that of a given block. Scans every block that this node
+/// has applied.
 #[utoipa::path(get, path = "/v1/similar", params(SimilarParams), responses(
     (status = 200, description = "The nearest blocks", body = wire::Similar,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 429, description = "Other searches are being served", body = wire::ProblemBody),
+    (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
 ))]
 pub(super) async fn similar_to_block(
     State(service): State<Arc<Service>>,
@@ -123,11 +124,11 @@ pub(super) async fn similar_to_block(
     Ok(as_of(point, similar))
 }
 
-/// Blocks whose change was most like a vector. Reads every block this node has applied.
+/// Finds the blocks whose deltas are most similar to a vector. Scans every block that this node has applied.
 #[utoipa::path(post, path = "/v1/similar", params(ReadParams), request_body = wire::SimilarQuery, responses(
     (status = 200, description = "The nearest blocks", body = wire::Similar,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 429, description = "Other searches are being served", body = wire::ProblemBody),
+    (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
 ))]
 pub(super) async fn similar_to_vector(
     State(service): State<Arc<Service>>,
@@ -145,20 +146,20 @@ pub(super) async fn similar_to_vector(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct DriftParams {
-    /// First block. Default 0.
+    /// Height of the first block. Default 0.
     from: Option<u64>,
-    /// Last block. Default the tip.
+    /// Height of the last block. Default: the tip.
     to: Option<u64>,
-    /// How fresh: linearizable (default) or stale.
+    /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
 }
 
-/// How much the codebook misses of each block's change, and whether that grows.
+/// Returns how far the blocks' deltas are from the codebook's typical patterns, and the trend.
 #[utoipa::path(get, path = "/v1/drift", params(DriftParams), responses(
     (status = 200, description = "The drift", body = wire::Drift,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 429, description = "Other searches are being served", body = wire::ProblemBody),
+    (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
 ))]
 pub(super) async fn drift(
     State(service): State<Arc<Service>>,

@@ -1,8 +1,7 @@
-//! Connections: how many, how long each may take, and how they end.
+//! The HTTP server: connection limit, timeouts and graceful shutdown.
 //!
-//! axum's own `serve` sets no deadline at all, so a handful of idle sockets could occupy a node for ever. Here each
-//! connection is served by hyper with a clock: on the header (and so on idling), on the body, and on answers that
-//! nobody takes.
+//! axum's `serve` sets no timeouts, so a few idle sockets could occupy a node forever. Here hyper serves each
+//! connection with timeouts on the header (which covers idling), on the body, and on unread responses.
 
 use std::convert::Infallible;
 use std::io;
@@ -33,31 +32,31 @@ const MAX_HEADERS: usize = 100;
 const REFUSALS: usize = 64;
 /// How long a connection too many may take for its request and to hear that it is refused.
 const REFUSAL_DEADLINE: Duration = Duration::from_secs(1);
-/// How often what happened lately is told from what was before.
+/// How often the sliding windows advance.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long to wait when the system has no socket to give: trying again at once would only burn a core.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why the API does not listen.
+/// Why the server could not listen.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// An address that others can reach. The API has neither TLS nor client authentication.
+    /// The address is not a loopback address. The API has neither TLS nor client authentication.
     #[error("{address} is not a loopback address: HTTP without TLS is served on loopback only")]
     NotLoopback {
         /// The address.
         address: SocketAddr,
     },
-    /// The system gives no listener.
+    /// The socket could not be bound.
     #[error("cannot listen on {address}: {error}")]
     Io {
         /// The address.
         address: SocketAddr,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
-/// The API, listening and not yet serving.
+/// An HTTP server that is bound but not yet serving.
 #[derive(Debug)]
 pub struct Server {
     listener: TcpListener,
@@ -66,10 +65,10 @@ pub struct Server {
 }
 
 impl Server {
-    /// Listens.
+    /// Binds the listen address.
     ///
     /// # Errors
-    /// An address that is not loopback, or that the system does not give.
+    /// The address is not a loopback address, or cannot be bound.
     pub async fn bind(config: HttpConfig) -> Result<Self, BindError> {
         let address = config.listen;
         if !address.ip().is_loopback() {
@@ -81,14 +80,14 @@ impl Server {
         Ok(Self { listener, address, config })
     }
 
-    /// Where it listens: the port that the system chose, where it was asked to.
+    /// Returns the bound address, with the actual port if port 0 was requested.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves until `stop` is set or its sender is gone; then takes no more requests, lets those that are being
-    /// served end, and cuts off what is left at the shutdown deadline.
+    /// Serves until `stop` is set or its sender is dropped. Then stops accepting, lets requests in flight
+    /// finish, and aborts those that remain at the shutdown deadline.
     pub async fn serve(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
         let Self { listener, config, .. } = self;
         let shutdown_deadline = config.shutdown_deadline;
@@ -120,7 +119,7 @@ impl Server {
                     }
                 },
                 Some(ended) = connections.join_next() => if let Err(error) = ended {
-                    tracing::error!(%error, "a connection ended with a panic");
+                    tracing::error!(%error, "a connection task panicked");
                 },
                 () = stopped(&mut stop) => break,
             }
@@ -128,7 +127,10 @@ impl Server {
         drop(listener);
         let drained = async { while connections.join_next().await.is_some() {} };
         if timeout(shutdown_deadline, drained).await.is_err() {
-            tracing::warn!(connections = connections.len(), "requests were cut off at the shutdown deadline");
+            tracing::warn!(
+                connections = connections.len(),
+                "aborted requests in flight at the shutdown deadline"
+            );
         }
     }
 }
@@ -139,7 +141,7 @@ pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-/// One of the connections that may be open; free again when this is dropped, however the connection ends.
+/// A slot under the connection limit. Dropping it frees the slot, however the connection ends.
 struct ConnectionSlot {
     service: Arc<Service>,
     _permit: OwnedSemaphorePermit,

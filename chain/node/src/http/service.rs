@@ -1,4 +1,4 @@
-//! What every handler has at hand: the upstream, and turns for work that would block the threads of the runtime.
+//! State shared by all handlers: the upstream, and concurrency limits for blocking work.
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(super) struct Service {
     recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
     searches: Arc<Semaphore>,
-    /// Glances that are still to be looked up.
+    /// Number of point reads that still go to another thread after a slow one.
     detours: AtomicU32,
 }
 
@@ -72,7 +72,7 @@ impl Service {
         self.config.kernels.as_ref().map(Kernels::asked).unwrap_or_default()
     }
 
-    /// Keeps apart what happened lately and what was before, also where nobody asks how the node is.
+    /// Advances the sliding windows, also when nobody requests the health checks.
     pub(super) fn sample(&self) {
         self.recent_commits.of(self.metrics.commits());
         self.recent_syncs.of(self.upstream.statistics().log_sync);
@@ -109,9 +109,8 @@ impl Service {
         self.ask(turn, question).await
     }
 
-    /// Asks the chain for as little as the value of a key, on the spot: to hand the question to another thread and to
-    /// wait for its answer would take longer than the answer. Not so for a while after a disk was waited for: this thread
-    /// answers other nodes, too.
+    /// Runs a point read inline, since a thread hand-off costs more than the read. After a slow read, the
+    /// next ones go to another thread so that peer traffic is not blocked.
     pub(super) async fn read_inline<T: Send + 'static>(
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, ChainError> + Send + 'static,

@@ -1,5 +1,5 @@
-//! `/v1/watch`: blocks as they are applied, as server-sent events. The id of an event is the height of its block, so
-//! a client that was cut off goes on where it was by sending the last id it saw, as browsers do by themselves.
+//! `/v1/watch`: streams applied blocks as server-sent events. An event's id is its block height, so a
+//! disconnected client resumes by sending the last id it saw, as browsers do automatically.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -25,15 +25,15 @@ use crate::answers;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct WatchParams {
-    /// First block. Default the next one.
+    /// Height of the first block. Default: the next new block.
     from: Option<u64>,
 }
 
-/// Blocks as this node applies them, from a height on. Each event has the height of its block as id; a
-/// `last-event-id` header goes on after that block, whatever `from` says.
+/// Streams blocks as this node applies them. Each event's id is its block height. A `last-event-id` header
+/// resumes after that block and overrides `from`.
 #[utoipa::path(get, path = "/v1/watch", params(WatchParams,
-    ("last-event-id" = Option<u64>, Header, description = "The last block that was seen")), responses((status = 200,
-    description = "An endless stream of events, each a block", body = wire::BlockSeen, content_type = "text/event-stream")))]
+    ("last-event-id" = Option<u64>, Header, description = "Height of the last block received")), responses((status = 200,
+    description = "An endless stream with one event per block", body = wire::BlockSeen, content_type = "text/event-stream")))]
 pub(super) async fn watch(
     State(service): State<Arc<Service>>,
     Params(WatchParams { from }): Params<WatchParams>,

@@ -1,5 +1,5 @@
-//! A stream that fails when its peer stops taking what is written to it. Without this a client that asks and never
-//! reads would hold its connection for ever: the deadlines on header and body only bound what comes in.
+//! A write timeout for connections. The header and body timeouts cover only input, so without it a client
+//! that never reads its response would hold its connection forever.
 
 use std::future::Future;
 use std::io::{self, ErrorKind, IoSlice};
@@ -13,7 +13,7 @@ use tokio::time::{Instant, Sleep, sleep};
 /// Head and body of an answer that is no longer are sooner copied together than written as two slices.
 const MOST_JOINED_BYTES: usize = 2 << 10;
 
-/// A stream whose writes fail once none has got on for the deadline.
+/// A stream whose writes fail after making no progress for the length of the timeout.
 #[derive(Debug)]
 pub(super) struct WriteTimeout<S> {
     stream: S,

@@ -1,7 +1,8 @@
-//! Whose directory it is: a file with the ids of cluster and node and a checksum of both, which is written once, before
-//! anything else of the cluster is.
+//! The `cluster` file, which ties a data directory to a cluster and a node. It holds both ids and a checksum,
+//! and is written once, before any other cluster data.
 //!
-//! The cluster need not have the id of its chain: one that was restored from a snapshot goes on with the chain of another.
+//! The cluster id can differ from the chain id: a cluster restored from a snapshot continues another
+//! cluster's chain.
 
 use std::io::ErrorKind;
 
@@ -43,7 +44,7 @@ pub(super) fn of(dir: &DataDir, joins: Option<ChainId>) -> Result<(ChainId, Iden
         Err(error) => return Err(failed(Exit::Failed, error.to_string())),
     };
     let (cluster, node) = parse(&text).ok_or_else(|| {
-        failed(Exit::Corruption, "damaged: it does not say which cluster and node".to_owned())
+        failed(Exit::Corruption, "damaged: cannot read the cluster id and node id".to_owned())
     })?;
     if let Some(joins) = joins.filter(|joins| *joins != cluster) {
         let message = format!(
@@ -52,14 +53,15 @@ pub(super) fn of(dir: &DataDir, joins: Option<ChainId>) -> Result<(ChainId, Iden
         return Err(failed(Exit::Failed, message));
     }
     if !dir.identity_path().exists() {
-        let message = format!("this directory belongs to node {node}, whose identity.key is gone");
+        let message = format!("this directory belongs to node {node}, but its identity.key is missing");
         return Err(failed(Exit::Corruption, message));
     }
     let identity = load()?;
     match identity.node_id() {
         found if found == node => Ok((cluster, identity)),
         found => {
-            let message = format!("this directory belongs to node {node}, its identity.key to {found}");
+            let message =
+                format!("this directory belongs to node {node}, but its identity.key belongs to {found}");
             Err(failed(Exit::Corruption, message))
         }
     }

@@ -1,4 +1,4 @@
-//! Who takes part: the transport lets in whom the log names, and a new node asks to be named.
+//! Keeps the transport's allowlist in step with the Raft membership, and joins a new node to a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,7 +42,7 @@ pub(super) async fn follow(replica: Replica, known: KnownNodes) {
             told = &mut asking => {
                 let new: Vec<_> = told.difference(&members).collect();
                 if !new.is_empty() {
-                    tracing::info!(members = ?new, "members that this node's log does not name yet are let in");
+                    tracing::info!(members = ?new, "accepting connections from members that are not yet in this node's log");
                     known.set(members.union(&told).copied());
                 }
                 asking = Box::pin(told_of_others(&replica, &known));
@@ -76,10 +76,10 @@ async fn report_forever(replica: &Replica) {
         let now: BTreeSet<_> =
             followers.iter().filter(|follower| is_silent(follower.last_contact)).map(|f| f.node).collect();
         for node in now.difference(&silent) {
-            tracing::warn!(member = %node, "a member does not answer");
+            tracing::warn!(member = %node, "a member is not responding");
         }
         for follower in followers.iter().filter(|f| silent.contains(&f.node) && !now.contains(&f.node)) {
-            tracing::info!(member = %follower.node, "a member answers again");
+            tracing::info!(member = %follower.node, "a member is responding again");
         }
         silent = now;
         tokio::time::sleep(PAUSE).await;
@@ -108,13 +108,13 @@ async fn ask(me: &Peer, ticket: &Ticket) -> Result<(), String> {
     loop {
         match client.join(&text, &peer).await {
             Ok(()) => {
-                tracing::info!("joined the cluster; it decides when this node votes");
+                tracing::info!("joined the cluster as a learner");
                 return Ok(());
             }
             Err(error @ (ClientError::Unavailable { .. } | ClientError::Unknown { .. })) => {
-                tracing::warn!(%error, "cannot join yet");
+                tracing::warn!(%error, "cannot join yet; retrying");
             }
-            Err(error) => return Err(format!("the cluster does not let this node in: {error}")),
+            Err(error) => return Err(format!("the cluster refused the join request: {error}")),
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -1,4 +1,5 @@
-//! A node of a cluster in this process: its data, its connections to the others and its API, from start to shutdown.
+//! Runs a cluster node in this process: its storage, peer connections and HTTP API, from start-up to
+//! shutdown.
 
 mod cluster_id;
 mod membership;
@@ -36,39 +37,39 @@ use crate::logging;
 use supervisor::Supervisor;
 use upstream::ReplicaUpstream;
 
-/// How long another node may take to take over the leadership of one that stops.
+/// Timeout of the leadership transfer at shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a node is started with.
+/// Settings of a node.
 #[derive(Debug)]
 pub struct NodeOptions {
-    /// The directory of its data, which is made where there is none.
+    /// The data directory. Created if it does not exist.
     pub data_dir: PathBuf,
-    /// Where it listens for other nodes.
+    /// Listen address for other nodes.
     pub listen_peer: SocketAddr,
-    /// Where it listens for clients; a loopback address.
+    /// Listen address for clients. Must be a loopback address.
     pub listen_http: SocketAddr,
-    /// Where other nodes reach it, where that is not the address it listens on.
+    /// Address advertised to other nodes, if it differs from the listen address.
     pub advertise_peer: Option<String>,
-    /// Where clients reach it, where that is not the address it listens on.
+    /// Address advertised to clients, if it differs from the listen address.
     pub advertise_http: Option<String>,
-    /// What makes it healthy.
+    /// Thresholds of the health checks.
     pub health: HealthLimits,
-    /// The cluster that it is to be part of.
+    /// Ticket of the cluster to join.
     pub join: Option<Ticket>,
-    /// Token of the requests that change the cluster.
+    /// Token for admin requests. Without one they are refused.
     pub admin_token: Option<Token>,
-    /// When it takes others for dead.
+    /// Election timeout and heartbeat interval.
     pub timing: Timing,
-    /// Which heights it votes on.
+    /// Checkpoint interval in blocks.
     pub checkpoint_every: NonZeroU64,
-    /// From how full a disk on it refuses writes, in percent.
+    /// Disk usage, in percent, at which writes are refused.
     pub disk_limit_percent: u8,
-    /// What computes.
+    /// The kernels to compute with.
     pub kernels: Kernels,
 }
 
-/// A node that runs.
+/// A running node.
 #[derive(Debug)]
 pub struct Node {
     me: Peer,
@@ -80,10 +81,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens the data and begins to listen.
+    /// Opens the data directory and starts listening.
     ///
     /// # Errors
-    /// Exit codes of storage and configuration; an address that is taken.
+    /// A storage or configuration failure with its exit code, or an address is in use.
     pub async fn start(options: NodeOptions) -> Result<Self, Failure> {
         let NodeOptions {
             data_dir,
@@ -125,8 +126,8 @@ impl Node {
         if !me.has_sound_addresses() {
             let Peer { peer_address, http_address, .. } = &me;
             let message = format!(
-                "nobody can reach this node at {peer_address} and {http_address}: name HOST:PORT with --advertise-peer \
-                 or --advertise-http"
+                "cannot advertise {peer_address} and {http_address}: set a reachable HOST:PORT with \
+                 --advertise-peer or --advertise-http"
             );
             return Err(Failure::new(Exit::BadConfig, message));
         }
@@ -181,36 +182,36 @@ impl Node {
         Ok(Self { me, cluster, replica, transport, stop_http, tasks })
     }
 
-    /// The node and where it listens.
+    /// Returns this node's id and advertised addresses.
     #[must_use]
     pub const fn me(&self) -> &Peer {
         &self.me
     }
 
-    /// The cluster that it is part of or waits to be.
+    /// Returns the id of the cluster that this node belongs to or is joining.
     #[must_use]
     pub const fn cluster(&self) -> ChainId {
         self.cluster
     }
 
-    /// Returns when the node has stopped by itself, because it cannot go on.
+    /// Waits until the node stops because of a fatal error, and returns that error.
     pub async fn failed(&self) -> Failure {
         let why = tokio::select! {
             () = self.replica.stopped() => {
                 if let Some(divergence) = self.replica.chain().store().divergence() {
-                    return Failure::new(Exit::Divergence, format!("this node has another chain: {divergence}"));
+                    return Failure::new(Exit::Divergence, format!("this node has diverged from the cluster: {divergence}"));
                 }
                 if let Some(failure) = self.replica.failure() {
                     return Failure::of_replica(failure);
                 }
-                "the node stopped: what it last logged says why".to_owned()
+                "the node stopped; see its last log lines for the cause".to_owned()
             }
             why = self.tasks.given_up() => why,
         };
         Failure::new(Exit::Failed, why)
     }
 
-    /// Lets another node lead before this one goes, so that the cluster need not wait until the leader is missed.
+    /// Transfers leadership before shutdown, so that the cluster does not wait for an election timeout.
     async fn transfer_leadership(&self) {
         let status = self.replica.status();
         if status.role != Role::Leader {
@@ -228,10 +229,11 @@ impl Node {
         }
     }
 
-    /// Hands on the leadership, lets requests end, then takes part no more and leaves the data in good order.
+    /// Shuts down gracefully: transfers leadership, drains requests in flight, stops the replica and closes
+    /// its storage.
     ///
     /// # Errors
-    /// Data that cannot be written; what was acknowledged is durable all the same.
+    /// Storage cannot be written. Acknowledged writes are still durable.
     pub async fn shutdown(self) -> Result<(), Failure> {
         self.transfer_leadership().await;
         self.stop_http.send_replace(true);

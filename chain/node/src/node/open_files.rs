@@ -1,4 +1,5 @@
-//! How many files this process may have open: connections of clients must not take those that the data need.
+//! Raises the open-file limit and caps client connections, so that storage never runs out of file
+//! descriptors.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -13,7 +14,7 @@ pub(super) fn connections(wanted: usize) -> usize {
         tracing::warn!(
             open_files = limit,
             connections = room,
-            "few files may be open: fewer clients are served"
+            "the open-file limit is low; reducing the client connection limit"
         );
     }
     wanted.min(room)

@@ -1,4 +1,4 @@
-//! The data directory of a new node from a snapshot: all of it or nothing.
+//! Restores a snapshot into a new data directory, atomically.
 
 use std::ffi::OsString;
 use std::fs;
@@ -16,12 +16,12 @@ use super::cluster_id;
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
 
-/// Makes the data directory of a node from a snapshot, with a new key and as a cluster of its own with a new id. It is
-/// built beside the place where it is to be, or in it where that is there, and moved when everything has been checked.
-/// `peer_address` and `http_address` are where the node will be reached.
+/// Creates a node's data directory from a snapshot, with a new key and a new cluster id. The data is built in
+/// a temporary directory (inside `dir` if that exists, otherwise beside it) and moved into place once
+/// verified. `peer_address` and `http_address` are the node's advertised addresses.
 ///
 /// # Errors
-/// Exit 5 for a snapshot that does not hold; a directory that is not empty, or cannot be written.
+/// The snapshot fails verification (exit code 5), or the directory is not empty or cannot be written.
 pub async fn restore(
     snapshot: &Path,
     dir: &Path,
@@ -33,7 +33,7 @@ pub async fn restore(
         // Perhaps what a restoration left that was killed.
         let name = name.to_string_lossy();
         return Err(failed(io::Error::other(format!(
-            "is not empty, there is {name:?}: a snapshot is restored into a new directory"
+            "is not empty (found {name:?}): restore into a new or empty directory"
         ))));
     }
     let building = Building::of(dir).map_err(failed)?;
@@ -68,7 +68,7 @@ struct Building {
 impl Building {
     /// In the directory itself if there is one: it may be a volume, or all that this user may write.
     fn of(dir: &Path) -> io::Result<Self> {
-        let name = dir.file_name().ok_or_else(|| io::Error::other("is no place for a directory"))?;
+        let name = dir.file_name().ok_or_else(|| io::Error::other("is not a valid directory name"))?;
         let parent = match dir.parent() {
             _ if dir.exists() => dir,
             Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -113,7 +113,7 @@ impl Drop for Building {
     }
 }
 
-/// What is wrong with a snapshot, or with the medium.
+/// Maps a restore error to a message and an exit code.
 #[must_use]
 pub fn of_snapshot(file: &Path, error: RestoreError) -> Failure {
     let exit = match &error {

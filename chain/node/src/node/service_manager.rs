@@ -1,27 +1,27 @@
-//! What systemd is told of a node that it started as a service of type `notify`. Nothing happens where nobody listens.
+//! systemd notifications for a service of type `notify`. They do nothing outside systemd.
 
 use sd_notify::NotifyState;
 use tokio::time::interval;
 
 fn tell(state: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(state) {
-        tracing::warn!(%error, "the service manager cannot be told");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }
 
-/// The node listens. Whether it knows a leader is not waited for: nodes that are started one after the other would
-/// wait for each other.
+/// Reports that the node is listening. Does not wait for a leader, because nodes started one after another
+/// would wait for each other.
 pub fn ready(status: &str) {
     tell(&[NotifyState::Ready, NotifyState::Status(status)]);
 }
 
-/// The node is about to stop.
+/// Reports that the node is about to stop.
 pub fn stopping() {
     tell(&[NotifyState::Stopping]);
 }
 
-/// Says that the node lives, twice as often as it is asked for; never returns. A runtime that is stuck says nothing,
-/// and is killed.
+/// Pings the systemd watchdog at half its timeout, and never returns. If the runtime hangs, the pings stop
+/// and systemd kills the process.
 pub async fn keep_alive() -> Result<(), crate::exit::Failure> {
     let Some(within) = sd_notify::watchdog_enabled().filter(|within| !within.is_zero()) else {
         return std::future::pending().await;

@@ -1,5 +1,5 @@
-//! Tasks that a node cannot do without. One that panics or fails is started again after a while; where that happens
-//! too often, the node gives up and says which it was, so that whoever runs it can start it afresh.
+//! Supervises the node's essential tasks. A task that panics or fails is restarted with backoff. After too
+//! many restarts the node stops and names the task, so that its service manager can restart it.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -45,11 +45,11 @@ impl Supervisor {
                     Err(panicked) => panicked.to_string(),
                 };
                 let Some(pause) = restarts.next(Instant::now()) else {
-                    tracing::error!(task = name, failure, "a task failed too often: the node stops");
+                    tracing::error!(task = name, failure, "a task failed too often; stopping the node");
                     given_up.send_replace(Some(format!("task {name} failed too often: {failure}")));
                     return;
                 };
-                tracing::error!(task = name, failure, ?pause, "a task failed and is started again");
+                tracing::error!(task = name, failure, ?pause, "a task failed; restarting it");
                 sleep(pause).await;
             }
         });

@@ -1,5 +1,5 @@
-//! Tickets that this node has issued and that have admitted nobody yet. They are kept in memory alone: a node that was
-//! restarted has issued none.
+//! The unused join tickets that this node has issued. They are kept only in memory, so a restart invalidates
+//! them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

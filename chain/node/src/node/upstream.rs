@@ -1,4 +1,4 @@
-//! The replica as the HTTP API sees it.
+//! Implements [`Upstream`] for a replica.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -49,9 +49,9 @@ fn a_ticket_admits_one_node_and_moves_none() {
     };
     let ticket = cluster.run(&["cluster", "ticket"]);
     let voter = cluster.nodes[1 - leader].id.clone();
-    assert!(refused(joins(&ticket, &voter, "127.0.0.1:1")).contains("is a member already"));
+    assert!(refused(joins(&ticket, &voter, "127.0.0.1:1")).contains("is already a member"));
     let [new, other] = ["11", "22"].map(|byte| byte.repeat(32));
-    assert!(refused(joins(&ticket, &new, "127.0.0.1:1")).contains("another node has shown it"));
+    assert!(refused(joins(&ticket, &new, "127.0.0.1:1")).contains("was already used"));
     assert_eq!(members(&cluster), before);
 
     let ticket = cluster.run(&["cluster", "ticket"]);
@@ -59,11 +59,11 @@ fn a_ticket_admits_one_node_and_moves_none() {
     assert_eq!(members(&cluster), before);
     joins(&ticket, &new, "127.0.0.1:1").unwrap();
     joins(&ticket, &new, "127.0.0.1:1").unwrap();
-    assert!(refused(joins(&ticket, &other, "127.0.0.1:1")).contains("another node has shown it"));
+    assert!(refused(joins(&ticket, &other, "127.0.0.1:1")).contains("was already used"));
 
     // A node that is not let in says so and ends.
     let turned_away = cluster.launch(Some(ticket.trim()));
     let ended = cluster.await_end(turned_away);
     assert_eq!(ended.status.code(), Some(1), "{}", ended.said);
-    assert!(ended.said.contains("does not let this node in"), "{}", ended.said);
+    assert!(ended.said.contains("refused the join request"), "{}", ended.said);
 }

@@ -68,7 +68,7 @@ fn a_session() {
         "another block than itself: {alike}"
     );
     assert!(says(dir, &["drift"]).contains("--train K"));
-    assert!(says(dir, &["drift", "--train", "2"]).contains("3 blocks with a change and a code"));
+    assert!(says(dir, &["drift", "--train", "2"]).contains("3 blocks with a delta and a code"));
 
     assert!(says(dir, &["backup", "copy"]).contains("4 blocks"));
     assert!(says(dir, &["verify", "copy", "--full"]).starts_with("ok: 4 blocks"));

@@ -1,5 +1,5 @@
-//! Refuses writes before the disk is full: a log that meets the end of its disk stops the node, so it must not come to
-//! that. Reads go on, and so do writes as soon as there is room again.
+//! Refuses writes before the disk is full, because running out of space in the log stops the node. Reads
+//! continue, and writes resume when space is freed.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -23,11 +23,11 @@ pub(in crate::raft) struct DiskGuard {
     used_percent: AtomicU8,
 }
 
-/// What a disk with so much in use means for writes.
+/// Free disk space, relative to the limit at which writes are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum DiskHeadroom {
     Ample,
-    /// Writes are taken, and soon may not be.
+    /// Close to the limit. Writes are still accepted.
     Scarce,
     None,
 }
@@ -61,12 +61,12 @@ impl DiskGuard {
             if room != before {
                 let (dir, limit_percent) = (self.dir.display(), self.limit_percent);
                 match room {
-                    DiskHeadroom::Ample => tracing::info!(%dir, used_percent, "the disk has room again"),
+                    DiskHeadroom::Ample => tracing::info!(%dir, used_percent, "disk usage is back to normal"),
                     DiskHeadroom::Scarce => tracing::warn!(
-                        %dir, used_percent, limit_percent, "the disk fills up; at the limit writes are refused"
+                        %dir, used_percent, limit_percent, "the disk is nearly full; writes will be refused at the limit"
                     ),
                     DiskHeadroom::None => tracing::error!(
-                        %dir, used_percent, limit_percent, "DISK FULL: writes are refused until there is room"
+                        %dir, used_percent, limit_percent, "DISK FULL: writes are refused until space is freed"
                     ),
                 }
                 before = room;

@@ -1,7 +1,7 @@
-//! How much of this node's own log is on its disk.
+//! Tracks the highest log index that is durable on this node.
 //!
-//! An entry can be committed by the disks of others before this node's own has it. It is not applied before that: what
-//! applying it leads to may reach the disk at any time, and after a power loss the chain would be ahead of the log.
+//! Other nodes can commit an entry before it is on this node's disk. It must not be applied until it is: the
+//! effects may reach the disk at any time, and after a power loss the chain would be ahead of the log.
 
 use std::io;
 use std::sync::Arc;

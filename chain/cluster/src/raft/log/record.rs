@@ -1,13 +1,13 @@
-//! How entries, votes and places look in the log on disk.
+//! The on-disk encoding of log entries, votes and log positions.
 //!
-//! The library below has checksums of its own, but takes any record that ends before its stated length for a tail that
-//! a crash cut off, and drops it with everything behind it. So each payload states its length under a checksum that is
-//! checked first: a length that was damaged is an error. Index and term are part of the payload, so that a sound
-//! payload that came to lie under another place is an error too.
+//! `raft_log` has its own checksums, but it treats any record shorter than its stated length as a torn tail
+//! and drops it with all later records. So each payload has its own length and a checksum that is verified
+//! first, which turns a corrupt length into an error. The payload also includes its index and term, so a
+//! valid payload at the wrong position is an error too.
 //!
 //! ```text
 //! payload   length of the body (u32) · index (u64) · term (u64) · CRC-32C of these · CRC-32C of the body · body
-//! place     term (u64) · index (u64)
+//! position  term (u64) · index (u64)
 //! vote      term (u64) · node (32 bytes) · committed (u8)
 //! ```
 
@@ -25,7 +25,7 @@ const FIELDS_BYTES: usize = 4 + 8 + 8;
 /// Bytes of a payload before its body.
 pub(in crate::raft) const HEAD_BYTES: usize = FIELDS_BYTES + 4 + 4;
 
-/// A place in the log.
+/// Term and index of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::raft) struct RecordPosition(pub(in crate::raft) LogPosition);
 
@@ -94,7 +94,8 @@ impl Encode for PayloadRecord {
     fn encode<W: Write>(&self, mut writer: W) -> io::Result<usize> {
         let body = postcard::to_io(&self.payload, Measured::default()).map_err(io::Error::other)?;
         let len = u32::try_from(body.len).ok().filter(|_| body.len <= MAX_BODY_BYTES);
-        let len = len.ok_or_else(|| io::Error::other(format!("an entry of {} bytes", body.len)))?;
+        let len =
+            len.ok_or_else(|| io::Error::other(format!("a log entry of {} bytes is too large", body.len)))?;
         let LogPosition { term, index } = self.place.0;
         let mut head = Vec::with_capacity(HEAD_BYTES);
         head.extend_from_slice(&len.to_le_bytes());
@@ -132,7 +133,7 @@ impl Decode for PayloadRecord {
         let mut head = [0; HEAD_BYTES];
         reader.read_exact(&mut head)?;
         let Head { len, position, body_crc } =
-            Head::read(&head)?.ok_or_else(|| damaged("the head of an entry"))?;
+            Head::read(&head)?.ok_or_else(|| damaged("invalid entry header"))?;
         let mut body = vec![0; len];
         reader.read_exact(&mut body)?;
         let LogPosition { term, index } = position;

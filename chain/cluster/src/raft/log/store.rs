@@ -1,7 +1,7 @@
-//! The log of this node: entries, its vote, and what it knows to be committed.
+//! The log store: this node's entries, its vote and its commit index.
 //!
-//! Every change goes through one lock into one queue, whose thread writes and syncs many changes at once; a callback
-//! comes only after the sync. A change that could not be synced is never tried again: the library stops the node.
+//! All writes go through one lock into one queue. Its thread writes and syncs them in groups, and runs their
+//! callbacks after the sync. A failed sync is never retried: openraft stops the node.
 
 use std::fmt::Debug;
 use std::fs::File;
@@ -246,7 +246,7 @@ impl LogStore {
             next = place.0.index + 1; // at most `to`
             if place != stated {
                 let (at, is) = (place.0.index, stated.0.index);
-                return Err(damaged(&format!("at index {at} lies the entry of index {is}")));
+                return Err(damaged(&format!("found entry {is} at index {at}")));
             }
             bytes = bytes.saturating_add(size(&payload));
             if bytes > max_bytes && !entries.is_empty() {
@@ -285,7 +285,7 @@ impl Hold {
 
     /// Writes what is noted as committed where no entry comes to take it along, until the log is closed: a node that has
     /// lost all others applies by it what they had agreed on.
-    pub(in crate::raft) async fn write_what_is_noted(self, every: Duration) {
+    pub(in crate::raft) async fn flush_commit_index(self, every: Duration) {
         loop {
             tokio::time::sleep(every).await;
             let Some(log) = self.log.upgrade() else { return };
@@ -362,7 +362,7 @@ fn warn_of_torn_tail(dir: &Path, before: &[(PathBuf, u64)]) -> io::Result<()> {
         if is < *was {
             tracing::warn!(
                 file = %file.display(), bytes = was - is,
-                "TORN TAIL: the last record of the Raft log was not finished; it was taken away"
+                "TORN TAIL: removed an incomplete record from the end of the Raft log"
             );
         }
     }
@@ -448,7 +448,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.change(|log| log.save_vote(VoteRecord(*vote)).map(drop)).await
     }
 
-    /// Written with the next entries or [a little later](Hold::write_what_is_noted), not by itself: it would cost a write for
+    /// Written with the next entries or [a little later](Hold::flush_commit_index), not by itself: it would cost a write for
     /// each entry, and one that is too old means no more than that the leader tells again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(committed) = committed else { return Ok(()) };
@@ -605,7 +605,7 @@ mod tests {
         let written = || file_lengths(dir.path()).unwrap().iter().map(|(_, len)| len).sum::<u64>();
         let before = written();
         store.save_committed(committed).await.unwrap();
-        let writing = tokio::spawn(store.hold().write_what_is_noted(Duration::from_millis(1)));
+        let writing = tokio::spawn(store.hold().flush_commit_index(Duration::from_millis(1)));
         let is_written = async {
             while written() == before {
                 tokio::time::sleep(Duration::from_millis(1)).await;

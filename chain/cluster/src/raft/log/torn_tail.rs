@@ -1,13 +1,13 @@
-//! The end of a Raft log whose last write a power loss cut short.
+//! Recovery from a torn write at the end of the Raft log after a power loss.
 //!
-//! A disk writes sectors in any order, so of a write that was never confirmed the end can be there and the middle not.
-//! The library takes away a record that is cut short, or of which nothing is there, and calls all else damage. What tells
-//! the two apart is that a sector that never came is all zeros. The first of them lies in the first bad record, and nothing
-//! behind it was ever confirmed: a sync covers all that was written before. Zeros elsewhere are somebody's value, so a
-//! damaged record is taken for a torn one only where it holds a whole sector of them itself.
+//! A disk writes sectors in any order, so an unsynced write can have its end on disk and a hole in the
+//! middle. `raft_log` drops a truncated or missing record and reports anything else as corruption. A torn
+//! write can be told from corruption because an unwritten sector is all zeros. The first such sector lies in
+//! the first bad record, and nothing after it was acknowledged, since a sync covers all earlier writes. Zeros
+//! elsewhere may be user data, so a bad record counts as torn only if it contains a whole zero sector itself.
 //!
-//! Where a record begins a few bytes before the end of a sector these can be zeros in a sound vote too. They were lost if
-//! with others in their place the record has its checksum.
+//! If a record starts a few bytes before the end of a sector, those bytes can also be zero in a valid vote.
+//! They count as lost if some other value in their place makes the record's checksum match.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};

@@ -1,4 +1,4 @@
-//! A question that is asked once for all who want to know the same at the same time.
+//! Request coalescing: concurrent linearizable reads share one ReadIndex round.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,7 +14,7 @@ const LONGEST_WAIT: Duration = Duration::from_millis(10);
 
 type Question<T> = BoxFuture<'static, Option<T>>;
 
-/// Who asks alone asks at once; those who come meanwhile ask together when that has been answered.
+/// Runs a lone request at once. Requests that arrive meanwhile share the next run.
 #[derive(Clone)]
 pub(in crate::raft) struct Coalescer<T: Clone> {
     asked: Arc<Mutex<Asked<T>>>,

@@ -1,9 +1,10 @@
-//! The index that a linearizable read must not miss, from a leader that has made sure that it still is one (Ongaro,
-//! *Consensus: Bridging Theory and Practice*, 2014, section 6.4).
+//! ReadIndex: the leader confirms its leadership with a quorum and returns the index that a linearizable read
+//! must wait for (Ongaro, *Consensus: Bridging Theory and Practice*, 2014, section 6.4).
 //!
-//! The library's word for that is not enough. It pairs answers with requests by their last entry, so it takes the answer
-//! to an entry for one to a later request without entries, too: an answer that was long on its way confirms a leader
-//! that has been replaced meanwhile. Here each request has a number and each answer is to one request.
+//! openraft's own leadership check is not sufficient. It matches responses to requests by their last entry,
+//! so it can take the response to an entry for the response to a later heartbeat. A delayed response could
+//! then confirm a deposed leader. Here every request is numbered and every response is matched to one
+//! request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +31,7 @@ pub(in crate::raft) struct Sent {
 /// Who has followed this node, and since when.
 #[derive(Debug)]
 pub(in crate::raft) struct Confirmations {
-    /// How long a read waits for them.
+    /// Timeout for a quorum to confirm a read.
     peer_timeout: Duration,
     next: AtomicU64,
     /// The last request that each node has accepted as its leader's.

@@ -1,4 +1,4 @@
-//! What an operator asks: who takes part, who leads, when a snapshot is made.
+//! Admin operations: membership changes, leadership transfer and snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,11 +28,12 @@ const MAX_MEMBERS: usize = 1_000;
 type Change = ChangeMembers<RaftNode, Addresses>;
 
 impl Replica {
-    /// Makes a new cluster of these voters, of whom this node is one. The others learn of it from the log. Returns when
-    /// somebody leads, or when that takes longer than an election among voters that are there.
+    /// Creates a new cluster with these voters, which must include this node. The others learn of it through
+    /// the log. Returns once there is a leader, or after the time an election among reachable voters would
+    /// take.
     ///
     /// # Errors
-    /// A log that is not empty; members without this node, too many, or with addresses that no member can have.
+    /// The log is not empty; the members do not include this node, are too many, or have an invalid address.
     pub async fn initialize(&self, members: Vec<Peer>) -> Result<(), AdminError> {
         if members.len() > MAX_VOTERS {
             return Err(AdminError::TooManyVoters { limit: MAX_VOTERS });
@@ -53,8 +54,8 @@ impl Replica {
         }
     }
 
-    /// Adds a node that receives the log but does not vote; for one that is there already, changes its addresses.
-    /// Returns when the cluster has agreed, not when the node has caught up.
+    /// Adds a learner, or updates the addresses of an existing member. Returns when the change is committed,
+    /// without waiting for the node to catch up.
     ///
     /// # Errors
     /// See [`AdminError`].
@@ -68,11 +69,12 @@ impl Replica {
         self.change(&seen, ChangeMembers::SetNodes(nodes.into()), true).await
     }
 
-    /// Adds a node that asks for it by itself, as [`add_learner`](Self::add_learner). For a member nothing is changed:
-    /// whoever may add one node may not say where others are.
+    /// Adds a node that asked to join, like [`add_learner`](Self::add_learner), but never changes an existing
+    /// member: permission to add one node is not permission to change another's address.
     ///
     /// # Errors
-    /// See [`AdminError`]; [`AlreadyAMember`](AdminError::AlreadyAMember) for a member with other addresses.
+    /// See [`AdminError`]; [`AlreadyAMember`](AdminError::AlreadyAMember) for a member with different
+    /// addresses.
     pub async fn admit(&self, peer: Peer) -> Result<(), AdminError> {
         let seen = self.seen();
         match seen.membership_config.membership().get_node(&peer.node.into()) {
@@ -90,17 +92,17 @@ impl Replica {
         self.change(seen, ChangeMembers::AddNodes([(peer.node.into(), peer.into())].into()), true).await
     }
 
-    /// Lets a learner vote that has caught up: it answers and lacks fewer than 100 entries. In a cluster of three voters
-    /// or more 5 minutes pass between two such changes.
+    /// Promotes a caught-up learner to voter. It must be reachable and fewer than 100 entries behind. With
+    /// three or more voters, it also requires 5 minutes since the last change of voters.
     ///
     /// # Errors
-    /// See [`AdminError`], which has a variant for each rule that this breaks.
+    /// See [`AdminError`], which has a variant for each rule.
     pub async fn promote(&self, node: NodeId) -> Result<(), AdminError> {
         self.promote_if(node, false).await
     }
 
-    /// Lets a learner vote whether it has caught up or not, however short after the last change. It is refused all the
-    /// same where those that answer would not be a quorum any more.
+    /// Promotes a learner without checking its lag, its health or the cooldown. Still fails if the reachable
+    /// voters would not form a quorum.
     ///
     /// # Errors
     /// As [`promote`](Self::promote).
@@ -123,8 +125,8 @@ impl Replica {
         self.change_voters(&seen, change, true).await
     }
 
-    /// Removes a voter or a learner. A leader that is removed steps down. A voter is not removed where those that answer
-    /// would not be a quorum of the others.
+    /// Removes a voter or a learner. A removed leader steps down. A voter is not removed if the remaining
+    /// reachable voters would not form a quorum.
     ///
     /// # Errors
     /// See [`AdminError`]; [`NoVoters`](AdminError::NoVoters) for the last voter.
@@ -145,10 +147,11 @@ impl Replica {
         }
     }
 
-    /// Asks another voter to take over. Returns when it has been asked; the status tells when it leads.
+    /// Starts a leadership transfer to another voter. Does not wait for it; watch the status for the result.
     ///
     /// # Errors
-    /// A node that is no voter, or one that does not answer: the lead would go to a third. A node that does not lead.
+    /// This node is not the leader, or the target is not a voter or is unreachable (a third node would win
+    /// the election).
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), AdminError> {
         self.check_leads()?;
         let status = self.status();
@@ -168,21 +171,22 @@ impl Replica {
         self.raft().trigger().transfer_leader(to.into()).await.map_err(|_| AdminError::Stopped)
     }
 
-    /// Asks this node to make a snapshot and forget the log below it. Returns when it has been asked.
+    /// Triggers a snapshot and log compaction on this node. Does not wait for them.
     ///
     /// # Errors
-    /// A node that has stopped.
+    /// The node has stopped.
     pub async fn snapshot(&self) -> Result<(), AdminError> {
         self.raft().trigger().snapshot().await.map_err(|_| AdminError::Stopped)
     }
 
-    /// A snapshot of everything that is applied here, and the blocks that it stands on. Needs no quorum.
+    /// Exports a snapshot of everything applied on this node, with its blocks. Needs no quorum.
     ///
     /// # Errors
-    /// A chain that has not begun; a medium that fails; a node that has stopped or takes more than a minute.
+    /// The chain has no genesis block, I/O fails, the node has stopped, or the snapshot takes more than a
+    /// minute.
     pub async fn export(&self) -> Result<Export, AdminError> {
         let failed = |reason: String| AdminError::SnapshotFailed { reason };
-        let nothing = || failed("the chain has not begun".to_owned());
+        let nothing = || failed("the chain has no genesis block yet".to_owned());
         let wanted = self.status().applied.ok_or_else(nothing)?;
         let deadline = Instant::now() + EXPORT_TIMEOUT;
         loop {

@@ -1,4 +1,4 @@
-//! Changes of voters whose leader was lost half way, as the next leader finds them; and requests that are impossible.
+//! Tests of membership changes interrupted by a leader failure, and of invalid peer requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The consensus library's own tests of a log and a state machine, over ours on disk.
+//! Runs openraft's storage test suite against the on-disk log store and state machine.
 
 use std::sync::Arc;
 

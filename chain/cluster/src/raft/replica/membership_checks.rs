@@ -1,5 +1,5 @@
-//! When the voters may be changed: one that lags, or is not there, takes part of the quorum away, and so does the removal
-//! of one that answers.
+//! Safety checks for changes of the voter set. Promoting a lagging or unreachable learner, or removing a
+//! reachable voter, can cost the cluster its quorum.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const COOLDOWN: Duration = Duration::from_secs(300);
 /// Voters of which one can be lost.
 const ENOUGH_VOTERS: usize = 3;
 
-/// What the leader knows of the cluster that decides whether a learner may vote.
+/// The leader's view of the cluster, which decides whether a learner can be promoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ClusterView {
     voters: usize,

@@ -1,4 +1,4 @@
-//! One node of a cluster: what its clients, its operator and the other nodes ask of it.
+//! [`Replica`], one node of a cluster: start-up, writes, reads, status and shutdown.
 
 mod admin;
 #[cfg(test)]
@@ -61,7 +61,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between attempts of a leader to begin the chain.
 const BEGIN_PAUSE: Duration = Duration::from_millis(10);
 
-/// A handle to the replica of this process; clones are handles to the same one.
+/// A handle to a running replica. Clones share it.
 #[derive(Clone)]
 pub struct Replica {
     inner: Arc<Inner>,
@@ -94,10 +94,11 @@ impl fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Opens what the directory holds and takes part in the cluster again, or waits to be made part of one.
+    /// Opens the data directory and rejoins its cluster. A new replica waits to be initialized or added to
+    /// one.
     ///
     /// # Errors
-    /// A directory that is in use or damaged; a configuration that makes no sense.
+    /// The directory is locked or corrupt, or the configuration is invalid.
     pub fn start(
         config: ReplicaConfig,
         link: Arc<dyn PeerLink>,
@@ -163,11 +164,11 @@ impl Replica {
         };
         tasks.spawn(stop_on_panic("checkpoint_signer", signer.run(), raft.clone()));
         tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node));
-        let noting = hold.clone().write_what_is_noted(config.look_every);
-        tasks.spawn(stop_on_panic("write_what_is_noted", noting, raft.clone()));
+        let noting = hold.clone().flush_commit_index(config.look_every);
+        tasks.spawn(stop_on_panic("flush_commit_index", noting, raft.clone()));
         let growing =
             snapshot_after(config.snapshot_every_bytes, config.look_every, hold.clone(), raft.clone());
-        tasks.spawn(stop_on_panic("log_growth", growing, raft.clone()));
+        tasks.spawn(stop_on_panic("snapshot_trigger", growing, raft.clone()));
         let disk = Arc::new(DiskGuard::new(&config));
         let guard = Arc::clone(&disk);
         tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));
@@ -180,7 +181,7 @@ impl Replica {
         ));
         let transfer =
             LeaderTransfer { raft: raft.clone(), link: Arc::clone(&link), monitor: Arc::clone(&monitor) };
-        tasks.spawn(stop_on_panic("handover", transfer.run(), raft.clone()));
+        tasks.spawn(stop_on_panic("leader_transfer", transfer.run(), raft.clone()));
         let tasks = tokio::sync::Mutex::new(tasks);
         Ok(Self {
             inner: Arc::new(Inner {
@@ -204,7 +205,7 @@ impl Replica {
         })
     }
 
-    /// What answers the other nodes: to be handed everything that arrives from them.
+    /// Returns the service to which the transport must pass all requests from other nodes.
     #[must_use]
     pub fn service(&self) -> Arc<dyn PeerService> {
         let Inner { raft, chain, snapshots, monitor, counters, confirmations, config, .. } = &*self.inner;
@@ -219,29 +220,30 @@ impl Replica {
         })
     }
 
-    /// The hash of this node's public key.
+    /// Returns this node's id: the hash of its public key.
     #[must_use]
     pub fn node(&self) -> NodeId {
         self.inner.node
     }
 
-    /// The chain as far as it is applied here, for reading. It reflects every write that was acknowledged before only
-    /// after a [`read_barrier`](Self::read_barrier).
+    /// Returns the local chain, for reading. It may be stale: call [`read_barrier`](Self::read_barrier) first
+    /// to see every acknowledged write.
     #[must_use]
     pub fn chain(&self) -> Arc<TensorChain> {
         Arc::clone(self.inner.chain.chain())
     }
 
-    /// Has the cluster apply a write. When this returns `Ok`, it is on the disks of a majority and applied here.
+    /// Replicates and applies a write. On `Ok` it is durable on a majority and applied on this node.
     ///
     /// # Errors
-    /// See [`SubmitError`] for what is known about the write with each.
+    /// See [`SubmitError`] for whether the write may have been applied.
     pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
         self.submit_many(vec![write]).await.pop().unwrap_or(Err(SubmitError::Unknown))
     }
 
-    /// Has the cluster apply many writes, each with its own outcome, in the order of the writes. Those on the same keys
-    /// are applied in that order. Where one is not judged, none behind it is applied: they can be sent again in order.
+    /// Replicates and applies several writes, and returns one result for each, in order. Writes to the same
+    /// keys are applied in that order. If one fails without a verdict, no later one is applied, so they can
+    /// be retried in order.
     pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
         if let Err(full) = self.check_room() {
             return vec![Err(full); writes.len()];
@@ -261,7 +263,8 @@ impl Replica {
         outcomes
     }
 
-    /// Has the cluster issue a client id, with which writes are applied exactly once. None is issued twice.
+    /// Opens a session and returns its unique client id. Writes in a session are idempotent: each is applied
+    /// exactly once.
     ///
     /// # Errors
     /// As [`submit`](Self::submit).
@@ -279,11 +282,12 @@ impl Replica {
         }
     }
 
-    /// Returns when the chain here reflects every write that was acknowledged anywhere before this was called, with the
-    /// index that is applied at least. A majority has confirmed the leader meanwhile, once for all who ask together.
+    /// Waits until the local chain includes every write acknowledged by any node before this call, and
+    /// returns the read index, which is then applied. Uses ReadIndex; concurrent calls share one quorum
+    /// round.
     ///
     /// # Errors
-    /// No leader within reach, or none that a quorum confirms in time.
+    /// No leader is reachable, or no quorum confirms it before the timeout.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         let replica = self.clone();
         let answer = self.inner.reads.ask(async move { replica.reach_read_index().await });
@@ -328,7 +332,8 @@ impl Replica {
         }
     }
 
-    /// Who takes part, as the members say that know of a later change than this node's log; nobody where none does.
+    /// Asks the other members for their membership and returns the nodes of those that are newer than the one
+    /// in this node's log. Empty if none is newer.
     pub async fn members_elsewhere(&self) -> BTreeSet<NodeId> {
         let own = *self.inner.raft.metrics().borrow_watched().membership_config.log_id();
         let own = own.as_ref().map(LogId::index);
@@ -350,13 +355,13 @@ impl Replica {
         self.inner.disk.check().or_else(|full| if leads() { Err(full) } else { Ok(()) })
     }
 
-    /// What ended this replica, where that was its storage.
+    /// Returns the storage error that stopped this replica, if any.
     #[must_use]
     pub fn failure(&self) -> Option<&ReplicaError> {
         self.inner.failure.get()
     }
 
-    /// How this node sees itself and the cluster at the moment.
+    /// Returns this node's current view of itself and the cluster.
     #[must_use]
     pub fn status(&self) -> ReplicaStatus {
         self.status_of(&self.inner.raft.metrics().borrow_watched())
@@ -388,13 +393,13 @@ impl Replica {
         }
     }
 
-    /// Takes part no more, and leaves the data in good order. Writes under way have an unknown outcome.
+    /// Stops the replica and closes its storage cleanly. Writes in flight have an unknown outcome.
     ///
     /// # Errors
-    /// A medium that cannot be written; what was acknowledged is durable all the same.
+    /// Storage cannot be written. Acknowledged writes are still durable.
     pub async fn shutdown(&self) -> Result<(), ChainError> {
         if let Err(error) = self.inner.raft.shutdown().await {
-            tracing::error!(%error, "the consensus task ended with a panic");
+            tracing::error!(%error, "the Raft task panicked");
         }
         self.inner.tasks.lock().await.shutdown().await;
         if tokio::time::timeout(RELEASE_TIMEOUT, self.inner.log.released()).await.is_err() {
@@ -471,7 +476,7 @@ pub(super) fn members_of(membership: &openraft::Membership<RaftNode, Addresses>)
 /// that go nowhere.
 async fn stop_on_panic(task: &str, run: impl Future<Output = ()>, raft: Raft<TypeConfig, StateMachine>) {
     if AssertUnwindSafe(run).catch_unwind().await.is_err() {
-        tracing::error!(task, "a task panicked: the replica stops");
+        tracing::error!(task, "a task panicked; stopping the replica");
         // An error says that it has stopped already.
         let _ = raft.shutdown().await;
     }
@@ -499,7 +504,7 @@ async fn begin_chain(raft: Raft<TypeConfig, StateMachine>, chain: Arc<Replicated
                         tokio::time::sleep(BEGIN_PAUSE).await;
                     }
                 }
-                Err(error) => return tracing::error!(%error, "this node cannot begin the chain"),
+                Err(error) => return tracing::error!(%error, "cannot create the genesis block"),
             }
         }
         if !chain.has_begun() && metrics.changed().await.is_err() {

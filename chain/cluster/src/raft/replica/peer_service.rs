@@ -1,4 +1,4 @@
-//! What a replica answers other nodes.
+//! Serves inbound requests from other nodes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -53,7 +53,7 @@ fn question(raft: &Raft<TypeConfig, StateMachine>, from: NodeId, frame: &[u8]) -
     let request: Request = decode(frame)?;
     let sound = request.is_sound(raft.metrics().borrow_watched().current_term);
     if !sound {
-        tracing::warn!(%from, "an impossible request was refused");
+        tracing::warn!(%from, "refused a request with an invalid term or log index");
     }
     sound.then_some(request)
 }
@@ -94,7 +94,7 @@ impl Service {
                 let (chain, snapshots) = (self.chain.upgrade()?, Arc::clone(&self.snapshots));
                 let offered = move || snapshots.receiving.offered(&chain, from, &digest);
                 let held = blocking(offered).await.ok()?;
-                held.inspect_err(|error| tracing::warn!(%error, %from, "a snapshot was not taken"))
+                held.inspect_err(|error| tracing::warn!(%error, %from, "cannot start receiving a snapshot"))
                     .ok()
                     .map(Response::Offer)
             }
@@ -104,7 +104,7 @@ impl Service {
                 match blocking(write).await.ok()? {
                     Ok(()) => Some(Response::Chunk),
                     Err(error) => {
-                        tracing::warn!(%error, %from, "a part of a snapshot was not taken");
+                        tracing::warn!(%error, %from, "cannot store a snapshot chunk");
                         None
                     }
                 }
@@ -115,7 +115,7 @@ impl Service {
                 tokio::spawn(async move { service.install(from, vote).await }).await.ok()?
             }
             _ => {
-                tracing::warn!(%from, "a request in the name of another node was refused");
+                tracing::warn!(%from, "refused a request made on behalf of another node");
                 None
             }
         }
@@ -127,11 +127,11 @@ impl Service {
         let snapshot = match blocking(receive).await.ok()? {
             Ok(snapshot) if is_snapshot(&snapshot.meta, &vote) => snapshot,
             Ok(_) => {
-                tracing::warn!(%from, "an impossible snapshot was refused");
+                tracing::warn!(%from, "refused a snapshot with an invalid term or log index");
                 return None;
             }
             Err(error) => {
-                tracing::warn!(%error, %from, "a snapshot was not received whole");
+                tracing::warn!(%error, %from, "the received snapshot is incomplete or corrupt");
                 return None;
             }
         };

@@ -1,9 +1,8 @@
-//! A new cluster from the state of an old one.
+//! Restores a new cluster from an export of an old one.
 //!
-//! What was exported is the state of a snapshot with the blocks behind it. Everything is checked on the way: the digest
-//! of the state, and of each block its hash, link, signature, verdicts and state root, because it is applied again.
-//! The log of the new cluster goes on behind the index of the old one, so clients keep their sessions and no client id
-//! is issued twice.
+//! An export is a snapshot's state followed by its blocks. Restoring verifies the state's digest and replays
+//! every block, checking its hash, link, signature, verdicts and state root. The new Raft log continues after
+//! the old cluster's index, so sessions stay valid and no client id is issued twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -27,41 +26,41 @@ use crate::raft::types::{Addresses, Membership, RaftNode, TypeConfig, Vote, log_
 /// Where the blocks wait until they have been checked.
 const RECEIVED: &str = "received";
 
-/// What was restored.
+/// The result of a successful restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
-    /// The node of the new directory, with a key of its own: the only voter of the new cluster.
+    /// Id of the new node. It has a new key and is the new cluster's only voter.
     pub node: NodeId,
     /// Height of the tip.
     pub height: Height,
-    /// Index of the last log entry that the state reflects.
+    /// Index of the last log entry included.
     pub log_index: u64,
 }
 
-/// Why nothing was restored.
+/// Why a restore failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// What the file says does not hold.
-    #[error("the snapshot does not hold: {0}")]
+    /// The snapshot failed verification.
+    #[error("the snapshot failed verification: {0}")]
     Snapshot(SnapshotError),
-    /// The file ends too early.
-    #[error("this is no snapshot, or one that is cut short")]
+    /// The file is truncated.
+    #[error("the file is truncated or is not a snapshot")]
     CutShort,
-    /// The file has other bytes behind the state than the header says.
+    /// The length of the block data does not match the header.
     #[error("the snapshot has {got} bytes of blocks, expected {expected}")]
     Length {
-        /// As the header says.
+        /// Length according to the header.
         expected: u64,
-        /// As many as there are, or one more than expected.
+        /// Actual length, capped at `expected + 1`.
         got: u64,
     },
-    /// It is of a chain that has not begun.
-    #[error("the snapshot holds no chain")]
+    /// The snapshot has no genesis block.
+    #[error("the snapshot contains no blocks")]
     NoChain,
     /// The directory could not be written.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    /// The file could not be read, or the directory not be written.
+    /// The file could not be read, or the directory could not be written.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -76,10 +75,10 @@ impl From<SnapshotError> for RestoreError {
     }
 }
 
-/// Checks the state and the length of an export, without looking at the blocks.
+/// Verifies the state and the length of an export. Does not verify its blocks.
 ///
 /// # Errors
-/// A file that is damaged, cut short or too long.
+/// The file is corrupt, truncated or too long.
 pub fn check_export(file: &Path) -> Result<SnapshotHeader, RestoreError> {
     let mut input = BufReader::new(File::open(file)?);
     let header = SnapshotHeader::check(&mut input)?;
@@ -90,11 +89,12 @@ pub fn check_export(file: &Path) -> Result<SnapshotHeader, RestoreError> {
     }
 }
 
-/// Makes the data of a new node in an empty directory: the only voter of a cluster that goes on where the exported
-/// one was. `at` are its addresses, for a given id. Where this fails, the directory is of no use.
+/// Restores an export into an empty directory, as the only voter of a new cluster that continues the exported
+/// chain. `at` returns the node's addresses, given its new id. After a failure the directory must be
+/// discarded.
 ///
 /// # Errors
-/// An export that does not hold; a directory that cannot be written.
+/// The export fails verification, or the directory cannot be written.
 pub async fn restore(
     file: &Path,
     dir: &Path,

@@ -1,7 +1,7 @@
-//! What the simulator replaces (disk, random numbers, threads) and what it inspects.
+//! The simulator's interface: it replaces the disk, random numbers and threads, and inspects the log.
 //!
-//! A build with the feature `simulation` does on the spot what else goes to another thread, takes the library's random
-//! numbers from a seed (see [`seeded`]), and has a [`Disk`] say when a sync ends. All else is the code that is shipped.
+//! With the `simulation` feature, blocking work runs inline, openraft's random numbers come from a seed (see
+//! [`seeded`]), and a [`Disk`] decides when a sync completes. Everything else is the production code.
 
 use std::io;
 use std::sync::PoisonError;
@@ -17,24 +17,24 @@ use crate::raft::replica::Replica;
 pub use crate::raft::runtime::hooks::{Disk, LogMark, Planted, Simulated};
 use crate::raft::types::Runtime;
 
-/// Runs a future and the tasks that the library starts for it with random numbers from a seed. Whatever is asked of a
-/// replica or of its service has to be asked inside one.
+/// Runs a future, and the tasks that openraft spawns for it, with seeded random numbers. Every call to a
+/// replica or its service must run inside such a scope.
 pub fn seeded<F: Future>(seed: u64, future: F) -> impl Future<Output = F::Output> {
     Runtime::scope(seed, future)
 }
 
 impl Replica {
-    /// What its Raft log says; nothing once the replica has stopped.
+    /// Returns the state of the Raft log, or the default once the replica has stopped.
     #[must_use]
     pub fn log_mark(&self) -> LogMark {
         let log = self.log().log.upgrade();
         log.map(|log| mark(&log.lock().unwrap_or_else(PoisonError::into_inner))).unwrap_or_default()
     }
 
-    /// The entries of its Raft log from an index on, each with its bytes.
+    /// Returns the encoded log entries starting at index `from`.
     ///
     /// # Errors
-    /// A log that cannot be read.
+    /// The log cannot be read.
     pub fn log_entries(&self, from: u64) -> io::Result<Vec<(LogPosition, Vec<u8>)>> {
         let Some(log) = self.log().log.upgrade() else { return Ok(Vec::new()) };
         let log = log.lock().unwrap_or_else(PoisonError::into_inner);
@@ -47,7 +47,7 @@ impl Replica {
         log.read(from, u64::MAX).map(bytes).collect()
     }
 
-    /// How often it has handed the leadership over by itself.
+    /// Returns the number of automatic leadership transfers this replica has started.
     #[must_use]
     pub fn handovers(&self) -> u64 {
         self.counters().handovers.load(Ordering::Relaxed)

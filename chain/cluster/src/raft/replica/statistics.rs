@@ -1,4 +1,4 @@
-//! What a replica counts, and what its parts say of themselves.
+//! Collects a replica's counters and gauges.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Mutex, PoisonError};
@@ -15,7 +15,7 @@ use crate::raft::replica::membership_checks::lag;
 use crate::raft::types::{Metrics, RaftNode};
 
 impl Replica {
-    /// What this replica has counted since it started, and how its parts do at the moment.
+    /// Returns this replica's counters since it started, and its current gauges.
     #[must_use]
     pub fn statistics(&self) -> ReplicaStatistics {
         let metrics = self.raft().metrics().borrow_watched().clone();

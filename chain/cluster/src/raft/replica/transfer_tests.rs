@@ -1,4 +1,4 @@
-//! A snapshot on its way to another node, over a connection that breaks.
+//! Tests of snapshot transfer over a connection that fails.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! Waiting for what becomes of a replica. The library tells of every step of the log, some six times an entry; who
-//! follows for as long as the replica runs is woken only by what concerns it.
+//! Subscriptions to a replica's state. openraft publishes metrics about six times per entry, so long-lived
+//! subscribers use narrower watches that wake them less often.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ use crate::raft::types::{Metrics, TypeConfig};
 type Receiver<T> = openraft::alias::WatchReceiverOf<TypeConfig, T>;
 
 impl Replica {
-    /// The height whenever entries have been applied, until the replica stops.
+    /// Returns a stream that yields the chain height whenever entries are applied, until the replica stops.
     #[must_use]
     pub fn heights(&self) -> BoxStream<'static, Height> {
         let following = (self.raft().watch_apply_progress(), self.chain());
@@ -26,35 +26,37 @@ impl Replica {
         .boxed()
     }
 
-    /// Follows the term and who takes part.
+    /// Subscribes to changes of term and membership.
     #[must_use]
     pub fn watch_cluster(&self) -> ClusterWatch {
         ClusterWatch { metrics: self.raft().server_metrics() }
     }
 
-    /// Returns when the replica has stopped.
+    /// Waits until the replica has stopped.
     pub async fn stopped(&self) {
         let mut cluster = self.watch_cluster();
         while cluster.changed().await.is_some() {}
     }
 
-    /// Follows the status, of which something changes with every step of the log: to wait for one thing, not for ever.
+    /// Subscribes to the full status. It changes with every log operation, so use it to wait for one
+    /// condition, not as a permanent subscription.
     #[must_use]
     pub fn watch(&self) -> StatusWatch {
         StatusWatch { replica: self.clone(), metrics: self.raft().metrics() }
     }
 }
 
-/// A cluster as the log of one of its nodes has it.
+/// Term and membership according to one node's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// The term of Raft.
+    /// The current Raft term.
     pub term: u64,
-    /// Who takes part, and who is being removed: a leader that removes itself needs the others until they have agreed.
+    /// All members, including those whose removal is not yet committed. A leader that removes itself needs
+    /// its connections until then.
     pub members: Vec<Member>,
 }
 
-/// Follows the term and who takes part.
+/// A subscription to changes of term and membership.
 pub struct ClusterWatch {
     metrics: Receiver<RaftServerMetrics<TypeConfig>>,
 }
@@ -66,7 +68,7 @@ impl fmt::Debug for ClusterWatch {
 }
 
 impl ClusterWatch {
-    /// The cluster at the moment.
+    /// Returns the current term and membership.
     pub fn now(&mut self) -> Cluster {
         let metrics = self.metrics.borrow_and_update();
         let mut members = members_of(metrics.membership_config.membership());
@@ -76,14 +78,14 @@ impl ClusterWatch {
         Cluster { term: metrics.vote.leader_id.term, members }
     }
 
-    /// Waits until the cluster has changed since this watch told of it last. `None` when the replica has stopped.
+    /// Waits for a change since the last value returned. `None` once the replica has stopped.
     pub async fn changed(&mut self) -> Option<Cluster> {
         self.metrics.changed().await.ok()?;
         Some(self.now())
     }
 }
 
-/// Follows the status of a replica.
+/// A subscription to a replica's status.
 pub struct StatusWatch {
     replica: Replica,
     metrics: Receiver<Metrics>,
@@ -96,15 +98,15 @@ impl fmt::Debug for StatusWatch {
 }
 
 impl StatusWatch {
-    /// Waits until the status has changed since this was called last. `None` when the replica has stopped.
+    /// Waits for a change since the last call. `None` once the replica has stopped.
     pub async fn changed(&mut self) -> Option<ReplicaStatus> {
         self.metrics.changed().await.ok()?;
         let metrics = self.metrics.borrow_and_update().clone();
         Some(self.replica.status_of(&metrics))
     }
 
-    /// Waits until the status is as asked; returns at once where it is already. `None` when the replica has stopped
-    /// before.
+    /// Waits until the status satisfies the predicate, which may be at once. `None` if the replica stops
+    /// first.
     pub async fn until(&mut self, is: impl Fn(&ReplicaStatus) -> bool) -> Option<ReplicaStatus> {
         let mut status = self.replica.status();
         while !is(&status) {

@@ -1,4 +1,4 @@
-//! What replicas say to each other, in frames.
+//! Request and response messages between replicas, and their encoding.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl Request {
             Self::Offer { .. } => "offer",
             Self::Chunk { .. } => "chunk",
             Self::Install { .. } => "install",
-            Self::HealthReport => "condition",
+            Self::HealthReport => "health report",
             Self::Members => "members",
         }
     }
@@ -90,7 +90,7 @@ pub(in crate::raft) enum Response {
     },
 }
 
-/// What a node says of itself.
+/// A node's report on its own health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct HealthReport {
     /// The last entry that it has applied.
@@ -103,8 +103,8 @@ pub(in crate::raft) struct HealthReport {
     pub(in crate::raft) sync: Option<SyncLatency>,
 }
 
-/// Times within which 99 % of the changes of a log were on disk, look by look: of the last looks the shortest and the
-/// longest. Like the histogram that they come from they are upper bounds, each twice the one before.
+/// Lowest and highest p99 log sync latency of the recent samples. Both are upper bounds of histogram buckets,
+/// which double in size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct SyncLatency {
     pub(in crate::raft) best: Duration,

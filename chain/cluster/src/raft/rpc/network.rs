@@ -1,4 +1,4 @@
-//! How the consensus library reaches other nodes: its calls as frames on the links.
+//! The outbound network: sends openraft's RPCs as frames over a [`PeerLink`].
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -41,7 +41,7 @@ type RpcError = RPCError<TypeConfig>;
 pub(in crate::raft) struct Network {
     pub(in crate::raft) link: Arc<dyn PeerLink>,
     pub(in crate::raft) node: RaftNode,
-    /// How long a follower may be silent while it owes an answer.
+    /// How long to wait for a follower's response.
     pub(in crate::raft) peer_timeout: Duration,
     pub(in crate::raft) confirmations: Arc<Confirmations>,
 }
@@ -92,11 +92,11 @@ fn sound(frame: &[u8], term: u64) -> Result<Response, AskError> {
 pub(in crate::raft) enum AskError {
     #[error(transparent)]
     Link(#[from] LinkError),
-    #[error("no answer in time")]
+    #[error("timed out waiting for the response")]
     Timeout,
-    #[error("the question cannot be encoded")]
+    #[error("cannot encode the request")]
     Encoding,
-    #[error("an answer to another question, or an impossible one")]
+    #[error("the response is invalid or does not match the request")]
     Answer,
 }
 
@@ -293,7 +293,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     }
 }
 
-/// The requests of a stream that have no answer yet, in their order.
+/// The requests of a stream that await a response, in order.
 #[derive(Default)]
 struct PendingResponses(Mutex<VecDeque<Sent>>);
 

@@ -1,7 +1,8 @@
-//! That an entry is committed travels to followers with the next entry, if one comes soon.
+//! Piggybacks the commit index on the next entry, if one follows soon.
 //!
-//! The library tells it at once, in a request without entries: twice the messages, and just when the leader has a client
-//! to answer. The next request of the same stream says all that this one does, and its answer counts for both.
+//! openraft sends each new commit index at once in an empty AppendEntries request. That doubles the number of
+//! messages just when the leader has a client to answer. The next request on the stream carries the same
+//! information, and its response counts for both.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Whether what another node says can be true. The library calculates with terms and indices and takes entries to follow
-//! each other; numbers that no honest node comes to are refused before it sees them, members' too: a key can be stolen.
+//! Validates peer messages before openraft sees them. openraft does arithmetic on terms and indices and
+//! assumes consecutive entries, so values that no correct node can reach are refused. This applies to members
+//! too, since a key can be stolen.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, TransferLeaderError};
 

@@ -1,4 +1,4 @@
-//! Work that would keep other tasks waiting, such as work on files.
+//! Runs blocking work, such as file I/O, off the async threads.
 
 use tokio::task::JoinError;
 

@@ -10,41 +10,41 @@ use tensor_chain::replicated::LogPosition;
 
 /// The disk of a simulated node.
 pub trait Disk: Debug + Send + Sync + 'static {
-    /// The index of the chain, as it was left.
+    /// Returns the chain's index, as the previous run left it.
     fn index(&self) -> Box<dyn Index>;
 
-    /// The Raft log was opened and says this; it is durable.
+    /// Called when the Raft log has been opened, with its durable state.
     fn log_opened(&self, mark: LogMark);
 
-    /// The Raft log was written and says this now. The future ends when that is durable.
+    /// Called after a write to the Raft log, with its new state. The future completes when that is durable.
     fn sync_log(&self, mark: LogMark) -> BoxFuture<'static, ()>;
 }
 
-/// What a Raft log says.
+/// A summary of a Raft log's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogMark {
-    /// Its last entry, or the last one that it has forgotten.
+    /// The last entry or, if the log is empty, the last purged one.
     pub last: Option<LogPosition>,
-    /// The last entry that it has forgotten.
+    /// The last purged entry.
     pub purged: Option<LogPosition>,
-    /// The term of the node's vote, for whom it is, and whether a quorum has given that one theirs.
+    /// The node's vote: term, candidate, and whether a quorum granted it.
     pub vote: Option<(u64, NodeId, bool)>,
 }
 
-/// A bug that is put in to see it found.
+/// An injected bug that the simulator's checks must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Planted {
-    /// A node that thinks it leads answers reads without asking the others.
+    /// A node that believes it is the leader serves reads without confirming that with a quorum.
     ReadWithoutQuorum,
-    /// A leader that comes back leads on without an election.
+    /// A restarted leader resumes leadership without an election.
     LeaderRestore,
 }
 
-/// What is replaced in a replica, and what is broken.
+/// The simulated parts of a replica.
 #[derive(Debug, Clone)]
 pub struct Simulated {
-    /// What its data is on.
+    /// The simulated disk.
     pub disk: Arc<dyn Disk>,
-    /// What is broken.
+    /// The injected bug, if any.
     pub planted: Option<Planted>,
 }

@@ -1,6 +1,6 @@
-//! The runtime of a simulation: tokio's, but whoever waits for a change is told of it in the order of asking.
+//! A deterministic runtime for the simulator: tokio's, but watch receivers wake in FIFO order.
 //!
-//! tokio draws whom of many it tells first, from a seed that only a build with its unstable interfaces can give it.
+//! tokio wakes them in random order, and its seed can only be set through unstable interfaces.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -46,7 +46,7 @@ pub(in crate::raft) struct ReceivedDir(pub(in crate::raft) PathBuf);
 impl Drop for ReceivedDir {
     fn drop(&mut self) {
         if let Err(error) = remove_dir(&self.0) {
-            tracing::warn!(%error, "a snapshot that was not installed is left until the next start");
+            tracing::warn!(%error, "cannot remove an unused snapshot; will retry at the next start");
         }
     }
 }

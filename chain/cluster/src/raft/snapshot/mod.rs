@@ -1,13 +1,13 @@
-//! The files of snapshots.
+//! The snapshot directory: creating, installing and exporting snapshots.
 //!
 //! ```text
 //! snapshot/<index>.state  this node's newest snapshot; its blocks are the start of blocks.log
-//! snapshot/installing/    one of another node that is being installed
+//! snapshot/installing/    a received snapshot that is being installed
 //! ```
 //!
-//! An installation that a crash cut short is finished before the node does anything else, because the chain is between
-//! two entries of the log meanwhile. One that was finished can lie there again after a power loss: the chain says so, which
-//! has come at least as far.
+//! An installation interrupted by a crash is finished first at the next start, because until then the chain
+//! is between two log entries. A finished one can reappear after a power loss; it is skipped because the
+//! chain has already reached its index.
 
 pub(super) mod files;
 pub(super) mod receiver;
@@ -79,7 +79,10 @@ impl Snapshots {
             .map_err(|error| in_file(&state, error))?;
         match header.position.map_or(0, |position| position.index) {
             named if named == index => Ok(()),
-            other => Err(damaged(&state, format!("it is of entry {other}"))),
+            other => Err(damaged(
+                &state,
+                format!("the header has log index {other}, which does not match the file name"),
+            )),
         }
     }
 

@@ -1,12 +1,12 @@
-//! Snapshots that other nodes send: what is there of each.
+//! Receives snapshots from other nodes, and resumes interrupted transfers.
 //!
 //! ```text
-//! snapshot/from-<node>/     one that is being received: digest, state, blocks.log
-//! snapshot/whole-<number>/  one that was received whole and waits for its installation
+//! snapshot/from-<node>/     a transfer in progress: digest, state, blocks.log
+//! snapshot/whole-<number>/  a complete snapshot that awaits installation
 //! ```
 //!
-//! All nodes have the same bytes in their block logs, so only those behind this node's own are sent. In `blocks.log` a
-//! hole stands for the others: every block lies where it will lie in this node's log.
+//! Block logs are byte-identical on all nodes, so only the blocks that this node lacks are sent. The received
+//! `blocks.log` is sparse, so each block has the offset it will have in this node's log.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Write};
@@ -66,7 +66,7 @@ impl Receiving {
         let paths = fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|entry| entry.path());
         for path in paths.filter(|path| is_of(path, FROM)) {
             if let Err(error) = remove_dir(&path) {
-                tracing::warn!(%error, "a part of a snapshot is left until the next start");
+                tracing::warn!(%error, "cannot remove a partial snapshot; will retry at the next start");
             }
         }
     }
@@ -88,7 +88,7 @@ impl Receiving {
                     metadata => metadata.map(|metadata| metadata.len()),
                 };
                 let held = Held { state: len(Part::State)?, blocks: len(Part::Blocks)? };
-                tracing::info!(%from, ?held, "a snapshot goes on where it was broken off");
+                tracing::info!(%from, ?held, "resuming an interrupted snapshot transfer");
                 return Ok(held);
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -104,7 +104,7 @@ impl Receiving {
         let held =
             Held { state: 0, blocks: chain.expect_blocks(&dir).map_err(|error| in_file(&dir, error))? };
         fs::write(dir.join(DIGEST), digest)?;
-        tracing::info!(%from, ?held, "a snapshot begins");
+        tracing::info!(%from, ?held, "receiving a snapshot");
         Ok(held)
     }
 
@@ -123,7 +123,7 @@ impl Receiving {
         if got != offset {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("a part at {offset}, expected one at {got}"),
+                format!("got a chunk at offset {offset}, expected offset {got}"),
             ));
         }
         file.write_all(bytes)

@@ -1,4 +1,5 @@
-//! A voter says of each checkpoint which block it has there: an entry of the log, proposed by the leader for it.
+//! Signs checkpoints: each voter signs its block at every checkpoint height, and the leader appends that vote
+//! to the log.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -47,7 +48,7 @@ impl CheckpointSigner {
                 }
                 Ok(None) if applied.changed().await.is_ok() => {}
                 Ok(None) => return,
-                Err(error) => return tracing::error!(%error, "this node cannot vote on checkpoints"),
+                Err(error) => return tracing::error!(%error, "cannot sign checkpoints"),
             }
         }
     }

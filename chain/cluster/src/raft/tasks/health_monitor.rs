@@ -1,4 +1,4 @@
-//! How well a node could lead, as it sees itself: what it tells the leader that asks, and what a leader goes by.
+//! Samples this node's disk health. The leader uses these reports to decide on a leadership transfer.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,19 +16,19 @@ use crate::raft::rpc::messages::{HealthReport, SyncLatency};
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::TypeConfig;
 
-/// Looks in a row that make a judgement. Those that saw nothing written are left out.
+/// Number of consecutive samples in a report. Intervals without writes are skipped.
 const SAMPLES: usize = 3;
-/// Looks after which one is forgotten.
+/// Number of intervals after which a sample expires.
 const MEMORY: u64 = 60;
 
-/// Looks at this node again and again.
+/// Samples this node's health periodically.
 #[derive(Debug)]
 pub(in crate::raft) struct HealthMonitor {
     pub(in crate::raft) chain: Arc<ReplicatedChain>,
     pub(in crate::raft) disk: Arc<DiskGuard>,
     pub(in crate::raft) counters: Arc<Counters>,
     pub(in crate::raft) durable: Durable,
-    /// Time between two looks.
+    /// Sampling interval.
     pub(in crate::raft) every: Duration,
     samples: Mutex<Samples>,
 }
@@ -44,7 +44,7 @@ impl HealthMonitor {
         Self { chain, disk, counters, durable, every, samples: Mutex::default() }
     }
 
-    /// Takes a look.
+    /// Takes a sample.
     pub(in crate::raft) fn sample(&self, raft: &Raft<TypeConfig, StateMachine>) {
         let end = raft.metrics().borrow_watched().last_log_index.map_or(0, |last| last.saturating_add(1));
         let latencies = self.counters.log_sync.distribution();
@@ -52,7 +52,7 @@ impl HealthMonitor {
         samples.sample(latencies, end, self.durable.end(), self.every);
     }
 
-    /// What the last looks say.
+    /// Summarizes the recent samples.
     pub(in crate::raft) fn report(&self, raft: &Raft<TypeConfig, StateMachine>) -> HealthReport {
         let applied = raft.metrics().borrow_watched().last_applied.as_ref().map(|id| id.index());
         let height = self.chain.chain().height().0;
@@ -61,14 +61,14 @@ impl HealthMonitor {
     }
 }
 
-/// What was seen at the last looks.
+/// The recent samples of sync latency.
 #[derive(Debug, Default)]
 struct Samples {
     number: u64,
     latencies: Distribution,
     /// The index behind the log.
     end: u64,
-    /// By the number of the look.
+    /// Latencies with their sample numbers.
     syncs: VecDeque<(u64, Duration)>,
 }
 

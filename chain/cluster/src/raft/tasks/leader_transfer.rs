@@ -1,12 +1,12 @@
-//! A leader that is not well lets a voter lead that is.
+//! Transfers leadership to a healthy voter when the leader's disk is slow or full.
 //!
-//! Nobody's vote is refused for it. A vote is granted if and only if the candidate's own vote is not lower and its log
-//! not behind: safety rests on these two tests, and they are left as they are. A preference enters only through who is
-//! asked to stand, and whoever is asked may lose.
+//! The voting rules are unchanged: a vote is granted if and only if the candidate's own vote is not lower and
+//! its log is not behind. Safety rests on these two tests. Health only decides which voter is asked to start
+//! an election, and that voter may lose.
 //!
-//! What it costs is an election, which is why there is seldom one: a leader leads for a while before it hands over, and
-//! hands over only to a voter that is clearly better, while a quorum does well without it. Where all are sick, all stays
-//! as it is.
+//! A transfer costs an election, so it is rare. A leader first waits for a cooldown, and transfers only to a
+//! clearly healthier voter, and only if the other healthy voters form a quorum. If all nodes are degraded,
+//! nothing changes.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -30,7 +30,7 @@ use crate::raft::state_machine::StateMachine;
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig, peer};
 
-/// Looks for which a leader leads before it hands over, and between two attempts.
+/// Health-check intervals before a new leader may transfer, and between two attempts.
 const COOL_DOWN: u32 = 30;
 /// A log is slow if a sync takes at least 1/`SLOW` of the interval between two looks.
 const SLOW: u32 = 2;
@@ -41,7 +41,7 @@ const MAX_LAG: u64 = ENTRIES_IN_FLIGHT as u64;
 /// Half way between the same direction and the opposite one.
 const UNKNOWN_NEARNESS: f64 = 0.5;
 
-/// Looks at this node, and while it leads at the others if need be.
+/// Samples this node's health and, on a degraded leader, polls the other voters.
 pub(in crate::raft) struct LeaderTransfer {
     pub(in crate::raft) raft: Raft<TypeConfig, StateMachine>,
     pub(in crate::raft) link: Arc<dyn PeerLink>,
@@ -58,7 +58,7 @@ struct Voter {
     report: Option<HealthReport>,
 }
 
-/// What decides.
+/// The leader's view of the cluster, which decides on a transfer.
 #[derive(Debug, Clone)]
 struct ClusterView {
     /// From when on a log is slow.
@@ -74,7 +74,7 @@ struct ClusterView {
     others: Vec<Voter>,
 }
 
-/// What is wrong with a leader.
+/// Why a leader is degraded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Degradation {
     DiskFull,
@@ -86,7 +86,7 @@ impl fmt::Display for Degradation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DiskFull => f.write_str("its disk is full"),
-            Self::SlowLog(took) => write!(f, "its log takes {} ms to reach the disk", took.as_millis()),
+            Self::SlowLog(took) => write!(f, "its log syncs take {} ms", took.as_millis()),
         }
     }
 }
@@ -176,7 +176,7 @@ impl LeaderTransfer {
             let Ok(heir) = blocking(move || view.heir(nearness)).await else { return };
             let leads_on = reign == reign_of(&self.raft.metrics().borrow_watched());
             if let Some((heir, why)) = heir.filter(|_| leads_on) {
-                tracing::info!(%heir, %why, term = metrics.current_term, "this leader is not well and hands over");
+                tracing::info!(%heir, %why, term = metrics.current_term, "this leader is degraded; transferring leadership");
                 self.monitor.counters.handovers.fetch_add(1, Ordering::Relaxed);
                 since = Instant::now();
                 // An error says that the replica has stopped, and so does the next look.

@@ -1,5 +1,5 @@
-//! A snapshot whenever the log has grown by so many bytes. The library counts only entries, and one of ours has anything from
-//! a hundred bytes to a mebibyte: the log would reach ten gigabytes, all of which is read at every start.
+//! Triggers a snapshot when the log has grown by a number of bytes. openraft counts only entries, and ours
+//! range from 100 bytes to 1 MiB: the log could reach 10 GB, all of which is read at every start.
 
 use std::time::Duration;
 

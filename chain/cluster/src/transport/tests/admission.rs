@@ -1,4 +1,4 @@
-//! Who is let in, by either end.
+//! Tests of which peers each end accepts.
 
 use rustls::{ClientConfig, RootCertStore};
 use tensor_chain::encoding::Encode;

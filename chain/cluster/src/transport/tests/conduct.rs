@@ -1,4 +1,4 @@
-//! One connection against an end that breaks the rules, or takes all that they allow.
+//! Tests of one connection against a peer that violates the protocol or uses its limits in full.
 
 use std::pin::pin;
 

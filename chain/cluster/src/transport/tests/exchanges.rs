@@ -1,4 +1,4 @@
-//! What peers that keep to the rules can rely on.
+//! Tests of calls and streams between correct peers.
 
 use std::pin::pin;
 

@@ -1,4 +1,4 @@
-//! Peers that die, hang, flood or talk nonsense.
+//! Tests with peers that crash, hang, flood or send garbage.
 
 use bytes::{BufMut, BytesMut};
 use tensor_chain::encoding::Encode;

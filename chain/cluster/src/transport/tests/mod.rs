@@ -1,4 +1,4 @@
-//! The transport over real sockets, and a single connection against peers that keep to no rule.
+//! Tests of the transport over real sockets, and of one connection against misbehaving peers.
 
 mod admission;
 mod conduct;

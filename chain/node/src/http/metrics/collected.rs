@@ -1,4 +1,4 @@
-//! Values that are asked for when somebody wants to read them, in the words of the metrics library.
+//! Encodes values that are collected at scrape time.
 
 use std::fmt::Error;
 

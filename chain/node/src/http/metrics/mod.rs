@@ -1,8 +1,8 @@
-//! What the node counts, in the text format of OpenMetrics. The only place that names the metrics library.
+//! The node's metrics in OpenMetrics text format. Only this module uses the metrics library.
 //!
-//! Names follow the rules of Prometheus: one prefix, base units, few labels with few values. Nothing is listed that
-//! has no source: a metric that is always zero reads as "all is well". What happens in the API is counted here; what
-//! the replica and the process say of themselves is asked for when somebody wants to read it.
+//! Names follow the Prometheus conventions: one prefix, base units, and low-cardinality labels. A metric
+//! without a source is omitted, because a constant zero would look healthy. API events are counted here;
+//! replica and process values are collected at scrape time.
 
 mod collected;
 mod process;
@@ -73,7 +73,7 @@ impl Metrics {
             ("isa", config.isa().to_string()),
             ("device", config.device()),
         ]);
-        registry.register("build", "The program and what computes", build);
+        registry.register("build", "Version, instruction set and device", build);
         let metrics = Self {
             connections: Gauge::default(),
             connections_refused: Counter::default(),
@@ -87,19 +87,15 @@ impl Metrics {
         for class in ["key", "delta"] {
             drop(metrics.conflicts.get_or_create(&ClassLabels { class }));
         }
-        registry.register("http_connections", "Open connections of clients", metrics.connections.clone());
+        registry.register("http_connections", "Open client connections", metrics.connections.clone());
         registry.register(
             "http_connections_refused",
-            "Connections that were one too many",
+            "Connections refused at the connection limit",
             metrics.connections_refused.clone(),
         );
-        registry.register("http_requests", "Requests answered", metrics.requests.clone());
-        registry.register(
-            "conflicts",
-            "Writes refused because another came first",
-            metrics.conflicts.clone(),
-        );
-        let help = "From a request's header until its answer begins";
+        registry.register("http_requests", "HTTP requests served", metrics.requests.clone());
+        registry.register("conflicts", "Writes rejected because of a conflict", metrics.conflicts.clone());
+        let help = "Time from receiving the request header to the start of the response";
         registry.register_with_unit("http_request_duration", help, Unit::Seconds, metrics.durations.clone());
         Self { registry, ..metrics }
     }

@@ -1,5 +1,5 @@
-//! What the system says of this process, under the names that every Prometheus exporter gives it. What a system
-//! does not say is left out.
+//! Process metrics under the standard Prometheus names. Values that the operating system does not provide are
+//! omitted.
 
 use std::fmt::Error;
 use std::fs;
@@ -45,11 +45,14 @@ fn field(status: &str, name: &str) -> Option<f64> {
 impl Collector for Process {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
         let mut out = Writer(encoder);
-        out.counter(("process_cpu_seconds", "Processor time of the process"), self.cpu_seconds)?;
-        out.gauge_if(("process_resident_memory_bytes", "Memory of the process"), self.resident_bytes)?;
+        out.counter(("process_cpu_seconds", "CPU time used by the process"), self.cpu_seconds)?;
+        out.gauge_if(
+            ("process_resident_memory_bytes", "Resident memory of the process"),
+            self.resident_bytes,
+        )?;
         out.gauge_if(("process_threads", "Threads of the process"), self.threads)?;
         out.gauge_if(("process_open_fds", "Open file descriptors"), self.open_fds)?;
-        out.gauge_if(("process_max_fds", "File descriptors that may be open"), self.max_fds)
+        out.gauge_if(("process_max_fds", "Limit on open file descriptors"), self.max_fds)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the replica says of itself, as metrics.
+//! Raft, write and storage metrics of the replica.
 
 use std::fmt::Error;
 use std::time::Duration;
@@ -51,10 +51,10 @@ impl Collector for Replica {
         let reasons = self.fallbacks.iter().filter_map(|((op, reason), count)| {
             Some((FallbackLabels { op, reason: reason.as_ref()?.name() }, *count))
         });
-        out.counters(("kernel_fallback", "Times that the CPU computed instead of the device"), reasons)?;
+        out.counters(("kernel_fallback", "Kernel calls that fell back from the device to the CPU"), reasons)?;
         let computed = self.fallbacks.iter().filter(|((_, reason), _)| reason.is_none());
         out.counters(
-            ("kernel_accelerated", "Times that the device computed"),
+            ("kernel_accelerated", "Kernel calls that ran on the device"),
             computed.map(|((op, _), count)| (OperationLabels { op }, *count)),
         )
     }
@@ -65,63 +65,63 @@ impl Replica {
         let Self { status, statistics, .. } = self;
         let roles = [Role::Leader, Role::Follower, Role::Candidate, Role::Learner, Role::Stopped];
         let has = |role| (RoleLabels { role: role_name(role) }, u64::from(role == status.role));
-        out.gauges(("raft_role", "1 for the role that the node has"), roles.map(has))?;
-        out.gauge(("raft_term", "Term of the node"), status.term)?;
+        out.gauges(("raft_role", "1 for the node's current Raft role, 0 for the others"), roles.map(has))?;
+        out.gauge(("raft_term", "Current Raft term"), status.term)?;
         out.gauge(
             (
                 "raft_leader_known",
-                "1 while the node knows who leads; 0 also on a leader that no quorum hears",
+                "1 if the node is in contact with a leader; 0 on a leader that has lost its quorum",
             ),
             u64::from(is_led(status, statistics)),
         )?;
-        out.counter(
-            ("raft_leader_changes", "Times that the node saw another leader than before"),
-            statistics.leader_changes,
-        )?;
+        out.counter(("raft_leader_changes", "Leader changes seen by this node"), statistics.leader_changes)?;
         out.counter(
             (
                 "raft_leadership_handovers",
-                "Times that the node, leading and not well, asked a better voter to lead",
+                "Leadership transfers started because this node's disk was slow or full",
             ),
             statistics.handovers,
         )?;
         out.gauge(("raft_members", "Members of the cluster, learners included"), status.members.len())?;
-        out.gauge(("raft_last_log_index", "Last entry of the node's log"), index(status.last_log))?;
+        out.gauge(("raft_last_log_index", "Index of the last log entry"), index(status.last_log))?;
         out.gauge(
-            ("raft_commit_index", "Last log entry known to be on the disks of a majority"),
+            ("raft_commit_index", "Index of the last log entry known to be committed"),
             index(status.committed),
         )?;
-        out.gauge(("raft_applied_index", "Last log entry applied"), index(status.applied))?;
+        out.gauge(("raft_applied_index", "Index of the last applied log entry"), index(status.applied))?;
         out.gauge_if(
-            ("raft_quorum_acked_seconds", "On the leader: since a quorum confirmed that it leads"),
+            ("raft_quorum_acked_seconds", "Leader only: time since a quorum last acknowledged it"),
             statistics.quorum_acked.map(|acked| acked.as_secs_f64()),
         )?;
         let peer = |follower: &tensor_cluster::api::Follower| PeerLabels { peer: follower.node.to_string() };
         out.gauges(
-            ("raft_follower_lag_entries", "On the leader: entries that a member is not known to have"),
+            ("raft_follower_lag_entries", "Leader only: replication lag of each member, in entries"),
             statistics.followers.iter().map(|follower| (peer(follower), follower.lag)),
         )?;
         let silent = |follower: &tensor_cluster::api::Follower| follower.silent_for(statistics).as_secs_f64();
         out.gauges(
-            ("raft_last_contact_seconds", "On the leader: since a member answered, or since it leads"),
+            (
+                "raft_last_contact_seconds",
+                "Leader only: time since each member last responded, or else since the election",
+            ),
             statistics.followers.iter().map(|follower| (peer(follower), silent(follower))),
         )
     }
 
     fn writes(&self, out: &mut Writer<'_>) -> Result<(), Error> {
         let Self { statistics, commits, .. } = self;
-        out.gauge(("writes_waiting", "Writes that wait to be proposed"), statistics.writes_waiting)?;
+        out.gauge(("writes_waiting", "Writes queued and not yet proposed"), statistics.writes_waiting)?;
         out.gauge(
-            ("write_queue_ratio", "Share of the bytes taken that writes may take until they are done"),
+            ("write_queue_ratio", "Fraction of the byte budget used by queued and in-flight writes"),
             statistics.write_room_used,
         )?;
-        out.histogram(("batch_writes", "Writes of one log entry"), &statistics.batch_writes)?;
+        out.histogram(("batch_writes", "Writes per log entry"), &statistics.batch_writes)?;
         out.histogram(
-            ("block_commit_duration_seconds", "From a write's arrival until it is durable and applied"),
+            ("block_commit_duration_seconds", "Time from a write's arrival until it is durable and applied"),
             commits,
         )?;
         out.histogram(
-            ("entry_apply_duration_seconds", "Time to judge and apply one log entry"),
+            ("entry_apply_duration_seconds", "Time to validate and apply one log entry"),
             &statistics.apply,
         )
     }
@@ -130,29 +130,29 @@ impl Replica {
         let Self { status, statistics, .. } = self;
         out.gauge(("chain_height", "Height of the tip"), status.height.0)?;
         out.gauge(
-            ("chain_finalized_height", "Highest block that a quorum of the voters has signed"),
+            ("chain_finalized_height", "Height of the latest block signed by a quorum of voters"),
             status.finalized.map_or(0, |finalized| finalized.height.0),
         )?;
         out.histogram(
-            ("wal_sync_duration_seconds", "From a change of the log until fsync returned, queueing included"),
+            (
+                "wal_sync_duration_seconds",
+                "Time from a Raft log write until fsync returned, including queueing",
+            ),
             &statistics.log_sync,
         )?;
-        out.counter(("wal_fsyncs", "Times that the log was synced"), statistics.log_syncs)?;
-        out.gauge(("wal_size_bytes", "Bytes of the log's files"), statistics.log_bytes)?;
+        out.counter(("wal_fsyncs", "Number of Raft log fsyncs"), statistics.log_syncs)?;
+        out.gauge(("wal_size_bytes", "Size of the Raft log files"), statistics.log_bytes)?;
         out.gauge(
-            (
-                "disk_used_ratio",
-                "How full the disk is, as a share of how full it may be until writes are refused",
-            ),
+            ("disk_used_ratio", "Disk usage as a fraction of the limit at which writes are refused"),
             statistics.disk_used,
         )?;
-        out.gauge(("wal_purged_index", "Last entry that the log has forgotten"), index(statistics.purged))?;
+        out.gauge(("wal_purged_index", "Index of the last purged log entry"), index(statistics.purged))?;
         out.gauge(
-            ("snapshot_index", "Log entry that the newest snapshot reaches to"),
+            ("snapshot_index", "Index of the last log entry in the latest snapshot"),
             index(statistics.snapshot),
         )?;
         out.gauge_if(
-            ("snapshot_age_seconds", "Since the newest snapshot was made"),
+            ("snapshot_age_seconds", "Age of the latest snapshot"),
             statistics.snapshot_age.as_ref().map(Duration::as_secs_f64),
         )
     }
