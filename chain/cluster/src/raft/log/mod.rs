@@ -2,6 +2,7 @@
 
 pub(super) mod disk_guard;
 pub(super) mod durable_index;
+mod format;
 pub(super) mod record;
 pub(super) mod store;
 mod torn_tail;

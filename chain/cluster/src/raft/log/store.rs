@@ -31,8 +31,8 @@ use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::durable_index::Durable;
 use crate::raft::log::record::{PayloadRecord, RecordPosition, VoteRecord, damaged};
-use crate::raft::log::torn_tail;
 use crate::raft::log::types::{LogTypes, Synced, Waiting, command, size};
+use crate::raft::log::{format, torn_tail};
 #[cfg(feature = "simulation")]
 use crate::raft::runtime::hooks::{Disk, LogMark};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
@@ -87,13 +87,14 @@ impl LogStore {
     /// Opens the log in a directory, or makes an empty one.
     ///
     /// # Errors
-    /// A log that is damaged or cannot be read or written.
+    /// The log is damaged, has a newer format version, or cannot be read or written.
     pub(in crate::raft) fn open(
         dir: &Path,
         counters: Arc<Counters>,
         failure: FirstFailure,
     ) -> io::Result<Self> {
         settle_dir(dir).map_err(io::Error::other)?;
+        let has_version = format::check(dir)?;
         let before = file_lengths(dir)?;
         // What a process that was killed had written is read as if it were on disk, and the leader is told so.
         before.iter().try_for_each(|(file, _)| File::open(file)?.sync_all())?;
@@ -117,6 +118,9 @@ impl LogStore {
             None => io::Error::new(error.kind(), format!("{}: {error}", dir.display())),
         })?;
         warn_of_torn_tail(dir, &before)?;
+        if !has_version {
+            format::record(dir)?;
+        }
         let durable = Durable::default();
         durable.set(log.log_state().last().map(|place: &RecordPosition| place.0.index));
         Ok(Self {
