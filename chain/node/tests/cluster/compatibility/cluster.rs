@@ -1,0 +1,237 @@
+//! A stopped cluster of three nodes, and a snapshot that was saved from it.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::{Child, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tensor_chain::{ChainConfig, NodeId};
+use tensor_client::ClientConfig;
+use tensor_client::blocking::Node as Client;
+use tensor_client::text::hex;
+use tensor_cluster::api::Peer;
+use tensor_cluster::memory_link::MemoryNetwork;
+use tensor_cluster::{Replica, ReplicaConfig};
+use tokio::net::TcpSocket;
+
+use super::{Fixture, assert_includes, sorted_keys, text};
+
+const DIRS: [&str; 3] = ["n1", "n2", "n3"];
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Polls until `probe` returns a value.
+#[track_caller]
+fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        if let Some(value) = probe() {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// The two loopback addresses of a node.
+struct Addresses {
+    peer: String,
+    http: String,
+    /// Bound with `SO_REUSEADDR` and never listening: the node can bind these ports, but Linux assigns them to no
+    /// other socket.
+    _reserved: [TcpSocket; 2],
+}
+
+impl Addresses {
+    fn reserve() -> Self {
+        let sockets = [(); 2].map(|()| {
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.set_reuseaddr(true).unwrap();
+            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            socket
+        });
+        let [peer, http] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().to_string());
+        Self { peer, http, _reserved: sockets }
+    }
+
+    fn args(&self) -> [&str; 4] {
+        ["--listen-peer", &self.peer, "--listen-http", &self.http]
+    }
+
+    fn client(&self) -> Client {
+        let config = ClientConfig { deadline: TIMEOUT, ..ClientConfig::default() };
+        Client::new([format!("http://{}", self.http)], config).unwrap()
+    }
+}
+
+/// A node process. Dropping it kills the process.
+struct Process(Child);
+
+impl Process {
+    /// Starts a node and waits until it listens.
+    fn start(fixture: &Fixture, dir: &str, addresses: &Addresses) -> Self {
+        let mut command = fixture.command(&["node", "--quiet", "--data-dir", dir]);
+        let mut node = Self(command.args(addresses.args()).stdout(Stdio::piped()).spawn().unwrap());
+        let mut line = String::new();
+        BufReader::new(node.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        assert!(!line.is_empty(), "{dir} did not start: {:?}", node.0.wait());
+        node
+    }
+
+    fn stop(mut self) {
+        kill_process(Pid::from_child(&self.0), Signal::TERM).unwrap();
+        assert_eq!(self.0.wait().unwrap().code(), Some(0));
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both fail harmlessly if it has already exited.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Opens the released directories, checks their membership, and changes the members' addresses.
+///
+/// The stored membership has fixed ports, which may belong to another program. So this first run uses an in-process
+/// network, which never dials them.
+fn move_to_addresses(fixture: &Fixture, addresses: &[Addresses]) {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let network = MemoryNetwork::default();
+    let replicas = DIRS.map(|dir| {
+        let dir = fixture.path().join(dir);
+        let ids = std::fs::read_to_string(dir.join("cluster")).unwrap();
+        let node: NodeId = ids.lines().nth(1).unwrap().parse().unwrap();
+        let config = ReplicaConfig::new(dir, ChainConfig::new("tensorchain"));
+        let replica = runtime.block_on(Replica::start(config, Arc::new(network.link(node)))).unwrap();
+        assert_eq!(replica.node(), node);
+        network.attach(node, replica.service());
+        replica
+    });
+    for replica in &replicas {
+        wait_for("a leader", || runtime.block_on(replica.read_barrier()).ok());
+        let members = replica.status().members.into_iter().map(|member| {
+            let Peer { node, peer_address, http_address } = member.peer;
+            let (node, voter) = (node.to_string(), member.voter);
+            json!({ "node": node, "peer_address": peer_address, "http_address": http_address, "voter": voter })
+        });
+        assert_eq!(members.collect::<Value>(), fixture.expected["members"]);
+    }
+    for (replica, Addresses { peer, http, .. }) in replicas.iter().zip(addresses) {
+        let moved = Peer { node: replica.node(), peer_address: peer.clone(), http_address: http.clone() };
+        // Only the leader accepts the change.
+        wait_for("the address change", || {
+            replicas.iter().find_map(|replica| runtime.block_on(replica.add_learner(moved.clone())).ok())
+        });
+    }
+    // An applied entry is in the node's own log on disk, so no node restarts with the old addresses.
+    for replica in &replicas {
+        wait_for("the change to be applied", || runtime.block_on(replica.read_barrier()).ok());
+    }
+    for replica in replicas {
+        network.detach(replica.node());
+        runtime.block_on(replica.shutdown()).unwrap();
+    }
+}
+
+/// Checks one node's keys, values, histories, proof and status through the HTTP API.
+fn assert_contents(addresses: &Addresses, expected: &Value) {
+    let node = addresses.client();
+    let client = node.client();
+    node.wait(client.ready(true)).unwrap();
+    assert_eq!(node.wait(client.list("", None)).unwrap().keys, sorted_keys(&expected["values_hex"]));
+    for (key, changes) in expected["history"].as_object().unwrap() {
+        let value = node.wait(client.get(key)).unwrap().value;
+        assert_eq!(value.as_deref().map(hex).as_deref(), expected["values_hex"][key].as_str(), "{key}");
+        let history = node.wait(client.history(key, 0)).unwrap().changes.into_iter().map(|change| {
+            let value = change.value.map(|data| hex(&data.into_bytes().unwrap()));
+            json!({ "height": change.height, "operation": change.operation, "hex": value })
+        });
+        assert_eq!(&history.collect::<Value>(), changes, "{key}");
+    }
+    let proof = node.wait(client.prove(text(&expected["proof"]["key"]))).unwrap();
+    assert_includes(&json!(proof), &expected["proof"]);
+    let status = json!(node.wait(client.status()).unwrap());
+    for field in ["height", "tip_hash", "state_hash", "finalized"] {
+        assert_includes(&status[field], &expected[field]);
+    }
+}
+
+/// Sends the released session's last write again. `None` if this node is not a ready leader.
+fn repeat_last_write(addresses: &Addresses, session: &Value) -> Option<Value> {
+    let [key, value, client] = ["key", "value", "client_id"].map(|field| text(&session[field]));
+    let request = format!(
+        "PUT /v1/kv/{key} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nx-client-id: {client}\r\n\
+         x-sequence: {}\r\ncontent-length: {}\r\n\r\n{value}",
+        session["sequence"],
+        value.len()
+    );
+    let (mut stream, mut response) = (TcpStream::connect(&addresses.http).unwrap(), String::new());
+    stream.write_all(request.as_bytes()).unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    let is_leader = !matches!(head.split(' ').nth(1), Some("307" | "503"));
+    is_leader.then(|| serde_json::from_str(body).unwrap())
+}
+
+/// Runs nodes on these directories, checks their contents, writes once more, and verifies what they leave on disk.
+fn check_and_write(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
+    let expected = &fixture.expected;
+    let start = |(dir, addresses): (&&str, _)| Process::start(fixture, dir, addresses);
+    let nodes: Vec<_> = dirs.iter().zip(addresses).map(start).collect();
+    addresses.iter().for_each(|addresses| assert_contents(addresses, expected));
+
+    let session = &expected["session"];
+    let repeated = wait_for("a leader", || addresses.iter().find_map(|at| repeat_last_write(at, session)));
+    assert_includes(&repeated, &session["receipt"]);
+
+    let writer = addresses[0].client();
+    let new_session = writer.wait(writer.client().session()).unwrap();
+    assert_ne!(new_session.id(), session["client_id"]);
+    let receipt = writer.wait(new_session.put("after the upgrade", "value")).unwrap();
+    assert_eq!(receipt.height, expected["height"].as_u64().unwrap() + 1);
+    for node in addresses.iter().map(Addresses::client) {
+        let found = node.wait(node.client().get("after the upgrade")).unwrap();
+        assert_eq!(found.value.as_deref(), Some(&b"value"[..]));
+    }
+
+    nodes.into_iter().for_each(Process::stop);
+    for dir in dirs {
+        assert_eq!(fixture.run(&["verify", "--full", dir])["tip_hash"], receipt.hash, "{dir}");
+    }
+}
+
+#[test]
+fn a_released_cluster_restarts_and_accepts_writes() {
+    let fixture = Fixture::unpack("cluster");
+    let version_file = fixture.path().join("n1/raft/FORMAT");
+    assert!(!version_file.exists(), "the released Raft log has no format version");
+    let addresses = DIRS.map(|_| Addresses::reserve());
+    move_to_addresses(&fixture, &addresses);
+    check_and_write(&fixture, &DIRS, &addresses);
+    assert_eq!(std::fs::read_to_string(&version_file).unwrap(), "tensor-chain raft log, format 1\n");
+
+    // The same node refuses a log that a later version has written.
+    std::fs::write(&version_file, "tensor-chain raft log, format 2\n").unwrap();
+    let mut command = fixture.command(&["node", "--data-dir", "n1"]);
+    let mut node = Process(command.args(addresses[0].args()).stderr(Stdio::piped()).spawn().unwrap());
+    let status = wait_for("the node to exit", || node.0.try_wait().unwrap());
+    let stderr = std::io::read_to_string(node.0.stderr.take().unwrap()).unwrap();
+    assert_eq!(status.code(), Some(20), "{stderr}");
+    assert!(stderr.contains("n1/raft/FORMAT: format version 2 is newer than version 1"), "{stderr}");
+}
+
+#[test]
+fn a_released_snapshot_restores_and_accepts_writes() {
+    let fixture = Fixture::unpack("cluster");
+    let addresses = Addresses::reserve();
+    // An explicit endpoint keeps the command off its default address. It conflicts with the flag `--data-dir`.
+    let endpoint = format!("http://{}", addresses.http);
+    let mut restore = fixture.command(&["snapshot", "restore", "cluster.snapshot", "--endpoint", &endpoint]);
+    let output = restore.args(addresses.args()).env("TENSORCHAIN_DATA_DIR", "restored").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    check_and_write(&fixture, &["restored"], &[addresses]);
+}
