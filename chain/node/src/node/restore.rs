@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use tensor_chain::atomic_io::settle_dir;
+use tensor_chain::atomic_io::{settle_dir, sync_dir};
 use tensor_chain::dir::{DataDir, FORMAT_FILE};
 use tensor_chain::{ChainConfig, ChainId, StoreError};
 use tensor_cluster::api::Peer;
@@ -85,7 +85,7 @@ impl Building {
     fn move_to(self, dir: &Path) -> io::Result<()> {
         if !dir.exists() {
             fs::rename(&self.path, dir)?;
-            return sync_dir(self.path.parent().unwrap_or(Path::new(".")));
+            return sync_dir(self.path.parent().unwrap_or(Path::new("."))).map_err(io::Error::other);
         }
         let mut names = fs::read_dir(&self.path)?
             .map(|entry| entry.map(|entry| entry.file_name()))
@@ -94,16 +94,12 @@ impl Building {
         names.sort_by_key(|name| name == FORMAT_FILE);
         for name in names {
             if name == FORMAT_FILE {
-                sync_dir(dir)?;
+                sync_dir(dir).map_err(io::Error::other)?;
             }
             fs::rename(self.path.join(&name), dir.join(&name))?;
         }
-        sync_dir(dir)
+        sync_dir(dir).map_err(io::Error::other)
     }
-}
-
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    fs::File::open(dir)?.sync_all()
 }
 
 impl Drop for Building {

@@ -116,11 +116,6 @@ pub(in crate::raft) fn remove_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Makes the names in a directory durable.
-pub(in crate::raft) fn sync_dir(dir: &Path) -> io::Result<()> {
-    sync(&File::open(dir)?)
-}
-
 /// Damage that a snapshot shows when it is read, with the file; a medium that fails as such.
 pub(in crate::raft) fn in_file(file: &Path, error: SnapshotError) -> io::Error {
     match error {

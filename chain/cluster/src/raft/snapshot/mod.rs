@@ -18,12 +18,12 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans};
+use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans, sync_dir};
 use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::replicated::{LogPosition, ReplicatedChain, SnapshotDraft, SnapshotHeader};
 
 use crate::api::Export;
-use crate::raft::snapshot::files::{STATE, SnapshotFiles, damaged, in_file, sync_dir};
+use crate::raft::snapshot::files::{STATE, SnapshotFiles, damaged, in_file};
 use crate::raft::snapshot::receiver::Receiving;
 
 const INSTALLING: &str = "installing";
@@ -144,7 +144,7 @@ impl Snapshots {
         chain.sync().map_err(io::Error::other)?;
         let installing = self.dir.join(INSTALLING);
         fs::rename(&received_in.0, &installing)?;
-        sync_dir(&self.dir)?;
+        sync_dir(&self.dir).map_err(io::Error::other)?;
         self.install_from(chain, &installing)
     }
 
@@ -157,7 +157,7 @@ impl Snapshots {
             chain.install_snapshot(open()?, Some(installing)).map_err(io::Error::other)?;
         }
         fs::rename(&state, self.path_of(header.position))?;
-        sync_dir(&self.dir)?;
+        sync_dir(&self.dir).map_err(io::Error::other)?;
         self.remove_installed(installing)
     }
 

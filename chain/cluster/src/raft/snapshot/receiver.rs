@@ -15,11 +15,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tensor_chain::NodeId;
+use tensor_chain::atomic_io::sync_dir;
 use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::replicated::{ReplicatedChain, SnapshotHeader};
 
 use crate::raft::snapshot::files::{
-    Part, ReceivedDir, STATE, SnapshotDigest, SnapshotFiles, in_file, is_of, remove_dir, sync, sync_dir,
+    Part, ReceivedDir, STATE, SnapshotDigest, SnapshotFiles, in_file, is_of, remove_dir, sync,
 };
 
 const DIGEST: &str = "digest";
@@ -162,6 +163,6 @@ fn take(chain: &ReplicatedChain, dir: &Path) -> io::Result<SnapshotHeader> {
         sync(&File::open(&blocks)?)?;
         chain.check_blocks(tip, dir).map_err(|error| in_file(&blocks, error))?;
     }
-    sync_dir(dir)?;
+    sync_dir(dir).map_err(io::Error::other)?;
     Ok(header)
 }
