@@ -7,7 +7,7 @@ groups:
         expr: up{job="tensorchain"} == 0
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} does not answer" }
+        annotations: { summary: "{{ $labels.instance }} is down" }
       - alert: TensorchainNoLeader
         # Those that still hear a leader without a quorum know one; where no node answers, nothing else is known.
         expr: >-
@@ -16,12 +16,12 @@ groups:
           or sum by (job) (up{job="tensorchain"}) == 0
         for: 30s
         labels: { severity: critical }
-        annotations: { summary: "there is no leader with a quorum: nothing is written" }
+        annotations: { summary: "no leader has a quorum; writes fail" }
       - alert: TensorchainNodeWithoutLeader
         expr: tensorchain_raft_leader_known == 0
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} knows no leader" }
+        annotations: { summary: "{{ $labels.instance }} has no leader" }
       - alert: TensorchainLeaderChanges
         expr: increase(tensorchain_raft_leader_changes_total[10m]) > 3
         labels: { severity: warning }
@@ -30,12 +30,12 @@ groups:
         expr: tensorchain_raft_last_contact_seconds > 5
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "member {{ $labels.peer }} has not answered the leader for {{ $value }} s" }
+        annotations: { summary: "member {{ $labels.peer }} has not responded to the leader for {{ $value }} s" }
       - alert: TensorchainMemberLags
         expr: tensorchain_raft_follower_lag_entries > 10000
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "member {{ $labels.peer }} lacks {{ $value }} entries" }
+        annotations: { summary: "member {{ $labels.peer }} is {{ $value }} entries behind" }
       - alert: TensorchainAppliesSlowly
         expr: tensorchain_raft_commit_index - tensorchain_raft_applied_index > 1000
         for: 5m
@@ -46,17 +46,17 @@ groups:
           histogram_quantile(0.99, sum by (le, instance) (rate(tensorchain_block_commit_duration_seconds_bucket[5m]))) > 1
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "one write of a hundred takes {{ $value }} s on {{ $labels.instance }}" }
+        annotations: { summary: "p99 commit latency is {{ $value }} s on {{ $labels.instance }}" }
       - alert: TensorchainSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (le, instance) (rate(tensorchain_wal_sync_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "the log of {{ $labels.instance }} takes {{ $value }} s to reach the disk" }
+        annotations: { summary: "Raft log syncs take {{ $value }} s on {{ $labels.instance }}" }
       - alert: TensorchainDiskFull
         expr: tensorchain_disk_used_ratio >= 1
         labels: { severity: critical }
-        annotations: { summary: "the disk of {{ $labels.instance }} is full: where it leads, writes are refused" }
+        annotations: { summary: "the disk of {{ $labels.instance }} is full; as leader it refuses writes" }
       - alert: TensorchainDiskFills
         expr: tensorchain_disk_used_ratio > 0.9
         for: 10m
@@ -66,7 +66,7 @@ groups:
         expr: tensorchain_wal_size_bytes > 8589934592
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "the log of {{ $labels.instance }} has {{ $value }} bytes" }
+        annotations: { summary: "the Raft log of {{ $labels.instance }} has {{ $value }} bytes" }
       - alert: TensorchainNoSnapshot
         expr: tensorchain_raft_last_log_index - tensorchain_snapshot_index > 100000
         for: 10m
@@ -76,7 +76,7 @@ groups:
         expr: tensorchain_write_queue_ratio > 0.5
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "clients of {{ $labels.instance }} write faster than it can" }
+        annotations: { summary: "{{ $labels.instance }} is overloaded with writes" }
       - alert: TensorchainConnectionsRefused
         expr: increase(tensorchain_http_connections_refused_total[5m]) > 0
         labels: { severity: warning }
@@ -87,14 +87,14 @@ groups:
           / sum by (instance) (rate(tensorchain_http_requests_total[5m])) > 0.05
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $value | humanizePercentage }} of the answers of {{ $labels.instance }} are errors" }
+        annotations: { summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.instance }} are errors" }
       - alert: TensorchainDeviceFaults
         expr: >-
           increase(tensorchain_kernel_fallback_total{reason!~"no_version|too_wide|too_few|slower|not_ready|absent"}[5m]) > 0
         labels: { severity: warning }
-        annotations: { summary: "the device of {{ $labels.instance }} failed ({{ $labels.reason }}): the CPU computes" }
+        annotations: { summary: "the GPU of {{ $labels.instance }} failed ({{ $labels.reason }}); it fell back to the CPU" }
       - alert: TensorchainFewDescriptors
         expr: process_open_fds{job="tensorchain"} / process_max_fds{job="tensorchain"} > 0.8
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its descriptors" }
+        annotations: { summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors" }
