@@ -12,8 +12,8 @@ use crate::simd::variant::Explanation;
 use crate::types::{
     ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook, CosineRows,
     Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure, Metric,
-    Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, Similarity,
-    SparseBatch, Thresholds,
+    Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, SearchSpec,
+    SearchStats, Similarity, SparseBatch, Threshold, Thresholds,
 };
 use crate::{scalar, simd};
 
@@ -109,6 +109,19 @@ pub trait Backend: Send + Sync + Debug {
         queries: SearchRows<'_>,
         options: &SearchOptions<'_>,
     ) -> Vec<Vec<Neighbor>>;
+
+    /// The `k` nearest rows within a threshold for each query, and the row counts of each stage. The default is the
+    /// scalar search.
+    fn search_with_stats(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: SearchRows<'_>,
+        metric: Metric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
+        scalar::search::search_with_stats(corpus.rows(), queries, SearchSpec::new(metric, k, threshold))
+    }
 
     /// Nearest entry of each row; `None` where the codebook is empty.
     fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>>;
@@ -409,6 +422,22 @@ impl Backend for SimdBackend {
         options: &SearchOptions<'_>,
     ) -> Vec<Vec<Neighbor>> {
         simd::search::search(self.level, corpus.view(), queries, options)
+    }
+
+    fn search_with_stats(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: SearchRows<'_>,
+        metric: Metric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
+        simd::search::search_with_stats(
+            self.level,
+            corpus.view(),
+            queries,
+            SearchSpec::new(metric, k, threshold),
+        )
     }
 
     fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {

@@ -66,6 +66,6 @@ pub use types::{
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,
     HalfKind, HalfRows, HalfView, Int8Mode, Int8Rows, Int8Scale, KernelError, KeySets, MAX_EXPONENT, MAX_NNZ,
     MIN_EXPONENT, MapError, MappedRows, Measure, Metric, Neighbor, PairScores, Pairs, PreparedSparse,
-    RowMask, Rule, ScoredPair, SearchOptions, SearchRows, Similarity, SparseBatch, SparseVec, Thresholds,
-    ThresholdsBuilder, Vectors, Wanted,
+    RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity, SparseBatch, SparseVec,
+    Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };

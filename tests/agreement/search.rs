@@ -7,8 +7,8 @@ use std::sync::{Arc, Barrier};
 use proptest::prelude::*;
 use tensor_kernels::{
     Accelerator, ByteView, Codebook, ConflictPair, Corpus, Decimal, DenseView, Fallback, HalfKind, HalfView,
-    Isa, KMeansStream, Kernels, Metric, Neighbor, Opened, Request, RowMask, SearchOptions, SearchRows,
-    SparseBatch, StreamRate, Threads, Thresholds, Wanted,
+    Int8Mode, Int8Rows, Int8Scale, Isa, KMeansStream, Kernels, Metric, Neighbor, Opened, Request, RowMask,
+    SearchOptions, SearchRows, SparseBatch, StreamRate, Threads, Thresholds, Wanted,
 };
 use tensor_tests::every_backend;
 
@@ -158,6 +158,130 @@ fn a_threshold_includes_what_lies_exactly_on_it() {
     assert_eq!(rows(Metric::Cosine, "0.6001"), [1]);
     assert_eq!(rows(Metric::Dot, "0"), [1, 0, 2]);
     assert_eq!(rows(Metric::L2, "-1"), [0u32; 0]);
+}
+
+/// The result of `search_with_stats` on every backend, packed and unpacked, all equal to the oracle's.
+fn agreed_within(
+    rows: SearchRows<'_>,
+    queries: SearchRows<'_>,
+    metric: Metric,
+    k: Option<usize>,
+    threshold: Option<&str>,
+) -> Vec<Vec<Neighbor>> {
+    let threshold = threshold.map(|text| text.parse().unwrap());
+    let backends = every_backend().unwrap();
+    let expected = backends[0].search_with_stats(&Corpus::unpacked(rows), queries, metric, k, threshold);
+    let expected = expected.unwrap().0.value;
+    for kernels in &backends[1..] {
+        for corpus in [kernels.corpus(rows).value, Corpus::unpacked(rows)] {
+            let (run, stats) = kernels.search_with_stats(&corpus, queries, metric, k, threshold).unwrap();
+            assert_eq!(run.value, expected, "{metric} {k:?} {threshold:?} on {kernels:?}");
+            assert_eq!(stats.pairs, (rows.rows() * queries.rows()) as u64);
+            assert_eq!(stats.returned, expected.iter().flatten().count() as u64);
+        }
+    }
+    expected
+}
+
+/// Numbers in −1..1 from an index.
+fn noise(index: usize) -> f32 {
+    let mixed = (index as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    ((mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 40) as f32 / (1 << 23) as f32 - 1.0
+}
+
+#[test]
+fn data_with_offsets_outliers_and_copies_agree() {
+    // From the row, the column and noise.
+    type Value = fn(usize, usize, f32) -> f32;
+    let kinds: [(usize, Value); 8] = [
+        (24, |_, column, x| 3.0 * noise(column) + x),
+        (24, |_, column, x| if column % 8 == 1 { 50.0 * x } else { x }),
+        (24, |_, _, x| x + 100.0),
+        (2, |_, column, x| [40.7, -74.0][column] + 0.05 * x),
+        (12, |_, column, x| if column == 0 { 1.7e9 + 1e7 * x } else { x }),
+        (24, |row, column, x| if row % 10 == 0 { noise(column) * (1.0 + 1e-6 * x) } else { x }),
+        (24, |row, column, x| if row % 3 == 0 { noise(column) } else { x }),
+        (24, |row, _, x| (x + 2.0) * [1e-42, 1e-15, 1.0, 1e18, 1e38][row % 5]),
+    ];
+    // More rows than one thread scans at a time.
+    let (count, asked) = (4_500, 4);
+    for (dim, value) in kinds {
+        let data: Vec<f32> = (0..count * dim).map(|i| value(i / dim, i % dim, noise(i + 99))).collect();
+        let rows = DenseView::new(&data, count, dim).unwrap().into();
+        let queries = DenseView::new(&data[..asked * dim], asked, dim).unwrap().into();
+        for metric in [Metric::Dot, Metric::L2, Metric::Cosine] {
+            let nearest = agreed_within(rows, queries, metric, Some(10), None);
+            let threshold = format!("{:e}", nearest[0][5].score);
+            agreed_within(rows, queries, metric, None, Some(&threshold));
+        }
+    }
+}
+
+#[test]
+fn equal_rows_have_cosine_one_and_no_score_contradicts_its_threshold() {
+    let (count, dim) = (60, 19);
+    let data: Vec<f32> = (0..count * dim).map(noise).collect();
+    let rows = DenseView::new(&data, count, dim).unwrap();
+    for (k, threshold) in [(Some(1), None), (None, Some("1")), (Some(3), Some("1"))] {
+        let found = agreed_within(rows.into(), rows.into(), Metric::Cosine, k, threshold);
+        assert!(found.iter().zip(0..).all(|(found, row)| found == &[Neighbor { row, score: 1.0 }]));
+    }
+    // The dot product is 1, but its f64 sum is 0.
+    let row = DenseView::new(&[1e30, 1.0, -1e30], 1, 3).unwrap();
+    let query = DenseView::new(&[1.0; 3], 1, 3).unwrap();
+    let found = agreed_within(row.into(), query.into(), Metric::Dot, None, Some(".5"));
+    assert_eq!(found, [[Neighbor { row: 0, score: 0.5 }]]);
+}
+
+#[test]
+fn thresholds_of_any_size_are_exact_and_combine_with_k() {
+    let rows = DenseView::new(&[1.5e5, 2e5, 0.0, 1e-6, 3.0, 4.0], 3, 2).unwrap();
+    let origin = DenseView::new(&[0.0; 2], 1, 2).unwrap();
+    let found = |k, threshold| -> Vec<u32> {
+        let found = agreed_within(rows.into(), origin.into(), Metric::L2, k, Some(threshold));
+        found[0].iter().map(|near| near.row).collect()
+    };
+    assert_eq!(found(None, "250000"), [1, 2, 0]);
+    assert_eq!(found(None, "249999.99999999999999999999"), [1, 2]);
+    assert_eq!(found(Some(2), "2.5e5"), [1, 2]);
+    assert_eq!(found(Some(2), "1e-5"), [1]);
+    let kernels = Kernels::detect().unwrap();
+    let within = kernels.search_within(&Corpus::unpacked(rows), origin, Metric::L2, "5".parse().unwrap());
+    assert_eq!(within.unwrap().value[0].last(), Some(&Neighbor { row: 2, score: 5.0 }));
+}
+
+#[test]
+fn int8_rows_are_searched_with_their_scales() {
+    let kernels = Kernels::detect().unwrap();
+    let quantize = |values: &[f32], dim: usize| {
+        let view = DenseView::new(values, values.len() / dim, dim).unwrap();
+        kernels.int8_quantize(view, Int8Mode::Symmetric).value
+    };
+    let view = |rows| SearchRows::from(ByteView::try_from(rows).unwrap());
+    let (rows, query) = (quantize(&[1.0, 0.0, 100.0, 0.0], 2), quantize(&[100.0, 0.0], 2));
+    let found = agreed_within(view(&rows), view(&query), Metric::L2, Some(1), None);
+    assert_eq!(found, [[Neighbor { row: 1, score: 0.0 }]]);
+
+    let (count, dim) = (300, 20);
+    let values: Vec<f32> =
+        (0..count * dim).map(|i| noise(i) * [0.3, 1.0, 7.0, 0.0, 1e-30][i / dim % 5]).collect();
+    let rows = quantize(&values, dim);
+    let value = |(i, &code): (usize, &i8)| f32::from(code) * rows.scales()[i / dim].scale;
+    let values: Vec<f32> = rows.codes().iter().enumerate().map(value).collect();
+    let floats = DenseView::new(&values, count, dim).unwrap();
+    for metric in [Metric::Dot, Metric::L2] {
+        let found = agreed_within(view(&rows), view(&rows), metric, Some(5), None);
+        assert_eq!(found, agreed(floats, floats, metric, Wanted::Top(5)));
+    }
+    let codes = ByteView::new(rows.codes(), count, dim).unwrap().into();
+    let by_cosine = |rows| agreed_within(rows, rows, Metric::Cosine, Some(5), None);
+    assert_eq!(by_cosine(view(&rows)), by_cosine(codes));
+
+    // A scale of 0 makes a row zero, whatever its codes.
+    let scales = [0.0, 1.0].map(|scale| Int8Scale { scale, offset: 0.0 }).to_vec();
+    let erased = Int8Rows::new(Int8Mode::Symmetric, 1, &[5, 5], scales).unwrap();
+    let expected = [Neighbor { row: 1, score: 1.0 }, Neighbor { row: 0, score: 0.0 }];
+    assert_eq!(by_cosine(view(&erased))[1], expected);
 }
 
 #[test]

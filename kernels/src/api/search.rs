@@ -1,11 +1,16 @@
 //! Exact similarity search.
 
 use super::{Kernels, same_dim};
-use crate::accelerator::Request;
+use crate::accelerator::{Accelerator, Request};
 use crate::corpus::Corpus;
 use crate::corpus::batching::BatchKey;
 use crate::run::Run;
-use crate::types::{KernelError, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
+use crate::types::{
+    Goal, KernelError, Metric, Neighbor, SearchOptions, SearchRows, SearchStats, Threshold, Wanted,
+};
+
+/// For each query its neighbours.
+type Answers = Vec<Vec<Neighbor>>;
 
 impl Kernels {
     /// The nearest rows of `corpus` for each query, nearest first, ties by the lower row.
@@ -26,8 +31,8 @@ impl Kernels {
         self.search_corpus(&Corpus::unpacked(corpus), queries, &SearchOptions::new(metric, wanted))
     }
 
-    /// Rows made ready for many searches: read once now, a quarter of their bytes each time after. Pays from
-    /// the second search on, but for rows of few components: see [`Corpus`].
+    /// Packs rows for repeated search: each search then reads about a quarter of their f32 size. [`Corpus`] gives the
+    /// memory that this takes.
     #[must_use]
     pub fn corpus<'a>(&self, rows: impl Into<SearchRows<'a>>) -> Run<Corpus<'a>> {
         let rows = rows.into();
@@ -61,18 +66,75 @@ impl Kernels {
         options: &SearchOptions<'_>,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
         let (rows, queries) = (corpus.rows(), queries.into());
-        if rows.rows() > 0 && queries.rows() > 0 {
-            same_dim(queries.dim(), rows.dim())?;
-        }
+        check_dim(rows, queries)?;
         match options.only {
             Some(mask) if mask.rows() != rows.rows() => {
                 Err(KernelError::LengthMismatch { what: "row mask", got: mask.rows(), expected: rows.rows() })
             }
-            _ => Ok(self.search_together(corpus, queries, options)),
+            _ => Ok(self.search_together(corpus, queries.for_metric(options.metric), options)),
         }
     }
 
-    /// A search that may be asked of an accelerator, with those of other callers.
+    /// For each query, every row at least as near as `threshold`: a dot product or cosine of at least that, or a
+    /// distance of at most that. The comparison is exact, and the order is that of [`search`](Self::search).
+    ///
+    /// ```
+    /// use tensor_kernels::{DenseView, Kernels, Metric};
+    /// let kernels = Kernels::detect()?;
+    /// let rows = DenseView::new(&[0.0, 0.0, 3e5, 4e5, 1e-6, 0.0], 3, 2)?;
+    /// let corpus = kernels.corpus(rows).value;
+    /// let found = kernels.search_within(&corpus, rows, Metric::L2, "1e-5".parse()?)?.value;
+    /// assert_eq!(found.iter().map(Vec::len).collect::<Vec<_>>(), [2, 1, 2]);
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`search`](Self::search).
+    pub fn search_within<'a>(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: impl Into<SearchRows<'a>>,
+        metric: Metric,
+        threshold: Threshold,
+    ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
+        Ok(self.search_with_stats(corpus, queries, metric, None, Some(threshold))?.0)
+    }
+
+    /// For each query the `k` nearest of the rows within `threshold`, and how many rows each stage of the search left.
+    /// Either limit may be absent; without both, all rows are returned.
+    ///
+    /// An accelerator is used only for `k` alone, or for a threshold alone that is a [`Decimal`](crate::Decimal).
+    /// Otherwise the CPU computes, and the [`RunInfo`](crate::RunInfo) says so.
+    ///
+    /// # Errors
+    /// As [`search`](Self::search).
+    pub fn search_with_stats<'a>(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: impl Into<SearchRows<'a>>,
+        metric: Metric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+    ) -> Result<(Run<Answers>, SearchStats), KernelError> {
+        let queries = queries.into();
+        check_dim(corpus.rows(), queries)?;
+        let on_cpu = || self.run(|backend| backend.search_with_stats(corpus, queries, metric, k, threshold));
+        let Run { value: (value, stats), info } = match (Goal { k, threshold }).to_wanted() {
+            None => on_cpu(),
+            Some(wanted) => {
+                let options = SearchOptions::new(metric, wanted);
+                let on_device = |accelerator: &dyn Accelerator| {
+                    let answers = accelerator.search(corpus, queries, &options)?;
+                    let stats = SearchStats::of(corpus.rows().rows(), &answers);
+                    Ok((answers, stats))
+                };
+                self.run_accelerated(&Request::Search(corpus, queries, &options), on_device, on_cpu)
+            }
+        };
+        Ok((Run { value, info }, stats))
+    }
+
+    /// A search that may go to an accelerator, batched with those of other callers.
     fn search_together(
         &self,
         corpus: &Corpus<'_>,
@@ -101,4 +163,9 @@ impl Kernels {
             _ => search(queries),
         }
     }
+}
+
+/// An empty corpus, or no queries, may have any dimension.
+fn check_dim(rows: SearchRows<'_>, queries: SearchRows<'_>) -> Result<(), KernelError> {
+    if rows.rows() > 0 && queries.rows() > 0 { same_dim(queries.dim(), rows.dim()) } else { Ok(()) }
 }

@@ -145,10 +145,8 @@ impl SearchBatcher {
 
 impl Queries {
     fn of(rows: SearchRows<'_>) -> Self {
-        let mut queries = match rows {
-            SearchRows::F32(_) | SearchRows::Half(_) => Self::Floats(Vec::new()),
-            SearchRows::Bytes(_) => Self::Bytes(Vec::new()),
-        };
+        let mut queries =
+            if rows.are_integers() { Self::Bytes(Vec::new()) } else { Self::Floats(Vec::new()) };
         queries.extend(rows);
         queries
     }
@@ -156,8 +154,10 @@ impl Queries {
     /// Adds queries of the same kind.
     fn extend(&mut self, rows: SearchRows<'_>) -> bool {
         match (self, rows) {
-            (Self::Bytes(codes), SearchRows::Bytes(rows)) => codes.extend_from_slice(rows.codes()),
-            (Self::Floats(values), SearchRows::F32(_) | SearchRows::Half(_)) => {
+            (Self::Bytes(codes), SearchRows::Bytes(bytes)) if rows.are_integers() => {
+                codes.extend_from_slice(bytes.codes())
+            }
+            (Self::Floats(values), _) if !rows.are_integers() => {
                 values.extend(rows.gather(0..rows.rows()));
             }
             _ => return false,

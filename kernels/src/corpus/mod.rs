@@ -11,12 +11,15 @@ use crate::simd::tile::DIM_LIMIT;
 use crate::types::Residence;
 use crate::types::SearchRows;
 
-/// Rows to be searched: as they lie ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
+/// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
 ///
-/// Packed, the rows are there a second time as signed bytes, a quarter of f32's size, which a search
-/// reads instead; the rows themselves only settle which of the nearest are nearest. Answers are the same either way,
-/// and whichever [`Kernels`](crate::Kernels) packed it, any may search it. A packed row takes whole blocks of 64 bytes, 12
-/// more, and another 10 for each metric that it is searched by: below some 32 components that is no less than f32 takes, and no faster.
+/// Packing adds an int8 copy of the rows, a quarter of their f32 size, which a search scans instead; only the nearest
+/// rows are read in full. Results are the same either way, and any [`Kernels`](crate::Kernels) may search a corpus that
+/// another one packed.
+///
+/// A packed row takes its dimension rounded up to a multiple of 64 bytes, plus 12, plus 14 for each metric that it is
+/// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
+/// bytes each, for each metric. The first search by a metric then reads all rows once more.
 #[derive(Debug)]
 pub struct Corpus<'a> {
     rows: SearchRows<'a>,
@@ -29,7 +32,7 @@ pub struct Corpus<'a> {
 }
 
 impl<'a> Corpus<'a> {
-    /// Rows as they lie: nothing is read or kept. For a corpus that is searched once, or too large for memory.
+    /// The rows as they are: nothing is read or kept. For a corpus that is searched once, or too large for memory.
     #[must_use]
     pub fn unpacked(rows: impl Into<SearchRows<'a>>) -> Self {
         Self::new(rows.into(), None)
@@ -53,7 +56,7 @@ impl<'a> Corpus<'a> {
         }
     }
 
-    /// The rows as they lie.
+    /// The original rows.
     #[must_use]
     pub const fn rows(&self) -> SearchRows<'a> {
         self.rows

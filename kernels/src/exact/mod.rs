@@ -14,6 +14,7 @@ mod predicates;
 mod rank;
 mod rows;
 mod sum;
+mod threshold;
 mod zero_rows;
 
 pub(crate) use classify::{PairView, classify};
@@ -24,7 +25,7 @@ pub(crate) use dyadic::Dyadic;
 pub(crate) use entry::DeltaRow;
 pub(crate) use pair::{CodePair, FloatPair, SquaredNorm, shared_values};
 pub(crate) use predicates::jaccard_at_least;
-pub(crate) use rank::{Candidate, Refiner};
+pub(crate) use rank::{Candidate, Interval, Refiner, cosine_score};
 pub(crate) use rows::{Comparison, ExactRows};
 pub(crate) use sum::Sum;
 pub(crate) use zero_rows::{pairs_of_zero_rows, with_zero_rows};

@@ -1,24 +1,32 @@
-//! Which rows are nearest to one query: the score that is returned, and the exact order behind it.
+//! Ranks candidate rows for one query: the score that is returned, and the exact order behind it.
 //!
-//! Every backend ends here. A backend may leave rows out that provably cannot be wanted; whichever it
-//! keeps, the answer is the same bytes, because scores and order come from this file alone.
+//! Every backend ends here. A backend may drop rows that provably are not wanted; whichever it keeps, the result has
+//! the same bytes, because scores and order are defined by this file alone.
+//!
+//! A comparison takes the first of these steps that decides it: the scores with their worst-case error, the chords of
+//! nearly parallel rows, equality of the rows, the scores with their measured error, big integers.
 
 use std::cell::OnceCell;
 use std::cmp::Ordering;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::{Dyadic, Sum};
-use crate::types::{Decimal, Metric, Neighbor, SearchRows, Wanted};
+use crate::types::{Goal, Metric, Neighbor, SearchRows, Threshold};
 
 /// Unit roundoff of f64.
 const U: f64 = f64::EPSILON / 2.0;
 
-/// Exact refinement for one query: scores and ranks candidate rows of a corpus.
+/// Scores and ranks candidate rows of a corpus for one query.
 #[derive(Debug)]
 pub(crate) struct Refiner<'a> {
     metric: Metric,
     corpus: SearchRows<'a>,
     query: &'a [f32],
-    query_norm: Sum,
+    /// ‖query‖² summed in ascending dimension; not needed for `L2`.
+    query_square: f64,
+    measured_query_square: OnceLock<Sum>,
+    exact_rows: AtomicU64,
 }
 
 /// A row with its score, ready to be compared.
@@ -27,30 +35,41 @@ pub(crate) struct Candidate {
     row: u32,
     /// What is ordered: the dot product, the cosine or the squared distance.
     key: Interval,
-    /// Dot product, or squared distance for `L2`.
-    sum: Sum,
-    /// |row|², for `Cosine` only.
-    norm: Sum,
-    exact: OnceCell<Box<Exact>>,
+    /// The cosine minus 1, where a backend has computed it.
+    chord: Interval,
+    measured: OnceCell<Box<Measured>>,
 }
 
 /// A real number known to lie within `bound` of `value`.
 #[derive(Debug, Clone, Copy)]
-struct Interval {
-    value: f64,
-    bound: f64,
+pub(crate) struct Interval {
+    pub(crate) value: f64,
+    pub(crate) bound: f64,
 }
 
-/// `sum` and `norm` of a candidate without rounding.
+/// The sums of a candidate again, with the rounding error that they really have: none for small integers.
+#[derive(Debug)]
+struct Measured {
+    key: Interval,
+    /// Dot product, or squared distance for `L2`.
+    sum: Sum,
+    /// ‖row‖², for `Cosine` only.
+    square: Sum,
+    exact: OnceCell<Exact>,
+}
+
+/// `sum` and `square` without rounding.
 #[derive(Debug)]
 struct Exact {
     sum: Dyadic,
-    norm: Dyadic,
+    square: Dyadic,
 }
 
 impl Interval {
-    /// How the two numbers stand, if f64 can tell. The subtraction rounds by a relative u, which the
-    /// bounds, generous by more than that, cover.
+    const UNKNOWN: Self = Self { value: 0.0, bound: f64::INFINITY };
+
+    /// The order of the two numbers, if f64 can tell. The subtraction rounds by a relative u, and all bounds are
+    /// generous by more than that.
     fn compare(self, other: Self) -> Option<Ordering> {
         let bound = self.bound + other.bound;
         let apart = (self.value - other.value).abs() > bound;
@@ -58,147 +77,229 @@ impl Interval {
     }
 }
 
+impl Candidate {
+    /// Whether this cosine is so close to 1 that f64 keeps few digits of the difference.
+    pub(crate) fn is_nearly_parallel(&self) -> bool {
+        self.key.value > 1.0 - 1e-6
+    }
+
+    /// Adds the cosine minus 1, computed without cancellation.
+    pub(crate) const fn set_chord(&mut self, chord: Interval) {
+        self.chord = chord;
+    }
+}
+
 impl<'a> Refiner<'a> {
     pub(crate) fn new(metric: Metric, corpus: SearchRows<'a>, query: &'a [f32]) -> Self {
-        let query_norm = if metric == Metric::Cosine { Sum::dot(query, query) } else { Sum::default() };
-        Self { metric, corpus, query, query_norm }
+        let query_square = if metric == Metric::L2 { 0.0 } else { ordered_sum(query, query, |a, b| a * b) };
+        let (measured_query_square, exact_rows) = (OnceLock::new(), AtomicU64::new(0));
+        Self { metric, corpus, query, query_square, measured_query_square, exact_rows }
     }
 
     /// The row with its score, in O(dim). `room` is [`SearchRows::room`].
-    ///
-    /// For the cosine, with exact D and norms N, M behind the sums D̂, N̂, M̂ and their bounds d, n, m:
-    /// D̂/√(N̂M̂) differs from D/√(NM) by at most d/√(N̂M̂) plus the relative error (n/N̂ + m/M̂)/2 of
-    /// the roots, times what second-order terms add; three roundings, one per root and one for the
-    /// product, and the division add 4u. Twice that is a bound with room to spare: n/N̂ and m/M̂ are
-    /// below 2^-19.
     pub(crate) fn candidate(&self, row: u32, room: &mut [f32]) -> Candidate {
         let values = self.corpus.row(row as usize, room);
-        let (sum, norm) = match self.metric {
-            Metric::Dot => (Sum::dot(self.query, values), Sum::default()),
-            Metric::Cosine => (Sum::dot(self.query, values), Sum::dot(values, values)),
-            Metric::L2 => (Sum::squared_distance(self.query, values), Sum::default()),
+        if self.metric == Metric::L2 {
+            return self.scored(row, ordered_sum(self.query, values, |a, b| (a - b) * (a - b)), 0.0);
+        }
+        let dot = |other| ordered_sum(other, values, |a, b| a * b);
+        self.scored(row, dot(self.query), dot(values))
+    }
+
+    /// The same from f64 sums in ascending dimension: the dot product and ‖row‖², or for `L2` the squared distance.
+    ///
+    /// # Error bound
+    /// Products of two f32 are exact in f64 and a squared difference has three roundings; nothing overflows or
+    /// underflows. So a sum of n < 2³² terms is off by at most γ/2 of the sum of their magnitudes, to first order, with
+    /// γ = 2(n + 8)u. That is γ/2 of a squared distance or norm, and by Cauchy–Schwarz γ/2 · ‖q‖‖x‖ for a dot product.
+    /// The cosine gets γ/2 from the dot product, γ/4 from each root and 4u from its own operations. The bounds below
+    /// are twice these, which covers higher orders and the rounding of the bounds themselves.
+    pub(crate) fn scored(&self, row: u32, sum: f64, square: f64) -> Candidate {
+        let gamma = 2.0 * (self.query.len() + 8) as f64 * U;
+        let (value, bound) = match self.metric {
+            Metric::Dot => (sum, gamma * (self.query_square * square).sqrt()),
+            Metric::L2 => (sum, gamma * sum),
+            Metric::Cosine if self.query_square == 0.0 || square == 0.0 => (0.0, 0.0),
+            Metric::Cosine => (cosine_score(sum, self.query_square, square), 2.0 * gamma + 8.0 * U),
         };
-        let key = match self.metric {
-            Metric::Dot | Metric::L2 => Interval { value: sum.value(), bound: sum.bound() },
-            Metric::Cosine => cosine(sum, self.query_norm, norm),
-        };
-        Candidate { row, key, sum, norm, exact: OnceCell::new() }
+        Candidate { row, key: Interval { value, bound }, chord: Interval::UNKNOWN, measured: OnceCell::new() }
     }
 
     /// The wanted ones of `candidates`, nearest first, ties by the lower row.
-    pub(crate) fn nearest(&self, mut candidates: Vec<Candidate>, wanted: Wanted) -> Vec<Neighbor> {
+    pub(crate) fn nearest(&self, mut candidates: Vec<Candidate>, goal: impl Into<Goal>) -> Vec<Neighbor> {
+        let Goal { k, threshold } = goal.into();
         let nearer = |a: &Candidate, b: &Candidate| self.compare(a, b);
-        match wanted {
-            Wanted::Top(0) => candidates.clear(),
-            Wanted::Top(k) if k < candidates.len() => {
-                candidates.select_nth_unstable_by(k - 1, nearer);
-                candidates.truncate(k);
-            }
-            Wanted::Top(_) => {}
-            Wanted::Within(threshold) => candidates.retain(|candidate| self.is_within(candidate, threshold)),
+        if let Some(threshold) = threshold {
+            candidates.retain(|candidate| self.is_within(candidate, threshold));
+        }
+        if let Some(k) = k.filter(|&k| k < candidates.len()) {
+            candidates.select_nth_unstable_by(k.saturating_sub(1), nearer);
+            candidates.truncate(k);
         }
         candidates.sort_unstable_by(nearer);
-        candidates.iter().map(|c| Neighbor { row: c.row, score: self.score(c) }).collect()
+        candidates.iter().map(|c| Neighbor { row: c.row, score: self.score(c, threshold) }).collect()
     }
 
-    fn score(&self, candidate: &Candidate) -> f64 {
-        match self.metric {
-            Metric::Dot | Metric::Cosine => candidate.key.value,
-            Metric::L2 => candidate.key.value.sqrt(),
-        }
+    /// Rows that have needed big integers so far.
+    pub(crate) fn exact_rows(&self) -> u64 {
+        self.exact_rows.load(Relaxed)
+    }
+
+    /// The score of a wanted row. If rounding has carried it across the threshold, the threshold is closer to the truth.
+    fn score(&self, candidate: &Candidate, threshold: Option<Threshold>) -> f64 {
+        let is_l2 = self.metric == Metric::L2;
+        let score = if is_l2 { candidate.key.value.sqrt() } else { candidate.key.value };
+        let crossed = |&limit: &f64| if is_l2 { score > limit } else { score < limit };
+        threshold.map(Threshold::to_f64).filter(crossed).unwrap_or(score)
     }
 
     /// `Less` for the one that comes first.
+    #[inline]
     fn compare(&self, a: &Candidate, b: &Candidate) -> Ordering {
-        let ascending = a.key.compare(b.key).unwrap_or_else(|| self.compare_exactly(a, b));
+        let ascending = a.key.compare(b.key).unwrap_or_else(|| self.compare_close(a, b));
         let nearest_first = if self.metric == Metric::L2 { ascending } else { ascending.reverse() };
         nearest_first.then(a.row.cmp(&b.row))
     }
 
-    fn compare_exactly(&self, a: &Candidate, b: &Candidate) -> Ordering {
-        let (mut room, mut other) = (self.corpus.room(), self.corpus.room());
-        if self.corpus.row(a.row as usize, &mut room) == self.corpus.row(b.row as usize, &mut other) {
+    #[inline(never)]
+    fn compare_close(&self, a: &Candidate, b: &Candidate) -> Ordering {
+        if let Some(order) = a.chord.compare(b.chord) {
+            return order;
+        }
+        if a.key.value == b.key.value && self.corpus.are_identical(a.row as usize, b.row as usize) {
             return Ordering::Equal;
+        }
+        if let Some(order) = self.measured(a).key.compare(self.measured(b).key) {
+            return order;
         }
         let (a, b) = (self.exact(a), self.exact(b));
         match self.metric {
             Metric::Dot | Metric::L2 => a.sum.cmp(&b.sum),
-            // The query's norm is common: compare dot/|row|, by sign and then by square. The dot
-            // product of a zero row has sign 0.
+            // The query's norm is common: compare dot/‖row‖, by sign and then by square. The dot product of a zero row
+            // has sign 0.
             Metric::Cosine => a.sum.signum().cmp(&b.sum.signum()).then_with(|| {
-                let scaled = |x: &Exact, y: &Exact| x.sum.squared() * y.norm.clone();
+                let scaled = |x: &Exact, y: &Exact| x.sum.squared() * y.square.clone();
                 let squares = scaled(a, b).cmp(&scaled(b, a));
                 if a.sum.signum() < 0 { squares.reverse() } else { squares }
             }),
         }
     }
 
-    /// Whether the row is at least as near as the threshold, which counts as near.
-    fn is_within(&self, candidate: &Candidate, threshold: Decimal) -> bool {
-        let t = threshold.ten_thousandths();
-        let t_squared = || Dyadic::integer(i64::from(t).pow(2));
-        let l2 = self.metric == Metric::L2;
-        if l2 && t < 0 {
+    /// Whether the row is at least as near as the threshold.
+    fn is_within(&self, candidate: &Candidate, threshold: Threshold) -> bool {
+        let (t, is_l2) = (threshold.clamped(), self.metric == Metric::L2);
+        if is_l2 && t < 0.0 {
             return false;
         }
-        // The threshold is rounded once, and for L2 once more as it is squared.
-        let value = if l2 { threshold.to_f64() * threshold.to_f64() } else { threshold.to_f64() };
+        // The threshold is rounded once, and for L2 once more as it is squared. A square that underflows still lies
+        // below every squared distance but 0.
+        let value = if is_l2 { t * t } else { t };
         let limit = Interval { value, bound: value.abs() * 8.0 * U };
-        let ascending = candidate.key.compare(limit).unwrap_or_else(|| {
-            let Exact { sum, norm } = self.exact(candidate);
-            match self.metric {
-                Metric::Dot => (sum.clone() * Dyadic::integer(10_000)).cmp(&Dyadic::integer(t)),
-                Metric::L2 => (sum.clone() * Dyadic::integer(100_000_000)).cmp(&t_squared()),
-                Metric::Cosine => {
-                    // A zero vector has dot = 0 and a norm of 0: signs decide, or 0 equals 0.
-                    let signs = sum.signum().cmp(&t.signum());
-                    signs.then_with(|| {
-                        let norms = norm.clone() * self.exact_query_norm();
-                        let squares =
-                            (sum.squared() * Dyadic::integer(100_000_000)).cmp(&(t_squared() * norms));
-                        if t < 0 { squares.reverse() } else { squares }
-                    })
+        let ascending = (candidate.key.compare(limit))
+            .or_else(|| {
+                candidate.chord.compare(Interval { value: t - 1.0, bound: (t.abs() + 1.0) * 2.0 * U })
+            })
+            .or_else(|| {
+                let one = || Dyadic::integer(1);
+                self.is_query_itself(candidate).then(|| threshold.cmp_ratio(&one(), &one()))
+            })
+            .or_else(|| self.measured(candidate).key.compare(limit))
+            .unwrap_or_else(|| {
+                let Exact { sum, square } = self.exact(candidate);
+                match self.metric {
+                    Metric::Dot => threshold.cmp_ratio(sum, &Dyadic::integer(1)),
+                    Metric::L2 => threshold.cmp_root(sum),
+                    Metric::Cosine => {
+                        let query = self.measured_query_square().exact();
+                        let query = query.unwrap_or_else(|| exact_square(self.query));
+                        threshold.cmp_cosine(sum, &(square.clone() * query))
+                    }
                 }
-            }
-        });
-        if l2 { ascending.is_le() } else { ascending.is_ge() }
+            });
+        if is_l2 { ascending.is_le() } else { ascending.is_ge() }
+    }
+
+    /// Whether the cosine is exactly 1 because the row equals the query, which is not zero.
+    fn is_query_itself(&self, candidate: &Candidate) -> bool {
+        self.metric == Metric::Cosine
+            && candidate.key.value == 1.0
+            && self.corpus.row(candidate.row as usize, &mut self.corpus.room()) == self.query
+    }
+
+    fn measured<'c>(&self, candidate: &'c Candidate) -> &'c Measured {
+        candidate.measured.get_or_init(|| {
+            let mut room = self.corpus.room();
+            let values = self.corpus.row(candidate.row as usize, &mut room);
+            let (sum, square) = match self.metric {
+                Metric::Dot => (Sum::dot(self.query, values), Sum::default()),
+                Metric::Cosine => (Sum::dot(self.query, values), Sum::dot(values, values)),
+                Metric::L2 => (Sum::squared_distance(self.query, values), Sum::default()),
+            };
+            let key = match self.metric {
+                Metric::Dot | Metric::L2 => Interval { value: sum.value(), bound: sum.bound() },
+                Metric::Cosine => measured_cosine(sum, self.measured_query_square(), square),
+            };
+            Box::new(Measured { key, sum, square, exact: OnceCell::new() })
+        })
+    }
+
+    fn measured_query_square(&self) -> Sum {
+        *self.measured_query_square.get_or_init(|| Sum::dot(self.query, self.query))
     }
 
     fn exact<'c>(&self, candidate: &'c Candidate) -> &'c Exact {
-        candidate.exact.get_or_init(|| {
+        let measured = self.measured(candidate);
+        measured.exact.get_or_init(|| {
+            self.exact_rows.fetch_add(1, Relaxed);
             let mut room = self.corpus.room();
             let values = self.corpus.row(candidate.row as usize, &mut room);
             let pairs = || self.query.iter().copied().zip(values.iter().copied());
-            let sum = candidate.sum.exact().unwrap_or_else(|| match self.metric {
+            let sum = measured.sum.exact().unwrap_or_else(|| match self.metric {
                 Metric::Dot | Metric::Cosine => Dyadic::dot(pairs()),
                 Metric::L2 => {
                     pairs().map(|(a, b)| (Dyadic::from_f32(a) - Dyadic::from_f32(b)).squared()).sum()
                 }
             });
-            let norm = candidate.norm.exact().unwrap_or_else(|| square(values));
-            Box::new(Exact { sum, norm })
+            Exact { sum, square: measured.square.exact().unwrap_or_else(|| exact_square(values)) }
         })
-    }
-
-    fn exact_query_norm(&self) -> Dyadic {
-        self.query_norm.exact().unwrap_or_else(|| square(self.query))
     }
 }
 
-/// dot / √(a·b), or 0 where either is zero; see [`Refiner::candidate`] for the bound.
-fn cosine(dot: Sum, a: Sum, b: Sum) -> Interval {
-    // A sum of squares is zero only where every square is.
+/// The cosine that a search returns, from a dot product and two squared norms: 0 if a vector is zero, 1 for equal ones.
+#[inline(always)]
+pub(crate) fn cosine_score(dot: f64, a: f64, b: f64) -> f64 {
+    // A sum of squares is zero only if every square is.
+    if a == 0.0 || b == 0.0 {
+        0.0
+    } else if dot == a && dot == b {
+        1.0
+    } else {
+        // Rounding can step over ±1; the true value cannot.
+        (dot / (a.sqrt() * b.sqrt())).clamp(-1.0, 1.0)
+    }
+}
+
+/// The cosine with the bound that follows from the measured errors.
+///
+/// With exact D and squared norms N, M behind the sums D̂, N̂, M̂ and their bounds d, n, m: D̂/√(N̂M̂) differs from
+/// D/√(NM) by at most d/√(N̂M̂) plus the relative error (n/N̂ + m/M̂)/2 of the roots, to first order; the two roots, the
+/// product and the division add 4u. Twice that covers higher orders, because n/N̂ and m/M̂ are below 2⁻¹⁹.
+fn measured_cosine(dot: Sum, a: Sum, b: Sum) -> Interval {
     if a.value() == 0.0 || b.value() == 0.0 {
         return Interval { value: 0.0, bound: 0.0 };
     }
-    let roots = a.value().sqrt() * b.value().sqrt();
-    // Rounding can step over ±1, never the truth.
-    let value = (dot.value() / roots).clamp(-1.0, 1.0);
+    let value = cosine_score(dot.value(), a.value(), b.value());
     let relative = a.bound() / a.value() + b.bound() / b.value() + 8.0 * U;
+    let roots = a.value().sqrt() * b.value().sqrt();
     Interval { value, bound: value.abs() * relative + 2.0 * dot.bound() / roots }
 }
 
+/// Σ term(aᵢ, bᵢ) in f64, in ascending dimension.
+fn ordered_sum(a: &[f32], b: &[f32], term: impl Fn(f64, f64) -> f64) -> f64 {
+    a.iter().zip(b).fold(0.0, |sum, (&a, &b)| sum + term(a.into(), b.into()))
+}
+
 /// Σ xᵢ², exactly.
-fn square(values: &[f32]) -> Dyadic {
+fn exact_square(values: &[f32]) -> Dyadic {
     Dyadic::dot(values.iter().map(|&x| (x, x)))
 }

@@ -74,7 +74,7 @@ pub(super) fn search(
     let work_bytes = usize::try_from(gpu.work().saturating_mul(WORK_BYTES)).unwrap_or(usize::MAX);
     // A part of the corpus and all queries that are asked together are one submission's work.
     let resident = ResidentRows::of(gpu, corpus, options.metric, work_bytes / MOST_QUERIES)?;
-    let rows = corpus.rows().rows();
+    let (rows, queries) = (corpus.rows().rows(), queries.for_metric(options.metric));
     let findable = options.only.map_or(rows, |mask| (0..rows).filter(|&row| mask.allows(row)).count());
     let masks = options.only.map(|only| resident.parts.iter().map(|part| part.mask(gpu, only)).collect());
     let masks = masks.transpose()?;
@@ -84,7 +84,7 @@ pub(super) fn search(
     for first in (0..asked.rows()).step_by(MOST_QUERIES) {
         let range = first..(first + MOST_QUERIES).min(asked.rows());
         let some = queries.view_of(&values[range.start * asked.dim()..range.end * asked.dim()]);
-        let is_bytes = matches!(queries, SearchRows::Bytes(_));
+        let is_bytes = queries.are_integers();
         let request = SearchRequest { gpu, resident: &resident, masks: &masks, options, rows, findable };
         candidates.extend(request.ask(some, is_bytes)?);
     }

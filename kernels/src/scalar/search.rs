@@ -1,7 +1,7 @@
-//! Exact search: every row is scored, then all are put in order.
+//! Exact search by the shortest route: score every row, then sort.
 
 use crate::exact::{Candidate, Refiner};
-use crate::types::{Neighbor, SearchOptions, SearchRows};
+use crate::types::{Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats};
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
 /// Cost: queries × rows × dim.
@@ -10,14 +10,30 @@ pub(crate) fn search(
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
-    let asked = queries.gather(0..queries.rows());
+    search_with_stats(corpus, queries, options.into()).0
+}
+
+/// The same for any goal, with the row counts of each stage.
+pub(crate) fn search_with_stats(
+    corpus: SearchRows<'_>,
+    queries: SearchRows<'_>,
+    spec: SearchSpec<'_>,
+) -> (Vec<Vec<Neighbor>>, SearchStats) {
+    let corpus = corpus.for_metric(spec.metric);
+    let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
     let mut room = corpus.room();
+    let (mut scored, mut exact) = (0, 0);
     let answer = |query| {
-        let refiner = Refiner::new(options.metric, corpus, query);
+        let refiner = Refiner::new(spec.metric, corpus, query);
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
-        let rows = (0..corpus.rows() as u32).filter(|&row| options.allows(row as usize));
+        let rows = (0..corpus.rows() as u32).filter(|&row| spec.allows(row as usize));
         let candidates: Vec<Candidate> = rows.map(|row| refiner.candidate(row, &mut room)).collect();
-        refiner.nearest(candidates, options.wanted)
+        scored += candidates.len() as u64;
+        let nearest = refiner.nearest(candidates, spec.goal);
+        exact += refiner.exact_rows();
+        nearest
     };
-    queries.view_of(&asked).iter().map(answer).collect()
+    let answers: Vec<_> = queries.view_of(&asked).iter().map(answer).collect();
+    let stats = SearchStats { candidates: scored, scored, exact, ..SearchStats::of(corpus.rows(), &answers) };
+    (answers, stats)
 }

@@ -1,7 +1,7 @@
-//! The scores of known pairs, sixteen side by side: the same bytes that the judge of one query gives, without
-//! what it needs to compare them.
+//! The scores of given pairs, sixteen side by side, with the same bits as a search returns.
 
 use super::lanes::{Pairs, Parts, ROWS, transposed};
+use crate::exact::cosine_score;
 use crate::platform::isa::Level;
 use crate::types::Metric;
 
@@ -15,10 +15,7 @@ pub(super) fn scores(level: Level, metric: Metric, pairs: &Pairs<'_>) -> [f64; R
             let [dots, queries, rows] = sums(level, pairs, |q, r| [q * r, q * q, r * r]);
             let mut scores = [0.0; ROWS];
             for n in 0..ROWS {
-                // A sum of squares is zero only where every square is.
-                if queries[n] > 0.0 && rows[n] > 0.0 {
-                    scores[n] = (dots[n] / (queries[n].sqrt() * rows[n].sqrt())).clamp(-1.0, 1.0);
-                }
+                scores[n] = cosine_score(dots[n], queries[n], rows[n]);
             }
             scores
         }

@@ -1,43 +1,48 @@
-//! Exact search by a certified shortlist: a cheap scan discards the rows that provably are not wanted, and the
-//! exact judge ranks the few that are left.
+//! Exact search with SIMD: cheap filters with proved error bounds drop most rows, and the rest are ranked exactly.
 //!
-//! Two scans: [`scan`] compares signed bytes, a quarter of the memory and on processors that multiply bytes many
-//! times faster, and [`float`] compares f32 rows as they lie. Which rows make the shortlist may differ from level to
-//! level and with the number of threads; the answer cannot.
+//! 1. A scan of all rows gives each query a [`shortlist`]. It is either [`scan`], over int8 codes and a few directions
+//!    kept in f32 ([`frame`]), or [`float`], over the rows themselves in f32.
+//! 2. [`refine`] reads the rows of the shortlist in f64, most promising first, and drops more.
+//! 3. [`score`] computes the scores of the rest, sixteen rows side by side, and `exact::Refiner` orders them.
+//!
+//! Shortlists may differ between instruction sets and thread counts; the result cannot.
 
 mod bounds;
 pub(crate) mod coded;
 mod dots;
+mod fetch;
 mod float;
+mod frame;
+mod queries;
 mod refine;
 mod scan;
+mod score;
 mod shortlist;
 mod terms;
+mod wide;
 
-use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use rayon::prelude::*;
 
 use self::coded::CodedPanels;
-use self::scan::{Piece, Scan};
+use self::scan::Scan;
 use self::shortlist::Shortlist;
-#[cfg(feature = "gpu")]
-use crate::exact::Sum;
 use crate::platform::isa::{Isa, Level};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
-use crate::types::{DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
+use crate::types::{Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats};
 
-/// From so many queries on, rows that are scanned once are worth packing: coding a row takes about as long as f32
-/// takes to meet this many queries.
+/// From this many queries on, rows that are scanned only once are worth packing: coding a row takes about as long as
+/// this many f32 dot products.
 const MANY_QUERIES: usize = 64;
-/// Up to so many queries a scan waits for memory, so a quarter of the bytes is worth more than the fastest products.
+/// Up to this many queries a scan is limited by memory, so reading a quarter of the bytes beats the fastest products.
 const FEW_QUERIES: usize = 8;
-/// Fewer rows than this fit a cache, and f32 is done before bytes have begun.
+/// Fewer rows than this fit a cache, and the f32 scan ends before packing would.
 const MANY_ROWS: usize = 4_096;
-/// Rows that are scanned before the floors are raised by f32: few enough to stay in cache for all queries.
-const FIRST_ROWS: usize = 1_024;
-/// Bytes of a corpus that are packed at a time where it is not to be kept.
+/// Bytes of codes that are packed at a time from a corpus that is not kept.
 const PIECE_BYTES: usize = 64 << 20;
+/// What the shortlists of one batch of queries should take, in all threads together.
+const SHORTLIST_BYTES: usize = 32 << 20;
 
 /// A borrowed corpus: its rows, and their int8 panels if it is packed.
 #[derive(Debug, Clone, Copy)]
@@ -54,133 +59,41 @@ pub(crate) fn search(
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
-    // Rows that there are none of may have any dimension.
-    if options.wanted == Wanted::Top(0) || queries.rows() == 0 || corpus.rows.rows() == 0 {
-        return vec![Vec::new(); queries.rows()];
-    }
-    let piece = (PIECE_BYTES / queries.dim().max(1)).next_multiple_of(SIDE);
-    in_f32(queries, |asked| {
-        if let Some(answers) = beside_zeros(level, corpus, queries, asked, options) {
-            answers
-        } else if bytes_pay(level, corpus, queries.rows()) {
-            by_bytes(level, corpus, queries, asked, options, piece)
-        } else {
-            in_f32(corpus.rows, |rows| float::search(level, rows, asked.iter().collect(), *options))
-        }
-    })
+    search_with_stats(level, corpus, queries, options.into()).0
 }
 
-/// The answers where a query is zero, as padding is. By dot product and cosine all rows are as near to it, so the first
-/// ones are the nearest; no scan could leave any row out. The other queries are searched for without it.
-fn beside_zeros(
+/// The same for any goal, with the row counts of each stage.
+pub(crate) fn search_with_stats(
     level: Level,
     corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
-    asked: DenseView<'_>,
-    options: &SearchOptions<'_>,
-) -> Option<Vec<Vec<Neighbor>>> {
-    let Wanted::Top(k) = options.wanted else { return None };
-    let is_zero = |query: &usize| asked.row(*query).iter().all(|&x| x == 0.0);
-    if options.metric == Metric::L2 || !(0..asked.rows()).any(|query| is_zero(&query)) {
-        return None;
-    }
-    let rows = corpus.rows;
-    let first = (0..rows.rows()).zip(0..).filter(|(row, _)| options.allows(*row)).map(|(_, row)| row);
-    let first = Shortlist::of(options.wanted, first.take(k).collect());
-    let zero = vec![0.0; asked.dim()];
-    let nearest_to_zero = refine::nearest(level, rows, (&zero, 0.0), first, options);
-    let mut answers = vec![nearest_to_zero; asked.rows()];
-    let others = (0..asked.rows()).filter(|query| !is_zero(query)).collect();
-    search_some(level, corpus, queries, others, options, &mut answers);
-    Some(answers)
-}
-
-/// Searches for some of the queries alone, and puts their answers in their places.
-fn search_some(
-    level: Level,
-    corpus: CorpusView<'_>,
-    queries: SearchRows<'_>,
-    some: Vec<usize>,
-    options: &SearchOptions<'_>,
-    answers: &mut [Vec<Neighbor>],
-) {
-    let values = queries.gather(some.iter().copied());
-    let found = search(level, corpus, queries.view_of(&values).into(), options);
-    for (query, answer) in some.into_iter().zip(found) {
-        answers[query] = answer;
-    }
-}
-
-/// What `action` makes of the rows in f32, which they are or are widened to.
-fn in_f32<T>(rows: SearchRows<'_>, action: impl FnOnce(DenseView<'_>) -> T) -> T {
-    match rows {
-        SearchRows::F32(rows) => action(rows),
-        _ => action(rows.view_of(&rows.gather(0..rows.rows()))),
-    }
-}
-
-/// The scan of bytes. A corpus that is not packed is packed `piece` rows at a time, a multiple of 32. `asked` are the
-/// queries in f32.
-fn by_bytes(
-    level: Level,
-    corpus: CorpusView<'_>,
-    queries: SearchRows<'_>,
-    asked: DenseView<'_>,
-    options: &SearchOptions<'_>,
-    piece: usize,
-) -> Vec<Vec<Neighbor>> {
-    let rows = corpus.rows;
-    let scan = Scan::new(level, queries, asked, options);
-    let ask = |query: usize| (asked.row(query), scan.norm(query));
-    let raise_floors = matches!(options.wanted, Wanted::Top(_))
-        && !matches!((rows, queries), (SearchRows::Bytes(_), SearchRows::Bytes(_)));
-    let mut known = scan.start();
-    for range in pieces(rows.rows(), if corpus.coded.is_some() { usize::MAX } else { piece }) {
-        if raise_floors && range.start == FIRST_ROWS {
-            // What the first rows say in f32 is a floor that spares most of the later ones.
-            let tighten = |query: usize, known| refine::tighten(level, rows, ask(query), known, options);
-            let tightened = known.into_par_iter().enumerate();
-            known = tightened.map(|(query, known)| known.map(|known| tighten(query, known))).collect();
-        }
-        if let Some(packed) = corpus.coded {
-            let panels = range.start / SIDE..range.end.div_ceil(SIDE);
-            known = Piece::new(&scan, packed, 0).scan(panels, known);
-        } else {
-            let packed = CodedPanels::pack(level, rows, range.clone());
-            known = Piece::new(&scan, &packed, range.start).scan(0..range.len().div_ceil(SIDE), known);
+    spec: SearchSpec<'_>,
+) -> (Vec<Vec<Neighbor>>, SearchStats) {
+    let queries = queries.for_metric(spec.metric);
+    let search = Search::new(level, corpus, queries, spec);
+    let mut answers = Vec::with_capacity(queries.rows());
+    // An empty corpus may have any dimension.
+    if spec.goal.k == Some(0) || corpus.rows.rows() == 0 {
+        answers.resize(queries.rows(), Vec::new());
+    } else {
+        let (batch, mut room) = (search.batch(), Vec::new());
+        for first in (0..queries.rows()).step_by(batch) {
+            let range = first..(first + batch).min(queries.rows());
+            answers.extend(search.answer(&fetch::rows(level, queries, range, &mut room)));
         }
     }
-    decide(level, rows, asked, |query| scan.norm(query), known, options)
-}
-
-/// The answers, given for each query the rows that may be wanted, or `None` where there are too many: it is searched for in
-/// f32. Queries have norms ([`bounds::query_norm`]).
-fn decide(
-    level: Level,
-    rows: SearchRows<'_>,
-    asked: DenseView<'_>,
-    norm: impl Fn(usize) -> f32 + Sync,
-    known: Vec<Option<Shortlist>>,
-    options: &SearchOptions<'_>,
-) -> Vec<Vec<Neighbor>> {
-    let ask = |query: usize| (asked.row(query), norm(query));
-    let open: Vec<usize> = (0..known.len()).filter(|&query| known[query].is_none()).collect();
-    let nearest = |(query, known): (usize, Option<Shortlist>)| {
-        known.map(|known| refine::nearest(level, rows, ask(query), known, options)).unwrap_or_default()
+    let Counts { candidates, scored, exact, f32_queries } = search.counts;
+    let stats = SearchStats {
+        candidates: candidates.into_inner(),
+        scored: scored.into_inner(),
+        exact: exact.into_inner(),
+        f32_queries: f32_queries.into_inner(),
+        ..SearchStats::of(corpus.rows.rows(), &answers)
     };
-    let mut answers: Vec<_> = known.into_par_iter().enumerate().map(nearest).collect();
-    if !open.is_empty() {
-        let again = open.iter().map(|&query| asked.row(query)).collect();
-        let found = in_f32(rows, |rows| float::search(level, rows, again, *options));
-        for (query, answer) in open.into_iter().zip(found) {
-            answers[query] = answer;
-        }
-    }
-    answers
+    (answers, stats)
 }
 
-/// The answers, given for each query all rows that may be wanted, by whoever knows; where they are not known it is searched
-/// for.
+/// The result, given for each query all rows that may be wanted. A query without such a list is searched for here.
 #[cfg(feature = "gpu")]
 pub(crate) fn among(
     level: Level,
@@ -189,40 +102,121 @@ pub(crate) fn among(
     options: &SearchOptions<'_>,
     candidates: Vec<Option<Vec<u32>>>,
 ) -> Vec<Vec<Neighbor>> {
-    in_f32(queries, |asked| {
-        let norm = |query| bounds::query_norm(Sum::dot(asked.row(query), asked.row(query)));
-        let open: Vec<usize> = (0..candidates.len()).filter(|&query| candidates[query].is_none()).collect();
-        let shortlist = |rows: Option<Vec<u32>>| Shortlist::of(options.wanted, rows.unwrap_or_default());
-        let known = candidates.into_iter().map(|rows| Some(shortlist(rows))).collect();
-        let mut answers = decide(level, corpus.rows, asked, norm, known, options);
-        search_some(level, corpus, queries, open, options, &mut answers);
-        answers
-    })
+    let queries = queries.for_metric(options.metric);
+    let search = Search::new(level, corpus, queries, options.into());
+    let mut room = Vec::new();
+    let queries = fetch::rows(level, queries, 0..queries.rows(), &mut room);
+    let nearest = |(query, rows): (&&[f32], Option<Vec<u32>>)| Some(search.nearest_among(query, &rows?));
+    let answers = queries.par_iter().zip(candidates).map(nearest).collect();
+    complete(answers, &queries, |open| search.answer(open))
 }
 
-/// The rows in pieces of at most `most`, the first one small.
-fn pieces(rows: usize, most: usize) -> impl Iterator<Item = Range<usize>> {
-    let mut start = 0usize;
-    std::iter::from_fn(move || {
-        let len = if start == 0 { FIRST_ROWS.min(most) } else { most };
-        let piece = start..start.saturating_add(len).min(rows);
-        start = piece.end;
-        (!piece.is_empty()).then_some(piece)
-    })
+/// One search call: what all its stages share.
+struct Search<'a> {
+    level: Level,
+    rows: SearchRows<'a>,
+    coded: Option<&'a CodedPanels>,
+    /// Its `k`, if any, is below the number of rows.
+    spec: SearchSpec<'a>,
+    /// Whether every component of the queries is an integer that fits a signed byte.
+    has_byte_queries: bool,
+    counts: Counts,
 }
 
-/// Whether a scan of bytes is expected to be faster than one of the rows as they lie.
-fn bytes_pay(level: Level, corpus: CorpusView<'_>, queries: usize) -> bool {
-    let rows = corpus.rows;
-    // Even widened to 16 bits they are multiplied faster than f32; NEON has only a plain loop for them.
-    let multiplies_bytes = level.isa() != Isa::Neon;
-    match (corpus.coded, rows) {
-        _ if rows.dim() >= DIM_LIMIT => false,
-        (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,
-        (None, SearchRows::F32(_)) => multiplies_bytes && queries >= MANY_QUERIES && rows.rows() >= MANY_ROWS,
-        // Shorter rows than f32 are read as they are.
-        (_, SearchRows::Half(_) | SearchRows::Bytes(_)) => true,
+/// The fields of [`SearchStats`] that the stages count.
+#[derive(Default)]
+struct Counts {
+    candidates: AtomicU64,
+    scored: AtomicU64,
+    exact: AtomicU64,
+    f32_queries: AtomicU64,
+}
+
+impl<'a> Search<'a> {
+    fn new(level: Level, corpus: CorpusView<'a>, queries: SearchRows<'_>, mut spec: SearchSpec<'a>) -> Self {
+        let rows = corpus.rows.for_metric(spec.metric);
+        spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
+        let has_byte_queries = queries.are_integers();
+        Self { level, rows, coded: corpus.coded, spec, has_byte_queries, counts: Counts::default() }
     }
+
+    /// Queries that share one pass over the corpus: enough to pay for the pass, which costs more if it has to pack.
+    fn batch(&self) -> usize {
+        let per_query = Shortlist::most_bytes(self.spec.goal.k).saturating_mul(rayon::current_num_threads());
+        let batch = (SHORTLIST_BYTES / per_query).clamp(256, 1_024).next_multiple_of(SIDE);
+        if self.coded.is_some() { batch } else { 4 * batch }
+    }
+
+    /// The result for one batch of queries.
+    fn answer(&self, queries: &[&[f32]]) -> Vec<Vec<Neighbor>> {
+        let answers = queries.iter().map(|query| self.answer_zero(query)).collect();
+        complete(answers, queries, |queries| {
+            if self.int8_pays(queries.len()) {
+                self.by_int8(queries, (PIECE_BYTES / self.rows.dim()).next_multiple_of(SIDE))
+            } else {
+                float::search(self, queries)
+            }
+        })
+    }
+
+    /// The result for a query of zeros, such as padding. By dot product and cosine all rows tie, so no scan could drop
+    /// any, and the first `k` are the nearest.
+    fn answer_zero(&self, query: &[f32]) -> Option<Vec<Neighbor>> {
+        let k = self.spec.goal.k?;
+        (self.spec.metric != Metric::L2 && query.iter().all(|&x| x == 0.0)).then(|| {
+            let rows = (0..self.rows.rows()).filter(|&row| self.spec.allows(row));
+            self.rank(query, &rows.take(k).map(|row| row as u32).collect::<Vec<_>>())
+        })
+    }
+
+    /// The int8 scan, and the f32 scan for queries that it gives up. A corpus that is not packed is packed `piece` rows
+    /// at a time, a multiple of 32.
+    fn by_int8(&self, queries: &[&[f32]], piece: usize) -> Vec<Vec<Neighbor>> {
+        let rows = self.rows.rows();
+        let mut known: Vec<_> = queries.iter().map(|_| Some(self.shortlist())).collect();
+        if let Some(packed) = self.coded {
+            known = Scan::new(self, queries, packed, 0).run(known);
+        } else {
+            for first in (0..rows).step_by(piece) {
+                let packed = CodedPanels::pack(self.level, self.rows, first..(first + piece).min(rows));
+                known = Scan::new(self, queries, &packed, first).run(known);
+            }
+        }
+        let nearest = |(query, list): (&&[f32], Option<Shortlist>)| self.nearest(query, list?);
+        let answers = queries.par_iter().zip(known).map(nearest).collect();
+        complete(answers, queries, |open| float::search(self, open))
+    }
+
+    /// Whether the int8 scan is expected to be faster than the f32 scan.
+    fn int8_pays(&self, queries: usize) -> bool {
+        // On x86-64 bytes are multiplied faster than f32 even without VNNI; NEON has only a plain loop for them.
+        let multiplies_bytes = self.level.isa() != Isa::Neon;
+        match (self.coded, self.rows) {
+            _ if self.rows.dim() >= DIM_LIMIT => false,
+            (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,
+            (None, SearchRows::F32(rows)) => {
+                multiplies_bytes && queries >= MANY_QUERIES && rows.rows() >= MANY_ROWS
+            }
+            (_, SearchRows::Half(_) | SearchRows::Bytes(_)) => true,
+        }
+    }
+}
+
+/// Fills the missing answers with what `search` returns for their queries.
+fn complete(
+    answers: Vec<Option<Vec<Neighbor>>>,
+    queries: &[&[f32]],
+    search: impl FnOnce(&[&[f32]]) -> Vec<Vec<Neighbor>>,
+) -> Vec<Vec<Neighbor>> {
+    let open = queries.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
+    let open: Vec<&[f32]> = open.map(|(&query, _)| query).collect();
+    let mut found = if open.is_empty() { Vec::new() } else { search(&open) }.into_iter();
+    answers.into_iter().map(|answer| answer.or_else(|| found.next()).unwrap_or_default()).collect()
+}
+
+/// Adds to one of the [`Counts`].
+fn count(counter: &AtomicU64, rows: usize) {
+    counter.fetch_add(rows as u64, Relaxed);
 }
 
 #[cfg(test)]

@@ -1,14 +1,19 @@
 //! Rows of signed bytes, borrowed.
 
-use super::{Int8Rows, KernelError};
+use super::{Int8Rows, Int8Scale, KernelError};
 
-/// A borrowed `rows × dim` matrix of signed bytes, row-major: integer codes without a scale, such as those
-/// of [`Int8Rows`]. A factor common to a row cancels in a cosine.
+/// A borrowed `rows × dim` matrix of signed bytes, row-major.
+///
+/// A view made from [`Int8Rows`] keeps each row's scale. A search by dot product or distance then sees the values that
+/// dequantising gives. In a cosine the scale cancels, so the codes are used as they are.
 #[derive(Debug, Clone, Copy)]
 pub struct ByteView<'a> {
     codes: &'a [i8],
     rows: usize,
     dim: usize,
+    scales: Option<&'a [Int8Scale]>,
+    /// Whether a scale of 0 makes a row zero whose codes are not.
+    has_erased_rows: bool,
 }
 
 impl<'a> ByteView<'a> {
@@ -31,13 +36,13 @@ impl<'a> ByteView<'a> {
         if codes.len() != expected {
             return Err(KernelError::LengthMismatch { what: "codes", got: codes.len(), expected });
         }
-        Ok(Self { codes, rows, dim })
+        Ok(Self::from_checked(codes, rows, dim))
     }
 
     /// Codes whose length the caller has checked.
     pub(crate) fn from_checked(codes: &'a [i8], rows: usize, dim: usize) -> Self {
         debug_assert_eq!(codes.len(), rows * dim);
-        Self { codes, rows, dim }
+        Self { codes, rows, dim, scales: None, has_erased_rows: false }
     }
 
     /// Number of rows.
@@ -66,19 +71,38 @@ impl<'a> ByteView<'a> {
     pub fn row(&self, row: usize) -> &'a [i8] {
         &self.codes[row * self.dim..][..self.dim]
     }
+
+    pub(crate) const fn has_scales(&self) -> bool {
+        self.scales.is_some()
+    }
+
+    /// The scale of a row, if the view has scales.
+    pub(crate) fn scale(&self, row: usize) -> Option<f32> {
+        self.scales.map(|scales| scales[row].scale)
+    }
+
+    /// Rows with the same directions: without scales, unless a scale of 0 changes a direction.
+    pub(crate) const fn directions(self) -> Self {
+        if self.has_erased_rows { self } else { Self { scales: None, ..self } }
+    }
 }
 
 impl<'a> TryFrom<&'a Int8Rows> for ByteView<'a> {
     type Error = KernelError;
 
-    /// The codes of rows under a symmetric scale.
+    /// The codes and scales of rows under a symmetric scale.
     ///
     /// # Errors
     /// Rows with offsets ([`Int8Mode::MinMax`](super::Int8Mode::MinMax)): their codes point elsewhere than
     /// the values do.
     fn try_from(rows: &'a Int8Rows) -> Result<Self, KernelError> {
         match rows.mode() {
-            super::Int8Mode::Symmetric => Self::new(rows.codes(), rows.rows(), rows.dim()),
+            super::Int8Mode::Symmetric => {
+                let (view, scales) = (Self::new(rows.codes(), rows.rows(), rows.dim())?, rows.scales());
+                let is_erased =
+                    |row: usize| scales[row].scale == 0.0 && view.row(row).iter().any(|&code| code != 0);
+                Ok(Self { scales: Some(scales), has_erased_rows: (0..view.rows).any(is_erased), ..view })
+            }
             super::Int8Mode::MinMax => Err(KernelError::NotCanonical { what: "codes with an offset" }),
         }
     }
@@ -87,7 +111,7 @@ impl<'a> TryFrom<&'a Int8Rows> for ByteView<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Int8Mode, Int8Scale};
+    use crate::types::Int8Mode;
 
     #[test]
     fn refuses_wrong_shapes_and_codes_with_an_offset() {

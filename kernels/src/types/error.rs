@@ -148,6 +148,14 @@ pub enum KernelError {
         /// The text as given.
         got: String,
     },
+    /// Text that is not a [`Threshold`](crate::Threshold).
+    #[error("{got:?} is not a valid threshold: {reason}")]
+    InvalidThreshold {
+        /// The text as given.
+        got: String,
+        /// What is wrong with it.
+        reason: &'static str,
+    },
     /// A metric that an operation does not define.
     #[error("{operation} is not defined for the metric {got}")]
     UnsupportedMetric {

@@ -28,10 +28,12 @@ mod prepared_sparse;
 mod row_mask;
 mod search_options;
 mod search_rows;
+mod search_stats;
 mod sparse_algebra;
 mod sparse_batch;
 pub(crate) mod sparse_score;
 mod sparse_vec;
+mod threshold;
 mod thresholds;
 mod vectors;
 
@@ -66,9 +68,12 @@ pub(crate) use prepared_sparse::{GROUP, scores};
 pub use prepared_sparse::{PairScores, PreparedSparse};
 pub use row_mask::RowMask;
 pub use search_options::SearchOptions;
+pub(crate) use search_options::{Goal, SearchSpec};
 pub use search_rows::SearchRows;
+pub use search_stats::SearchStats;
 pub use sparse_batch::SparseBatch;
 pub use sparse_vec::SparseVec;
+pub use threshold::Threshold;
 pub use thresholds::{Decimal, Thresholds, ThresholdsBuilder};
 pub use vectors::Vectors;
 

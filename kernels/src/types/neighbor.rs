@@ -1,4 +1,4 @@
-//! What a search asks and answers.
+//! Metrics, the rows that a search wants, and the neighbours that it returns.
 
 use std::fmt;
 use std::str::FromStr;
@@ -46,6 +46,7 @@ pub enum Wanted {
     /// The `k` nearest rows (all of them where there are fewer).
     Top(usize),
     /// Every row at least this near: score ≥ threshold for `Dot` and `Cosine`, distance ≤ threshold for `L2`.
+    /// [`Kernels::search_within`](crate::Kernels::search_within) takes thresholds of any size and precision.
     Within(Decimal),
 }
 
@@ -54,6 +55,8 @@ pub enum Wanted {
 pub struct Neighbor {
     /// Row of the corpus.
     pub row: u32,
-    /// Dot product, cosine or distance: sums in f64 in ascending dimension, the same on every backend.
+    /// Dot product, cosine or distance: sums in f64 in ascending dimension, the same on every backend. Equal
+    /// rows that are not zero have a cosine of exactly 1. A score that rounding would put on the wrong side of the
+    /// search's threshold is replaced by the threshold.
     pub score: f64,
 }

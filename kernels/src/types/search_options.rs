@@ -1,6 +1,6 @@
-//! What a search is asked for.
+//! The options of a search.
 
-use super::{Metric, RowMask, Wanted};
+use super::{Metric, RowMask, Threshold, Wanted};
 
 /// How near is measured, which rows are wanted, and among which.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +24,60 @@ impl<'a> SearchOptions<'a> {
     #[must_use]
     pub const fn only(self, rows: &'a RowMask) -> Self {
         Self { only: Some(rows), ..self }
+    }
+
+    /// Whether the row may be found.
+    #[cfg(any(test, feature = "gpu"))]
+    pub(crate) fn allows(&self, row: usize) -> bool {
+        self.only.is_none_or(|mask| mask.allows(row))
+    }
+}
+
+/// Which rows are wanted: the `k` nearest of those within the threshold. With neither, all rows.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Goal {
+    pub(crate) k: Option<usize>,
+    pub(crate) threshold: Option<Threshold>,
+}
+
+impl Goal {
+    /// The same goal as a [`Wanted`], if that can express it.
+    pub(crate) fn to_wanted(self) -> Option<Wanted> {
+        match (self.k, self.threshold) {
+            (k, None) => Some(Wanted::Top(k.unwrap_or(usize::MAX))),
+            (None, Some(threshold)) => threshold.to_decimal().map(Wanted::Within),
+            (Some(_), Some(_)) => None,
+        }
+    }
+}
+
+impl From<Wanted> for Goal {
+    fn from(wanted: Wanted) -> Self {
+        match wanted {
+            Wanted::Top(k) => Self { k: Some(k), threshold: None },
+            Wanted::Within(threshold) => Self { k: None, threshold: Some(threshold.into()) },
+        }
+    }
+}
+
+/// [`SearchOptions`] with any [`Goal`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SearchSpec<'a> {
+    pub(crate) metric: Metric,
+    pub(crate) goal: Goal,
+    pub(crate) only: Option<&'a RowMask>,
+}
+
+impl<'a> From<&SearchOptions<'a>> for SearchSpec<'a> {
+    fn from(options: &SearchOptions<'a>) -> Self {
+        Self { metric: options.metric, goal: options.wanted.into(), only: options.only }
+    }
+}
+
+impl SearchSpec<'_> {
+    /// A search among all rows.
+    pub(crate) const fn new(metric: Metric, k: Option<usize>, threshold: Option<Threshold>) -> Self {
+        Self { metric, goal: Goal { k, threshold }, only: None }
     }
 
     /// Whether the row may be found.

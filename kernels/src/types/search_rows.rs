@@ -2,7 +2,7 @@
 
 use half::{bf16, f16};
 
-use super::{ByteView, DenseView, HalfKind, HalfView};
+use super::{ByteView, DenseView, HalfKind, HalfView, Metric};
 
 /// Rows of a corpus, or queries: each row is the vector of real numbers it denotes, all of which f32 holds exactly.
 #[derive(Debug, Clone, Copy)]
@@ -11,7 +11,7 @@ pub enum SearchRows<'a> {
     F32(DenseView<'a>),
     /// f16 or bf16 components.
     Half(HalfView<'a>),
-    /// Signed bytes: the integers themselves, without a scale.
+    /// Signed bytes: the integers themselves, times each row's scale if the [`ByteView`] has scales.
     Bytes(ByteView<'a>),
 }
 
@@ -58,12 +58,42 @@ impl<'a> SearchRows<'a> {
                 }
             }
             Self::Bytes(rows) => {
+                let scale = rows.scale(row).unwrap_or(1.0);
                 for (out, &code) in room.iter_mut().zip(rows.row(row)) {
-                    *out = f32::from(code);
+                    *out = (f32::from(code) * scale).clamp(f32::MIN, f32::MAX);
                 }
             }
         }
         room
+    }
+
+    /// The rows as a search by this metric reads them: positive scales cancel in a cosine.
+    pub(crate) fn for_metric(self, metric: Metric) -> Self {
+        match (self, metric) {
+            (Self::Bytes(rows), Metric::Cosine) => Self::Bytes(rows.directions()),
+            _ => self,
+        }
+    }
+
+    /// Whether these are signed bytes without scales.
+    pub(crate) const fn are_integers(&self) -> bool {
+        matches!(self, Self::Bytes(rows) if !rows.has_scales())
+    }
+
+    /// The bytes in which the components of a row are stored.
+    #[inline(always)]
+    pub(crate) fn stored(&self, row: usize) -> &'a [u8] {
+        match self {
+            Self::F32(rows) => bytemuck::cast_slice(rows.row(row)),
+            Self::Half(rows) => bytemuck::cast_slice(&rows.bits()[row * rows.dim()..][..rows.dim()]),
+            Self::Bytes(rows) => bytemuck::cast_slice(rows.row(row)),
+        }
+    }
+
+    /// Whether two rows are stored with the same bits.
+    pub(crate) fn are_identical(&self, a: usize, b: usize) -> bool {
+        self.stored(a) == self.stored(b)
+            && !matches!(self, Self::Bytes(rows) if rows.scale(a) != rows.scale(b))
     }
 
     /// Some rows in f32, one after the other.

@@ -63,7 +63,7 @@ impl Coding {
 
     /// The scale at which the greatest component just fits.
     pub(super) fn of(rows: SearchRows<'_>, is_normalised: bool) -> Self {
-        if let (SearchRows::Bytes(_), false) = (rows, is_normalised) {
+        if rows.are_integers() && !is_normalised {
             return Self { is_normalised, inverse: 1.0 };
         }
         let row_greatest = |room: &mut Vec<f32>, row: usize| {

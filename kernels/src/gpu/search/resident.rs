@@ -98,7 +98,7 @@ impl ResidentRows {
         }
         // Not under the lock: while rows are coded, this thread of the pool may run another search up to here.
         let most = most_part_bytes.min(gpu.part_bytes());
-        let uploaded = Arc::new(Self::upload(gpu, corpus.rows(), is_normalised, most)?);
+        let uploaded = Arc::new(Self::upload(gpu, corpus.rows().for_metric(metric), is_normalised, most)?);
         let mut slot = residence.lock();
         if let Some(resident) = on_this_device(slot.as_ref()) {
             // Another search uploaded them first.

@@ -1,4 +1,4 @@
-//! How far an f32 dot product can be from the truth, and what that leaves open.
+//! The keys of the f32 scan and their error bound.
 //!
 //! For one query q, rows c are ordered by a *key* that grows with nearness:
 //!
@@ -25,10 +25,9 @@
 //!   rounding, that of K̂ ± error.
 //!
 //! Rows and queries that are not ordinary, and all rows where η could pass 1/100, get an infinite error:
-//! they are always left to the exact judge. (∞ times a zero norm is NaN, which is left to it too.)
+//! they always go on to the next stage. So does a NaN, which ∞ times a zero norm gives.
 
-use crate::exact::Sum;
-use crate::types::{Decimal, Metric};
+use crate::types::{Metric, Threshold};
 
 /// Unit roundoff of f32.
 const U: f64 = f32::EPSILON as f64 / 2.0;
@@ -92,10 +91,10 @@ pub(super) fn row_terms(metric: Metric, epsilon: f32, squared_norm: f32, row: &[
 
 /// ‖q‖ for [`RowTerms::bounds`]: infinite unless it is ordinary.
 #[expect(clippy::cast_possible_truncation, reason = "an ordinary norm is a normal f32")]
-pub(super) fn query_norm(squared_norm: Sum) -> f32 {
-    match squared_norm.value() {
+pub(super) fn query_norm(squared_norm: f64) -> f32 {
+    match squared_norm {
         0.0 => 0.0,
-        LEAST..=GREATEST => squared_norm.value().sqrt() as f32,
+        LEAST..=GREATEST => squared_norm.sqrt() as f32,
         _ => f32::INFINITY,
     }
 }
@@ -105,8 +104,8 @@ pub(super) fn query_norm(squared_norm: Sum) -> f32 {
 /// f64 sums of fewer than 2^32 terms and the few operations here are off by less than 2^-20 of the
 /// magnitudes involved.
 #[expect(clippy::cast_possible_truncation, reason = "the neighbour below the nearest f32 is no greater")]
-pub(super) fn least_key(metric: Metric, threshold: Decimal, squared_norm: Sum) -> f32 {
-    let (t, square) = (threshold.to_f64(), squared_norm.value());
+pub(super) fn least_key(metric: Metric, threshold: Threshold, squared_norm: f64) -> f32 {
+    let (t, square) = (threshold.clamped(), squared_norm);
     let (key, magnitude) = match metric {
         Metric::Dot => (t, t.abs()),
         Metric::Cosine => (t * square.sqrt(), t.abs() * square.sqrt()),

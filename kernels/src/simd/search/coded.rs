@@ -1,8 +1,7 @@
-//! Rows as signed bytes under one scale each, with what the bytes leave out measured: the side of a certified
-//! scan that is packed once.
+//! Packs a corpus for the int8 scan: the tail of each row as signed bytes under one scale, and the error of that.
 //!
-//! A row x is `scale · codes + rest`; the norm of the rest is kept, rounded up. It is all that the scan needs to
-//! know to say how far an integer product can be from the true one.
+//! A tail t (see [`frame`](super::frame)) is `scale · (codes + rest)`. The length of the rest is measured and rounded
+//! up; it tells the scan how far an integer product can be from the true one.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -10,180 +9,217 @@ use std::sync::OnceLock;
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use super::terms::PanelTerms;
-use super::{bounds, dots};
+use super::frame::{Frame, Head};
+use super::terms::{Basis, PanelTerms};
+use super::{bounds, fetch, wide};
+use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::simd::half::widen_block;
 use crate::simd::rounding::{AHEAD, Rounded, greatest_magnitude, round};
-use crate::simd::tile::{BytePanels, ByteRows, SIDE};
-use crate::types::{DenseView, Metric, SearchRows};
+use crate::simd::tile::{BytePanels, SIDE};
+use crate::types::{ByteView, Metric, SearchRows};
 
-/// Fewer lanes than any level has: sums over more lanes are shallower.
-const LEAST_LANES: usize = 4;
-
-/// The ε of [`bounds`] for sums of this file and all later roundings of a scan, on every level.
-pub(super) fn epsilon(dim: usize) -> f32 {
-    bounds::epsilon(dim, dots::depth(dim, LEAST_LANES))
-}
-
-/// What is known of a coded row.
+/// What is known of a coded tail t.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Coded {
-    /// What one code step is worth.
+    /// The value of one code step; NaN if the tail is outside the range of the error bounds (see [`bounds`]).
     pub(super) scale: f32,
-    /// No less than ‖x − scale · codes‖; infinite where the row is not ordinary (see [`bounds`]).
-    pub(super) residual: f32,
-    /// ‖x‖², summed in lanes no deeper than the sums of [`dots`].
-    pub(super) square: f32,
+    /// At least ‖t / scale − codes‖.
+    pub(super) rest: f32,
+    /// ‖t‖ / scale, within a relative λ (see [`terms`](super::terms)).
+    pub(super) length: f32,
+}
+
+impl Coded {
+    const UNKNOWN: Self = Self { scale: f32::NAN, rest: 0.0, length: 0.0 };
 }
 
 /// A corpus as panels of bytes.
 #[derive(Debug)]
 pub(crate) struct CodedPanels {
+    pub(super) frame: Frame,
     pub(super) panels: BytePanels,
     /// By panel.
     pub(super) coded: Vec<[Coded; SIDE]>,
-    /// By metric and panel, from the first search by a metric on.
+    /// By metric and panel; computed by the first search with that metric.
     terms: [OnceLock<Vec<PanelTerms>>; 3],
 }
 
 impl CodedPanels {
-    /// Bytes it takes.
-    pub(crate) fn bytes(&self) -> usize {
-        let terms = self.terms.iter().filter_map(|terms| terms.get()).map(|terms| size_of_val(&terms[..]));
-        self.panels.panels() * self.panels.panel_bytes() + size_of_val(&self.coded[..]) + terms.sum::<usize>()
+    /// Packs the rows of `range`; they become rows 0, 1, …
+    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
+        let frame = Frame::find(level, rows, range.clone());
+        let (panels, coded) = BytePanels::pack_panels(range.len(), rows.dim(), |panel, codes, depth| {
+            let range = range.start + panel.start..range.start + panel.end;
+            level.dispatch(EncodePanel { level, frame: &frame, rows, range, codes, depth })
+        });
+        Self { frame, panels, coded, terms: Default::default() }
     }
 
-    /// What each panel adds to every pair.
-    pub(super) fn terms(&self, metric: Metric) -> &[PanelTerms] {
+    /// Bytes of memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        let metrics = self.terms.iter().filter(|terms| terms.get().is_some()).count();
+        let terms = metrics * PanelTerms::bytes(self.frame.len());
+        self.panels.panels() * (self.panels.panel_bytes() + size_of::<[Coded; SIDE]>() + terms)
+    }
+
+    /// What each panel adds to every pair. The packed rows are those of `rows` from `first` on.
+    pub(super) fn terms(
+        &self,
+        level: Level,
+        rows: SearchRows<'_>,
+        first: usize,
+        metric: Metric,
+    ) -> &[PanelTerms] {
         let slot = match metric {
             Metric::Dot => &self.terms[0],
             Metric::Cosine => &self.terms[1],
             Metric::L2 => &self.terms[2],
         };
-        let epsilon = epsilon(self.panels.dim());
-        let terms = |coded| PanelTerms::new(metric, epsilon, coded);
         if let Some(known) = slot.get() {
             return known;
         }
-        // Not within the lock: a thread that waits for its part of the work may take up another search of this corpus.
-        let computed = self.coded.par_iter().map(terms).collect();
+        let (basis, range) = (Basis::new(&self.frame, rows.dim(), metric), first..first + self.panels.rows());
+        let terms = |(panel, coded): (usize, &[Coded; SIDE])| {
+            let range = fetch::panel_rows(&range, panel);
+            let heads = level.dispatch(Heads { level, frame: &self.frame, rows, range: range.clone() });
+            PanelTerms::new(&basis, &heads[..range.len()], coded)
+        };
+        // Not under the lock: a thread that waits for its part of the work may take up another search of this corpus.
+        let computed = self.coded.par_iter().enumerate().map(terms).collect();
         slot.get_or_init(|| computed)
     }
-
-    /// Packs the rows of `range`; they become rows 0, 1, …
-    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
-        let first = range.start;
-        let (panels, coded) = BytePanels::pack_panels(range.len(), rows.dim(), |panel, codes, depth| {
-            let mut coded = [Coded::default(); SIDE];
-            code(level, rows, first + panel.start..first + panel.end, codes, depth, &mut coded);
-            coded
-        });
-        Self { panels, coded, terms: Default::default() }
-    }
 }
 
-/// Codes some rows, `depth` bytes apart.
-fn code(
+/// The heads of the rows of one panel. They are computed again for each metric, because storing them in f64 would take
+/// more memory than all other terms together.
+struct Heads<'a> {
     level: Level,
-    rows: SearchRows<'_>,
+    frame: &'a Frame,
+    rows: SearchRows<'a>,
     range: Range<usize>,
-    codes: &mut [i8],
-    depth: usize,
-    coded: &mut [Coded],
-) {
-    match rows {
-        SearchRows::F32(rows) => level.dispatch(Encode { rows, range, codes, depth, coded }),
-        SearchRows::Half(half) => {
-            let mut values = vec![0f32; range.len() * half.dim()];
-            let bits = &half.bits()[range.start * half.dim()..range.end * half.dim()];
-            widen_block(level, half.kind(), bits, &mut values);
-            let (rows, range) = (rows.view_of(&values), 0..range.len());
-            level.dispatch(Encode { rows, range, codes, depth, coded });
-        }
-        SearchRows::Bytes(rows) => {
-            for ((row, codes), coded) in range.zip(codes.chunks_exact_mut(depth)).zip(coded) {
-                codes[..rows.dim()].copy_from_slice(rows.row(row));
-                #[expect(clippy::cast_precision_loss, reason = "a rounding that the bound allows for")]
-                let square = square(rows.row(row)) as f32;
-                *coded = Coded { scale: 1.0, residual: 0.0, square };
-            }
-        }
-    }
 }
 
-/// Σ code².
-fn square(codes: &[i8]) -> i64 {
-    codes.iter().map(|&code| i64::from(code).pow(2)).sum()
-}
-
-/// Queries as blocks of bytes.
-#[derive(Debug)]
-pub(super) struct CodedRows {
-    pub(super) rows: ByteRows,
-    pub(super) coded: Vec<Coded>,
-    /// ‖scale · codes‖, not rounded up.
-    pub(super) norms: Vec<f64>,
-}
-
-impl CodedRows {
-    pub(super) fn pack(level: Level, rows: SearchRows<'_>) -> Self {
-        let dim = rows.dim();
-        let mut packed = ByteRows::zeroed(rows.rows(), dim);
-        let mut codes = vec![0i8; dim];
-        let mut all = Vec::with_capacity(rows.rows());
-        let mut norms = Vec::with_capacity(rows.rows());
-        for row in 0..rows.rows() {
-            let mut coded = [Coded::default()];
-            code(level, rows, row..row + 1, &mut codes, dim.max(1), &mut coded);
-            packed.set(row, &codes);
-            all.extend(coded);
-            #[expect(clippy::cast_precision_loss, reason = "below 2^31")]
-            norms.push(f64::from(coded[0].scale) * libm::sqrt(square(&codes) as f64));
-        }
-        Self { rows: packed, coded: all, norms }
-    }
-}
-
-/// Codes some rows.
-struct Encode<'a> {
-    rows: DenseView<'a>,
-    range: Range<usize>,
-    /// `depth` bytes a row.
-    codes: &'a mut [i8],
-    depth: usize,
-    coded: &'a mut [Coded],
-}
-
-impl WithSimd for Encode<'_> {
-    type Output = ();
+impl WithSimd for Heads<'_> {
+    type Output = [Head; SIDE];
 
     #[inline(always)]
-    fn with_simd<S: Simd>(self, simd: S) {
-        let Self { rows, range, codes, depth, coded } = self;
-        for ((row, codes), coded) in range.zip(codes.chunks_exact_mut(depth)).zip(coded) {
-            let row = rows.row(row);
-            *coded = encode(simd, row, &mut codes[..row.len()]);
+    fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
+        let Self { level, frame, rows, range } = self;
+        let mut heads = [Head::default(); SIDE];
+        if frame.len() > 0 {
+            let (mut room, mut vector) = (rows.room(), wide::vector(rows.dim()));
+            for (row, head) in range.zip(&mut heads) {
+                wide::widen(fetch::row(level, rows, row, &mut room), &mut vector);
+                *head = frame.head(simd, &vector);
+            }
         }
+        heads
     }
 }
 
-/// Codes one row: code = round(x · 127 / max|x|).
-///
-/// Each rest x − scale·code is one fused operation, so it is off by at most u of itself; the sum of their squares is
-/// off by a relative γ as in [`bounds`], and by no more than dim·2⁻¹⁴⁹ where squares vanish. Twice `dim` roundings and
-/// 2⁻⁷⁴·√dim, with dim below 2¹⁷, hold both.
-#[inline(always)]
-fn encode<S: Simd>(simd: S, row: &[f32], codes: &mut [i8]) -> Coded {
-    let greatest = greatest_magnitude(simd, row, AHEAD);
-    let scale = greatest / 127.0;
-    let Rounded { square, rest, .. } = round(simd, row, (scale, 127.0 / greatest), codes);
-    if !bounds::is_ordinary(square) {
-        codes.fill(0);
-        let is_zero = square == 0.0 && row.iter().all(|&x| x == 0.0);
-        return Coded { residual: if is_zero { 0.0 } else { f32::INFINITY }, ..Coded::default() };
+/// Codes the rows of one panel, `depth` bytes apart.
+struct EncodePanel<'a> {
+    level: Level,
+    frame: &'a Frame,
+    rows: SearchRows<'a>,
+    range: Range<usize>,
+    codes: &'a mut [i8],
+    depth: usize,
+}
+
+impl WithSimd for EncodePanel<'_> {
+    type Output = [Coded; SIDE];
+
+    #[inline(always)]
+    fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
+        let Self { level, frame, rows, range, codes, depth } = self;
+        let (mut room, mut encoder) = (rows.room(), Encoder::new(frame, rows.dim(), Steps::UpTo(127.0)));
+        let mut all = [Coded::default(); SIDE];
+        for ((row, codes), coded) in range.zip(codes.chunks_exact_mut(depth)).zip(&mut all) {
+            let codes = &mut codes[..rows.dim()];
+            *coded = match rows {
+                SearchRows::Bytes(bytes) => copy_codes(bytes, row, codes),
+                _ => encoder.encode(simd, fetch::row(level, rows, row, &mut room), codes).1,
+            };
+        }
+        all
     }
-    let dim = row.len() as f32;
-    let residual = rest.sqrt() * (1.0 + (dim + 32.0) * f32::EPSILON) + dim.sqrt() / (1u128 << 74) as f32;
-    Coded { scale, residual: residual.next_up(), square }
+}
+
+/// A row of bytes is its own codes. Under a scale its values are products rounded to f32, each within 2⁻²⁴ of itself.
+#[inline(always)]
+fn copy_codes(rows: ByteView<'_>, row: usize, codes: &mut [i8]) -> Coded {
+    codes.copy_from_slice(rows.row(row));
+    // Fewer than 2¹⁷ squares of at most 2¹⁴ do not wrap.
+    let square = codes.iter().fold(0i32, |sum, &code| sum.wrapping_add(i32::from(code) * i32::from(code)));
+    let length = f64::from(square).sqrt() as f32;
+    match rows.scale(row) {
+        None => Coded { scale: 1.0, rest: 0.0, length },
+        Some(scale) if scale == 0.0 || square == 0 => Coded::default(),
+        Some(scale) if bounds::is_ordinary((scale * length).powi(2)) => {
+            Coded { scale, rest: length * f32::EPSILON, length }
+        }
+        Some(_) => Coded::UNKNOWN,
+    }
+}
+
+/// How the scale of a tail is chosen.
+#[derive(Clone, Copy)]
+pub(super) enum Steps {
+    /// The greatest magnitude gets this code.
+    UpTo(f32),
+    /// The scale is 1: the tail is known to consist of signed bytes.
+    Integers,
+}
+
+/// Splits vectors and codes their tails.
+pub(super) struct Encoder<'a> {
+    frame: &'a Frame,
+    steps: Steps,
+    vector: AlignedBuf<f64>,
+    tail: Vec<f32>,
+}
+
+impl<'a> Encoder<'a> {
+    pub(super) fn new(frame: &'a Frame, dim: usize, steps: Steps) -> Self {
+        let room = if frame.len() == 0 { 0 } else { dim };
+        Self { frame, steps, vector: wide::vector(room), tail: vec![0.0; room] }
+    }
+
+    /// Writes the codes of a vector's tail, and returns its head with what is known of the codes.
+    ///
+    /// # Error bound
+    /// Each rest x − scale · code is one fused operation, so it is off by at most u of itself. The sum of their squares
+    /// is off by a relative γ as in [`bounds`], and by at most dim · 2⁻¹⁴⁹ where squares underflow. The factor
+    /// 1 + 2(dim + 32)u and the term 2⁻⁷⁴ · √dim cover both, and the division by the scale, for dim below 2¹⁷.
+    #[inline(always)]
+    pub(super) fn encode<S: Simd>(&mut self, simd: S, values: &[f32], codes: &mut [i8]) -> (Head, Coded) {
+        let (head, tail, precise_square) = if self.frame.len() == 0 {
+            (Head::default(), values, None)
+        } else {
+            wide::widen(values, &mut self.vector);
+            let (head, square) = self.frame.split(simd, &mut self.vector);
+            for (out, &value) in self.tail.iter_mut().zip(&self.vector[..]) {
+                *out = value as f32;
+            }
+            (head, &self.tail[..], Some(square))
+        };
+        let (scale, inverse) = match self.steps {
+            Steps::UpTo(most) => {
+                let greatest = greatest_magnitude(simd, tail, AHEAD);
+                (greatest / most, most / greatest)
+            }
+            Steps::Integers => (1.0, 1.0),
+        };
+        let Rounded { square, rest, .. } = round(simd, tail, (scale, inverse), codes);
+        if precise_square == Some(0.0) || !bounds::is_ordinary(square) {
+            codes.fill(0);
+            let is_zero = precise_square.map_or_else(|| values.iter().all(|&x| x == 0.0), |sum| sum == 0.0);
+            return (head, if is_zero { Coded::default() } else { Coded::UNKNOWN });
+        }
+        let dim = values.len() as f32;
+        let rest = rest.sqrt() * (1.0 + (dim + 32.0) * f32::EPSILON) + dim.sqrt() / (1u128 << 74) as f32;
+        let length = precise_square.unwrap_or(square.into()).sqrt() / f64::from(scale);
+        (head, Coded { scale, rest: (rest / scale).next_up(), length: length as f32 })
+    }
 }

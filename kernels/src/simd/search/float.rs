@@ -1,9 +1,8 @@
-//! The f32 scan: straight from the rows as they lie, for few queries, for levels where bytes are no faster, and
-//! for queries that bytes cannot decide.
+//! The f32 scan, straight from the rows: for few queries, for instruction sets on which bytes are no faster, and for
+//! queries that the int8 scan gives up. [`bounds`] defines its keys and proves their error bound.
 //!
-//! The corpus is cut into blocks that stay in L2 while a group of queries passes (in `scan.rs` a block is 32 queries). Bundles
-//! of queries meet a row one component at a time; few queries are taken one by one along the row. Which rows make
-//! the shortlist may differ from level to level and with the number of threads; the answer cannot.
+//! The corpus is cut into blocks that stay in L2 while a group of queries passes. Bundles of queries meet a row one
+//! component at a time; a few queries are taken one by one along the row.
 
 use std::ops::Range;
 
@@ -12,11 +11,9 @@ use rayon::prelude::*;
 
 use super::bounds::{self, RowTerms};
 use super::dots::{self, BUNDLE};
-use super::refine;
 use super::shortlist::{self, Shortlist};
-use crate::exact::Sum;
-use crate::platform::isa::Level;
-use crate::types::{DenseView, Neighbor, SearchOptions, Wanted};
+use super::{Search, count, fetch};
+use crate::types::Neighbor;
 
 /// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to
 /// stay in cache.
@@ -25,26 +22,21 @@ const GROUP: usize = 8 * BUNDLE;
 const LEAST_BUNDLE: usize = BUNDLE / 2;
 /// Bytes of a row block, a fraction of any L2.
 const BLOCK_BYTES: usize = 128 << 10;
+/// The most rows of a block: shortlists are cut back only between blocks.
+const BLOCK_ROWS: usize = 2_048;
 /// Rows that one query meets at a time.
 const ROWS_AT_ONCE: usize = 8;
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
-pub(super) fn search(
-    level: Level,
-    corpus: DenseView<'_>,
-    queries: Vec<&[f32]>,
-    options: SearchOptions<'_>,
-) -> Vec<Vec<Neighbor>> {
-    let groups = queries.par_chunks(GROUP);
-    let groups = groups.map(|queries| Group::new(corpus, queries.to_vec(), options).search(level));
-    groups.flatten_iter().collect()
+pub(super) fn search(search: &Search<'_>, queries: &[&[f32]]) -> Vec<Vec<Neighbor>> {
+    count(&search.counts.f32_queries, queries.len());
+    queries.par_chunks(GROUP).flat_map_iter(|queries| Group::new(search, queries).search()).collect()
 }
 
-/// Queries on their way through the corpus.
+/// Queries that share one pass over the corpus.
 struct Group<'a> {
-    corpus: DenseView<'a>,
-    options: SearchOptions<'a>,
-    queries: Vec<&'a [f32]>,
+    search: &'a Search<'a>,
+    queries: &'a [&'a [f32]],
     /// For each query its norm and its first floor; padded with zeros to whole bundles.
     norms: Vec<f32>,
     floors: Vec<f32>,
@@ -64,12 +56,13 @@ struct Progress {
 }
 
 impl<'a> Group<'a> {
-    fn new(corpus: DenseView<'a>, queries: Vec<&'a [f32]>, options: SearchOptions<'a>) -> Self {
-        let squares: Vec<Sum> = queries.iter().map(|query| Sum::dot(query, query)).collect();
+    fn new(search: &'a Search<'a>, queries: &'a [&'a [f32]]) -> Self {
+        let square = |query: &&[f32]| query.iter().map(|&x| f64::from(x) * f64::from(x)).sum();
+        let squares: Vec<f64> = queries.iter().map(square).collect();
         let mut norms: Vec<f32> = squares.iter().map(|&square| bounds::query_norm(square)).collect();
-        let floor = |&square: &Sum| match options.wanted {
-            Wanted::Top(_) => f32::NEG_INFINITY,
-            Wanted::Within(threshold) => bounds::least_key(options.metric, threshold, square),
+        let floor = |&square: &f64| match search.spec.goal.threshold {
+            None => f32::NEG_INFINITY,
+            Some(threshold) => bounds::least_key(search.spec.metric, threshold, square),
         };
         let mut floors: Vec<f32> = squares.iter().map(floor).collect();
         let alone = queries.len() % BUNDLE;
@@ -79,36 +72,48 @@ impl<'a> Group<'a> {
         floors.resize(padded, f32::INFINITY);
         let bundles = queries[..in_bundles].chunks(BUNDLE).flat_map(|bundle| {
             let component = |query: &[f32], k: usize| query.get(k).copied().unwrap_or(0.0);
-            (0..corpus.dim()).map(move |k| {
+            (0..search.rows.dim()).map(move |k| {
                 std::array::from_fn(|lane| bundle.get(lane).map_or(0.0, |query| component(query, k)))
             })
         });
-        Self { corpus, options, norms, floors, in_bundles, bundles: bundles.collect(), queries }
+        Self { search, norms, floors, in_bundles, bundles: bundles.collect(), queries }
     }
 
-    fn search(&self, level: Level) -> Vec<Vec<Neighbor>> {
-        let rows = self.corpus.rows();
-        let block = (BLOCK_BYTES / (4 * self.corpus.dim().max(1))).max(1).next_multiple_of(24);
+    fn search(&self) -> Vec<Vec<Neighbor>> {
+        let Search { level, rows: corpus, .. } = *self.search;
+        let rows = corpus.rows();
+        let block = (BLOCK_BYTES / (4 * corpus.dim().max(1))).clamp(1, BLOCK_ROWS).next_multiple_of(24);
         let progress = (0..rows.div_ceil(block))
             .into_par_iter()
             .fold(
                 || self.start(),
                 |mut progress, index| {
                     let rows = index * block..((index + 1) * block).min(rows);
-                    level.dispatch(ScanBlock { group: self, rows, progress: &mut progress });
+                    let mut room = Vec::new();
+                    let values = fetch::rows(level, corpus, rows.clone(), &mut room);
+                    level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });
+                    self.cut_back(&mut progress);
                     progress
                 },
             )
             .reduce(|| self.start(), Progress::merge);
         let answers = self.queries.par_iter().zip(progress.shortlists);
-        let judge = |(query, shortlist): (&&[f32], Shortlist)| {
-            refine::judge(self.corpus.into(), query, &shortlist.into_rows(), &self.options)
-        };
-        answers.map(judge).collect()
+        answers.map(|(query, list)| self.search.nearest_among(query, &list.into_rows())).collect()
+    }
+
+    /// Keeps memory bounded where f32 cannot tell the rows apart.
+    fn cut_back(&self, progress: &mut Progress) {
+        for (query, list) in self.queries.iter().zip(&mut progress.shortlists) {
+            if list.is_crowded() {
+                list.settle(|rows| {
+                    self.search.nearest_among(query, rows).iter().map(|near| near.row).collect()
+                });
+            }
+        }
     }
 
     fn start(&self) -> Progress {
-        let shortlist = |floor: &f32| Shortlist::new(self.options.wanted, *floor);
+        let shortlist = |floor: &f32| Shortlist::new(self.search.spec.goal.k, *floor);
         let shortlists = self.floors[..self.queries.len()].iter().map(shortlist).collect();
         Progress { shortlists, floors: self.floors.clone(), terms: Vec::new() }
     }
@@ -127,6 +132,7 @@ impl Progress {
 struct ScanBlock<'a> {
     group: &'a Group<'a>,
     rows: Range<usize>,
+    values: &'a [&'a [f32]],
     progress: &'a mut Progress,
 }
 
@@ -135,14 +141,12 @@ impl pulp::WithSimd for ScanBlock<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(mut self, simd: S) {
-        let corpus = self.group.corpus;
+        let Search { rows: corpus, spec, .. } = *self.group.search;
         let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
         self.progress.terms.clear();
         // Plain loops: lane code inside a closure may be compiled without the level.
-        for row in self.rows.clone() {
-            let row = corpus.row(row);
-            let terms =
-                bounds::row_terms(self.group.options.metric, epsilon, dots::squared_norm(simd, row), row);
+        for row in self.values {
+            let terms = bounds::row_terms(spec.metric, epsilon, dots::squared_norm(simd, row), row);
             self.progress.terms.push(terms);
         }
 
@@ -161,7 +165,7 @@ impl pulp::WithSimd for ScanBlock<'_> {
 impl ScanBlock<'_> {
     /// Offers a row to the shortlist of one query.
     fn offer(&mut self, query: usize, row: usize, dot: f32) {
-        if self.group.options.allows(row) {
+        if self.group.search.spec.allows(row) {
             let terms = self.progress.terms[row - self.rows.start];
             let shortlist = &mut self.progress.shortlists[query];
             #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
@@ -173,7 +177,7 @@ impl ScanBlock<'_> {
     /// The `R` rows from `start` on; past the block's end its last row again.
     #[inline(always)]
     fn tile<const R: usize>(&self, start: usize) -> [&[f32]; R] {
-        std::array::from_fn(|r| self.group.corpus.row((start + r).min(self.rows.end - 1)))
+        std::array::from_fn(|r| self.values[(start + r).min(self.rows.end - 1) - self.rows.start])
     }
 
     /// One query along the rows.
@@ -196,7 +200,7 @@ impl ScanBlock<'_> {
     #[inline(always)]
     fn bundles<S: Simd, const V: usize, const R: usize>(&mut self, simd: S) {
         let group = self.group;
-        for (index, bundle) in group.bundles.chunks(group.corpus.dim().max(1)).enumerate() {
+        for (index, bundle) in group.bundles.chunks(group.search.rows.dim().max(1)).enumerate() {
             let queries = index * BUNDLE..((index + 1) * BUNDLE).min(group.queries.len());
             let (norms, _) = group.norms[queries.start..].as_chunks::<BUNDLE>();
             for start in self.rows.clone().step_by(R) {

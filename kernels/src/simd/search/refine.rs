@@ -1,103 +1,168 @@
-//! The second filter: f32 dot products of the few rows that bytes could not leave out, most promising
-//! first; then the judge.
+//! The f64 filter: reads the rows that a scan could not rule out, most promising first, and drops most of them.
 
-use rayon::prelude::*;
+use pulp::{Simd, WithSimd};
 
-use super::shortlist::{self, Shortlist};
-use super::{bounds, dots};
-use crate::exact::Refiner;
-use crate::platform::isa::Level;
-use crate::types::{Neighbor, SearchOptions, SearchRows, Wanted};
+use super::shortlist::{Entry, Shortlist, below, enclose};
+use super::{Search, count, fetch, wide};
+use crate::exact::Interval;
+use crate::platform::aligned::AlignedBuf;
+use crate::types::{Metric, Neighbor};
 
-/// Candidates worth a task of their own.
-const LEAST_JUDGED: usize = 256;
-/// Rows that the query meets at a time.
-const ROWS_AT_ONCE: usize = 8;
+/// Reading one row again costs about as much as the f32 scan of this many.
+const REREAD_COST: usize = 8;
 
-/// The wanted ones of a shortlist that holds every row that could be wanted, nearest first. A query comes with its
-/// norm ([`bounds::query_norm`]).
-pub(super) fn nearest(
-    level: Level,
-    corpus: SearchRows<'_>,
-    (query, norm): (&[f32], f32),
-    shortlist: Shortlist,
-    options: &SearchOptions<'_>,
-) -> Vec<Neighbor> {
-    let shortlist = match corpus {
-        // Their codes leave nothing out: the bounds of f32 would be no tighter.
-        SearchRows::Bytes(_) => shortlist,
-        _ => tighten(level, corpus, (query, norm), shortlist, options),
-    };
-    judge(corpus, query, &shortlist.into_rows(), options)
+impl Search<'_> {
+    /// An empty shortlist whose floor is the key of the threshold, rounded down.
+    pub(super) fn shortlist(&self) -> Shortlist {
+        let floor = self.spec.goal.threshold.map_or(f32::NEG_INFINITY, |threshold| {
+            let t = threshold.clamped();
+            match self.spec.metric {
+                Metric::Dot => enclose(t, 0.0).0,
+                Metric::Cosine => enclose(t - 1.0, f64::EPSILON).0,
+                Metric::L2 => enclose(-t * t / 2.0, 0.0).0,
+            }
+        });
+        Shortlist::new(self.spec.goal.k, floor)
+    }
+
+    /// The result for a query after the int8 scan, or `None` if that left so many rows that the f32 scan is faster.
+    pub(super) fn nearest(&self, query: &[f32], list: Shortlist) -> Option<Vec<Neighbor>> {
+        let budget = self.budget(&list, self.rows.rows());
+        self.finish(query, list, budget)
+    }
+
+    /// The result for a query, given all rows that may be wanted.
+    pub(super) fn nearest_among(&self, query: &[f32], rows: &[u32]) -> Vec<Neighbor> {
+        let mut list = self.shortlist();
+        for &row in rows {
+            list.offer(row, (f32::NEG_INFINITY, f32::INFINITY));
+        }
+        self.finish(query, list, usize::MAX).unwrap_or_default()
+    }
+
+    /// A crowded list made short, after `scanned` rows of the int8 scan; `None` if the f32 scan would be faster.
+    pub(super) fn cut_back(&self, query: &[f32], mut list: Shortlist, scanned: usize) -> Option<Shortlist> {
+        let (budget, before) = (self.budget(&list, scanned), list.len());
+        self.tighten(query, &mut list, budget)?;
+        if list.len() > before / 2 {
+            list.settle(|rows| self.rank(query, rows).iter().map(|near| near.row).collect());
+        }
+        Some(list)
+    }
+
+    /// Rows that may still be read again for a list. The rows scanned so far are the sample that shows whether the int8
+    /// scan pays for this query.
+    fn budget(&self, list: &Shortlist, scanned: usize) -> usize {
+        let usual = self.spec.goal.k.unwrap_or(0).saturating_mul(8).saturating_add(128);
+        usual.saturating_add(scanned / REREAD_COST).saturating_sub(list.reread)
+    }
+
+    fn finish(&self, query: &[f32], mut list: Shortlist, budget: usize) -> Option<Vec<Neighbor>> {
+        list.compact();
+        // Scoring a row costs as much as filtering it, so the filter pays only if it can drop more than half.
+        if self.spec.goal.k.is_some_and(|k| list.len() / 2 > k + 4) {
+            self.tighten(query, &mut list, budget)?;
+        } else {
+            count(&self.counts.candidates, list.len());
+        }
+        Some(self.rank(query, &list.into_rows()))
+    }
+
+    /// Gives the doubtful rows the bounds of f64. Fails, and spoils the list, if more than `budget` would have to be read.
+    fn tighten(&self, query: &[f32], list: &mut Shortlist, budget: usize) -> Option<()> {
+        let mut doubtful = list.take_doubtful();
+        // The best estimates set a floor close to the final one, below which most of the others need not be read.
+        let best = self.spec.goal.k.map_or(0, |k| k + k / 8 + 2).min(doubtful.len());
+        if best > 0 {
+            let estimate = |entry: &Entry| entry.lower + entry.upper;
+            doubtful.select_nth_unstable_by(best - 1, |a, b| estimate(b).total_cmp(&estimate(a)));
+        }
+        let mut others = doubtful.split_off(best);
+        self.reread(query, &doubtful, list);
+        others.retain(|entry| !below(entry.upper, list.floor()));
+        (others.len() <= budget).then(|| self.reread(query, &others, list))
+    }
+
+    fn reread(&self, query: &[f32], entries: &[Entry], list: &mut Shortlist) {
+        if !entries.is_empty() {
+            self.level.dispatch(Reread { search: self, query, entries, list: &mut *list });
+            list.reread += entries.len();
+            count(&self.counts.candidates, entries.len());
+            list.compact();
+        }
+    }
 }
 
-/// The wanted ones of these rows, nearest first.
-pub(super) fn judge(
-    corpus: SearchRows<'_>,
-    query: &[f32],
-    rows: &[u32],
-    options: &SearchOptions<'_>,
-) -> Vec<Neighbor> {
-    let refiner = Refiner::new(options.metric, corpus, query);
-    let rows = rows.par_iter().with_min_len(LEAST_JUDGED);
-    let candidates = rows.map_init(|| corpus.room(), |room, &row| refiner.candidate(row, room));
-    refiner.nearest(candidates.collect(), options.wanted)
-}
-
-/// The same shortlist with the bounds that f32 gives, and so with fewer rows and a higher floor.
-pub(super) fn tighten(
-    level: Level,
-    corpus: SearchRows<'_>,
-    (query, norm): (&[f32], f32),
-    shortlist: Shortlist,
-    options: &SearchOptions<'_>,
-) -> Shortlist {
-    level.dispatch(Tighten { corpus, query, norm, shortlist, options })
-}
-
-struct Tighten<'a> {
-    corpus: SearchRows<'a>,
+/// Offers rows to a list with the bounds of f64.
+struct Reread<'a> {
+    search: &'a Search<'a>,
     query: &'a [f32],
-    norm: f32,
-    shortlist: Shortlist,
-    options: &'a SearchOptions<'a>,
+    entries: &'a [Entry],
+    list: &'a mut Shortlist,
 }
 
-impl pulp::WithSimd for Tighten<'_> {
-    type Output = Shortlist;
+impl WithSimd for Reread<'_> {
+    type Output = ();
 
     #[inline(always)]
-    fn with_simd<S: pulp::Simd>(self, simd: S) -> Shortlist {
-        let Self { corpus, query, norm, shortlist, options } = self;
-        let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
-        let dim = corpus.dim().max(1);
-        let mut room = vec![0.0; ROWS_AT_ONCE * dim];
-        let mut tight = Shortlist::new(options.wanted, shortlist.floor());
-        // Rows in the order of their upper bounds: as soon as one is below the floor all others are.
-        let ranked = shortlist.into_ranked();
-        let step = match options.wanted {
-            Wanted::Top(k) => (k / 4).max(ROWS_AT_ONCE),
-            Wanted::Within(_) => usize::MAX,
-        };
-        for some in ranked.chunks(step) {
-            tight.compact();
-            if shortlist::below(some[0].upper, tight.floor()) {
-                break;
+    fn with_simd<S: Simd>(self, simd: S) {
+        let Search { level, rows, spec, .. } = *self.search;
+        let (mut probe, mut room) = (Probe::new(simd, spec.metric, self.query), rows.room());
+        for (index, entry) in self.entries.iter().enumerate() {
+            if let Some(next) = self.entries.get(index + 1) {
+                fetch::prefetch_row(rows, next.row as usize);
             }
-            for entries in some.chunks(ROWS_AT_ONCE) {
-                let mut tile: [&[f32]; ROWS_AT_ONCE] = [&[]; ROWS_AT_ONCE];
-                for (r, (slot, room)) in tile.iter_mut().zip(room.chunks_exact_mut(dim)).enumerate() {
-                    // Past the end the last row again.
-                    *slot = corpus.row(entries[r.min(entries.len() - 1)].row as usize, room);
-                }
-                let dots = dots::dots_of_rows(simd, tile, query);
-                for (r, entry) in entries.iter().enumerate() {
-                    let squared_norm = dots::squared_norm(simd, tile[r]);
-                    let terms = bounds::row_terms(options.metric, epsilon, squared_norm, tile[r]);
-                    tight.offer(entry.row, terms.bounds(dots[r], norm));
-                }
-            }
+            let key = probe.key(simd, fetch::row(level, rows, entry.row as usize, &mut room));
+            self.list.offer(entry.row, enclose(key.value, key.bound));
         }
-        tight
+    }
+}
+
+/// Computes the keys of rows for one query in f64.
+pub(super) struct Probe {
+    metric: Metric,
+    gamma: f64,
+    /// A unit vector for the cosine.
+    query: AlignedBuf<f64>,
+    query_norm: f64,
+    row: AlignedBuf<f64>,
+}
+
+impl Probe {
+    #[inline(always)]
+    pub(super) fn new<S: Simd>(simd: S, metric: Metric, values: &[f32]) -> Self {
+        let (mut query, row) = (wide::vector(values.len()), wide::vector(values.len()));
+        wide::widen(values, &mut query);
+        let query_norm = match metric {
+            Metric::Cosine => wide::normalise(simd, &mut query),
+            Metric::Dot | Metric::L2 => wide::dot(simd, &query, &query).sqrt(),
+        };
+        Self { metric, gamma: wide::gamma(values.len()), query, query_norm, row }
+    }
+
+    /// The key of a row.
+    ///
+    /// # Error bound
+    /// With γ from [`wide::gamma`], a dot product is off by γ/2 · ‖q‖‖x‖ (Cauchy–Schwarz) and a squared distance by γ/2 of
+    /// itself. The cosine minus 1 is −D²/2, where D is the distance of the unit vectors. Each is off by γ/2, so D is off
+    /// by γ, and D²/2 by γD + γ²/2 plus γ/2 of itself. For near copies that is far below the γ of a plain cosine. The
+    /// bounds are twice these, which covers their own rounding.
+    #[inline(always)]
+    pub(super) fn key<S: Simd>(&mut self, simd: S, values: &[f32]) -> Interval {
+        let (query, row, gamma) = (&self.query[..], &mut self.row[..], self.gamma);
+        wide::widen(values, row);
+        if self.metric == Metric::L2 {
+            let half = wide::squared_distance(simd, query, 1.0, row) / 2.0;
+            return Interval { value: -half, bound: gamma * half };
+        }
+        let norm = wide::dot(simd, row, row).sqrt();
+        if self.metric == Metric::Dot {
+            return Interval { value: wide::dot(simd, query, row), bound: gamma * self.query_norm * norm };
+        }
+        if norm == 0.0 || self.query_norm == 0.0 {
+            return Interval { value: -1.0, bound: 0.0 };
+        }
+        let square = wide::squared_distance(simd, query, 1.0 / norm, row);
+        Interval { value: -square / 2.0, bound: gamma * (2.0 * square.sqrt() + gamma + square) }
     }
 }

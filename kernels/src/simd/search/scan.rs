@@ -1,127 +1,92 @@
-//! The scan of a packed corpus: integer products, and for each finished 32 × 32 block one comparison a pair.
+//! The int8 scan of a packed corpus: integer products in 32 × 32 blocks, then one comparison for each pair.
 //!
-//! # The bound
-//! Let q = t·d + e and x = s·c + r be query and row with their codes d, c. Then
-//! q·x − ts·(d·c) = (q − e)·r + e·x, so by Cauchy–Schwarz
-//!
-//! |q·x − ts·(d·c)| ≤ ‖t·d‖·‖r‖ + ‖e‖·‖x‖.
-//!
-//! d·c is an integer and exact. With the notation of [`bounds`] the key is estimated by K̂ = t·((s/n)·(d·c)) − h, where n
-//! is ‖x‖ for the cosine and otherwise 1, and h is ‖x‖²/2 for L2 and otherwise 0. On the way: the integer to f32, two
-//! products and the fused sum, 4u; 1/n within η/2 + 3u (`bounds`): in all less than ε of ‖t·d‖·‖s·c‖/n, which is at most
-//! ‖t·d‖·(‖x‖ + ‖r‖)/n. So with the query's error e' = (‖e‖ + ε‖t·d‖)(1 + ε) and the row's r' = ‖r‖(1 + ε)
-//!
-//! |K̂ − K| ≤ ‖t·d‖·r'/n + e'·‖x‖(1 + ε)/n, and for L2 another ε of h.
-//!
-//! The comparison takes the largest r'/n and ‖x‖/n of a panel for all its rows, which costs nothing to speak of and
-//! keeps the error of a pair out of the loop; a row that passes gets its own. Where all
-//! rows of a panel have one scale, it is the product that is compared ([`PanelTerms::least_product`]).
-//!
-//! A row whose upper bound is below the floor, the least key that a wanted row may have as far as is known, is out for
-//! certain. The floor depends on the order of the scan, the answer does not.
+//! [`terms`](super::terms) defines the estimate K and proves its error bound. The comparison uses the greatest error of a
+//! panel for all its rows, which keeps the error out of the inner loop; a row that passes gets its own. It is
+//! K < floor − error with one rounding, and rounding is monotonic, so it never drops a row that the exact one keeps.
 
-use std::ops::Range;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 
 use pulp::Simd;
 use rayon::prelude::*;
 
-use super::bounds;
-use super::coded::{CodedPanels, CodedRows, epsilon};
-use super::shortlist::{self, Shortlist};
-use super::terms::{CodedTerms, PanelTerms};
-use crate::exact::Sum;
-use crate::platform::isa::Level;
-use crate::simd::tile::{Dots, SIDE, Sink, products};
-use crate::types::{DenseView, SearchOptions, SearchRows, Wanted};
+use super::Search;
+use super::coded::CodedPanels;
+use super::queries::{self, QueryTerms};
+use super::shortlist::{Shortlist, below};
+use super::terms::{Lanes, PanelTerms};
+use crate::simd::tile::{ByteRows, Dots, SIDE, Sink, products};
 
-/// Bytes of the panels that stay in the second-level cache while all queries pass.
+/// Bytes of the panels that stay in the L2 cache while all queries pass.
 const GROUP_BYTES: usize = 512 << 10;
-/// Below so many rows no shortlist is given up: the second filter makes short work of them.
-const LEAST_GIVEN_UP: usize = 4_096;
+/// The most panels of a group: shortlists are cut back only between groups.
+const GROUP_PANELS: usize = 64;
 
-/// What a block of queries adds to every pair.
-#[derive(Clone)]
-struct QueryTerms {
-    scale: [f32; SIDE],
-    /// 1 / `scale`.
-    inverse: [f32; SIDE],
-    /// ‖t·d‖, rounded up.
-    norm: [f32; SIDE],
-    /// e' of the bound.
-    residual: [f32; SIDE],
-    /// The floor to start from.
-    floor: [f32; SIDE],
-}
-
-/// Queries on their way through a packed corpus.
-pub(super) struct Scan<'a> {
-    level: Level,
-    options: SearchOptions<'a>,
-    epsilon: f32,
-    queries: CodedRows,
-    terms: Vec<QueryTerms>,
-    /// By query.
-    norms: Vec<f32>,
-    /// Rows at which a shortlist is given up: bytes do not tell enough of this query and corpus.
-    too_many: usize,
-}
-
-/// For each query the rows that may be wanted, or `None` once it is given up.
+/// For each query the rows that may be wanted, or `None` once the int8 scan has given it up.
 pub(super) type Shortlists = Vec<Option<Shortlist>>;
 
+/// A batch of queries and a packed corpus, or a piece of one.
+pub(super) struct Scan<'a> {
+    search: &'a Search<'a>,
+    queries: &'a [&'a [f32]],
+    codes: ByteRows,
+    /// By block.
+    query_terms: Vec<QueryTerms>,
+    corpus: &'a CodedPanels,
+    first: usize,
+    panel_terms: &'a [PanelTerms],
+}
+
 impl<'a> Scan<'a> {
-    /// Codes the queries; `asked` are the queries in f32.
+    /// The rows of `corpus` are rows `first`, `first` + 1, … of the search; `first` is a multiple of 32.
     pub(super) fn new(
-        level: Level,
-        queries: SearchRows<'_>,
-        asked: DenseView<'_>,
-        options: &SearchOptions<'a>,
+        search: &'a Search<'a>,
+        queries: &'a [&'a [f32]],
+        corpus: &'a CodedPanels,
+        first: usize,
     ) -> Self {
-        let packed = CodedRows::pack(level, queries);
-        let epsilon = epsilon(queries.dim());
-        let (zeros, never) = ([0.0; SIDE], [f32::INFINITY; SIDE]);
-        let blank = QueryTerms { scale: zeros, inverse: zeros, norm: zeros, residual: zeros, floor: never };
-        let mut terms = vec![blank; packed.rows.blocks()];
-        let mut norms = Vec::with_capacity(asked.rows());
-        for (index, (query, coded)) in asked.iter().zip(&packed.coded).enumerate() {
-            let (terms, lane) = (&mut terms[index / SIDE], index % SIDE);
-            #[expect(clippy::cast_possible_truncation, reason = "rounded up at once")]
-            let norm = (packed.norms[index] as f32).next_up();
-            terms.scale[lane] = coded.scale;
-            terms.inverse[lane] = 1.0 / coded.scale;
-            terms.norm[lane] = norm;
-            terms.residual[lane] = (coded.residual + epsilon * norm) * (1.0 + epsilon);
-            let square = Sum::dot(query, query);
-            norms.push(bounds::query_norm(square));
-            terms.floor[lane] = match options.wanted {
-                Wanted::Top(_) => f32::NEG_INFINITY,
-                Wanted::Within(near) => bounds::least_key(options.metric, near, square),
-            };
+        let (codes, query_terms) = queries::prepare(search, &corpus.frame, queries);
+        let panel_terms = corpus.terms(search.level, search.rows, first, search.spec.metric);
+        Self { search, queries, codes, query_terms, corpus, first, panel_terms }
+    }
+
+    /// Adds the rows of the corpus to the shortlists.
+    pub(super) fn run(&self, mut known: Shortlists) -> Shortlists {
+        for (query, list) in known.iter_mut().enumerate() {
+            list.take_if(|_| !self.query_terms[query / SIDE].is_bounded[query % SIDE]);
         }
-        let too_many = match options.wanted {
-            Wanted::Top(k) => k.saturating_mul(16).max(LEAST_GIVEN_UP),
-            Wanted::Within(_) => usize::MAX,
+        let panels = self.corpus.panels.panels();
+        let group = (GROUP_BYTES / self.corpus.panels.panel_bytes().max(1)).clamp(1, GROUP_PANELS);
+        let next = AtomicUsize::new(0);
+        let shared: Vec<_> = known.iter().map(|_| AtomicU32::new(f32::NEG_INFINITY.to_bits())).collect();
+        // Each worker takes the next free group. Which one it gets decides how early it can drop rows, not the result.
+        let workers = rayon::current_num_threads().min(panels.div_ceil(group));
+        let empty = |_| known.iter().map(|list| list.as_ref().map(Shortlist::emptied)).collect();
+        let mut shares: Vec<Shortlists> = (1..workers).map(empty).collect();
+        shares.push(known);
+        let work = |shortlists: Shortlists| {
+            let mut sink = Compare { worker: Worker::new(self, shortlists), offsets: Default::default() };
+            loop {
+                let start = next.fetch_add(group, Relaxed);
+                if start >= panels || sink.worker.shortlists.iter().all(Option::is_none) {
+                    return sink.worker.shortlists;
+                }
+                let (blocks, end) = (0..self.query_terms.len(), (start + group).min(panels));
+                sink.worker.exchange(&shared);
+                products(self.search.level, &self.codes, blocks, &self.corpus.panels, start..end, &mut sink);
+                sink.worker.cut_back(self.first + end * SIDE);
+            }
         };
-        Self { level, options: *options, epsilon, queries: packed, terms, norms, too_many }
+        shares.into_par_iter().with_max_len(1).map(work).reduce(Vec::new, merge)
     }
 
-    /// ‖q‖ as [`bounds::query_norm`] has it.
-    pub(super) fn norm(&self, query: usize) -> f32 {
-        self.norms[query]
-    }
-
-    /// What is known before the first row. A query that is not ordinary is not for bytes to decide.
-    pub(super) fn start(&self) -> Shortlists {
-        let shortlist = |query: usize| {
-            let (terms, lane) = (&self.terms[query / SIDE], query % SIDE);
-            terms.residual[lane].is_finite().then(|| Shortlist::new(self.options.wanted, terms.floor[lane]))
-        };
-        (0..self.queries.rows.rows()).map(shortlist).collect()
+    /// Bit i: row i of the panel exists and may be found.
+    fn allowed(&self, panel: usize) -> u32 {
+        let there = u32::MAX >> (SIDE - (self.corpus.panels.rows() - panel * SIDE).min(SIDE));
+        self.search.spec.only.map_or(there, |mask| mask.word(self.first / SIDE + panel) & there)
     }
 }
 
-/// Joins what two workers know; of no worker nothing is known.
+/// Joins the shortlists of two workers; an empty vector stands for no worker.
 fn merge(mut left: Shortlists, right: Shortlists) -> Shortlists {
     if left.is_empty() {
         return right;
@@ -135,163 +100,160 @@ fn merge(mut left: Shortlists, right: Shortlists) -> Shortlists {
     left
 }
 
-/// A packed corpus, or a part of one, to be scanned.
-pub(super) struct Piece<'a> {
-    scan: &'a Scan<'a>,
-    corpus: &'a CodedPanels,
-    first: usize,
-    terms: &'a [PanelTerms],
-}
-
-impl<'a> Piece<'a> {
-    /// The rows of `corpus` are rows `first`, `first` + 1, … of the whole; `first` is a multiple of 32.
-    pub(super) fn new(scan: &'a Scan<'a>, corpus: &'a CodedPanels, first: usize) -> Self {
-        Self { scan, corpus, first, terms: corpus.terms(scan.options.metric) }
-    }
-
-    /// What is known after these panels as well.
-    pub(super) fn scan(&self, panels: Range<usize>, known: Shortlists) -> Shortlists {
-        let scan = self.scan;
-        let group = (GROUP_BYTES / self.corpus.panels.panel_bytes().max(1)).max(1);
-        let next = AtomicUsize::new(panels.start);
-        let floors = self.floors(&known);
-        let floors: Vec<AtomicU32> =
-            floors.as_flattened().iter().map(|floor| AtomicU32::new(floor.to_bits())).collect();
-        // Each worker takes the next group that nobody has taken: which one it gets decides how much it can
-        // leave out early, not what the answer is.
-        let workers = rayon::current_num_threads().min(panels.len().div_ceil(group)).max(1);
-        let shares: Vec<Shortlists> = (1..workers).map(|_| scan.start()).chain([known]).collect();
-        let work = |shortlists: Shortlists| {
-            let mut worker = Worker { piece: self, floors: self.floors(&shortlists), shortlists };
-            loop {
-                let start = next.fetch_add(group, Relaxed);
-                if start >= panels.end {
-                    return worker.shortlists;
-                }
-                worker.raise(&floors);
-                let (blocks, panels) = (0..scan.terms.len(), start..(start + group).min(panels.end));
-                products(scan.level, &scan.queries.rows, blocks, &self.corpus.panels, panels, &mut worker);
-                worker.publish(&floors);
-            }
-        };
-        shares.into_par_iter().with_max_len(1).map(work).reduce(Vec::new, merge)
-    }
-
-    /// By block the floor of each query; infinite for one that is given up.
-    fn floors(&self, known: &Shortlists) -> Vec<[f32; SIDE]> {
-        let mut floors = vec![[f32::INFINITY; SIDE]; self.scan.terms.len()];
-        for (floor, shortlist) in floors.as_flattened_mut().iter_mut().zip(known) {
-            *floor = shortlist.as_ref().map_or(f32::INFINITY, Shortlist::floor);
-        }
-        floors
-    }
-
-    /// Bit i: row i of the panel is there and may be found.
-    fn allowed(&self, panel: usize) -> u32 {
-        let there = u32::MAX >> (SIDE - (self.corpus.panels.rows() - panel * SIDE).min(SIDE));
-        self.scan.options.only.map_or(there, |mask| mask.word(self.first / SIDE + panel) & there)
-    }
-}
-
 /// What one worker knows.
 struct Worker<'a> {
-    piece: &'a Piece<'a>,
-    /// As [`Piece::floors`], raised by what other workers know.
+    scan: &'a Scan<'a>,
+    /// By block, [`QueryTerms::least_estimate`] of the best floor that any worker has; infinite for a query that any
+    /// worker has given up.
     floors: Vec<[f32; SIDE]>,
     shortlists: Shortlists,
 }
 
-impl Worker<'_> {
-    /// Takes over floors that others have raised.
-    fn raise(&mut self, floors: &[AtomicU32]) {
-        for (own, shared) in self.floors.as_flattened_mut().iter_mut().zip(floors) {
-            *own = own.max(f32::from_bits(shared.load(Relaxed)));
-        }
+impl<'a> Worker<'a> {
+    fn new(scan: &'a Scan<'a>, shortlists: Shortlists) -> Self {
+        let floors = vec![[f32::NEG_INFINITY; SIDE]; scan.query_terms.len()];
+        let mut worker = Self { scan, floors, shortlists };
+        (0..scan.queries.len()).for_each(|query| worker.raise_floor(query));
+        worker
     }
 
-    fn publish(&self, floors: &[AtomicU32]) {
-        for (&own, shared) in self.floors.as_flattened().iter().zip(floors) {
-            // A floor that another worker raises meanwhile may be lost here; it is still that worker's own.
-            if own > f32::from_bits(shared.load(Relaxed)) {
+    #[inline(always)]
+    fn raise_floor(&mut self, query: usize) {
+        let (block, lane) = (query / SIDE, query % SIDE);
+        let least = match &self.shortlists[query] {
+            Some(list) => self.scan.query_terms[block].least_estimate(lane, list.floor()),
+            None => f32::INFINITY,
+        };
+        self.floors[block][lane] = self.floors[block][lane].max(least);
+    }
+
+    /// Trades floors with the other workers. A floor that one of them stores meanwhile may be lost; it still has it.
+    fn exchange(&mut self, shared: &[AtomicU32]) {
+        for (own, shared) in self.floors.as_flattened_mut().iter_mut().zip(shared) {
+            let other = f32::from_bits(shared.load(Relaxed));
+            if *own > other {
                 shared.store(own.to_bits(), Relaxed);
+            } else {
+                *own = other;
             }
         }
     }
 
-    /// Offers the rows `open` of a panel, which passed the comparison with a query, given their keys.
+    /// Shortens the lists that have grown long after `scanned` rows, or gives their queries up.
+    fn cut_back(&mut self, scanned: usize) {
+        let Scan { search, queries, .. } = *self.scan;
+        for (index, query) in queries.iter().enumerate() {
+            if let Some(list) = self.shortlists[index].take_if(|list| list.is_crowded()) {
+                self.shortlists[index] = search.cut_back(query, list, scanned);
+                self.raise_floor(index);
+            }
+        }
+    }
+
+    /// Offers the rows `open` of a panel, which passed the comparison with a query, given their K.
     #[inline(never)]
-    fn offer(&mut self, query: usize, panel: usize, mut open: u32, keys: &[f32; SIDE]) {
-        let Some(shortlist) = &mut self.shortlists[query] else { return };
-        let scan = self.piece.scan;
-        let (terms, lane) = (&scan.terms[query / SIDE], query % SIDE);
-        let (norm, residual) = (terms.norm[lane], terms.residual[lane]);
+    fn offer(&mut self, query: usize, panel: usize, mut open: u32, estimates: &[f32; SIDE]) {
+        let Some(list) = &mut self.shortlists[query] else { return };
+        let (scan, floor) = (self.scan, list.floor());
+        let (terms, lane) = (&scan.query_terms[query / SIDE], query % SIDE);
+        let (rows, coded) = (&scan.panel_terms[panel], &scan.corpus.coded[panel]);
         while open != 0 {
             let row = open.trailing_zeros() as usize;
             open &= open - 1;
-            let coded = self.piece.corpus.coded[panel][row];
-            let row_terms = CodedTerms::new(scan.options.metric, scan.epsilon, coded);
-            let error = norm * row_terms.residual + residual * row_terms.norm;
-            #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
-            let index = (self.piece.first + panel * SIDE + row) as u32;
-            shortlist.offer(index, (keys[row] - error - row_terms.slack, keys[row] + error));
+            let (scale, coded) = (rows.scale.0[row], coded[row]);
+            let error = terms.error(lane, scale * coded.rest, scale * coded.length, rows.radius.0[row]);
+            list.offer((scan.first + panel * SIDE + row) as u32, terms.bounds(lane, estimates[row], error));
         }
-        let floor = &mut self.floors[query / SIDE][lane];
-        *floor = floor.max(shortlist.floor());
-        if shortlist.len() > scan.too_many {
-            *floor = f32::INFINITY;
-            self.shortlists[query] = None;
+        if list.floor() > floor {
+            self.raise_floor(query);
         }
     }
 }
 
-/// The key of row `i` of a panel, from the integer product.
-#[inline(always)]
-fn estimate(dot: i32, panel: &PanelTerms, i: usize, scale: f32) -> f32 {
-    #[expect(clippy::cast_precision_loss, reason = "a rounding that the bound allows for")]
-    let dot = dot as f32;
-    (dot * panel.scale[i]).mul_add(scale, panel.offset[i])
+/// Compares each block of products with the floors of a worker.
+struct Compare<'a> {
+    worker: Worker<'a>,
+    /// For each query of the block, the offsets of the panel plus the products of the heads.
+    offsets: [Lanes; SIDE],
 }
 
-impl Sink for Worker<'_> {
+/// Writes [`Compare::offsets`] for at least the first `queries` queries.
+#[inline(always)]
+fn add_heads<S: Simd>(
+    simd: S,
+    block: &QueryTerms,
+    queries: usize,
+    panel: &PanelTerms,
+    out: &mut [Lanes; SIDE],
+) {
+    const AT_ONCE: usize = 8;
+    for (part, out) in out.as_chunks_mut::<AT_ONCE>().0.iter_mut().enumerate().take(queries.div_ceil(AT_ONCE))
+    {
+        for v in 0..SIDE / S::F32_LANES {
+            let mut sums = [S::as_simd_f32s(&panel.offset.0).0[v]; AT_ONCE];
+            for (rows, queries) in panel.heads.iter().zip(&block.heads) {
+                let rows = S::as_simd_f32s(&rows.0).0[v];
+                let queries = &queries.0.as_chunks::<AT_ONCE>().0[part];
+                for i in 0..AT_ONCE {
+                    sums[i] = simd.mul_add_f32s(rows, simd.splat_f32s(queries[i]), sums[i]);
+                }
+            }
+            for i in 0..AT_ONCE {
+                S::as_mut_simd_f32s(&mut out[i].0).0[v] = sums[i];
+            }
+        }
+    }
+}
+
+impl Sink for Compare<'_> {
     #[inline(always)]
-    fn take<S: Simd>(&mut self, _: S, block: usize, panel: usize, dots: &Dots) {
-        let allowed = self.piece.allowed(panel);
+    fn take<S: Simd>(&mut self, simd: S, block: usize, panel: usize, dots: &Dots) {
+        let scan = self.worker.scan;
+        let allowed = scan.allowed(panel);
         if allowed == 0 {
             return;
         }
-        let (scan, row) = (self.piece.scan, &self.piece.terms[panel]);
-        let query = &scan.terms[block];
+        let (terms, rows) = (&scan.query_terms[block], &scan.panel_terms[panel]);
+        let floors = &self.worker.floors[block];
         let (mut bounds, mut least) = ([0f32; SIDE], [0f32; SIDE]);
         for lane in 0..SIDE {
-            let floor = query.norm[lane].mul_add(-row.residual, self.floors[block][lane]);
-            bounds[lane] = query.residual[lane].mul_add(-row.norm, floor);
-            least[lane] = row.least_product(bounds[lane], query.inverse[lane]);
+            bounds[lane] =
+                floors[lane] - terms.error(lane, rows.most_rest, rows.most_length, rows.most_radius);
+            least[lane] = rows.least_product(bounds[lane], terms.inverse.0[lane]);
         }
-        let queries = (scan.queries.rows.rows() - block * SIDE).min(SIDE);
+        let queries = (scan.queries.len() - block * SIDE).min(SIDE);
+        if !rows.heads.is_empty() {
+            add_heads(simd, terms, queries, rows, &mut self.offsets);
+        }
         for lane in 0..queries {
+            let (dots, scale, bound) = (&dots[lane], terms.scale.0[lane], bounds[lane]);
+            let offsets = if rows.heads.is_empty() { &rows.offset.0 } else { &self.offsets[lane].0 };
             let mut passed = false;
-            if row.is_even() {
-                for &dot in &dots[lane] {
-                    #[expect(clippy::cast_precision_loss, reason = "a rounding that the bound allows for")]
-                    let dot = dot as f32;
-                    passed |= !shortlist::below(dot, least[lane]);
+            if rows.is_even() {
+                for &dot in dots {
+                    passed |= !below(dot as f32, least[lane]);
                 }
             } else {
-                for (i, &dot) in dots[lane].iter().enumerate() {
-                    let key = estimate(dot, row, i, query.scale[lane]);
-                    passed |= !shortlist::below(key, bounds[lane]);
+                for i in 0..SIDE {
+                    passed |= !below(estimate(dots[i], rows.scale.0[i], scale, offsets[i]), bound);
                 }
             }
             if passed {
-                let (mut keys, mut open) = ([0f32; SIDE], 0u32);
-                for (i, key) in keys.iter_mut().enumerate() {
-                    *key = estimate(dots[lane][i], row, i, query.scale[lane]);
-                    open |= u32::from(!shortlist::below(*key, bounds[lane])) << i;
+                let (mut estimates, mut open) = ([0f32; SIDE], 0u32);
+                for i in 0..SIDE {
+                    estimates[i] = estimate(dots[i], rows.scale.0[i], scale, offsets[i]);
+                    open |= u32::from(!below(estimates[i], bound)) << i;
                 }
                 if open & allowed != 0 {
-                    self.offer(block * SIDE + lane, panel, open & allowed, &keys);
+                    self.worker.offer(block * SIDE + lane, panel, open & allowed, &estimates);
                 }
             }
         }
     }
+}
+
+/// K of one pair, from the product of the codes.
+#[inline(always)]
+fn estimate(dot: i32, row_scale: f32, query_scale: f32, offset: f32) -> f32 {
+    (dot as f32 * row_scale).mul_add(query_scale, offset)
 }

@@ -1,46 +1,66 @@
-//! The rows of one query that may still be wanted.
-
-use crate::types::Wanted;
+//! The rows that may still be wanted for one query, each with bounds of its key.
+//!
+//! A *key* grows with nearness. The int8 scan and the f64 filter use the dot product, −distance²/2, or the cosine minus 1,
+//! which keeps its precision in f32 for very near rows. The f32 scan has keys of its own ([`bounds`](super::bounds)).
 
 /// A row and the bounds of its key.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Entry {
     pub(super) row: u32,
-    lower: f32,
+    pub(super) lower: f32,
     pub(super) upper: f32,
 }
 
-/// Rows whose key can reach the floor: the least key that a wanted row may have, as far as is known.
+/// Rows whose key can reach the *floor*: the least key that a wanted row may have, as far as is known.
 ///
-/// For the `k` nearest the floor is the k-th greatest lower bound seen so far: a row below it has `k`
-/// rows strictly nearer, and a row at it is kept, so ties are left to the exact order. For a threshold
-/// the floor is given and stays.
+/// The floor starts at the threshold, if there is one. For the `k` nearest it rises to the k-th greatest lower bound
+/// seen so far: a row below it has `k` rows strictly nearer, and a row at it is kept, so ties go to the exact order.
 #[derive(Debug)]
 pub(super) struct Shortlist {
-    wanted: Wanted,
+    k: Option<usize>,
     floor: f32,
     entries: Vec<Entry>,
-    /// Number of entries at which those that fell below the floor are dropped.
+    /// The length at which the floor is raised next.
     full: usize,
+    /// The length above which a more precise stage should shorten the list.
+    crowded: usize,
+    /// Rows that the f64 filter has read for this list.
+    pub(super) reread: usize,
 }
 
 impl Shortlist {
     /// An empty list; `floor` is what is known by now.
-    pub(super) fn new(wanted: Wanted, floor: f32) -> Self {
-        Self { wanted, floor, entries: Vec::new(), full: first_full(wanted) }
+    pub(super) fn new(k: Option<usize>, floor: f32) -> Self {
+        let mut list = Self { k, floor, entries: Vec::new(), full: 0, crowded: first_crowded(k), reread: 0 };
+        list.compact();
+        list
     }
 
-    /// Rows of which nothing else is known.
-    pub(super) fn of(wanted: Wanted, rows: Vec<u32>) -> Self {
-        let entry = |row| Entry { row, lower: f32::NEG_INFINITY, upper: f32::INFINITY };
-        Self { entries: rows.into_iter().map(entry).collect(), ..Self::new(wanted, f32::NEG_INFINITY) }
+    /// An empty list with the same floor.
+    pub(super) fn emptied(&self) -> Self {
+        Self::new(self.k, self.floor)
+    }
+
+    /// Bytes of a list that is just crowded.
+    pub(super) fn most_bytes(k: Option<usize>) -> usize {
+        first_crowded(k).saturating_mul(size_of::<Entry>())
     }
 
     pub(super) const fn floor(&self) -> f32 {
         self.floor
     }
 
+    /// Number of rows, of which some may be below the floor by now.
+    pub(super) const fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) const fn is_crowded(&self) -> bool {
+        self.entries.len() > self.crowded
+    }
+
     /// Adds a row, given bounds of its key, unless it is below the floor.
+    #[inline]
     pub(super) fn offer(&mut self, row: u32, (lower, upper): (f32, f32)) {
         if below(upper, self.floor) {
             return;
@@ -56,13 +76,28 @@ impl Shortlist {
     /// Takes over the rows of another part of the corpus.
     pub(super) fn merge(&mut self, other: Self) {
         self.floor = self.floor.max(other.floor);
+        self.reread += other.reread;
         self.entries.extend(other.entries);
         self.compact();
     }
 
-    /// Number of rows in it, of which some may be below the floor by now.
-    pub(super) const fn len(&self) -> usize {
-        self.entries.len()
+    /// Removes and returns the rows that more precision might rule out: all of them, unless only a threshold decides.
+    pub(super) fn take_doubtful(&mut self) -> Vec<Entry> {
+        self.compact();
+        let (has_k, floor) = (self.k.is_some(), self.floor);
+        let doubtful = self.entries.extract_if(.., |entry| has_k || entry.lower < floor).collect();
+        self.compact();
+        doubtful
+    }
+
+    /// Keeps only those doubtful rows that `wanted` returns, given all of them. This ends any number of ties.
+    pub(super) fn settle(&mut self, wanted: impl FnOnce(&[u32]) -> Vec<u32>) {
+        let doubtful = self.take_doubtful();
+        let mut kept = wanted(&doubtful.iter().map(|entry| entry.row).collect::<Vec<_>>());
+        kept.sort_unstable();
+        self.entries.extend(doubtful.into_iter().filter(|entry| kept.binary_search(&entry.row).is_ok()));
+        self.compact();
+        self.crowded = first_crowded(self.k).max(2 * self.entries.len());
     }
 
     /// The rows that are left, in no particular order.
@@ -71,37 +106,38 @@ impl Shortlist {
         self.entries.into_iter().map(|entry| entry.row).collect()
     }
 
-    /// What is left, greatest upper bound first.
-    pub(super) fn into_ranked(mut self) -> Vec<Entry> {
-        self.compact();
-        self.entries.sort_unstable_by(|a, b| b.upper.total_cmp(&a.upper));
-        self.entries
-    }
-
-    /// Raises the floor and drops what is below it. The next time waits until the list has doubled, so
-    /// the cost per entry stays constant however many survive.
+    /// Raises the floor and drops what is below it. The next time waits until the list has grown by half, so the cost
+    /// for each entry stays constant however many survive.
     pub(super) fn compact(&mut self) {
-        if let Wanted::Top(k) = self.wanted
-            && (1..=self.entries.len()).contains(&k)
-        {
+        let Some(k) = self.k else {
+            self.full = usize::MAX;
+            return;
+        };
+        if (1..=self.entries.len()).contains(&k) {
             let (_, kth, _) = self.entries.select_nth_unstable_by(k - 1, |a, b| b.lower.total_cmp(&a.lower));
             self.floor = self.floor.max(kth.lower);
             self.entries.retain(|entry| entry.upper >= self.floor);
         }
-        self.full = first_full(self.wanted).max(2 * self.entries.len());
+        let len = self.entries.len().max(k);
+        self.full = len.saturating_add(len / 2 + 16);
     }
 }
 
-/// Room for the wanted rows and as many again.
-const fn first_full(wanted: Wanted) -> usize {
-    match wanted {
-        Wanted::Top(k) => k.saturating_mul(2).saturating_add(16),
-        Wanted::Within(_) => usize::MAX,
-    }
+/// More rows than a scan that works well leaves.
+fn first_crowded(k: Option<usize>) -> usize {
+    k.unwrap_or(0).saturating_mul(8).saturating_add(512)
 }
 
 /// Whether a key of at most `upper` is certain to be below the floor. A NaN is certain of nothing.
 #[inline(always)]
 pub(super) fn below(upper: f32, floor: f32) -> bool {
     upper < floor
+}
+
+/// Bounds in f32 of a number within `error` of `value`. The error is first raised by more than rounding to f32 can take
+/// away: a relative 2⁻²⁴, or 2⁻¹⁵⁰ among subnormals. A bound that overflows lies beyond every finite f32, as it should.
+#[inline(always)]
+pub(super) fn enclose(value: f64, error: f64) -> (f32, f32) {
+    let error = error + (value.abs() + error) * f64::from(f32::EPSILON) + f64::from(f32::MIN_POSITIVE);
+    ((value - error) as f32, (value + error) as f32)
 }

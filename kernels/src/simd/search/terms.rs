@@ -1,104 +1,182 @@
-//! What a coded row, and a panel of them, add to the key of every query.
+//! The key that the int8 scan computes for a pair, its error bound, and the terms that rows contribute to both.
+//!
+//! # The key
+//! Let q′ and x′ be query and row, scaled to length 1 for the cosine, and c the centre of the heads (see
+//! [`frame`](super::frame)). With r = x′ − c, the key of [`shortlist`](super::shortlist) is K + shift:
+//!
+//! | metric | s | K, for each pair | shift, for each query |
+//! |---|---|---|---|
+//! | dot | q′ | s·r | q′·c |
+//! | L2, cosine | q′ − c | s·r − ‖r‖²/2 | −‖s‖²/2 |
+//!
+//! A zero row has cosine 0, so it gets another −1/2, and 1 is added to ‖r‖² below. s·r is the product of the heads, in
+//! f32, plus that of the tails, from their codes.
+//!
+//! # Error bound
+//! **Codes.** If the tails are a = â + e and b = b̂ + f, where â and b̂ are the scaled codes, then a·b − â·b̂ = â·f + e·b.
+//! By Cauchy–Schwarz that is at most ‖â‖‖f‖ + ‖e‖‖b‖. The product of the codes is an integer and exact.
+//!
+//! **Rounding.** Let u = 2⁻²⁴, and let λ be the relative error of a tail's length: 2u if the frame has directions and it
+//! is summed in f64, otherwise below a third of the ε of [`bounds`]. Call the computed ‖s‖ and ‖r‖ the *radii* σ and ρ,
+//! and N = σ + ρ.
+//!
+//! * The split is off by δ‖x′‖ ≤ δρ + Δ, with δ < u and Δ = δ‖c‖. Rounding head and tail to f32 adds uρ. For the cosine,
+//!   ‖x‖ is off by λ times the tail's share of ‖x‖², which moves x′ by at most λρ. So r is off by at most (λ + 2u)ρ + Δ,
+//!   and s likewise. That moves −‖s − r‖²/2 by at most (λ + 3u)N² + 3ΔN + 4Δ².
+//! * ‖r‖²/2 and ‖s‖²/2 are off by (λ + u)N² together.
+//! * Codes are at most twice as long as their tail, so |â·b̂| ≤ 4σρ ≤ N². Converting and scaling it takes four roundings,
+//!   and at most nine fused additions have sums below 2N²: 22u · N².
+//!
+//! With ε = 2λ + 44u, K + shift is therefore off by at most εN² + 3ΔN + 4Δ². For the dot product the query is not centred,
+//! and the same steps give (2λ + 4u + 16u + 13u)σρ + 4Δσ ≤ εσρ + 4Δσ. Both have the form
+//! ρ(weight + curvature · ρ) + slack, where weight and slack belong to the query. What is left of ε covers the roundings
+//! of evaluating this in f32, and the query's factors of the first bound are raised by 1 + 2ε.
+//!
+//! **Range.** Radii are raised to 2⁻⁴⁹, so that ε · σρ exceeds all errors from underflow. A vector with a radius above 2⁶¹,
+//! or with a tail that cannot be coded, has NaN terms, so nothing else overflows. No comparison drops a NaN.
 
 use super::coded::Coded;
+use super::frame::{Frame, Head, MAX_DIRECTIONS, squared_length};
+use super::{bounds, dots};
 use crate::simd::tile::SIDE;
 use crate::types::Metric;
 
-/// What a row adds to the estimate and the error, in the units of a key ([`bounds`](super::bounds)).
-#[derive(Debug, Clone, Copy)]
-pub(super) struct CodedTerms {
-    /// Times the integer product and the query's scale …
-    scale: f32,
-    /// … plus this is an estimate of the key; the rounding of ‖x‖² can only have made it larger.
-    offset: f32,
-    /// Times ‖q̂‖: the error of the row's codes.
-    pub(super) residual: f32,
-    /// Times the error of the query's codes.
-    pub(super) norm: f32,
-    /// How much larger the offset may be than the truth.
-    pub(super) slack: f32,
+const LEAST_RADIUS: f64 = 1.0 / (1u64 << 49) as f64;
+const GREATEST_RADIUS: f64 = (1u64 << 61) as f64;
+/// No instruction set has fewer lanes, and sums over more lanes are shallower.
+const LEAST_LANES: usize = 4;
+
+/// One value for each row of a panel, or for each query of a block.
+#[derive(Debug, Clone, Copy, Default)]
+#[repr(align(64))]
+pub(super) struct Lanes(pub(super) [f32; SIDE]);
+
+/// What the terms of all rows and queries of one frame and metric have in common.
+pub(super) struct Basis {
+    pub(super) metric: Metric,
+    pub(super) directions: usize,
+    pub(super) centre: Head,
+    /// ε of the error bound.
+    pub(super) epsilon: f64,
+    /// Δ of the error bound.
+    pub(super) drift: f64,
 }
 
-impl CodedTerms {
-    pub(super) fn new(metric: Metric, epsilon: f32, row: Coded) -> Self {
-        if !row.residual.is_finite() {
-            let unknown = f32::NAN;
-            return Self {
-                scale: unknown,
-                offset: unknown,
-                residual: unknown,
-                norm: unknown,
-                slack: unknown,
-            };
-        }
-        let norm = row.square.sqrt() * (1.0 + epsilon);
-        let half = row.square / 2.0;
-        match metric {
-            Metric::Dot => Self { scale: row.scale, offset: 0.0, residual: row.residual, norm, slack: 0.0 },
-            Metric::L2 => Self {
-                scale: row.scale,
-                offset: -half * (1.0 - epsilon),
-                residual: row.residual,
-                norm,
-                slack: 3.0 * epsilon * half,
-            },
-            Metric::Cosine => {
-                let inverse = if norm == 0.0 { 0.0 } else { 1.0 / row.square.sqrt() };
-                let residual = row.residual * inverse * (1.0 + epsilon);
-                Self { scale: row.scale * inverse, offset: 0.0, residual, norm: norm * inverse, slack: 0.0 }
-            }
-        }
+/// A vector in the units of a key.
+pub(super) struct Placed {
+    /// The value of one code step.
+    pub(super) scale: f64,
+    pub(super) head: [f32; MAX_DIRECTIONS],
+    /// ‖r‖² or ‖s‖².
+    pub(super) square: f64,
+    pub(super) radius: f64,
+}
+
+impl Basis {
+    pub(super) fn new(frame: &Frame, dim: usize, metric: Metric) -> Self {
+        let in_f32 = bounds::epsilon(dim, dots::depth(dim, LEAST_LANES));
+        let epsilon = 24.0 * f32::EPSILON + if frame.len() == 0 { in_f32 } else { 0.0 };
+        let centre = *frame.centre(metric);
+        let drift = frame.delta() * squared_length(&centre).sqrt();
+        Self { metric, directions: frame.len(), centre, epsilon: epsilon.into(), drift }
+    }
+
+    /// The curvature of the error bound.
+    pub(super) fn curvature(&self) -> f32 {
+        if self.metric == Metric::Dot { 0.0 } else { self.epsilon as f32 }
+    }
+
+    /// A vector, normalised for the cosine, minus `centre`; `None` if it is outside the range of the error bound.
+    #[inline(always)]
+    pub(super) fn place(&self, head: &Head, coded: Coded, centre: &Head) -> Option<Placed> {
+        let tail = f64::from(coded.scale) * f64::from(coded.length);
+        let (factor, extra) = match (self.metric, squared_length(head) + tail * tail) {
+            (Metric::Cosine, 0.0) => (0.0, 1.0),
+            (Metric::Cosine, square) => (1.0 / square.sqrt(), 0.0),
+            _ => (1.0, 0.0),
+        };
+        let centred: Head = std::array::from_fn(|i| head[i] * factor - centre[i]);
+        let square = squared_length(&centred) + (tail * factor).powi(2) + extra;
+        let radius = square.sqrt();
+        (radius <= GREATEST_RADIUS).then(|| Placed {
+            scale: f64::from(coded.scale) * factor,
+            head: centred.map(|x| x as f32),
+            square,
+            radius: radius.max(LEAST_RADIUS),
+        })
     }
 }
 
-/// The same for the 32 rows of a panel, and the greatest of their errors.
+/// What the 32 rows of a panel add to K and to its error bound.
 #[derive(Debug)]
-#[repr(align(64))]
 pub(super) struct PanelTerms {
-    pub(super) scale: [f32; SIDE],
-    pub(super) offset: [f32; SIDE],
-    pub(super) residual: f32,
-    pub(super) norm: f32,
-    /// 1 over the scale where all rows have the same and no offset, as bytes have for the dot product; else not
-    /// finite.
+    /// The value of one code step.
+    pub(super) scale: Lanes,
+    /// −‖r‖²/2, or 0 for the dot product.
+    pub(super) offset: Lanes,
+    pub(super) radius: Lanes,
+    /// By direction.
+    pub(super) heads: Box<[Lanes]>,
+    /// The greatest ‖f‖, ‖b‖ and ρ of the panel.
+    pub(super) most_rest: f32,
+    pub(super) most_length: f32,
+    pub(super) most_radius: f32,
+    /// 1 / scale if all rows have the same scale, no head and no offset, as bytes have for the dot product; else infinite.
     inverse: f32,
 }
 
-/// Covers the roundings of a product, of its key and of what is made of them here, each a few units of 2⁻²⁴.
+/// Covers the roundings of a product, of its key and of [`PanelTerms::least_product`], each a few units of 2⁻²⁴.
 const SLACK: f32 = 1.0 / (1 << 20) as f32;
 
 impl PanelTerms {
-    pub(super) fn new(metric: Metric, epsilon: f32, coded: &[Coded; SIDE]) -> Self {
+    /// The terms of as many rows as there are `heads`.
+    pub(super) fn new(basis: &Basis, heads: &[Head], coded: &[Coded; SIDE]) -> Self {
         let mut panel = Self {
-            scale: [0.0; SIDE],
-            offset: [0.0; SIDE],
-            residual: 0.0,
-            norm: 0.0,
+            scale: Lanes::default(),
+            offset: Lanes::default(),
+            radius: Lanes::default(),
+            heads: vec![Lanes::default(); basis.directions].into(),
+            most_rest: 0.0,
+            most_length: 0.0,
+            most_radius: 0.0,
             inverse: f32::INFINITY,
         };
-        for (lane, &row) in coded.iter().enumerate() {
-            let terms = CodedTerms::new(metric, epsilon, row);
-            panel.scale[lane] = terms.scale;
-            panel.offset[lane] = terms.offset;
-            // A row that is not ordinary has NaNs: `max` leaves them out, the comparison lets the row pass.
-            panel.residual = panel.residual.max(terms.residual);
-            panel.norm = panel.norm.max(terms.norm);
+        for (lane, (head, &coded)) in heads.iter().zip(coded).enumerate() {
+            let Some(row) = basis.place(head, coded, &basis.centre) else {
+                panel.scale.0[lane] = f32::NAN;
+                continue;
+            };
+            let (scale, radius) = (row.scale as f32, row.radius as f32);
+            panel.scale.0[lane] = scale;
+            panel.offset.0[lane] = if basis.metric == Metric::Dot { 0.0 } else { (-row.square / 2.0) as f32 };
+            panel.radius.0[lane] = radius;
+            for (lanes, coordinate) in panel.heads.iter_mut().zip(row.head) {
+                lanes.0[lane] = coordinate;
+            }
+            panel.most_rest = panel.most_rest.max(scale * coded.rest);
+            panel.most_length = panel.most_length.max(scale * coded.length);
+            panel.most_radius = panel.most_radius.max(radius);
         }
-        let alike = |lane: usize| panel.scale[lane] == panel.scale[0] && panel.offset[lane] == 0.0;
-        if (0..SIDE).all(alike) {
-            panel.inverse = 1.0 / panel.scale[0];
+        let scales = &panel.scale.0;
+        if basis.metric == Metric::Dot && basis.directions == 0 && scales.iter().all(|&x| x == scales[0]) {
+            panel.inverse = 1.0 / scales[0];
         }
         panel
     }
 
-    /// Whether all rows make keys alike, so that one product is the least for all.
+    /// Bytes that the terms of one panel take.
+    pub(super) const fn bytes(directions: usize) -> usize {
+        size_of::<Self>() + directions * size_of::<Lanes>()
+    }
+
+    /// Whether K is the same multiple of the integer product for all rows, so that products can be compared directly.
     pub(super) fn is_even(&self) -> bool {
         self.inverse.is_finite()
     }
 
-    /// Below this product no row of an even panel has a key that is not below `bound`, for a query whose scale has the
-    /// inverse `inverse`; NaN where nothing is known. Products may be rounded to f32 before they are compared.
-    #[inline(always)] // so that it is compiled for the level of the caller
+    /// In an even panel, a product below this one has a K below `bound`, for a query whose scale is 1 / `inverse`. NaN if
+    /// nothing is known. Products may be rounded to f32 before they are compared.
+    #[inline(always)] // so that it is compiled for the instruction set of the caller
     pub(super) fn least_product(&self, bound: f32, inverse: f32) -> f32 {
         let inverse = inverse * self.inverse;
         let least = bound * if bound > 0.0 { 1.0 - SLACK } else { 1.0 + SLACK } * inverse;

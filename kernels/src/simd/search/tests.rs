@@ -6,13 +6,14 @@ use std::cmp::Ordering;
 use num_bigint::{BigInt, Sign};
 use proptest::prelude::*;
 
-use super::{SIDE, by_bytes, search};
+use super::{SIDE, Search, fetch, search};
 use crate::corpus::Corpus;
 use crate::platform::isa::{Isa, Level};
 use crate::scalar;
 use crate::types::{Decimal, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 
 mod hard;
+mod ordinary;
 
 const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
 
@@ -60,10 +61,13 @@ fn agreed_in(
             search(level, packed.view(), queries, options),
         ];
         if options.wanted != Wanted::Top(0) && queries.rows() > 0 {
-            super::in_f32(queries, |asked| {
-                got.push(by_bytes(level, packed.view(), queries, asked, options, SIDE));
-                got.push(by_bytes(level, lying.view(), queries, asked, options, 2 * SIDE));
-            });
+            let (queries, mut room) = (queries.for_metric(options.metric), Vec::new());
+            let asked = fetch::rows(level, queries, 0..queries.rows(), &mut room);
+            for corpus in [&packed, &lying] {
+                got.push(
+                    Search::new(level, corpus.view(), queries, options.into()).by_int8(&asked, 2 * SIDE),
+                );
+            }
         }
         for (way, got) in got.iter().enumerate() {
             assert_eq!(bits(got), bits(&expected), "{options:?} on {}, way {way}", level.isa());

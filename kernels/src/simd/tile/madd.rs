@@ -5,6 +5,9 @@ use std::arch::x86_64::{__m256i, __m512i};
 use bytemuck::Pod;
 use pulp::x86::{V3, V4};
 
+/// A pair of 16-bit ones.
+const TWO_ONES: i32 = 0x0001_0001;
+
 /// The vector of this number among some words.
 #[inline(always)]
 pub(in crate::simd) fn load<S: Madd>(words: &[i32], vector: usize) -> S::Words {
@@ -28,6 +31,8 @@ pub(in crate::simd) trait Madd: Copy + Sync {
     fn split_signed(self, bytes: Self::Words) -> [Self::Words; 2];
     /// sum + the dot product of each pair with one pair, modulo 2³².
     fn dot2(self, sum: Self::Words, pairs: Self::Words, pair: i32) -> Self::Words;
+    /// sum + the dot product of each four unsigned bytes with four signed ones in −64..=64, modulo 2³².
+    fn dot4(self, sum: Self::Words, quads: Self::Words, quad: i32) -> Self::Words;
 }
 
 impl Madd for V3 {
@@ -50,6 +55,12 @@ impl Madd for V3 {
         let dots = self.avx2._mm256_madd_epi16(pairs, self.avx._mm256_set1_epi32(pair));
         self.avx2._mm256_add_epi32(sum, dots)
     }
+
+    #[inline(always)]
+    fn dot4(self, sum: __m256i, quads: __m256i, quad: i32) -> __m256i {
+        let pairs = self.avx2._mm256_maddubs_epi16(quads, self.avx._mm256_set1_epi32(quad));
+        self.dot2(sum, pairs, TWO_ONES)
+    }
 }
 
 impl Madd for V4 {
@@ -71,6 +82,12 @@ impl Madd for V4 {
     fn dot2(self, sum: __m512i, pairs: __m512i, pair: i32) -> __m512i {
         let dots = self.avx512bw._mm512_madd_epi16(pairs, self.avx512f._mm512_set1_epi32(pair));
         self.avx512f._mm512_add_epi32(sum, dots)
+    }
+
+    #[inline(always)]
+    fn dot4(self, sum: __m512i, quads: __m512i, quad: i32) -> __m512i {
+        let pairs = self.avx512bw._mm512_maddubs_epi16(quads, self.avx512f._mm512_set1_epi32(quad));
+        self.dot2(sum, pairs, TWO_ONES)
     }
 }
 
@@ -95,5 +112,12 @@ impl Madd for Emulated {
     fn dot2(self, sum: [i32; 16], pairs: [i32; 16], pair: i32) -> [i32; 16] {
         let dot = |a: i32| (a >> 16) * (pair >> 16) + (a << 16 >> 16) * (pair << 16 >> 16);
         std::array::from_fn(|lane| sum[lane].wrapping_add(dot(pairs[lane])))
+    }
+
+    fn dot4(self, sum: [i32; 16], quads: [i32; 16], quad: i32) -> [i32; 16] {
+        let (bytes, signed): ([[u8; 2]; 32], [[i8; 2]; 2]) = (bytemuck::cast(quads), bytemuck::cast(quad));
+        let product = |i: usize, j: usize| i16::from(bytes[i][j]) * i16::from(signed[i % 2][j]);
+        let pairs: [i16; 32] = std::array::from_fn(|i| product(i, 0).saturating_add(product(i, 1)));
+        self.dot2(sum, bytemuck::cast(pairs), TWO_ONES)
     }
 }

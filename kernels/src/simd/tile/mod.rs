@@ -16,6 +16,8 @@ mod pack;
 #[cfg(not(target_arch = "x86_64"))]
 mod plain;
 #[cfg(target_arch = "x86_64")]
+mod seven_bit;
+#[cfg(target_arch = "x86_64")]
 mod vnni;
 
 use std::ops::Range;
@@ -30,6 +32,8 @@ pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
 pub(crate) const SIDE: usize = 32;
 /// The dimension from which on a dot product of signed bytes could leave 32 bits: 2¹⁷ · 128² = 2³¹.
 pub(crate) const DIM_LIMIT: usize = 1 << 17;
+/// The greatest magnitude of a code in [`ByteRows::of_seven_bits`].
+pub(crate) const SEVEN_BITS: u8 = 64;
 
 /// Up to this many rows a 32 × 32 tile product costs more than one by rows: half-empty tiles take as long as
 /// full ones (one row against 100,000 × 768: 5.8 ms by tiles, 4.2 ms by rows).
@@ -112,7 +116,18 @@ impl<T: Sink> WithSimd for Products<'_, T> {
                         prefetch(line, 0);
                     }
                 }
-                left.times(self.level, self.corpus.panel(panel), Next::OtherPanel, &mut dots.0);
+                let codes = self.corpus.panel(panel);
+                match self.level {
+                    #[cfg(target_arch = "x86_64")]
+                    Level::Avx512(token) if self.rows.has_seven_bits => {
+                        seven_bit::times(token, left, codes, self.rows.dim(), &mut dots.0);
+                    }
+                    #[cfg(target_arch = "x86_64")]
+                    Level::Avx2(token) if self.rows.has_seven_bits => {
+                        seven_bit::times(token, left, codes, self.rows.dim(), &mut dots.0);
+                    }
+                    level => left.times(level, codes, Next::OtherPanel, &mut dots.0),
+                }
                 self.sink.take(simd, block, panel, &dots.0);
             }
         }
@@ -222,12 +237,17 @@ mod tests {
     fn check(rows: &[i8], corpus: &[i8], dim: usize) {
         let (n, m) = (rows.len() / dim, corpus.len() / dim);
         let expected = naive(rows, corpus, dim);
+        let halved: Vec<i8> = rows.iter().map(|code| code / 2 + code % 2).collect();
+        let expected_halved = naive(&halved, corpus, dim);
         for isa in Isa::available() {
             let Some(level) = Level::open(isa) else { continue };
             let (left, right) = (ByteRows::pack(rows, dim), panels(corpus, dim));
             let mut sink = Collect { rows: n, corpus: m, all: vec![0; n * m] };
             products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
             assert_eq!(sink.all, expected, "{isa}, {n} × {m} × {dim}");
+            let left = ByteRows::pack(&halved, dim).of_seven_bits();
+            products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
+            assert_eq!(sink.all, expected_halved, "{isa}, seven bits, {n} × {m} × {dim}");
         }
         #[cfg(target_arch = "x86_64")]
         if n > 0 && m > 0 {

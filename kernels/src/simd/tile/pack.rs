@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-use super::{Block, DIM_LIMIT, SIDE};
+use super::{Block, DIM_LIMIT, SEVEN_BITS, SIDE};
 use crate::platform::aligned::AlignedBuf;
 
 /// Dimensions are padded with zeros to a multiple of this: the depth of one AMX tile, one cache line.
@@ -19,6 +19,8 @@ pub(crate) struct ByteRows {
     stride: usize,
     codes: AlignedBuf<i8>,
     starts: AlignedBuf<[i32; 16]>,
+    /// Whether no code exceeds [`SEVEN_BITS`] in magnitude.
+    pub(super) has_seven_bits: bool,
 }
 
 impl ByteRows {
@@ -41,12 +43,23 @@ impl ByteRows {
             stride,
             codes: AlignedBuf::zeroed(padded * stride),
             starts: AlignedBuf::zeroed(padded),
+            has_seven_bits: false,
         }
+    }
+
+    /// The same rows, with the promise that no code exceeds [`SEVEN_BITS`] in magnitude. Without VNNI they are multiplied
+    /// faster.
+    pub(crate) fn of_seven_bits(self) -> Self {
+        Self { has_seven_bits: true, ..self }
     }
 
     /// Writes one row.
     pub(crate) fn set(&mut self, row: usize, codes: &[i8]) {
         assert!(row < self.rows && codes.len() == self.dim, "a row of the packed shape");
+        debug_assert!(
+            !self.has_seven_bits
+                || codes.iter().fold(0, |most, code| code.unsigned_abs().max(most)) <= SEVEN_BITS
+        );
         self.codes[row * self.stride..][..self.dim].copy_from_slice(codes);
         self.starts[row] = start_of(codes);
     }

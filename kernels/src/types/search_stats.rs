@@ -1,0 +1,55 @@
+//! How many rows each stage of a search left.
+
+use std::fmt;
+use std::ops::AddAssign;
+
+/// Row counts of the stages of a search, summed over its queries. `+=` sums the counts of several searches.
+///
+/// They explain a running time. Unlike the result, they may differ between instruction sets, thread counts and runs,
+/// and a row that passes a stage twice is counted twice. An accelerator reports only `pairs` and `returned`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct SearchStats {
+    /// Queries times rows: what the scan starts from.
+    pub pairs: u64,
+    /// Rows that the int8 or f32 scan could not rule out, and that were read again in f64.
+    pub candidates: u64,
+    /// Rows that were given their final score.
+    pub scored: u64,
+    /// Rows so close to another row or to the threshold that big integers had to decide.
+    pub exact: u64,
+    /// Rows in the result.
+    pub returned: u64,
+    /// Queries that were scanned in f32, because the int8 scan left too many rows or was not worth preparing.
+    pub f32_queries: u64,
+}
+
+impl SearchStats {
+    /// The counts that follow from the size of the corpus and from the result alone.
+    pub(crate) fn of<T>(rows: usize, answers: &[Vec<T>]) -> Self {
+        let returned = answers.iter().map(|answer| answer.len() as u64).sum();
+        Self { pairs: rows as u64 * answers.len() as u64, returned, ..Self::default() }
+    }
+}
+
+impl AddAssign for SearchStats {
+    fn add_assign(&mut self, other: Self) {
+        self.pairs = self.pairs.saturating_add(other.pairs);
+        self.candidates += other.candidates;
+        self.scored += other.scored;
+        self.exact += other.exact;
+        self.returned += other.returned;
+        self.f32_queries += other.f32_queries;
+    }
+}
+
+impl fmt::Display for SearchStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { pairs, candidates, scored, exact, returned, f32_queries } = self;
+        write!(
+            f,
+            "{pairs} pairs, {candidates} left by the scan, {scored} scored, {exact} compared with big integers, \
+             {returned} returned; {f32_queries} queries scanned in f32"
+        )
+    }
+}
