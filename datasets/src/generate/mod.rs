@@ -4,6 +4,7 @@
 mod bernoulli;
 mod clustered;
 mod conflict_heavy;
+mod dense;
 mod profiles;
 mod random;
 mod zipf;
@@ -13,6 +14,7 @@ use tensor_kernels::KernelError;
 pub use bernoulli::bernoulli_sparse;
 pub use clustered::{Clustered, clustered_dense};
 pub use conflict_heavy::{ConflictShares, conflict_heavy};
+pub use dense::{Distribution, dense_rows};
 pub use profiles::{PROFILE_DIM, Profile, profile_mix};
 pub use zipf::zipf_sparse;
 
