@@ -1,21 +1,23 @@
-//! The command line, and what each subcommand does.
+//! Parses the command line and dispatches the subcommands.
 
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{ArgAction, ArgMatches, Args, FromArgMatches, Parser, Subcommand};
 
 use crate::error::BenchError;
 use crate::harness::options::{Options, Output};
 use crate::harness::runner::Bench;
+use crate::harness::user_data::UserData;
 use crate::record::Record;
 use crate::record::compare::{Comparison, compare};
 use crate::report::{self, text};
 use crate::suites::cluster::{self, ClusterOptions};
 use crate::suites::kernels::Family;
-use crate::suites::peers::{self, PeerOptions};
+use crate::suites::peers::{self, FileOptions, PeerOptions};
 use crate::suites::{chain, machine};
 
-/// Measures the kernels, the chain and this machine's limits; answers are checked before they are timed.
+/// Benchmarks the kernels, the chain and this machine. Every result is checked before it is timed.
 #[derive(Debug, Parser)]
 #[command(version)]
 pub struct Cli {
@@ -25,93 +27,144 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Every operation at every level beside the scalar oracle.
-    Kernels(Options),
-    /// Exact nearest rows: w1, w2, w2i.
-    Search(Options),
-    /// Conflict classes of dense rows: w3.
-    Dense(Options),
-    /// Sparse rows, all pairs and one pair: w4a, w4b, w4c, w8, w9, over densities and numbers of rows.
-    Sparse(Options),
-    /// Clustering and nearest centroids: w5, w6.
-    Kmeans(Options),
-    /// Rows to signed bytes and back: w7.
-    Int8(Options),
-    /// Commits per second and what one costs, in memory and on disk, as the chain grows.
-    Chain(Options),
-    /// Three nodes as processes, with TLS between them and clients outside: loads, fail-over, catch-up, memory.
+    /// Every kernel at every instruction set, compared with the scalar reference.
+    Kernels(Run),
+    /// Exact nearest-neighbour search (w1, w2, w2i).
+    Search(Run),
+    /// Conflict classes of all pairs of dense rows (w3).
+    Dense(Run),
+    /// Similarity of sparse rows (w4a, w4b, w4c, w8, w9), also by density and number of rows.
+    Sparse(Run),
+    /// k-means and nearest-centroid assignment (w5, w6).
+    Kmeans(Run),
+    /// int8 quantization and dequantization (w7).
+    Int8(Run),
+    /// Commit throughput and latency, in memory and on disk, as the chain grows.
+    Chain(Run),
+    /// A three-node cluster on this machine: throughput, latency, failover, catch-up and memory.
     Cluster {
         #[command(flatten)]
-        options: Options,
+        run: Run,
         #[command(flatten)]
         cluster: ClusterOptions,
     },
-    /// This machine's limits: arithmetic, caches, memory.
-    Limits(Options),
-    /// w1 to w9 and the limits: everything that the report draws.
-    All(Options),
-    /// w1 to w8 beside the libraries people would otherwise use, in turns, held against our bars.
+    /// Peak arithmetic rate and cache and memory bandwidth of this machine.
+    Limits(Run),
+    /// w1 to w9 and the machine limits.
+    All(Run),
+    /// Compare with other libraries (FAISS, scikit-learn, MKL, ...) and check the speed targets.
+    #[command(after_help = PEERS_HELP)]
     Peers {
         #[command(flatten)]
-        options: Options,
+        run: RunOnFiles,
+        #[command(flatten)]
+        files: FileOptions,
         #[command(flatten)]
         peers: PeerOptions,
-        /// Our cluster beside etcd instead: everything that `cluster` measures, and the same loads on etcd in turns.
+        /// Compare our cluster with etcd instead: the cases of `cluster`, and the same loads on etcd.
         #[arg(long, conflicts_with_all = ["python", "peer"])]
         cluster: bool,
         #[command(flatten)]
         with: ClusterOptions,
     },
-    /// One HTML page with plots from a file that --json wrote.
+    /// Render a record written by --json as one HTML page with a summary and plots.
     Report(ReportOptions),
+}
+
+const PEERS_HELP: &str = "\
+Workloads: w1 to w8, and knn/topK/DATA, where DATA is gaussian, common-mean, outlier-columns, offset-100, city, \
+unix-time, near-copies or the name of a --data file. --data may be repeated, and --filter takes a comma-separated list.
+
+Examples:
+  tensor-bench peers --python ~/peers/bin/python --threads 1 --filter knn
+  tensor-bench peers --python ~/peers/bin/python --threads 1 --data embeddings.npy";
+
+/// The flags of a command that measures.
+#[derive(Debug, Args)]
+struct Run {
+    #[command(flatten)]
+    options: Options,
+    /// The column or array of the --data file that holds the vectors.
+    #[arg(long, value_name = "NAME", requires = "data")]
+    column: Option<String>,
+    #[arg(skip)]
+    further_data: Vec<String>,
+}
+
+/// A [`Run`] that accepts `--data` more than once. [`Options::data`] holds only the first.
+#[derive(Debug)]
+struct RunOnFiles(Run);
+
+impl Args for RunOnFiles {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        Run::augment_args(command).mut_arg("data", |data| data.action(ArgAction::Append))
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for RunOnFiles {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let further_data =
+            matches.get_many::<String>("data").into_iter().flatten().skip(1).cloned().collect();
+        Ok(Self(Run { further_data, ..Run::from_arg_matches(matches)? }))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
+}
+
+impl Run {
+    /// Rejects the flags that `command` does not use.
+    fn of(self, command: &'static str) -> Result<Self, BenchError> {
+        let options = self.options.of(command)?;
+        let options =
+            if matches!(command, "kernels" | "search") { options } else { options.without_gpu()? };
+        Ok(Self { options, ..self })
+    }
 }
 
 #[derive(Debug, Args)]
 struct ReportOptions {
-    /// What --json or --save wrote.
+    /// A record written by --json or --save.
     file: PathBuf,
-    /// The page [default: the file's name with .html].
+    /// The page to write [default: FILE with the extension .html].
     #[arg(long)]
     out: Option<PathBuf>,
-    /// Print a Markdown table of us and the best peers instead.
+    /// Print a Markdown table of our times and the best peer's instead.
     #[arg(long, conflicts_with = "out")]
     markdown: bool,
 }
 
-/// Runs a command line; the answer goes to `out`.
+/// Runs a command line and writes its output to `out`.
 ///
 /// # Errors
-/// A wrong answer, a regression, files that cannot be read or written.
-pub fn run(cli: Cli, out: &mut impl std::io::Write) -> Result<(), BenchError> {
+/// A wrong result, a regression, or a file that cannot be read or written.
+pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
     match cli.command {
-        Command::Kernels(options) => measured(options.of("kernels")?, out, families(&[Family::Operations])),
-        Command::Search(options) => measured(options.of("search")?, out, families(&[Family::Search])),
-        Command::Dense(options) => {
-            measured(options.of("dense")?.without_gpu()?, out, families(&[Family::DensePairs]))
-        }
-        Command::Sparse(options) => {
-            measured(options.of("sparse")?.without_gpu()?, out, families(&[Family::Sparse]))
-        }
-        Command::Kmeans(options) => {
-            measured(options.of("kmeans")?.without_gpu()?, out, families(&[Family::KMeans]))
-        }
-        Command::Int8(options) => {
-            measured(options.of("int8")?.without_gpu()?, out, families(&[Family::Int8]))
-        }
-        Command::Chain(options) => measured(options.of("chain")?.without_gpu()?, out, chain::run),
-        Command::Limits(options) => measured(options.of("limits")?.without_gpu()?, out, machine::run),
-        Command::All(options) => measured(options.of("all")?.without_gpu()?, out, |bench| {
+        Command::Kernels(run) => measured(run.of("kernels")?, out, families(&[Family::Operations])),
+        Command::Search(run) => measured(run.of("search")?, out, families(&[Family::Search])),
+        Command::Dense(run) => measured(run.of("dense")?, out, families(&[Family::DensePairs])),
+        Command::Sparse(run) => measured(run.of("sparse")?, out, families(&[Family::Sparse])),
+        Command::Kmeans(run) => measured(run.of("kmeans")?, out, families(&[Family::KMeans])),
+        Command::Int8(run) => measured(run.of("int8")?, out, families(&[Family::Int8])),
+        Command::Chain(run) => measured(run.of("chain")?, out, chain::run),
+        Command::Limits(run) => measured(run.of("limits")?, out, machine::run),
+        Command::All(run) => measured(run.of("all")?, out, |bench| {
             machine::run(bench)?;
             families(&Family::NAMED)(bench)
         }),
-        Command::Cluster { options, cluster } => {
-            measured(options.of("cluster")?.without_gpu()?, out, |bench| cluster::run(bench, &cluster))
+        Command::Cluster { run, cluster } => {
+            measured(run.of("cluster")?, out, |bench| cluster::run(bench, &cluster))
         }
-        Command::Peers { options, with, cluster: true, .. } => {
-            measured(options.of("cluster")?.without_gpu()?, out, |bench| cluster::race(bench, &with))
+        Command::Peers { run, with, cluster: true, .. } => {
+            measured(run.0.of("cluster")?, out, |bench| cluster::race(bench, &with))
         }
-        Command::Peers { options, peers, .. } => {
-            measured(options.of("peers")?.without_gpu()?, out, |bench| peers::run(bench, &peers))
+        Command::Peers { run, files, peers, .. } => {
+            streamed(run.0.of("peers")?, out, |bench, print| peers::stream(bench, &peers, &files, print))
         }
         Command::Report(options) => draw(&options, out),
     }
@@ -121,21 +174,44 @@ fn families(families: &[Family]) -> impl FnOnce(&mut Bench) -> Result<(), BenchE
     move |bench| families.iter().try_for_each(|family| family.run(bench))
 }
 
-/// Measures, prints, keeps what was asked for, and compares.
+/// [`streamed`] for a suite that prints nothing until it ends.
 fn measured(
-    options: Options,
-    out: &mut impl std::io::Write,
+    run: Run,
+    out: &mut impl Write,
     measure: impl FnOnce(&mut Bench) -> Result<(), BenchError>,
 ) -> Result<(), BenchError> {
+    streamed(run, out, |bench, _| measure(bench))
+}
+
+/// Measures, prints, writes the requested files and compares. `measure` may print rows as it goes.
+fn streamed(
+    Run { options, column, further_data }: Run,
+    out: &mut impl Write,
+    measure: impl FnOnce(&mut Bench, &mut dyn FnMut(&str)) -> Result<(), BenchError>,
+) -> Result<(), BenchError> {
     let kept = |name: &str| options.saved_in.join(format!("{name}.json"));
-    // A folder that cannot be made is better known before minutes of measuring, too.
+    // Fail before minutes of measuring if an output directory cannot be created.
     let files = [options.json.clone(), options.csv.clone(), options.save.as_ref().map(|name| kept(name))];
-    files.iter().flatten().try_for_each(|path| make_room(path))?;
+    files.iter().flatten().try_for_each(|path| create_parent(path))?;
     // Read first: before minutes of measuring for nothing, and before --save replaces a file of the same name.
     let before = options.compare.as_ref().map(|name| Record::read(&kept(name))).transpose()?;
-    let mut bench = Bench::new(options.clone())?;
+    let paths: Vec<String> = options.data.iter().cloned().chain(further_data).collect();
+    let data = UserData::open_all(&paths, column.as_deref())?;
+    for warning in data.iter().flat_map(|data| &data.warnings) {
+        let _ = writeln!(io::stderr(), "warning: {warning}");
+    }
+    let mut bench = Bench::with_data(options.clone(), data)?;
+    // A failure to print is reported at the end, so that the files are still written.
+    let mut printed = Ok(());
+    let mut print = |text: &str| match options.output {
+        Output::Json => drop(io::stderr().write_all(text.as_bytes())),
+        Output::Table if printed.is_ok() => {
+            printed = out.write_all(text.as_bytes()).and_then(|()| out.flush())
+        }
+        Output::Table => {}
+    };
     // What was measured before a failure is shown and kept all the same.
-    let ended = measure(&mut bench);
+    let ended = measure(&mut bench, &mut print);
     if ended.is_err() && bench.record.cases.is_empty() {
         return ended;
     }
@@ -145,8 +221,8 @@ fn measured(
     let comparison = before.as_ref().map(|before| compare(before, &record));
     let text = match options.output {
         Output::Json => {
-            // Whoever reads the record may not miss what is not in it.
-            let _ = std::io::Write::write_all(&mut std::io::stderr(), remarks.as_bytes());
+            // The record does not list skipped cases, so they go to stderr.
+            let _ = io::stderr().write_all(remarks.as_bytes());
             record.to_json()?
         }
         Output::Table => {
@@ -154,9 +230,8 @@ fn measured(
             [own_table.unwrap_or_else(|| text::table(&record)), remarks, compared].concat()
         }
     };
-    // Printed first: a file that cannot be written costs nobody the table. And a reader who has had enough of the table
-    // still wants the files.
-    let printed = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    // Print first, so that a failed file write does not lose the table; a closed pipe must not lose the files either.
+    let printed = printed.and_then(|()| out.write_all(text.as_bytes())).and_then(|()| out.flush());
     if let Some(path) = &options.json {
         record.write(path)?;
     }
@@ -174,7 +249,7 @@ fn measured(
     }
 }
 
-fn draw(options: &ReportOptions, out: &mut impl std::io::Write) -> Result<(), BenchError> {
+fn draw(options: &ReportOptions, out: &mut impl Write) -> Result<(), BenchError> {
     let record = Record::read(&options.file)?;
     if options.markdown {
         write!(out, "{}", report::markdown(&record))?;
@@ -187,12 +262,12 @@ fn draw(options: &ReportOptions, out: &mut impl std::io::Write) -> Result<(), Be
 }
 
 fn write(path: &Path, text: &str) -> Result<(), BenchError> {
-    make_room(path)?;
+    create_parent(path)?;
     std::fs::write(path, text).map_err(|source| BenchError::Write { path: path.to_owned(), source })
 }
 
 /// Makes the folder of a file that is to be written.
-fn make_room(path: &Path) -> Result<(), BenchError> {
+fn create_parent(path: &Path) -> Result<(), BenchError> {
     let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
     made.map_err(|source| BenchError::Write { path: path.to_owned(), source })
 }

@@ -1,4 +1,4 @@
-//! The benchmark runner's parts: how a case is timed, what a record holds, and the workloads.
+//! The benchmark runner as a library: timing, the record format and the workloads.
 //!
 //! A case checks its answer against the oracle before it is timed; a wrong answer is a failure, not
 //! a row. Figures are ratios within one run, because machines differ and drift.

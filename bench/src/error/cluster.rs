@@ -1,10 +1,10 @@
-//! Why a cluster gives no figure.
+//! Errors of the cluster benchmarks.
 
 use std::ffi::OsString;
 
 use tensor_client::ClientError;
 
-/// Why a cluster gives no figure.
+/// An error that stops a cluster benchmark.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// A program that cannot be started.
@@ -16,10 +16,10 @@ pub enum ClusterError {
         source: std::io::Error,
     },
     /// A node that ended, or said something else than where it listens.
-    #[error("a node did not begin to listen: {0}")]
+    #[error("a node failed to start listening: {0}")]
     NotListening(String),
-    /// Nodes that did not come to something in time.
-    #[error("waited in vain until {0}")]
+    /// A timeout, with what was awaited.
+    #[error("timed out waiting for {0}")]
     Waited(&'static str),
     /// Our client's failure.
     #[error(transparent)]
@@ -28,7 +28,7 @@ pub enum ClusterError {
     #[error("{0}")]
     Peer(String),
     /// A key with another value than was written.
-    #[error("key {key:?} does not hold what was written")]
+    #[error("key {key:?} does not have the value that was written")]
     OtherValue {
         /// The key.
         key: String,
@@ -43,11 +43,11 @@ pub enum ClusterError {
         /// Keys that were acknowledged.
         expected: u64,
     },
-    /// Somebody has had enough of it.
+    /// The run was interrupted by a signal.
     #[error("interrupted")]
     Interrupted,
     /// No process, no client or no node where there has to be one.
-    #[error("a process or a client is gone")]
+    #[error("a node process or a client is missing")]
     Nobody,
     /// The system refused something.
     #[error(transparent)]

@@ -15,7 +15,7 @@ use crate::record::compare::CompareError;
 pub use cluster::ClusterError;
 pub use peer::PeerError;
 
-/// Why there is no figure.
+/// An error that stops a benchmark run.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
     /// A kernel refused its input.
@@ -28,7 +28,7 @@ pub enum BenchError {
     #[error(transparent)]
     Open(#[from] OpenError),
     /// Data of the other kind than a workload takes.
-    #[error("{name} holds {got} rows, this workload takes {expected} ones")]
+    #[error("{name} has {got} rows, but this workload needs {expected} rows")]
     KindOfData {
         /// The data.
         name: String,
@@ -38,7 +38,9 @@ pub enum BenchError {
         expected: &'static str,
     },
     /// Data for a command that makes its own.
-    #[error("{command} makes its own input: --data goes with search, dense, sparse, kmeans and int8")]
+    #[error(
+        "{command} generates its input; --data is supported by search, dense, sparse, kmeans, int8 and peers"
+    )]
     NoUseForData {
         /// The command.
         command: &'static str,
@@ -66,9 +68,9 @@ pub enum BenchError {
         /// The system's answer.
         source: std::io::Error,
     },
-    /// An answer differs from the oracle's: worth nothing, however fast.
+    /// A result differs from the oracle's.
     #[error(
-        "{workload}, {variant}: {implementation} at {isa} with {threads} threads differs from the oracle"
+        "{workload}, {variant}: wrong result from {implementation} ({isa}, {threads} threads): it differs from the reference"
     )]
     WrongAnswer {
         /// The workload.
@@ -83,15 +85,15 @@ pub enum BenchError {
         threads: usize,
     },
     /// The chain does not hold what was committed.
-    #[error("{workload}: the chain does not hold what was committed")]
+    #[error("{workload}: the chain does not contain the committed data")]
     WrongState {
         /// The workload.
         workload: &'static str,
     },
-    /// Peers could not be asked at all.
+    /// The peers could not be started.
     #[error("peers: {0}")]
     Peer(#[from] PeerError),
-    /// A cluster gives no figure.
+    /// A cluster benchmark failed.
     #[error("cluster: {0}")]
     Cluster(#[from] ClusterError),
     /// A committer panicked.
@@ -104,10 +106,10 @@ pub enum BenchError {
         reason: String,
     },
     /// A GPU for a command that has nothing for one to do.
-    #[error("--device gpu goes with kernels and search")]
+    #[error("--device gpu is supported only by kernels and search")]
     NoUseForGpu,
     /// A flag that would change nothing.
-    #[error("{command} has no use for {flag}")]
+    #[error("{command} does not support {flag}")]
     NoUseForFlag {
         /// The command.
         command: &'static str,
@@ -115,10 +117,10 @@ pub enum BenchError {
         flag: &'static str,
     },
     /// The oracle has one thread; with other thread counts alone there is nothing to run.
-    #[error("the level scalar runs on one thread only: with these --threads there is nothing to run")]
+    #[error("--isa scalar runs on one thread only; add 1 to --threads")]
     NothingToRun,
     /// A filter that fits no case.
-    #[error("no case here contains {filter:?}")]
+    #[error("no case matches --filter {filter:?}")]
     NothingMatches {
         /// The filter.
         filter: String,

@@ -1,4 +1,4 @@
-//! Why a peer library gives no result.
+//! Errors of peer libraries.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub enum PeerError {
         status: String,
     },
     /// The child process said nothing for too long.
-    #[error("no answer within {0:?}")]
+    #[error("timed out after {0:?}")]
     Silent(Duration),
     /// The library threw an error.
     #[error("{0}")]

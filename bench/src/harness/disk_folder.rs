@@ -1,4 +1,4 @@
-//! Folders for what is to be durable: in memory a sync costs nothing.
+//! Temporary directories on a real disk, because fsync on tmpfs costs nothing.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A GPU beside the CPU: opened by its number, and measured only at what it computes itself.
+//! Opens a GPU by number and detects the cases in which it falls back to the CPU.
 
 use std::collections::BTreeMap;
 

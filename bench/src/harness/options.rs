@@ -1,4 +1,4 @@
-//! What the measuring subcommands have in common: the parameter matrix, how long to measure, where results go.
+//! The flags that all measuring subcommands share: input shapes, duration and output.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,62 +12,62 @@ use crate::record::timing::Budget;
 /// Flags of every subcommand that measures.
 #[derive(Debug, Clone, Args)]
 pub struct Options {
-    /// Dimensions to measure instead of the named workloads' own, e.g. 128,768.
+    /// Dimensions to measure instead of the named workloads, e.g. 128,768.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=1 << 20))]
     pub dim: Vec<u32>,
-    /// Shares of components that are not zero, e.g. 0.01,0.05 (sparse workloads).
+    /// Fractions of non-zero components, e.g. 0.01,0.05 (sparse workloads).
     #[arg(long, value_delimiter = ',', value_parser = share)]
     pub density: Vec<f64>,
     /// Numbers of rows, e.g. 1000,10000.
     #[arg(long, value_delimiter = ',', value_parser = count::<10_000_000>)]
     pub n: Vec<usize>,
-    /// Numbers of queries asked at once (search).
+    /// Numbers of queries per batch (search).
     #[arg(long, value_delimiter = ',', value_parser = count::<10_000_000>)]
     pub queries: Vec<usize>,
-    /// Measure on these rows instead: a .npy, .npz (CSR), .fbin or .ibin file, or a fetched data set's name.
+    /// Use these rows instead of generated ones: a data file (.npy, .npz, .parquet, .csv, ...) or a fetched data set.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["dim", "density", "n"])]
     pub data: Option<String>,
     /// Numbers of worker threads [default: 1 and all cores].
     #[arg(long, value_delimiter = ',', value_parser = count::<4_096>)]
     pub threads: Vec<usize>,
-    /// Instruction-set levels, or `all` [default: the fastest; `kernels` compares all of them].
+    /// Instruction sets, or `all` [default: the fastest; `kernels` compares all of them].
     #[arg(long, value_delimiter = ',', value_parser = level)]
     pub isa: Vec<Level>,
-    /// Where to compute: cpu, or with `kernels` and `search` also gpu or gpu:N, on both then.
+    /// cpu, gpu or gpu:N. `kernels` and `search` measure a GPU in addition to the CPU.
     #[arg(long, default_value = "cpu", value_parser = device)]
     pub device: Device,
-    /// Small inputs: shows that everything runs and answers correctly, measures nothing worth quoting.
+    /// Use small inputs, as a smoke test; the times are not representative.
     #[arg(long)]
     pub quick: bool,
-    /// Least seconds to measure each case.
+    /// Minimum time per case, in seconds.
     #[arg(long, default_value_t = 0.5, value_parser = seconds)]
     pub seconds: f64,
-    /// Least number of measured runs of each case.
+    /// Minimum number of timed runs per case.
     #[arg(long, default_value_t = 5, value_parser = count::<10_000_000>)]
     pub runs: usize,
-    /// Only cases whose workload or input contains this, e.g. w3 or cosine.
+    /// Run only the cases whose workload or input contains this text, e.g. w3 or cosine.
     #[arg(long)]
     pub filter: Option<String>,
-    /// Write every raw sample to this file as JSON.
+    /// Write the record, with every sample, to this JSON file.
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
-    /// Write one line a case to this file as comma-separated values.
+    /// Write one row per case to this CSV file.
     #[arg(long, value_name = "FILE")]
     pub csv: Option<PathBuf>,
-    /// Keep the results under this name, for --compare.
+    /// Save the results under this name, for --compare.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub save: Option<String>,
-    /// Compare with the results kept under this name.
+    /// Compare with the results saved under this name.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub compare: Option<String>,
-    /// End with code 1 where a case needs this much more processor time than before [default: 10 %].
+    /// Exit with code 1 if a case takes this much more CPU time than before [default: 10 %].
     #[arg(long, value_name = "PERCENT", requires = "compare", num_args = 0..=1, default_missing_value = "10",
           value_parser = percent)]
     pub fail_on_regression: Option<f64>,
-    /// Where named results are kept.
+    /// Directory for --save and --compare.
     #[arg(long, value_name = "DIR", default_value = "target/tensor-bench")]
     pub saved_in: PathBuf,
-    /// A table for people or the whole record for programs.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
 }
@@ -202,7 +202,7 @@ fn number(text: &str, fits: impl Fn(f64) -> bool, expected: &str) -> Result<f64,
 }
 
 fn share(text: &str) -> Result<f64, String> {
-    number(text, |n| n > 0.0 && n <= 1.0, "a share above 0 and at most 1")
+    number(text, |n| n > 0.0 && n <= 1.0, "a fraction above 0 and at most 1")
 }
 
 fn seconds(text: &str) -> Result<f64, String> {

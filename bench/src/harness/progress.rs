@@ -1,4 +1,4 @@
-//! What is being measured, on stderr, and only where someone watches.
+//! A progress line on stderr, shown only on a terminal.
 
 use std::time::Duration;
 
@@ -19,6 +19,11 @@ impl Progress {
         }
         bar.enable_steady_tick(Duration::from_millis(200));
         Self(bar)
+    }
+
+    /// Hides the line while `print` writes to the terminal.
+    pub(crate) fn suspend(&self, print: impl FnOnce()) {
+        self.0.suspend(print);
     }
 
     /// The next case begins.

@@ -1,4 +1,4 @@
-//! The way of a case: its answer is checked, then it is timed beside the others, then it is recorded.
+//! Runs a case: checks its result, times it interleaved with the other implementations, and records it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -28,7 +28,8 @@ pub struct Bench {
     /// A table to print in place of the usual one.
     pub table: Option<String>,
     pub(crate) progress: Progress,
-    data: Option<Arc<UserData>>,
+    /// Only `peers` takes more than one.
+    data: Vec<Arc<UserData>>,
     /// The GPU that is measured beside the CPU.
     gpu: Option<Kernels>,
     skipped: String,
@@ -50,14 +51,15 @@ impl Bench {
     /// # Errors
     /// Data or a GPU that cannot be opened.
     pub fn new(options: Options) -> Result<Self, BenchError> {
+        let data = UserData::open_all(options.data.as_slice(), None)?;
+        Self::with_data(options, data)
+    }
+
+    /// As [`new`](Self::new), with inputs that the caller has read in place of `options.data`.
+    pub(crate) fn with_data(options: Options, data: Vec<UserData>) -> Result<Self, BenchError> {
         let (mut record, progress) = (Record::new(), Progress::new());
-        let data = match &options.data {
-            Some(name) => Some(Arc::new(UserData::open(name)?)),
-            None => None,
-        };
-        if let Some(data) = &data {
-            record.environment.data.insert(data.name.clone(), data.sha256.clone());
-        }
+        record.environment.data.extend(data.iter().map(|data| (data.name.clone(), data.sha256.clone())));
+        let data = data.into_iter().map(Arc::new).collect();
         let gpu = match options.device {
             Device::Cpu => None,
             Device::Gpu(number) => Some(gpu::open(number)?),
@@ -77,6 +79,11 @@ impl Bench {
     /// The user's own data, in place of generated inputs.
     #[must_use]
     pub fn data(&self) -> Option<Arc<UserData>> {
+        self.data.first().cloned()
+    }
+
+    /// Every input that was given with `--data`.
+    pub(crate) fn data_files(&self) -> Vec<Arc<UserData>> {
         self.data.clone()
     }
 
@@ -85,7 +92,7 @@ impl Bench {
     /// # Errors
     /// There are data.
     pub fn without_data(&self, command: &'static str) -> Result<(), BenchError> {
-        if self.data.is_none() { Ok(()) } else { Err(BenchError::NoUseForData { command }) }
+        if self.data.is_empty() { Ok(()) } else { Err(BenchError::NoUseForData { command }) }
     }
 
     /// What was measured, and what could not be, a line each.
@@ -117,7 +124,7 @@ impl Bench {
         let [bytes, memory] = [bytes, memory].map(|bytes| bytes / f64::from(1 << 30));
         let Work { workload, variant, .. } = work;
         self.skipped += &format!(
-            "SKIPPED: {workload}, {variant}: takes {bytes:.0} GiB, over half of this machine's {memory:.0} GiB\n"
+            "SKIPPED: {workload}, {variant}: needs {bytes:.0} GiB, over half of this machine's {memory:.0} GiB\n"
         );
         false
     }

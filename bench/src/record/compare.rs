@@ -1,4 +1,4 @@
-//! What became slower: two records of the same machine, case by case.
+//! Finds regressions by comparing two records of the same machine case by case.
 //!
 //! The least processor time of each case is compared, because it is the figure that other work on the
 //! machine disturbs least; where there is none, as of a fail-over, the least time. A case is a regression where it needs more than the tolerance over before.
@@ -37,7 +37,7 @@ pub enum CompareError {
     #[error("the two records have no case in common")]
     NothingInCommon,
     /// Figures of one processor say nothing about another.
-    #[error("the results were measured on {before:?}, these on {now:?}: no regression can be told")]
+    #[error("cannot check for regressions: the saved results are from {before:?}, this machine has {now:?}")]
     OtherProcessor {
         /// The old record's.
         before: String,
@@ -46,7 +46,7 @@ pub enum CompareError {
     },
     /// Some cases need more than the tolerance over before.
     #[error(
-        "{count} of {compared} cases need over {percent} % more processor time than before, the worst {worst:.2} times as much"
+        "{count} of {compared} cases take over {percent} % more CPU time than before (worst: {worst:.2}x)"
     )]
     Regression {
         /// Cases that are slower.
@@ -110,7 +110,7 @@ impl Comparison<'_> {
     /// The comparison for people, slowest first.
     #[must_use]
     pub fn table(&self) -> String {
-        let mut out = String::from("least processor time against before (1.00 = the same)\n");
+        let mut out = String::from("minimum CPU time relative to the saved results (1.00 = unchanged)\n");
         if let Some((before, now)) = self.processors {
             let _ = writeln!(out, "NOTE: measured on {before:?} before and on {now:?} now");
         }

@@ -1,4 +1,4 @@
-//! Where a record was made. Figures without their machine say nothing, so each record carries it.
+//! The machine, build and inputs of a run, which every record carries.
 
 use std::collections::BTreeMap;
 use std::fs::read_to_string;

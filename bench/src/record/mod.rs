@@ -80,7 +80,8 @@ pub struct Case {
     /// Share of the true nearest neighbours that were found; 1 for an exact search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recall: Option<f64>,
-    /// Numbers of the input that plots are drawn over: `dim`, `n`, `density`, `queries`, `k`.
+    /// Numbers of the input that plots are drawn over: `dim`, `n`, `density`, `queries`, `k`. `baseline`
+    /// marks the peer that ratios refer to.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub params: BTreeMap<String, f64>,
     /// What else a reader should know, e.g. how many pairs were found.
@@ -123,7 +124,7 @@ pub enum RecordError {
     #[error("the record cannot be written as JSON: {0}")]
     Unwritable(#[source] serde_json::Error),
     /// The file has another layout version.
-    #[error("{path} has layout {got}, this build reads layout {expected}")]
+    #[error("{path} has format version {got}; this build reads version {expected}")]
     Format {
         /// The file.
         path: PathBuf,
@@ -133,7 +134,7 @@ pub enum RecordError {
         expected: u32,
     },
     /// A case holds what no measurement can give.
-    #[error("{workload}, {variant}: {field} is not a measurement")]
+    #[error("{workload}, {variant}: invalid value in field {field}")]
     Nonsense {
         /// The case's workload.
         workload: String,
@@ -255,13 +256,17 @@ impl Record {
         std::fs::write(path, text).map_err(io)
     }
 
-    /// The record as one JSON document.
+    /// The record as one JSON document with one case per line, which keeps files and their diffs short.
     ///
     /// # Errors
     /// Numbers that cannot be measurements.
     pub fn to_json(&self) -> Result<String, RecordError> {
         self.check()?;
-        Ok(serde_json::to_string_pretty(self).map_err(RecordError::Unwritable)? + "\n")
+        let Self { format, environment, cases } = self;
+        let environment = serde_json::to_string(environment).map_err(RecordError::Unwritable)?;
+        let cases: Result<Vec<String>, _> = cases.iter().map(serde_json::to_string).collect();
+        let cases = cases.map_err(RecordError::Unwritable)?.join(",\n");
+        Ok(format!("{{\"format\":{format},\n\"environment\":{environment},\n\"cases\":[\n{cases}\n]}}\n"))
     }
 
     fn check(&self) -> Result<(), RecordError> {
@@ -307,6 +312,17 @@ mod tests {
     fn what_is_written_is_read_back() {
         let record = written(|_| ()).unwrap();
         assert!((record.cases[0].throughput - 5.0).abs() < 1e-12, "the median of the samples is 2 s");
+    }
+
+    #[test]
+    fn each_case_takes_one_line() {
+        for count in [0, 3] {
+            let record = Record { cases: vec![case(); count], ..Record::new() };
+            let text = record.to_json().unwrap();
+            assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record);
+            let is_case = |line: &&str| serde_json::from_str::<Case>(line.trim_end_matches(',')).is_ok();
+            assert_eq!(text.lines().filter(is_case).count(), count, "{text}");
+        }
     }
 
     #[test]

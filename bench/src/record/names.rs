@@ -8,3 +8,7 @@ pub const CHAIN: &str = "tensor-chain";
 pub const CLUSTER: &str = "tensorchain";
 /// The workload under which the limits of the machine are recorded.
 pub const WORKLOAD: &str = "limits";
+/// The key in `params` that marks a peer as the baseline of its workload.
+pub const BASELINE: &str = "baseline";
+/// The search workloads that differ in their data. The Python peers register under this name too.
+pub const KNN: &str = "knn";

@@ -1,9 +1,12 @@
-//! How a case stands: beside the best of the others that did the same, and under the machine's limit.
+//! Computes the speed of a case relative to the best peer and to the machine's limit.
 
 use super::timing::median;
 use super::work::CODES;
-use crate::record::names::{CHAIN, CLUSTER, KERNELS, WORKLOAD};
+use crate::record::names::{BASELINE, CHAIN, CLUSTER, KERNELS, WORKLOAD};
 use crate::record::{Case, Record};
+
+/// The recall below which a search is too inaccurate to be compared with an exact one.
+pub(crate) const LEAST_RECALL: f64 = 0.99;
 
 /// The time of a case that comparisons use: at one thread the median processor time, which other work on the
 /// machine disturbs less; at several the median wall-clock time, because waiting for each other counts. Medians, because
@@ -17,18 +20,24 @@ pub fn time(case: &Case) -> f64 {
 }
 
 /// Whether an answer is good enough to be compared: within what rounding f32 costs. A code may be one off where a
-/// peer multiplies by the reciprocal of the scale.
+/// peer multiplies by the reciprocal of the scale. A baseline counts with any error, provided that its result is well-formed.
 #[must_use]
 pub fn counts(case: &Case) -> bool {
+    if case.params.contains_key(BASELINE) {
+        return case.max_error < f64::MAX;
+    }
     let tolerance = if case.unit == CODES { 1.0 } else { 1e-5 };
-    case.max_error <= tolerance
+    case.max_error <= tolerance && case.recall.is_none_or(|recall| recall >= LEAST_RECALL)
 }
 
-/// The fastest other implementation that did the same with the same number of threads and whose answer counts.
+/// The baseline of a case or, without one, the fastest accurate peer that did the same work with as many threads.
 #[must_use]
 pub fn best_peer<'a>(record: &'a Record, case: &Case) -> Option<&'a Case> {
     let peers = record.cases.iter().filter(|other| other.same_work(case) && !is_ours(other) && counts(other));
-    peers.filter(|peer| time(peer) > 0.0).min_by(|a, b| time(a).total_cmp(&time(b)))
+    let other = |peer: &Case| !peer.params.contains_key(BASELINE);
+    peers
+        .filter(|peer| time(peer) > 0.0)
+        .min_by(|a, b| other(a).cmp(&other(b)).then(time(a).total_cmp(&time(b))))
 }
 
 /// How many times faster a case is than the best peer with the same number of threads; where no peer was
@@ -47,7 +56,7 @@ pub fn ratio(record: &Record, case: &Case) -> Option<f64> {
 }
 
 /// Whether a case is one of ours: kernels, whichever way they compute, the chain or a cluster.
-fn is_ours(case: &Case) -> bool {
+pub(crate) fn is_ours(case: &Case) -> bool {
     [KERNELS, CHAIN, CLUSTER].iter().any(|ours| case.implementation.starts_with(ours))
 }
 
@@ -81,6 +90,17 @@ mod tests {
         let record = Record { cases, ..Record::new() };
         let ratios: Vec<_> = record.cases.iter().map(|case| ratio(&record, case).unwrap()).collect();
         assert_eq!(ratios, [3.0, 4.0, 3.0 / 8.0, 1.0, 1.0]);
+    }
+
+    #[test]
+    fn a_peer_that_misses_neighbours_counts_only_as_the_baseline() {
+        let lossy = Case { recall: Some(0.9), ..case("lossy", "-", 1, 2.0, 2.0) };
+        let cases = vec![case(KERNELS, "avx2", 1, 1.0, 1.0), lossy, case("exact", "-", 1, 5.0, 5.0)];
+        let mut record = Record { cases, ..Record::new() };
+        assert_eq!(ratio(&record, &record.cases[0]), Some(5.0));
+        record.cases[1].params.insert(BASELINE.to_owned(), 1.0);
+        record.cases.push(case("faster", "-", 1, 1.5, 1.5));
+        assert_eq!(ratio(&record, &record.cases[0]), Some(2.0));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! How a case is timed: wall clock and processor time of whole runs, and what is said about the samples.
+//! Measures the wall-clock and CPU time of whole runs and computes statistics of the samples.
 //!
 //! Processor time is that of the process, all its threads together; on a machine that others use too
 //! its least value is the steadiest figure there is, which is why comparisons use it.

@@ -1,4 +1,4 @@
-//! One piece of work by name: what is computed on which input, whoever computes it.
+//! Describes a workload and its input, independently of the implementation that runs it.
 //!
 //! The nine rows of the comparison, `w1` to `w9`, have their shapes here and nowhere else, so that our
 //! kernels and every peer are timed on the same thing under the same name.
@@ -71,7 +71,7 @@ impl Work {
         work
     }
 
-    /// The same on signed bytes: `w2i`.
+    /// The same on int8: `w2i`.
     #[must_use]
     pub fn search_codes(workload: &str, queries: usize, rows: usize, dim: usize) -> Self {
         let f32s = Self::search(workload, queries, rows, dim);
@@ -118,7 +118,7 @@ impl Work {
         Self { ops, ..work.with("dim", dim as f64).with("k", k as f64) }
     }
 
-    /// Rows to signed bytes or back: `w7`. `what` is `quantize` or `dequantize`.
+    /// Rows to int8 or back: `w7`. `what` is `quantize` or `dequantize`.
     #[must_use]
     pub fn int8(workload: &str, what: &str, rows: usize, dim: usize) -> Self {
         let values = rows as f64 * dim as f64;

@@ -1,203 +1,204 @@
-//! One kind of plot, points and lines over two axes, as inline SVG.
+//! Draws the report's plots as inline SVG. The only module of this crate that uses kuva.
 //!
-//! Colours are CSS variables of the page, so that one drawing serves light and dark. What has no place on
-//! an axis (a zero on a logarithmic one, a number that is not finite) is left out.
+//! Colours are CSS variables of the page, so one drawing serves the light and the dark theme. Points that an axis
+//! cannot show (zero on a logarithmic axis, non-finite numbers) are omitted.
 
-use std::fmt::Write;
+use std::sync::Arc;
 
+use kuva::plot::{LinePlot, ScatterPlot};
+use kuva::render::annotations::ReferenceLine;
+use kuva::render::layout::{Layout, TickFormat};
+use kuva::render::plots::Plot;
+use kuva::render::theme::Theme;
+
+/// Width of every plot in SVG units; the page scales it.
 const WIDTH: f64 = 1_100.0;
-/// Where the axes lie; the legend stands to the right of them.
-const LEFT: f64 = 84.0;
-const RIGHT: f64 = 700.0;
-const TOP: f64 = 12.0;
-const BOTTOM: f64 = 320.0;
-/// How many colours the page has.
+/// Number of `--plot-N` colours in the style sheet.
 const COLOURS: usize = 6;
+/// Longer labels are cut, so that they leave room for the plot.
+const LABEL_CHARS: usize = 80;
 
-/// A plot.
+/// Points and lines over two axes.
 #[derive(Debug, Default)]
 pub(super) struct Chart {
     pub x: Axis,
     pub y: Axis,
     pub series: Vec<Series>,
-    /// Vertical lines with a name.
+    /// Labelled vertical lines.
     pub marks: Vec<(f64, String)>,
 }
 
-/// What an axis shows and how.
+/// The label and scale of an axis.
 #[derive(Debug, Default)]
 pub(super) struct Axis {
-    pub label: String,
-    pub logarithmic: bool,
+    label: String,
+    logarithmic: bool,
+    /// Names of the positions 1, 2, …; empty for a numeric axis.
+    categories: Vec<String>,
 }
 
 /// Points of one colour, by ascending x.
 #[derive(Debug, Default)]
 pub(super) struct Series {
+    /// The legend entry; empty for none.
     pub name: String,
     pub points: Vec<(f64, f64)>,
-    /// Whether only a line is drawn, without dots, as for a limit.
-    pub limit: bool,
+    pub style: Style,
+}
+
+/// How a series is drawn.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Dots joined by a line.
+    #[default]
+    Line,
+    /// Dots only.
+    Dots,
+    /// Small translucent dots, for many samples.
+    Samples,
+    /// A dashed line without dots.
+    Limit,
 }
 
 impl Axis {
     pub(super) fn linear(label: &str) -> Self {
-        Self { label: label.to_owned(), logarithmic: false }
+        Self { label: label.to_owned(), ..Self::default() }
     }
 
     pub(super) fn logarithmic(label: &str) -> Self {
-        Self { label: label.to_owned(), logarithmic: true }
+        Self { logarithmic: true, ..Self::linear(label) }
     }
 
-    fn holds(&self, value: f64) -> bool {
-        value.is_finite() && (!self.logarithmic || value > 0.0)
+    /// A vertical axis with one row for each name, from the top down. Use [`row`] for the y of a point.
+    pub(super) fn rows(names: impl DoubleEndedIterator<Item = String>) -> Self {
+        Self { categories: names.rev().map(|name| cut(&name)).collect(), ..Self::default() }
     }
+
+    /// kuva clamps logarithmic axes at 1e-10.
+    fn holds(&self, value: f64) -> bool {
+        value.abs() < 1e30 && (!self.logarithmic || value > 1e-10)
+    }
+
+    /// A range slightly wider than the values, of which there is at least one.
+    fn range(&self, values: impl Iterator<Item = f64> + Clone) -> (f64, f64) {
+        let (least, most) = (values.clone().fold(f64::MAX, f64::min), values.fold(f64::MIN, f64::max));
+        if !self.categories.is_empty() {
+            (0.4, self.categories.len() as f64 + 0.6)
+        } else if self.logarithmic {
+            // Wide enough to contain a tick at 1, 2 or 5.
+            (least / 1.6, most * 1.6)
+        } else {
+            let margin = 0.05 * (most - least).max(0.1 * most.abs()).max(0.1);
+            (least - margin, most + margin)
+        }
+    }
+}
+
+/// The y of row `index` of `count` on an axis made by [`Axis::rows`].
+pub(super) fn row(index: usize, count: usize) -> f64 {
+    (count - index) as f64
 }
 
 impl Chart {
-    /// The plot as SVG; `None` where there is nothing to draw.
-    pub(super) fn svg(&self) -> Option<String> {
-        let fits = |&&(x, y): &&(f64, f64)| self.x.holds(x) && self.y.holds(y);
-        let points = || self.series.iter().flat_map(|series| series.points.iter().filter(fits));
-        let x = Scale::new(&self.x, points().map(|point| point.0), LEFT, RIGHT)?;
-        let y = Scale::new(&self.y, points().map(|point| point.1), BOTTOM, TOP)?;
-        let height = (BOTTOM + 56.0).max(TOP + 20.0 * self.series.len() as f64 + 20.0);
-        let mut out = format!("<svg viewBox=\"0 0 {WIDTH} {height}\" role=\"img\">\n");
-        self.axes(&mut out, &x, &y);
-        for (at, name) in self.marks.iter().filter(|(at, _)| self.x.holds(*at)) {
-            let at = x.place(*at);
-            let _ = writeln!(
-                out,
-                "<line x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{TOP}\" y2=\"{BOTTOM}\" stroke=\"var(--text)\" \
-                 stroke-dasharray=\"2 3\"/><text x=\"{:.1}\" y=\"{}\">{}</text>",
-                at + 5.0,
-                TOP + 12.0,
-                escape(name)
-            );
+    /// The plot as SVG; `None` if there is nothing to draw.
+    pub(super) fn svg(mut self) -> Option<String> {
+        for series in &mut self.series {
+            series.points.retain(|&(x, y)| self.x.holds(x) && self.y.holds(y));
         }
-        for (number, series) in self.series.iter().enumerate() {
-            let places: Vec<_> =
-                series.points.iter().filter(fits).map(|p| (p, x.place(p.0), y.place(p.1))).collect();
-            let colour = format!("var(--plot-{})", number % COLOURS);
-            let dashes = if series.limit || number >= COLOURS { " stroke-dasharray=\"6 4\"" } else { "" };
-            let path = places.iter().map(|(_, x, y)| format!("{x:.1},{y:.1}")).collect::<Vec<_>>().join(" ");
-            let _ = writeln!(
-                out,
-                "<polyline points=\"{path}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.6\"{dashes}/>"
-            );
-            let name = escape(&series.name);
-            for ((px, py), x, y) in places.iter().filter(|_| !series.limit) {
-                let _ = writeln!(
-                    out,
-                    "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3.5\" fill=\"{colour}\"><title>{name}: {}, {}</title></circle>",
-                    short(*px),
-                    short(*py)
-                );
-            }
-            let (line, text) = (TOP + 8.0 + 20.0 * number as f64, TOP + 12.0 + 20.0 * number as f64);
-            let _ = writeln!(
-                out,
-                "<line x1=\"{}\" x2=\"{}\" y1=\"{line}\" y2=\"{line}\" stroke=\"{colour}\" stroke-width=\"3\"{dashes}/>\
-                 <text x=\"{}\" y=\"{text}\">{name}</text>",
-                RIGHT + 20.0,
-                RIGHT + 44.0,
-                RIGHT + 52.0
-            );
+        self.series.retain(|series| !series.points.is_empty());
+        self.marks.retain(|&(at, _)| self.x.holds(at));
+        if self.series.is_empty() {
+            return None;
         }
-        out.push_str("</svg>\n");
-        Some(out)
+        let plots: Vec<Plot> =
+            self.series.iter().enumerate().flat_map(|(at, of)| self.plots(at, of)).collect();
+        let layout = self.layout(&plots);
+        Some(scalable(&kuva::render_to_svg(plots, layout)))
     }
 
-    fn axes(&self, out: &mut String, x: &Scale, y: &Scale) {
-        for tick in x.ticks() {
-            let at = x.place(tick);
-            let _ = writeln!(
-                out,
-                "<line x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{TOP}\" y2=\"{BOTTOM}\" stroke=\"var(--grid)\"/>\
-                 <text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{}</text>",
-                BOTTOM + 18.0,
-                short(tick)
-            );
+    fn plots(&self, index: usize, series: &Series) -> Vec<Plot> {
+        let (colour, points) = (format!("var(--plot-{})", index % COLOURS), || series.points.iter().copied());
+        let mut line = LinePlot::new().with_data(points()).with_color(&colour).with_stroke_width(1.6);
+        let mut dots = ScatterPlot::new().with_data(points()).with_color(&colour).with_size(3.5);
+        if series.style == Style::Limit || index >= COLOURS {
+            line = line.with_dashed();
         }
-        for tick in y.ticks() {
-            let at = y.place(tick);
-            let _ = writeln!(
-                out,
-                "<line x1=\"{LEFT}\" x2=\"{RIGHT}\" y1=\"{at:.1}\" y2=\"{at:.1}\" stroke=\"var(--grid)\"/>\
-                 <text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>",
-                LEFT - 8.0,
-                at + 4.0,
-                short(tick)
-            );
+        if series.style == Style::Samples {
+            return vec![dots.with_size(2.5).with_marker_opacity(0.4).into()];
         }
-        let middle = f64::midpoint(TOP, BOTTOM);
-        let _ = writeln!(
-            out,
-            "<text x=\"{}\" y=\"{}\" text-anchor=\"middle\">{}</text>\
-             <text x=\"14\" y=\"{middle}\" text-anchor=\"middle\" transform=\"rotate(-90 14 {middle})\">{}</text>",
-            f64::midpoint(LEFT, RIGHT),
-            BOTTOM + 40.0,
-            escape(&self.x.label),
-            escape(&self.y.label)
-        );
+        let tooltips = points().map(|(x, y)| match self.y.categories.is_empty() {
+            true => format!("{}: {}, {}", series.name, short(x), short(y)),
+            false => format!("{}: {}", series.name, short(x)),
+        });
+        dots = dots.with_tooltips().with_tooltip_labels(tooltips);
+        let name = cut(&series.name);
+        match series.style {
+            Style::Line => vec![line.with_legend(name).into(), dots.into()],
+            Style::Limit => vec![line.with_legend(name).into()],
+            Style::Dots | Style::Samples => vec![dots.with_legend(name).into()],
+        }
     }
-}
 
-/// Where numbers lie on an axis.
-struct Scale {
-    logarithmic: bool,
-    least: f64,
-    most: f64,
-    from: f64,
-    to: f64,
-}
-
-impl Scale {
-    /// An axis a little wider than its numbers; `None` where there are none.
-    fn new(axis: &Axis, values: impl Iterator<Item = f64>, from: f64, to: f64) -> Option<Self> {
-        let inner = |value: f64| if axis.logarithmic { value.log10() } else { value };
-        let (least, most) = values
-            .map(inner)
-            .fold((f64::INFINITY, f64::NEG_INFINITY), |(least, most), v| (least.min(v), most.max(v)));
-        let margin = if most > least { (most - least) * 0.05 } else { least.abs().max(1.0) * 0.1 };
-        (least <= most).then_some(Self {
-            logarithmic: axis.logarithmic,
-            least: least - margin,
-            most: most + margin,
-            from,
-            to,
+    fn layout(&self, plots: &[Plot]) -> Layout {
+        let theme = Theme {
+            background: "none".into(),
+            axis_color: "var(--line)".into(),
+            grid_color: "var(--grid)".into(),
+            tick_color: "var(--line)".into(),
+            text_color: "var(--text)".into(),
+            legend_bg: "none".into(),
+            legend_border: "none".into(),
+            ..Theme::light()
+        };
+        let points = self.series.iter().flat_map(|series| &series.points);
+        let x = self.x.range(points.clone().map(|point| point.0).chain(self.marks.iter().map(|mark| mark.0)));
+        let y = self.y.range(points.map(|point| point.1));
+        let least_rows = if self.y.categories.is_empty() { 15 } else { 3 };
+        let rows = self.y.categories.len().max(self.series.len()).max(least_rows);
+        let mut layout = Layout::auto_from_plots(plots)
+            .with_theme(theme)
+            .with_width(WIDTH)
+            .with_height(90.0 + 19.0 * rows as f64)
+            .with_font_family("inherit")
+            .with_tick_size(11)
+            .with_body_size(11)
+            .with_label_size(12)
+            .with_legend_box(false)
+            .with_tick_format(TickFormat::Custom(Arc::new(short)))
+            .with_x_label(&self.x.label)
+            .with_x_axis_min(x.0)
+            .with_x_axis_max(x.1)
+            .with_y_axis_min(y.0)
+            .with_y_axis_max(y.1);
+        (layout.log_x, layout.log_y) = (self.x.logarithmic, self.y.logarithmic);
+        layout = match self.y.categories.is_empty() {
+            true => layout.with_y_label(&self.y.label),
+            false => layout.with_y_categories(self.y.categories.clone()),
+        };
+        self.marks.iter().fold(layout, |layout, (at, label)| {
+            let mut line = ReferenceLine::vertical(*at).with_color("var(--text)");
+            line.label = (!label.is_empty()).then(|| label.clone());
+            layout.with_reference_line(line)
         })
     }
+}
 
-    fn place(&self, value: f64) -> f64 {
-        let inner = if self.logarithmic { value.log10() } else { value };
-        self.from + (inner - self.least) / (self.most - self.least) * (self.to - self.from)
-    }
+/// Replaces the fixed size of an SVG by a view box, so that the page can scale it.
+fn scalable(svg: &str) -> String {
+    let size = |name: &str| svg.split_once(&format!(" {name}=\""))?.1.split('"').next();
+    let Some((width, height)) = size("width").zip(size("height")) else { return svg.to_owned() };
+    let fixed = format!(" width=\"{width}\" height=\"{height}\"");
+    svg.replacen(&fixed, &format!(" viewBox=\"0 0 {width} {height}\" role=\"img\""), 1)
+}
 
-    /// Round numbers inside the axis.
-    fn ticks(&self) -> Vec<f64> {
-        let span = self.most - self.least;
-        let mut ticks = Vec::new();
-        if self.logarithmic {
-            let digits: &[f64] = if span > 2.5 { &[1.0] } else { &[1.0, 2.0, 5.0] };
-            // At most 600 decades fit f64.
-            for decade in self.least.floor() as i32..=self.most.ceil() as i32 {
-                ticks.extend(digits.iter().map(|digit| digit * 10f64.powi(decade)));
-            }
-            ticks.retain(|tick| (self.least..=self.most).contains(&tick.log10()));
-        } else {
-            let rough = 10f64.powf((span / 5.0).log10().floor());
-            let step =
-                [1.0, 2.0, 5.0, 10.0].map(|digit| digit * rough).into_iter().find(|step| span / step <= 6.0);
-            let step = step.unwrap_or(span);
-            let first = (self.least / step).ceil();
-            ticks.extend((0..8).map(|n| (first + f64::from(n)) * step).filter(|&tick| tick <= self.most));
-        }
-        ticks
+fn cut(label: &str) -> String {
+    match label.char_indices().nth(LABEL_CHARS) {
+        Some((end, _)) => format!("{}…", &label[..end]),
+        None => label.to_owned(),
     }
 }
 
-/// Three digits and a decimal prefix.
+/// A number with at most three decimals and an SI prefix.
 fn short(value: f64) -> String {
     let steps =
         [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k"), (1.0, ""), (1e-3, "m"), (1e-6, "u"), (1e-9, "n")];
@@ -205,55 +206,38 @@ fn short(value: f64) -> String {
     let Some((scale, prefix)) = steps.into_iter().find(|&(scale, _)| size >= scale) else {
         return if size == 0.0 { "0".to_owned() } else { format!("{value:.1e}") };
     };
-    // Below one thousandth prefixes help; just below one they do not.
+    // 0.05 reads better than 50m.
     let (scale, prefix) = if prefix == "m" { (1.0, "") } else { (scale, prefix) };
     let text = format!("{:.3}", value / scale);
-    let text = if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { &text };
-    format!("{text}{prefix}")
-}
-
-/// Text as HTML and XML text or attribute.
-pub(super) fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    format!("{}{prefix}", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn chart(points: Vec<(f64, f64)>) -> Chart {
-        let series = vec![Series { name: "a < b & \"c\"".to_owned(), points, limit: false }];
-        Chart {
-            x: Axis::logarithmic("x"),
-            y: Axis::linear("y"),
-            series,
-            marks: vec![(2.0, "here".to_owned())],
-        }
+    fn svg(points: Vec<(f64, f64)>) -> Option<String> {
+        let series = vec![Series { name: "a < b & c".to_owned(), points, style: Style::Line }];
+        let marks = vec![(2.0, "here".to_owned())];
+        Chart { x: Axis::logarithmic("x"), y: Axis::linear("y"), series, marks }.svg()
     }
 
     #[test]
-    fn every_point_with_a_place_is_drawn_inside_the_axes() {
-        let points = vec![(0.0, 1.0), (1.0, f64::NAN), (1.0, 0.0), (10.0, 5.0), (1e6, -3.0)];
-        let svg = chart(points).svg().unwrap();
-        assert_eq!(
-            svg.matches("<circle").count(),
-            3,
-            "a zero on the logarithmic axis and a NaN have no place"
-        );
-        assert!(!svg.contains("NaN") && !svg.contains("inf"));
-        assert!(svg.contains("a &lt; b &amp; &quot;c&quot;"));
+    fn only_points_that_the_axes_can_show_are_drawn() {
+        let svg = svg(vec![(0.0, 1.0), (1.0, f64::NAN), (1.0, 0.0), (10.0, 5.0), (1e6, -3.0)]).unwrap();
+        assert_eq!(svg.matches("<title>a &lt; b &amp; c: ").count(), 3, "{svg}");
+        assert!(!svg.contains("NaN") && !svg.contains("a < b") && svg.contains("viewBox"), "{svg}");
     }
 
     #[test]
-    fn nothing_to_draw_is_said_and_one_point_is_enough() {
-        assert!(chart(Vec::new()).svg().is_none() && chart(vec![(0.0, 1.0)]).svg().is_none());
-        assert!(!chart(vec![(1.0, 0.0)]).svg().unwrap().contains("NaN"));
-        assert!(!chart(vec![(1.0, 5e300), (1e-300, -5e300)]).svg().unwrap().contains("NaN"));
+    fn one_point_is_enough_and_none_gives_no_plot() {
+        assert!(svg(Vec::new()).is_none() && svg(vec![(0.0, 1.0), (1.0, 5e300)]).is_none());
+        assert!(!svg(vec![(1.0, 0.0)]).unwrap().contains("NaN"));
     }
 
     #[test]
     fn labels_are_short() {
-        let texts = [0.0, 0.05, 1.0, 1_024.0, 2.5e9, 3e-7].map(short);
-        assert_eq!(texts, ["0", "0.05", "1", "1.024k", "2.5G", "300n"]);
+        let texts = [0.0, 0.05, 1.0, 100.0, 1_024.0, 2.5e9, 3e-7].map(short);
+        assert_eq!(texts, ["0", "0.05", "1", "100", "1.024k", "2.5G", "300n"]);
     }
 }

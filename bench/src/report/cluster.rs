@@ -1,4 +1,4 @@
-//! The table of a cluster: every load of everybody, what only ours was asked, and how we stand.
+//! Renders cluster results as a text or Markdown table.
 
 use std::fmt::Write;
 
@@ -8,14 +8,14 @@ use crate::record::names::CLUSTER;
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
-/// For people. `held` says whether the bars are held against it.
+/// For people. `held` adds the comparison with the targets.
 #[must_use]
 pub fn table(record: &Record, held: bool) -> String {
     let mut out = String::new();
     let _ = writeln!(
         out,
         "{:<16} {:<32} {:<14} {:>12} {:>11} {:>11}  {:>6} {:>7}",
-        "workload", "input", "by", "a second", "p50", "p99", "nodes", "clients"
+        "workload", "input", "by", "per second", "p50", "p99", "nodes", "clients"
     );
     for case in &record.cases {
         let cores = |name: &str| case.params.get(name).map_or("-".to_owned(), |cores| format!("{cores:.2}"));
@@ -43,13 +43,13 @@ pub fn table(record: &Record, held: bool) -> String {
     }
     for TargetResult { what, got, asked, met } in target_results(record) {
         let verdict = match (&got, met) {
-            (None, _) => "open: not measured",
+            (None, _) => "not measured",
             (_, true) => "met",
             (_, false) => "MISSED",
         };
         let _ = writeln!(
             out,
-            "bar {what}: {asked}: {verdict}{}",
+            "target {what}: {asked}: {verdict}{}",
             got.map_or_else(String::new, |got| format!(", {got}"))
         );
     }

@@ -1,4 +1,4 @@
-//! What the cluster has to reach, beside etcd and by itself: the table that a run is held against.
+//! The performance targets of the cluster, absolute and relative to etcd.
 
 use crate::record::names::CLUSTER;
 use crate::record::timing::{median, quantile};
@@ -54,24 +54,28 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         .next()
         .and_then(|case| Some(case.params.get("mib_after_10")? / case.params.get("mib_after_02")?));
     vec![
-        times("writes/s of 256 clients beside etcd", ratio("cluster writes", 1.0, 1.0), 2.0),
+        times("writes/s of 256 clients relative to etcd", ratio("cluster writes", 1.0, 1.0), 2.0),
         times(
-            "writes/s of 256 clients, 64 a request, beside etcd with 1",
+            "writes/s of 256 clients, 64 per request, relative to etcd with 1",
             ratio("cluster writes", 64.0, 1.0),
             10.0,
         ),
         ms("p99 of a write, 256 clients; at most etcd's", p99(true), p99(false)),
-        times("linearizable reads/s of 256 clients beside etcd", ratio("cluster reads", 1.0, 1.0), 3.0),
-        ms("p50 of a lone client; at most 5 fsyncs and 0.3 ms", alone, fsync.map(|fsync| 5.0 * fsync + 3e-4)),
+        times("linearizable reads/s of 256 clients relative to etcd", ratio("cluster reads", 1.0, 1.0), 3.0),
+        ms(
+            "p50 of a single client; at most 5 fsyncs and 0.3 ms",
+            alone,
+            fsync.map(|fsync| 5.0 * fsync + 3e-4),
+        ),
         ms("longest gap after kill -9 of the leader", gap, Some(1.5)),
         TargetResult {
-            what: "writes applied a second of one core",
+            what: "writes applied per CPU-second",
             got: apply.map(|rate| format!("{rate:.0}")),
             asked: "100000".to_owned(),
             met: apply.is_some_and(|rate| rate >= 1e5),
         },
         TargetResult {
-            what: "memory after 10 parts of the writes over that after 2",
+            what: "memory after all writes relative to that after a fifth",
             got: grown.map(|grown| format!("{grown:.2}x")),
             asked: "at most 1.25x".to_owned(),
             met: grown.is_some_and(|grown| grown <= 1.25),

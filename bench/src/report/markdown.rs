@@ -1,8 +1,9 @@
-//! A record as a Markdown table: what each workload takes us and the best peer.
+//! Renders a record as a Markdown table of our times and the best peer's.
 
 use std::fmt::Write;
 
 use super::cluster;
+use super::text::with_recall;
 use crate::record::names::{CLUSTER, KERNELS};
 use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
@@ -27,10 +28,10 @@ pub fn markdown(record: &Record) -> String {
             out,
             "| {} | {} | {} | {} {} | {} | {} |",
             case.workload,
-            case.variant,
+            case.variant.replace('|', "\\|"),
             milliseconds(case),
             milliseconds(peer),
-            peer.implementation,
+            with_recall(peer),
             ratio(case, peer),
             two.unwrap_or_default(),
         );

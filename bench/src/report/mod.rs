@@ -6,79 +6,116 @@ mod chart;
 pub(crate) mod cluster;
 mod cluster_targets;
 mod markdown;
+mod markup;
 mod plots;
-mod spread;
+mod summary;
 pub mod text;
 
 pub use markdown::markdown;
 
 use crate::record::Record;
-use chart::escape;
+use markup::escape;
 
-/// The page. A section without data says what would fill it.
+/// A section of the page that needs certain cases.
+struct Section {
+    title: &'static str,
+    caption: &'static str,
+    draw: fn(&Record) -> Option<String>,
+    /// The arguments of `tensor-bench` that measure those cases.
+    command: &'static str,
+}
+
+const SECTIONS: [Section; 8] = [
+    Section {
+        title: "Summary",
+        caption: "Our fastest case of each workload, at the lowest thread count measured. The ratio is the time of \
+                  the best peer divided by ours or, where no peer was measured, that of the scalar oracle.",
+        draw: summary::summary,
+        command: "peers",
+    },
+    Section {
+        title: "Throughput against dimension",
+        caption: "Units per second, at the median time.",
+        draw: plots::over_dimension,
+        command: "search --dim 64,128,256,512,768",
+    },
+    Section {
+        title: "Roofline",
+        caption: "Operations per second against operations per byte read from memory. Dashed lines are the measured \
+                  limits of this machine.",
+        draw: plots::roofline,
+        command: "all",
+    },
+    Section {
+        title: "Speed against density",
+        caption: "All pairs of rows of dimension 768, as sparse and as dense rows. Above the crossover, the other \
+                  representation is faster.",
+        draw: plots::over_density,
+        command: "sparse --filter density",
+    },
+    Section {
+        title: "All pairs against number of rows",
+        caption: "Median wall-clock time of one run. The number of pairs grows with the square of the rows.",
+        draw: plots::scaling,
+        command: "sparse --filter scaling",
+    },
+    Section {
+        title: "Recall against speed",
+        caption: "Share of the true nearest neighbours that a search finds; 1 for an exact search.",
+        draw: plots::recall,
+        command: "search",
+    },
+    Section {
+        title: "Spread of the samples",
+        caption: "Each run's wall-clock time divided by the median of its case, limited to 0.5 to 2. A wide row \
+                  means that other load disturbed the measurement.",
+        draw: plots::spread,
+        command: "kernels",
+    },
+    Section {
+        title: "All cases",
+        caption: "Of roof: share of the machine limit that bounds the case.",
+        draw: cases,
+        command: "all",
+    },
+];
+
+/// The page: summary, plots, all cases, the environment, and the commands that would fill the missing sections.
 #[must_use]
 pub fn html(record: &Record) -> String {
-    let sections = [
-        section("Where it was measured", "", Ok(facts(record))),
-        section(
-            "All cases",
-            "Ratio: times as fast as the best peer that did the same with as many threads, or as the scalar oracle \
-             where no peer was measured. Of roof: share of the limit of this machine that bounds the case.",
-            cases(record),
-        ),
-        section(
-            "Throughput against dimension",
-            "What is counted a second, at the median.",
-            plots::over_dimension(record).ok_or("search --dim 64,128,256,512,768"),
-        ),
-        section(
-            "Roofline",
-            "Arithmetic done a second against operations for each byte that has to come from memory. Dashed: what \
-             this machine was measured to do at most.",
-            plots::roofline(record).ok_or("all"),
-        ),
-        section(
-            "Speed against density",
-            "All pairs of sparse rows of dimension 768. Where two lines cross, the other way of computing becomes the \
-             faster one.",
-            plots::over_density(record).ok_or("sparse --filter density"),
-        ),
-        section(
-            "All pairs against number of rows",
-            "Wall-clock time of one run at the median; the number of pairs grows with the square.",
-            plots::scaling(record).ok_or("sparse --filter scaling"),
-        ),
-        section(
-            "Recall against speed",
-            "Share of the true ten nearest rows that a search finds. Exact searches stand at 1.",
-            plots::recall(record).ok_or("search"),
-        ),
-        section(
-            "Spread of the samples",
-            "Each run's wall-clock time over the median of its case. Wide rows were disturbed: trust them less.",
-            spread::spread(record).ok_or("kernels"),
-        ),
-    ]
-    .concat();
+    let (mut sections, mut missing) = (String::new(), String::new());
+    for Section { title, caption, draw, command } in SECTIONS {
+        match draw(record) {
+            Some(content) => sections += &section(title, &format!("<p>{caption}</p>\n{content}")),
+            None => {
+                missing += &format!("<li>{title}: <code>tensor-bench {command} --json FILE</code></li>\n")
+            }
+        }
+    }
+    sections += &section("Environment", &facts(record));
+    if !missing.is_empty() {
+        sections += &section("Not in this record", &format!("<ul>\n{missing}</ul>\n"));
+    }
+    let here = &record.environment;
+    let warning = if here.profile == "release" {
+        ""
+    } else {
+        " Not a release build: the times are not representative."
+    };
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>Tensor Chain: measured</title>\n<style>\n{}</style>\n</head>\n<body>\n<main>\n\
-         <h1>Tensor Chain: measured</h1>\n<p>{} cases on {}, {}.</p>\n{sections}</main>\n</body>\n</html>\n",
+         <title>Tensor Chain benchmarks</title>\n<style>\n{}</style>\n</head>\n<body>\n<main>\n\
+         <h1>Tensor Chain benchmarks</h1>\n<p>{} cases on {}, {}.{warning}</p>\n{sections}</main>\n</body>\n</html>\n",
         include_str!("style.css"),
         record.cases.len(),
-        escape(&record.environment.cpu),
-        escape(&record.environment.date)
+        escape(&here.cpu),
+        escape(&here.date)
     )
 }
 
-/// A section with its content, or with the command that would fill it.
-fn section(title: &str, says: &str, content: Result<String, &str>) -> String {
-    let content = content.unwrap_or_else(|command| {
-        format!("<p>No data in this file. <code>tensor-bench {command} --json FILE</code> measures it.</p>\n")
-    });
-    let says = if says.is_empty() { String::new() } else { format!("<p>{says}</p>\n") };
-    format!("<section>\n<h2>{title}</h2>\n{says}{content}</section>\n")
+fn section(title: &str, content: &str) -> String {
+    format!("<section>\n<h2>{title}</h2>\n{content}</section>\n")
 }
 
 fn facts(record: &Record) -> String {
@@ -87,7 +124,7 @@ fn facts(record: &Record) -> String {
     let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
     let facts = [
         ("Processor", here.cpu.clone()),
-        ("Levels", here.isa.join(", ")),
+        ("Instruction sets", here.isa.join(", ")),
         ("Cores", here.cores.to_string()),
         ("Threads measured", list(threads.iter().map(ToString::to_string).collect())),
         ("Caches", list(here.caches.iter().map(|c| format!("L{} {} KiB", c.level, c.bytes >> 10)).collect())),
@@ -97,26 +134,16 @@ fn facts(record: &Record) -> String {
         ("Compiler", format!("{}, profile {}", here.rustc, here.profile)),
         ("Commit", here.commit.clone()),
         ("Input files", list(here.data.iter().map(|(name, hash)| format!("{name} sha256 {hash}")).collect())),
-        ("Begun", here.date.clone()),
+        ("Started", here.date.clone()),
     ];
     let facts = facts.map(|(name, value)| format!("<dt>{name}</dt><dd>{}</dd>\n", escape(&value)));
     format!("<dl>\n{}</dl>\n", facts.concat())
 }
 
-fn cases(record: &Record) -> Result<String, &'static str> {
+fn cases(record: &Record) -> Option<String> {
     let mut rows = text::rows(record).into_iter();
-    let header = rows.next().unwrap_or_default();
-    let class = |column: usize| if column < text::NAMES { "" } else { " class=\"number\"" };
-    let line = |tag: &str, cells: &[String]| {
-        let cells = cells.iter().enumerate();
-        let cells = cells.map(|(column, cell)| format!("<{tag}{}>{}</{tag}>", class(column), escape(cell)));
-        format!("<tr>{}</tr>\n", cells.collect::<String>())
-    };
-    let body: String = rows.map(|cells| line("td", &cells)).collect();
-    if body.is_empty() {
-        return Err("all");
-    }
-    Ok(format!("<table>\n<thead>{}</thead>\n<tbody>\n{body}</tbody>\n</table>\n", line("th", &header)))
+    let header = rows.next()?;
+    (!record.cases.is_empty()).then(|| markup::table(&header, rows, text::NAMES))
 }
 
 #[cfg(test)]
@@ -130,7 +157,7 @@ mod tests {
         for tag in html.split('<').skip(1) {
             let Some((tag, text)) = tag.split_once('>') else { return false };
             let name = tag.split([' ', '/']).find(|part| !part.is_empty()).unwrap_or_default();
-            if text.contains('>') {
+            if text.contains('>') && name != "style" {
                 return false;
             }
             match () {
@@ -156,7 +183,7 @@ mod tests {
     fn a_page_without_cases_says_so_everywhere() {
         let page = html(&Record::new());
         assert!(is_well_formed(&page));
-        assert_eq!(page.matches("No data in this file").count(), 7);
+        assert_eq!(page.matches("<li>").count(), SECTIONS.len());
     }
 
     #[test]
@@ -178,7 +205,11 @@ mod tests {
         cases.push(limit);
         let page = html(&Record { cases, ..Record::new() });
         assert!(is_well_formed(&page), "{page}");
-        assert_eq!(page.matches("No data in this file").count(), 0, "{page}");
+        assert!(!page.contains("Not in this record"), "{page}");
+        let at = |text: &str| page.find(text).unwrap();
+        assert!(at("<h2>") == at("<h2>Summary") && at("<svg") < at("<h2>All cases"));
+        // An XML namespace is a name, not a download.
+        let page = page.replace("xmlns=\"http://www.w3.org/2000/svg\"", "");
         assert!(!page.contains("http") && !page.contains("<script") && !page.contains("NaN"));
     }
 

@@ -1,9 +1,10 @@
-//! Which cases each plot of the report shows.
+//! Selects the cases that each plot of the report shows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::chart::{Axis, Chart, Series};
-use crate::record::names::WORKLOAD;
+use super::chart::{Axis, Chart, Series, Style, row};
+use super::text;
+use crate::record::names::{KNN, WORKLOAD};
 use crate::record::timing::median;
 use crate::record::{Case, Record};
 
@@ -13,10 +14,11 @@ pub(super) fn over_dimension(record: &Record) -> Option<String> {
     units.sort_unstable();
     units.dedup();
     let plots = units.into_iter().filter_map(|unit| {
-        let cases = record.cases.iter().filter(|case| case.unit == unit);
+        // A line through `knn` cases would join different kinds of data.
+        let cases = record.cases.iter().filter(|case| case.unit == unit && case.workload != KNN);
         let mut series = lines(cases, "dim", |case| Some(case.throughput));
-        series.retain(|line| line.points.len() > 1);
-        let (x, y) = (Axis::logarithmic("dimension"), Axis::logarithmic(&format!("{unit} a second")));
+        series.retain(|line| line.points.iter().any(|point| point.0 != line.points[0].0));
+        let (x, y) = (Axis::logarithmic("dimension"), Axis::logarithmic(&format!("{unit} per second")));
         Chart { x, y, series, ..Chart::default() }.svg()
     });
     some(plots.collect())
@@ -33,10 +35,10 @@ pub(super) fn roofline(record: &Record) -> Option<String> {
             .filter_map(|case| {
                 let (ops, seconds) = (case.ops?, median(&case.wall_s));
                 let points = vec![(ops / case.bytes?, ops / seconds)];
-                Some(Series { name: format!("{} {}", case.workload, who(case)), points, limit: false })
+                Some(Series { name: format!("{} {}", case.workload, who(case)), points, style: Style::Dots })
             })
             .collect();
-        if series.is_empty() {
+        if series.is_empty() || !here().any(|case| case.workload == WORKLOAD) {
             return None;
         }
         let most = series.iter().flat_map(|s| &s.points).map(|p| p.0).fold(1.0, f64::max);
@@ -44,21 +46,29 @@ pub(super) fn roofline(record: &Record) -> Option<String> {
         series.extend(ceilings.map(|case| {
             // Memory gives operations in proportion to what is done with each byte; a unit does so many.
             let at = |x: f64| (x, if case.unit == "B" { x * case.throughput } else { case.throughput });
-            Series { name: case.variant.clone(), points: vec![at(0.1), at(most * 2.0)], limit: true }
+            Series { name: case.variant.clone(), points: vec![at(0.1), at(most * 2.0)], style: Style::Limit }
         }));
-        let x = Axis::logarithmic(&format!("operations a byte, {threads} threads"));
-        Chart { x, y: Axis::logarithmic("operations a second"), series, ..Chart::default() }.svg()
+        let x = Axis::logarithmic(&format!("operations per byte, {}", text::threads(threads)));
+        Chart { x, y: Axis::logarithmic("operations per second"), series, ..Chart::default() }.svg()
     });
     some(plots.collect())
 }
 
-/// Pairs a second over density, with the place where the two fastest lines cross.
+/// Pairs per second over density: one plot for each instruction set and thread count. Only lines that share both
+/// can have a crossover; two thread counts of the same code swap places by noise alone.
 pub(super) fn over_density(record: &Record) -> Option<String> {
-    let cases = record.cases.iter().filter(|case| case.workload == "density");
-    let series = lines(cases, "density", |case| Some(case.throughput));
-    let marks = crossover(&series).into_iter().map(|at| (at, format!("crossover at {:.1} %", at * 100.0)));
-    let (x, y) = (Axis::logarithmic("share of components present"), Axis::logarithmic("pairs a second"));
-    Chart { x, y, marks: marks.collect(), series }.svg()
+    let cases = || record.cases.iter().filter(|case| case.workload == "density");
+    let groups: BTreeSet<(usize, &str)> = cases().map(|case| (case.threads, case.isa.as_str())).collect();
+    let plots = groups.into_iter().filter_map(|(threads, isa)| {
+        let cases = cases().filter(|case| case.threads == threads && case.isa == isa);
+        let series = lines(cases, "density", |case| Some(case.throughput));
+        let marks = crossover(&series).map(|at| (at, format!("crossover at {:.1} %", at * 100.0)));
+        let x =
+            Axis::logarithmic(&format!("share of non-zero components, {isa}, {}", text::threads(threads)));
+        Chart { x, y: Axis::logarithmic("pairs per second"), marks: marks.into_iter().collect(), series }
+            .svg()
+    });
+    some(plots.collect())
 }
 
 /// Seconds over the number of rows.
@@ -69,21 +79,36 @@ pub(super) fn scaling(record: &Record) -> Option<String> {
     Chart { x, y, series, ..Chart::default() }.svg()
 }
 
-/// Queries a second over recall.
+/// Queries per second over recall, one colour for each implementation.
 pub(super) fn recall(record: &Record) -> Option<String> {
-    let searches = record.cases.iter().filter_map(|case| {
-        let queries = case.params.get("queries")? / median(&case.wall_s);
-        let name = format!("{} {}, {}", case.workload, who(case), case.variant);
-        Some(Series { name, points: vec![(case.recall?, queries)], limit: false })
+    let mut searches: BTreeMap<String, Vec<(f64, f64)>> = BTreeMap::new();
+    for case in &record.cases {
+        if let (Some(recall), Some(queries)) = (case.recall, case.params.get("queries")) {
+            let name = format!("{} {}", case.workload, who(case));
+            searches.entry(name).or_default().push((recall, queries / median(&case.wall_s)));
+        }
+    }
+    let series = searches.into_iter().map(|(name, points)| Series { name, points, style: Style::Dots });
+    let (x, y) = (Axis::linear("recall"), Axis::logarithmic("queries per second"));
+    Chart { x, y, series: series.collect(), ..Chart::default() }.svg()
+}
+
+/// One row of dots for each case: up to 100 of its samples, divided by their median.
+pub(super) fn spread(record: &Record) -> Option<String> {
+    let points = record.cases.iter().enumerate().flat_map(|(index, case)| {
+        let (middle, y) = (median(&case.wall_s), row(index, record.cases.len()));
+        let samples = case.wall_s.iter().step_by(case.wall_s.len().div_ceil(100).max(1));
+        samples.map(move |sample| ((sample / middle).clamp(0.5, 2.0), y))
     });
-    let (x, y) = (Axis::linear("recall of the ten nearest"), Axis::logarithmic("queries a second"));
-    Chart { x, y, series: searches.collect(), ..Chart::default() }.svg()
+    let series = vec![Series { name: String::new(), points: points.collect(), style: Style::Samples }];
+    let names = record.cases.iter().map(|case| format!("{} {}; {}", case.workload, who(case), case.variant));
+    Chart { x: Axis::linear("time / median"), y: Axis::rows(names), series, ..Chart::default() }.svg()
 }
 
 /// Who ran where.
 fn who(case: &Case) -> String {
     let isa = if case.isa == "-" { String::new() } else { format!(" {}", case.isa) };
-    format!("{}{isa}, {} threads", case.implementation, case.threads)
+    format!("{}{isa}, {}", case.implementation, text::threads(case.threads))
 }
 
 /// Cases that differ only in the number `over`, as lines.
@@ -103,30 +128,26 @@ fn lines<'a>(
     }
     let sorted = |(name, mut points): (String, Vec<(f64, f64)>)| {
         points.sort_by(|a, b| a.0.total_cmp(&b.0));
-        Series { name, points, limit: false }
+        Series { name, points, style: Style::Line }
     };
     lines.into_iter().map(sorted).collect()
 }
 
-/// Where the line that is highest at the left falls below another: between two neighbouring points, on the
-/// straight lines that logarithmic axes show.
+/// Where the line that is highest at the left loses the lead for good, interpolated on logarithmic axes. A dip
+/// from which it recovers is noise.
 fn crossover(series: &[Series]) -> Option<f64> {
     let least = series.iter().filter_map(|s| s.points.first()).map(|p| p.0).min_by(f64::total_cmp)?;
+    let value = |series: &Series, x: f64| series.points.iter().find(|p| p.0 == x).map(|p| p.1);
     let highest = |x: f64| {
-        let at = series.iter().filter_map(|s| Some((s, s.points.iter().find(|p| p.0 == x)?.1)));
+        let at = series.iter().filter_map(|s| Some((s, value(s, x)?)));
         at.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(series, _)| series)
     };
     let first = highest(least)?;
-    for (a, b) in first.points.iter().zip(first.points.iter().skip(1)) {
-        let other = highest(b.0)?;
-        if !std::ptr::eq(other, first) {
-            let (from, to) =
-                (other.points.iter().find(|p| p.0 == a.0)?, other.points.iter().find(|p| p.0 == b.0)?);
-            let (before, after) = ((a.1 / from.1).ln(), (b.1 / to.1).ln());
-            return Some((a.0.ln() + (b.0 / a.0).ln() * before / (before - after)).exp());
-        }
-    }
-    None
+    let last = first.points.iter().rposition(|p| highest(p.0).is_some_and(|s| std::ptr::eq(s, first)))?;
+    let (a, b) = (first.points[last], *first.points.get(last + 1)?);
+    let other = highest(b.0)?;
+    let (before, after) = ((a.1 / value(other, a.0)?).ln(), (b.1 / value(other, b.0)?).ln());
+    Some((a.0.ln() + (b.0 / a.0).ln() * before / (before - after)).exp())
 }
 
 fn some(text: String) -> Option<String> {
@@ -138,7 +159,7 @@ mod tests {
     use super::*;
 
     fn line(points: &[(f64, f64)]) -> Series {
-        Series { name: String::new(), points: points.to_vec(), limit: false }
+        Series { name: String::new(), points: points.to_vec(), style: Style::Line }
     }
 
     #[test]
@@ -147,6 +168,34 @@ mod tests {
         let lists = line(&[(0.1, 10.0), (0.5, 2.0), (10.0, 0.1)]);
         let tile = line(&[(0.1, 1.0), (0.5, 1.0), (10.0, 1.0)]);
         assert!((crossover(&[tile, lists]).unwrap() - 1.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn a_dip_is_no_crossover() {
+        let flat = || line(&[(1.0, 2.0), (2.0, 2.0), (4.0, 2.0), (16.0, 2.0)]);
+        let dips = |last: f64| line(&[(1.0, 8.0), (2.0, 1.0), (4.0, 4.0), (16.0, last)]);
+        assert_eq!(crossover(&[flat(), dips(3.0)]), None);
+        assert!((crossover(&[flat(), dips(1.0)]).unwrap() - 8.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn thread_counts_that_swap_places_are_no_crossover() {
+        let mut cases = Vec::new();
+        for (name, threads, rates) in [
+            ("sparse", 1, [100.0, 20.0, 5.0]),
+            ("sparse", 2, [101.0, 19.0, 5.1]),
+            ("dense", 1, [10.0, 10.0, 10.0]),
+            ("dense", 2, [4.0, 4.0, 4.0]),
+        ] {
+            for (density, rate) in [0.01, 0.04, 0.16].into_iter().zip(rates) {
+                let mut case = Case::new("density", name, "rows").on("avx2", threads);
+                case.params.insert("density".to_owned(), density);
+                cases.push(case.timed((vec![1.0], vec![1.0]), rate, "pairs"));
+            }
+        }
+        let svg = over_density(&Record { cases, ..Record::new() }).unwrap();
+        assert_eq!((svg.matches("<svg").count(), svg.matches("crossover").count()), (2, 1), "{svg}");
+        assert!(svg.contains("crossover at 8.0 %"), "{svg}");
     }
 
     #[test]

@@ -1,22 +1,41 @@
-//! A record as text: the table for people, and comma-separated values for spreadsheets.
+//! Renders a record as a text table or as CSV.
 
 use std::fmt::Write;
 
+use crate::record::environment::Environment;
 use crate::record::ratios::{ratio, share_of_roof};
 use crate::record::timing::{least, median, quantile, spread};
 use crate::record::{Case, Record};
 
-/// All cases of a record as a table, under a line about the machine.
-#[must_use]
-pub fn table(record: &Record) -> String {
-    let here = &record.environment;
+/// A line about the machine and the build, and a warning unless it is a release build.
+pub(crate) fn machine(here: &Environment) -> String {
     let mut out = format!(
         "{}, {} cores, huge pages: {}, commit {}, {}, {}\n",
         here.cpu, here.cores, here.huge_pages, here.commit, here.rustc, here.date
     );
     if here.profile != "release" {
-        out.push_str("NOTE: not a release build; no figure below is worth anything\n");
+        out.push_str("NOTE: not a release build; the times below are not representative\n");
     }
+    out
+}
+
+/// `1 thread`, `2 threads`.
+pub(crate) fn threads(count: usize) -> String {
+    format!("{count} thread{}", if count == 1 { "" } else { "s" })
+}
+
+/// The name of a peer, with its recall if it missed neighbours.
+pub(crate) fn with_recall(peer: &Case) -> String {
+    match peer.recall {
+        Some(recall) if recall < 1.0 => format!("{} (recall {recall:.4})", peer.implementation),
+        _ => peer.implementation.clone(),
+    }
+}
+
+/// All cases of a record as a table, under a line about the machine.
+#[must_use]
+pub fn table(record: &Record) -> String {
+    let mut out = machine(&record.environment);
     let rows = rows(record);
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: [usize; 12] = std::array::from_fn(width);

@@ -1,4 +1,4 @@
-//! Chain workloads: what a commit costs as the chain grows, in memory and on disk, alone and in company.
+//! Measures commit latency and throughput as the chain grows: in memory and on disk, with one and with many committers.
 
 use std::fs::File;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! The list of limits, and what all their measurements share.
+//! The machine limits and the code that their measurements share.
 
 use tensor_kernels::Isa;
 

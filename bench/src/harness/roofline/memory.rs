@@ -1,4 +1,4 @@
-//! How fast each level of memory is read, and how fast main memory is copied.
+//! Measures the read bandwidth of each cache level and the read and copy bandwidth of main memory.
 
 use memmap2::{Advice, MmapMut};
 use tensor_kernels::Isa;

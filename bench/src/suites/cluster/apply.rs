@@ -1,4 +1,4 @@
-//! What applying an entry costs a node: blocks, state tree, index and memory of clients, without network and log.
+//! Measures the cost of applying a log entry (blocks, state tree, index, client sessions) without network and log.
 
 use tensor_chain::replicated::{
     EntryOutcome, LogPosition, ReplicatedChain, ReplicatedEntry, Write, WriteOutcome,

@@ -1,4 +1,4 @@
-//! How fast a node that was away comes back: by the entries of the log, and by a snapshot where the log is gone.
+//! Measures how fast a stopped node catches up, from the log and from a snapshot.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

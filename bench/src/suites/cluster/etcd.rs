@@ -1,4 +1,4 @@
-//! Three members of etcd on loopback, asked by gRPC, which is its own protocol and its fastest.
+//! Runs three etcd members on loopback and talks to them over gRPC, their native and fastest protocol.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -98,7 +98,7 @@ async fn leader(clients: &[u16]) -> Result<(String, String), ClusterError> {
             }
         }
         if began.elapsed() > PATIENCE {
-            return Err(ClusterError::Waited("etcd has a leader"));
+            return Err(ClusterError::Waited("etcd to elect a leader"));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

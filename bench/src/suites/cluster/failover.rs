@@ -1,4 +1,4 @@
-//! How long nobody can write when the leader dies: from `kill -9` to the next acknowledged write of a client that was
+//! Measures failover time: from `kill -9` of the leader to the next acknowledged write of a client that was
 //! writing all the time.
 
 use std::path::Path;

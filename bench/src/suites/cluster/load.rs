@@ -1,4 +1,4 @@
-//! Clients outside the cluster that ask without pause: each sends its next request when the last one is answered.
+//! Closed-loop load generator: each client sends its next request when the previous one completes.
 
 use std::fmt::Write;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Whether the nodes take more memory the more is written.
+//! Measures the memory use of the nodes as the number of writes grows.
 
 use std::path::Path;
 use std::sync::Arc;

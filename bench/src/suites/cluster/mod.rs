@@ -39,13 +39,13 @@ const ROUNDS: usize = 2;
 /// What is measured, and with which programs.
 #[derive(Debug, Clone, Args)]
 pub struct ClusterOptions {
-    /// The node's program [default: tensorchain beside this one].
+    /// The node executable [default: tensorchain in the directory of this program].
     #[arg(long, value_name = "PROGRAM")]
     pub node: Option<PathBuf>,
-    /// Numbers of clients [default: 1,16,256,1024].
+    /// Numbers of concurrent clients [default: 1,16,256,1024].
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=4_000))]
     pub clients: Vec<u16>,
-    /// etcd's program, for `peers --cluster`.
+    /// The etcd executable, for `peers --cluster`.
     #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
     pub etcd: PathBuf,
 }

@@ -1,4 +1,4 @@
-//! Three nodes of ours: processes of the release binary on loopback, TLS between them, every write on the disks of a
+//! Runs three of our nodes as release processes on loopback, with TLS between them and every write on the disks of a
 //! majority before it is acknowledged.
 
 use std::io::{BufRead, BufReader, Read};
@@ -69,7 +69,7 @@ impl Nodes {
             let began = Instant::now();
             // It has a vote once it has been let in.
             while nodes.admin()?.promote(&node.said.node).await.is_err() {
-                pause(began, "a node is let in").await?;
+                pause(began, "a node to join").await?;
             }
             nodes.nodes.push(node);
         }
@@ -161,7 +161,7 @@ impl Nodes {
             {
                 return Ok(position);
             }
-            pause(began, "the nodes agree who leads").await?;
+            pause(began, "the nodes to agree on a leader").await?;
         }
     }
 
@@ -172,7 +172,7 @@ impl Nodes {
             if let Some(applied) = self.status(node).await.and_then(|status| status.applied) {
                 return Ok(applied);
             }
-            pause(began, "a node says what it has applied").await?;
+            pause(began, "the applied index of a node").await?;
         }
     }
 
@@ -184,7 +184,7 @@ impl Nodes {
         let began = Instant::now();
         let is_snapshot = |path: PathBuf| path.extension().is_some_and(|extension| extension == "state");
         while !std::fs::read_dir(&folder)?.flatten().any(|entry| is_snapshot(entry.path())) {
-            pause(began, "a snapshot is made").await?;
+            pause(began, "a snapshot").await?;
         }
         Ok(())
     }
@@ -193,7 +193,7 @@ impl Nodes {
     pub(super) async fn catches_up(&self, node: usize, index: u64) -> Result<(), ClusterError> {
         let began = Instant::now();
         while self.applied(node).await? < index {
-            pause(began, "a node has caught up").await?;
+            pause(began, "a node to catch up").await?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Processes that are measured: started, ended, and what the system says of them.
+//! Starts and stops the measured processes and reads their CPU time and memory use.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};

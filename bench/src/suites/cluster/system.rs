@@ -1,4 +1,4 @@
-//! What a cluster has to offer to be measured, ours or a peer's.
+//! The interface of a cluster under test, ours or etcd.
 
 use std::sync::Arc;
 
@@ -104,12 +104,12 @@ mod tests {
     }
 
     #[test]
-    fn bars_are_met_missed_or_open() {
+    fn targets_are_met_missed_or_not_measured() {
         let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
-        assert!(says(2_000, true, "beside etcd: 2x: met, 2.00x"));
-        assert!(says(1_900, true, "beside etcd: 2x: MISSED, 1.90x"));
+        assert!(says(2_000, true, "relative to etcd: 2x: met, 2.00x"));
+        assert!(says(1_900, true, "relative to etcd: 2x: MISSED, 1.90x"));
         assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
-        assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: open: not measured"));
-        assert!(!says(2_000, false, "bar"));
+        assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: not measured"));
+        assert!(!says(2_000, false, "target"));
     }
 }

@@ -1,4 +1,4 @@
-//! `w7`: rows to signed bytes and back, into memory that the caller keeps: new pages would cost more than the
+//! `w7`: int8 quantization and dequantization into a reused buffer: new pages would cost more than the
 //! work. The oracle does the first 2,000 rows.
 
 use tensor_kernels::{AlignedBuf, DenseView, Int8Mode, Int8Rows, Kernels};

@@ -1,4 +1,4 @@
-//! Every operation at every level of this machine beside the scalar oracle, whose whole answer each must give.
+//! Measures every operation at every instruction set and checks its whole result against the scalar oracle.
 
 use tensor_kernels::{
     ByteView, Decimal, HalfKind, Int8Mode, Isa, KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError,

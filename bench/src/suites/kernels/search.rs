@@ -1,4 +1,4 @@
-//! `w1`, `w2` and `w2i`: the exact ten nearest rows of a corpus. Checked against the oracle for eight queries.
+//! `w1`, `w2` and `w2i`: exact top-10 search, checked against the oracle for eight queries.
 
 use tensor_kernels::{
     ByteView, DenseView, Int8Mode, Int8Rows, Isa, KernelError, Kernels, Metric, Neighbor, SearchOptions,
@@ -130,7 +130,7 @@ fn right(bench: &mut Bench, before: usize) {
     bench.record.cases[before..].iter_mut().for_each(|case| case.recall = Some(1.0));
 }
 
-/// Each row as signed bytes, under a scale that does not count here.
+/// Each row as int8, under a scale that does not count here.
 fn codes(rows: &Dense) -> Result<Int8Rows, BenchError> {
     Ok(Kernels::detect()?.int8_quantize(rows.view()?, Int8Mode::Symmetric).value)
 }

@@ -1,4 +1,4 @@
-//! Peers that live in Python: one child process for each library, workload and thread count, so that
+//! Runs the Python peers, in one child process for each library, workload and thread count, so that
 //! a crash costs one row and thread pools are pinned before a library loads.
 //!
 //! The scripts are part of this program and are written out beside the inputs. They answer on stdout, a line of
@@ -25,6 +25,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("int8.py", include_str!("../../../peers/int8.py")),
     ("intel.py", include_str!("../../../peers/intel.py")),
     ("isa.py", include_str!("../../../peers/isa.py")),
+    ("knn.py", include_str!("../../../peers/knn.py")),
     ("pairs.py", include_str!("../../../peers/pairs.py")),
     ("registry.py", include_str!("../../../peers/registry.py")),
     ("search.py", include_str!("../../../peers/search.py")),
@@ -37,7 +38,7 @@ const THREADS: &[&str] =
     &["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS", "NUMEXPR_NUM_THREADS"];
 
 /// How long one answer may take before the child counts as hung.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a child may take to end by itself.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -172,8 +173,8 @@ impl Script {
     }
 
     fn reply(&mut self) -> Result<Reply, PeerError> {
-        let line = self.lines.recv_timeout(PATIENCE).map_err(|error| match error {
-            RecvTimeoutError::Timeout => PeerError::Silent(PATIENCE),
+        let line = self.lines.recv_timeout(TIMEOUT).map_err(|error| match error {
+            RecvTimeoutError::Timeout => PeerError::Silent(TIMEOUT),
             RecvTimeoutError::Disconnected => match self.child.wait() {
                 Ok(status) => died(status, &std::fs::read(&self.errors).unwrap_or_default()),
                 Err(error) => error.into(),
@@ -192,7 +193,7 @@ impl Contender for Script {
         let reply = self.ask("sample")?;
         let seconds = |value: Option<f64>| {
             let value = value.and_then(|value| Duration::try_from_secs_f64(value).ok());
-            value.ok_or_else(|| PeerError::Refused("a sample without its times".to_owned()))
+            value.ok_or_else(|| PeerError::Refused("a sample has no times".to_owned()))
         };
         Ok((seconds(reply.wall_s)?, seconds(reply.cpu_s)?))
     }

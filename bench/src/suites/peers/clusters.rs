@@ -93,7 +93,7 @@ impl Workload for KMeansWork {
         if !inertia.is_finite() || inertia > MOST_INERTIA * self.reference {
             return Verdict::WRONG;
         }
-        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia) }
+        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia), recall: None }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Somebody who answers a workload: one timed run at a time, and the last answer in a form that can be checked.
+//! The interface of a timed implementation: run once, and return the last result for checking.
 
 use std::time::Duration;
 

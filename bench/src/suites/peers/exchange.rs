@@ -1,4 +1,4 @@
-//! Arrays as the child process reads them: `.npy` files, version 1.0.
+//! Exchanges arrays with the Python child process: `.npy` (version 1.0) in, raw f64 out.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};

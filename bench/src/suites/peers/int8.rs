@@ -1,4 +1,4 @@
-//! `w7`: 100,000 rows of f32 to signed bytes with one scale a row, and back.
+//! `w7`: int8 quantization of 100,000 rows with one scale per row, and dequantization.
 
 use std::cell::RefCell;
 use std::io;

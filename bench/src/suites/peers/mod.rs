@@ -1,16 +1,16 @@
 //! Compares our kernels with other libraries, on the same inputs and threads, interleaved within one run.
 //!
-//! A peer gives the complete answer of a workload in the best configuration found, and whatever may be
-//! prepared is prepared before it is timed. Its answer is held against the oracle's like ours, and what it
-//! does not get right is in the table. Peers from the Cargo registry are linked in with the feature `peers`;
-//! peers from PyPI run as child processes of a Python that the user has filled. One that is missing or fails
-//! is named with its reason and costs nobody else a row.
+//! A peer computes the complete result of a workload in the best configuration found; whatever can be prepared
+//! is prepared before timing. Its result is checked against the oracle like ours, and the table shows its error.
+//! Peers from the Cargo registry are linked in with the feature `peers`; peers from PyPI run as child processes
+//! of the user's Python. A peer that is missing or fails gets a row with the reason, and the others continue.
 
 mod child;
 mod clusters;
 mod contender;
 mod exchange;
 mod int8;
+mod knn;
 #[cfg(feature = "peers")]
 mod linked;
 mod oracle;
@@ -26,68 +26,220 @@ mod workload;
 
 use std::path::PathBuf;
 
+use tensor_kernels::{Isa, Kernels, Metric};
+
 use crate::error::BenchError;
 pub use crate::error::PeerError;
 use crate::harness::runner::Bench;
+use crate::harness::user_data::UserData;
+use crate::record::Case;
+use crate::record::names::BASELINE;
 use child::{Listed, Python};
-use race::Race;
+use knn::KnnWork;
+use race::{Outcome, Race};
 use registry::WORKLOADS;
+use targets::{TARGETS, Target};
+use workload::Workload;
 
 /// Which peers to measure.
 #[derive(Debug, clap::Args)]
 pub struct PeerOptions {
-    /// A Python interpreter with the packages of bench/peers/requirements.txt; without it no Python peer runs.
+    /// Python interpreter with the packages of bench/peers/requirements.txt; required for the Python peers.
     #[arg(long)]
     pub python: Option<PathBuf>,
-    /// Only peers whose name contains this, e.g. mkl.
+    /// Run only the peers whose name contains this text, e.g. mkl.
     #[arg(long, default_value = "")]
     pub peer: String,
 }
 
-/// Measures every workload whose name contains the filter, and leaves its own table.
+/// How the files given with `--data` are measured.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct FileOptions {
+    /// Metric for the --data files: cosine, dot or l2 [default: cosine].
+    #[arg(long, requires = "data")]
+    metric: Option<Metric>,
+    /// Run the generated workloads as well as the --data files.
+    #[arg(long, requires = "data")]
+    with_generated: bool,
+}
+
+/// Measures every workload whose name matches the filter, and leaves the table in [`Bench::table`].
 ///
 /// # Errors
-/// Our own kernels refuse an input or answer wrongly; the interpreter cannot be started at all.
+/// Our kernels reject an input or return a wrong result, or the interpreter cannot be started.
 pub fn run(bench: &mut Bench, options: &PeerOptions) -> Result<(), BenchError> {
-    bench.without_data("peers")?;
+    let mut table = String::new();
+    let ended = stream(bench, options, &FileOptions::default(), &mut |text| table.push_str(text));
+    bench.table = Some(table);
+    ended
+}
+
+/// As [`run`], but passes each line of the table to `print` as soon as it is measured.
+pub(crate) fn stream(
+    bench: &mut Bench,
+    options: &PeerOptions,
+    file_options: &FileOptions,
+    print: &mut dyn FnMut(&str),
+) -> Result<(), BenchError> {
+    let files = bench.data_files();
+    files.iter().try_for_each(|file| check_searchable(file))?;
     let python = options.python.as_deref().map(Python::new).transpose()?;
     let listed = python.as_ref().map_or_else(|| Ok(Vec::new()), Python::list)?;
-    let (kernels, budget) = (bench.kernels()?, bench.options.budget());
-    let mut outcomes = Vec::new();
-    for (id, make) in WORKLOADS {
-        if !bench.options.wants(id, id) {
-            continue;
+    let (kernels, quick) = (bench.kernels()?, bench.options.quick);
+    bench.table = Some(String::new());
+    let mut run = Comparison { bench, options, python, listed, kernels, print, outcomes: Vec::new() };
+    for file in &files {
+        run.measure_file(file, file_options.metric.unwrap_or_default())?;
+    }
+    if !files.is_empty() && !file_options.with_generated {
+        return Ok(());
+    }
+    for generated in knn::GENERATED {
+        let id = generated.id();
+        if run.wants(&id) {
+            run.measure(&id, || Ok(Box::new(generated.make(quick)?)))?;
         }
-        bench.progress.begin(&format!("making the input of {id}"));
-        let workload = make(bench.options.quick)?;
+    }
+    for (id, make) in WORKLOADS {
+        if run.wants(id) {
+            run.measure(id, || make(quick))?;
+        }
+    }
+    Ok(())
+}
+
+fn check_searchable(file: &UserData) -> Result<(), BenchError> {
+    let rows = file.dense()?;
+    match (rows.rows(), rows.dim()) {
+        (..2, _) => Err(file.mismatch("fewer than 2", "at least 2")),
+        (_, 0) => Err(file.mismatch("empty", "non-empty")),
+        _ => Ok(()),
+    }
+}
+
+/// The state of one `peers` run.
+struct Comparison<'a> {
+    bench: &'a mut Bench,
+    options: &'a PeerOptions,
+    python: Option<Python>,
+    listed: Vec<Listed>,
+    /// One handle for each instruction set and thread count.
+    kernels: Vec<Kernels>,
+    print: &'a mut dyn FnMut(&str),
+    /// All results so far; a target may refer to the peers of an earlier workload.
+    outcomes: Vec<Outcome>,
+}
+
+impl Comparison<'_> {
+    fn wants(&self, id: &str) -> bool {
+        let matches = |filter: &str| id.contains(filter) || filter.split(',').any(|part| id.contains(part));
+        self.bench.options.filter.as_deref().is_none_or(matches)
+    }
+
+    fn print(&mut self, text: &str) {
+        self.bench.progress.suspend(|| (self.print)(text));
+    }
+
+    fn measure_file(&mut self, file: &UserData, metric: Metric) -> Result<(), BenchError> {
+        let rows = file.dense()?;
+        let (corpus, _) = knn::split(rows.rows());
+        // Our copy, and a peer's f32 and f64 copies.
+        let bytes = 16.0 * rows.rows() as f64 * rows.dim() as f64;
+        let mut ks = knn::FILE_KS.map(|k| k.min(corpus)).to_vec();
+        ks.dedup();
+        for k in ks {
+            let id = knn::id(&file.name, k);
+            if self.wants(&id) && self.bench.fits(&knn::describe(&file.name, rows, metric, k), bytes) {
+                self.measure(&id, || Ok(Box::new(KnnWork::new(&file.name, rows, metric, k)?)))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn measure(
+        &mut self,
+        id: &str,
+        make: impl FnOnce() -> Result<Box<dyn Workload>, BenchError>,
+    ) -> Result<(), BenchError> {
+        if self.outcomes.is_empty() {
+            self.print(&table::legend(&self.bench.record.environment, self.python.is_some()));
+        }
+        self.bench.progress.begin(&format!("preparing the input of {id}"));
+        let workload = make()?;
         let folder = tempfile::tempdir()?;
-        if python.is_some() {
+        if self.python.is_some() {
             workload.write(folder.path())?;
         }
-        for kernels in &kernels {
+        for kernels in self.kernels.clone() {
             let threads = kernels.threads();
-            let mut race = Race::new(id, &*workload, kernels, budget)?;
+            self.print(&table::heading(id, &workload.work().variant, threads));
+            let mut race = Race::new(id, &*workload, &kernels, self.bench.options.budget())?;
             for (name, peer) in workload.linked(threads) {
-                if name.contains(&options.peer) {
-                    bench.progress.begin(&format!("{id} {name}, {threads} threads"));
-                    race.against(name, Ok(peer))?;
+                if name.contains(&self.options.peer) {
+                    self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
+                    self.print(&table::row(race.against(name, Ok(peer))?));
                 }
             }
-            for peer in listed.iter().filter(|p| p.workload == *id && p.peer.contains(&options.peer)) {
+            let family = workload.family().unwrap_or(id);
+            let wanted = |peer: &&Listed| peer.workload == family && peer.peer.contains(&self.options.peer);
+            let peers: Vec<Listed> = self.listed.iter().filter(wanted).cloned().collect();
+            for peer in &peers {
+                if has_baseline(&*workload, &race.cases()) {
+                    break;
+                }
                 let name = full_name(peer);
-                bench.progress.begin(&format!("{id} {name}, {threads} threads"));
-                let started = match &python {
+                self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
+                let started = match &self.python {
                     Some(python) => python.start(peer, folder.path(), threads),
                     None => Err(PeerError::NotInstalled),
                 };
-                race.against(&name, started.map(|script| Box::new(script) as Box<_>))?;
+                let started = started.map(|script| Box::new(script) as Box<_>);
+                self.print(&table::row(race.against(&name, started)?));
             }
-            outcomes.extend(race.finish()?);
+            self.conclude(id, &*workload, &kernels, race)?;
         }
+        Ok(())
     }
-    bench.record.cases.extend(outcomes.iter().filter_map(|outcome| outcome.case.clone()));
-    bench.table = Some(table::table(&outcomes, python.is_some(), bench.options.quick));
-    Ok(())
+
+    /// Records the results of one workload, and prints our row and the targets.
+    fn conclude(
+        &mut self,
+        id: &str,
+        workload: &dyn Workload,
+        kernels: &Kernels,
+        race: Race<'_>,
+    ) -> Result<(), BenchError> {
+        let baseline = workload.baseline(&race.cases());
+        let mut outcomes = race.finish()?;
+        let mut targets: Vec<Target<'_>> = TARGETS.iter().filter(|of| of.ours == id).copied().collect();
+        if let Some(baseline) = baseline {
+            let cases = outcomes.iter_mut().filter_map(|outcome| outcome.case.as_mut());
+            for case in cases.filter(|case| case.implementation.starts_with(baseline.library)) {
+                case.params.insert(BASELINE.to_owned(), 1.0);
+            }
+            let vnni = matches!(kernels.isa(), Isa::Avx512Vnni | Isa::Amx);
+            let least = if vnni { baseline.target_with_vnni } else { baseline.target };
+            targets.push(Target::at_one_thread(id, baseline.library, least));
+        }
+        let mut text = outcomes.first().map(table::row).unwrap_or_default();
+        self.bench.record.cases.extend(outcomes.iter().filter_map(|outcome| outcome.case.clone()));
+        // With several instruction sets, the targets apply to the one that was just measured.
+        self.outcomes.retain(|earlier| earlier.id != id || earlier.threads != kernels.threads());
+        self.outcomes.extend(outcomes);
+        if !self.bench.options.quick {
+            text.extend(
+                targets.iter().map(|target| table::target(target, kernels.threads(), &self.outcomes)),
+            );
+        }
+        self.print(&text);
+        Ok(())
+    }
+}
+
+/// Whether the workload names a baseline and that has been measured. Further peers would add time, but no ratio.
+fn has_baseline(workload: &dyn Workload, measured: &[&Case]) -> bool {
+    let is_measured = |library| measured.iter().any(|case| case.implementation.starts_with(library));
+    workload.baseline(measured).is_some_and(|baseline| is_measured(baseline.library))
 }
 
 /// The library, its version and its method.

@@ -1,5 +1,4 @@
-//! What answers are checked by, f64 and only for as many rows as can be afforded, and the codes that
-//! both sides of a workload on signed bytes are given.
+//! f64 reference arithmetic for checking results, and the int8 codes that both sides of a workload get.
 
 use tensor_kernels::{Int8Mode, Kernels};
 
@@ -33,7 +32,7 @@ fn sum(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> f64) -> f64 {
     sums.iter().sum::<f64>() + a_rest.iter().zip(b_rest).map(|(&x, &y)| term(x, y)).sum::<f64>()
 }
 
-/// The rows as signed bytes, each under its own scale.
+/// The rows as int8, each under its own scale.
 ///
 /// # Errors
 /// More values than a view can hold.

@@ -1,4 +1,4 @@
-//! `w3`: classes of all pairs of 4,096 dense rows, from f32 or from signed bytes.
+//! `w3`: conflict classes of all pairs of 4,096 dense rows, from f32 or int8.
 //!
 //! The class of a pair is 0, 1 or 2: how many of [`LIMITS`] the size of its cosine reaches.
 
@@ -45,7 +45,7 @@ impl PairsWork {
         Ok(Self { work: Work::dense_pairs("w3", count, dim, "f32"), rows, codes: None })
     }
 
-    /// The same rows as signed bytes.
+    /// The same rows as int8.
     ///
     /// # Errors
     /// None for these sizes.

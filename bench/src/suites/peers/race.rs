@@ -1,4 +1,4 @@
-//! One workload at one thread count: every peer in turns with our own side.
+//! Runs one workload at one thread count, interleaving each peer's runs with ours.
 
 use std::time::Duration;
 
@@ -10,14 +10,15 @@ use crate::error::{BenchError, PeerError};
 use crate::harness::runner::wrong;
 use crate::record::Case;
 use crate::record::names::KERNELS;
+use crate::record::ratios::time;
 use crate::record::timing::Budget;
 use crate::record::work::Work;
 
 /// What became of one implementation.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The workload's name in the table of bars.
-    pub id: &'static str,
+    /// The workload's id.
+    pub id: String,
     /// Who.
     pub name: String,
     /// Worker threads.
@@ -26,11 +27,13 @@ pub struct Outcome {
     pub case: Option<Case>,
     /// Why there are none.
     pub failure: Option<String>,
+    /// A peer's time over ours, in the runs in which the two alternated.
+    pub ratio: Option<f64>,
 }
 
 /// Our side is resident for the whole race; peers come and go one at a time, so that memory holds one of them.
 pub struct Race<'a> {
-    id: &'static str,
+    id: &'a str,
     workload: &'a dyn Workload,
     work: Work,
     threads: usize,
@@ -47,7 +50,7 @@ impl<'a> Race<'a> {
     /// # Errors
     /// Our kernels refuse the input, or answer wrongly.
     pub fn new(
-        id: &'static str,
+        id: &'a str,
         workload: &'a dyn Workload,
         kernels: &'a Kernels,
         budget: Budget,
@@ -74,19 +77,33 @@ impl<'a> Race<'a> {
         &mut self,
         name: &str,
         peer: Result<Box<dyn Contender + '_>, PeerError>,
-    ) -> Result<(), BenchError> {
+    ) -> Result<&Outcome, BenchError> {
+        let earlier = self.our_samples.len();
         let measured = match peer {
             Ok(mut peer) => self.take_turns(&mut *peer)?,
             Err(error) => Err(error),
         };
-        let mut outcome =
-            Outcome { id: self.id, name: name.to_owned(), threads: self.threads, case: None, failure: None };
+        let mut outcome = self.outcome(name);
         match measured {
             Ok((samples, isa, verdict)) => outcome.case = Some(self.case(name, &isa, &samples, verdict)),
             Err(error) => outcome.failure = Some(error.to_string()),
         }
+        if let (Some(case), Some(verdict)) = (&outcome.case, self.our_verdict) {
+            let ours = self.case(KERNELS, "-", &self.our_samples[earlier..], verdict);
+            outcome.ratio = Some(time(case) / time(&ours));
+        }
         self.outcomes.push(outcome);
-        Ok(())
+        Ok(&self.outcomes[self.outcomes.len() - 1])
+    }
+
+    /// The peers that have been measured so far.
+    pub fn cases(&self) -> Vec<&Case> {
+        self.outcomes.iter().filter_map(|outcome| outcome.case.as_ref()).collect()
+    }
+
+    fn outcome(&self, name: &str) -> Outcome {
+        let (id, name) = (self.id.to_owned(), name.to_owned());
+        Outcome { id, name, threads: self.threads, case: None, failure: None, ratio: None }
     }
 
     /// The peer's samples, instruction set and verdict. The outer error is ours, the inner one the peer's.
@@ -102,14 +119,14 @@ impl<'a> Race<'a> {
         while (samples.len() < self.budget.runs && spent < time_limit(self.budget))
             || spent < self.budget.time
         {
-            if let Some(ours) = &mut self.ours {
-                self.our_samples.push(ours.sample()?);
-            }
+            let ours = self.ours.as_mut().map(|ours| ours.sample()).transpose()?;
+            self.our_samples.extend(ours);
             let sample = match peer.sample() {
                 Ok(sample) => sample,
                 Err(error) => return Ok(Err(error)),
             };
-            spent = spent.saturating_add(sample.0);
+            // The slower side counts, or a fast peer would make us run a slow case hundreds of times.
+            spent = spent.saturating_add(sample.0.max(ours.unwrap_or_default().0));
             samples.push(sample);
         }
         Ok(Ok((samples, peer.isa(), verdict)))
@@ -120,17 +137,19 @@ impl<'a> Race<'a> {
     /// # Errors
     /// Our own side fails.
     pub fn finish(mut self) -> Result<Vec<Outcome>, BenchError> {
-        let (id, threads, name) = (self.id, self.threads, KERNELS.to_owned());
-        let mut outcome = Outcome { id, name, threads, case: None, failure: None };
+        let mut outcome = self.outcome(KERNELS);
         match (&mut self.ours, self.our_verdict) {
             (Some(ours), Some(verdict)) => {
-                while self.our_samples.len() < self.budget.runs {
+                let spent = |samples: &[Sample]| samples.iter().map(|sample| sample.0).sum::<Duration>();
+                while self.our_samples.len() < self.budget.runs
+                    && spent(&self.our_samples) < time_limit(self.budget)
+                {
                     self.our_samples.push(ours.sample()?);
                 }
                 let isa = ours.isa();
                 outcome.case = Some(self.case(KERNELS, &isa, &self.our_samples, verdict));
             }
-            _ => outcome.failure = Some("no such operation yet".to_owned()),
+            _ => outcome.failure = Some("operation not implemented".to_owned()),
         }
         self.outcomes.insert(0, outcome);
         Ok(self.outcomes)
@@ -141,7 +160,7 @@ impl<'a> Race<'a> {
         let cpu_s = samples.iter().map(|(_, cpu)| cpu.as_secs_f64()).collect();
         let case = self.work.case(name).on(isa, self.threads);
         let mut case = case.timed((wall_s, cpu_s), self.work.units, self.work.unit);
-        (case.exact, case.max_error) = (verdict.exact, verdict.max_error);
+        (case.exact, case.max_error, case.recall) = (verdict.exact, verdict.max_error, verdict.recall);
         if let Some(inertia) = verdict.inertia {
             case.params.insert("inertia".to_owned(), inertia);
         }
@@ -151,7 +170,7 @@ impl<'a> Race<'a> {
 
 type Turns = Result<(Vec<Sample>, String, Verdict), PeerError>;
 
-/// How long the slowest peers run: once they have taken this long, fewer runs than asked for are enough. It is ten times
+/// How long a slow case runs: once it has taken this long, fewer runs than asked for are enough. It is ten times
 /// what each case gets, and never less than with the default, so that `--seconds 0` leaves the number of runs to `--runs`.
 fn time_limit(budget: Budget) -> Duration {
     budget.time.saturating_mul(10).max(Duration::from_secs(5))

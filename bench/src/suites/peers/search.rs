@@ -1,4 +1,4 @@
-//! `w1` and `w2`: the ten nearest rows by inner product, for one query and for a thousand, f32 or signed bytes.
+//! `w1` and `w2`: top-10 search by inner product, for one query and for a thousand, on f32 or int8 rows.
 
 use std::io;
 use std::path::Path;
@@ -46,7 +46,7 @@ impl SearchWork {
         Self::new("w2", if quick { 40 } else { 1_000 }, dim, quick)
     }
 
-    /// A thousand queries on signed bytes.
+    /// A thousand queries on int8.
     ///
     /// # Errors
     /// None for these sizes.

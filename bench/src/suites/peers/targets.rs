@@ -1,13 +1,13 @@
-//! How far ahead of its peers each workload has to be: the table that a run is held against.
+//! The speed targets of `w1` to `w8`, as ratios to the peers.
 
 /// One target: `time of the best peer / our time` has to reach `least`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Target {
+pub struct Target<'a> {
     /// The workload that we run.
-    pub ours: &'static str,
+    pub ours: &'a str,
     /// The workload whose peers count: the same one, or that of another input with the same answer.
-    pub theirs: &'static str,
-    /// Only peers whose name starts so count; empty for all.
+    pub theirs: &'a str,
+    /// Only peers whose name contains this count; empty for all.
     pub named: &'static str,
     /// The ratio to reach at one thread.
     pub least: f64,
@@ -18,12 +18,17 @@ pub struct Target {
 }
 
 /// A target against all peers of a workload; at two threads 90 % of it.
-const fn target(ours: &'static str, least: f64) -> Target {
+const fn target(ours: &'static str, least: f64) -> Target<'static> {
     let least_at_two = Some(0.9 * least);
     Target { ours, theirs: ours, named: "", least, least_at_two, inertia: f64::INFINITY }
 }
 
-impl Target {
+impl<'a> Target<'a> {
+    /// A target against one library, at one thread only.
+    pub const fn at_one_thread(ours: &'a str, named: &'static str, least: f64) -> Self {
+        Self { ours, theirs: ours, named, least, least_at_two: None, inertia: f64::INFINITY }
+    }
+
     /// The same against the peers of another workload.
     const fn over(self, theirs: &'static str) -> Self {
         Self { theirs, ..self }
@@ -46,8 +51,9 @@ impl Target {
 }
 
 /// Every target.
-pub const TARGETS: &[Target] = &[
+pub const TARGETS: &[Target<'static>] = &[
     Target { least_at_two: Some(3.0), ..target("w1", 3.5) },
+    Target::at_one_thread("w1", "SQ8", 3.0),
     target("w2/128", 2.4),
     target("w2/768", 3.4),
     target("w2i/128", 4.0),
@@ -79,7 +85,7 @@ mod tests {
     #[test]
     fn every_workload_has_a_bar_and_every_bar_a_workload() {
         for (id, _) in WORKLOADS {
-            assert!(TARGETS.iter().any(|target| target.ours == *id), "{id} has no bar");
+            assert!(TARGETS.iter().any(|target| target.ours == *id), "{id} has no target");
         }
         for target in TARGETS {
             for id in [target.ours, target.theirs] {

@@ -1,4 +1,4 @@
-//! A workload that peers can answer too: its input, who answers it here, and how an answer is checked.
+//! The interface of a peer workload: its input, our implementation and the check of a result.
 
 use std::io;
 use std::path::Path;
@@ -7,6 +7,7 @@ use tensor_kernels::Kernels;
 
 use super::contender::Contender;
 use crate::error::BenchError;
+use crate::record::Case;
 use crate::record::work::Work;
 
 /// How an answer stands to the oracle's.
@@ -18,11 +19,24 @@ pub struct Verdict {
     pub exact: bool,
     /// What is asked of a k-means: its inertia.
     pub inertia: Option<f64>,
+    /// Share of the true neighbours that a search found.
+    pub recall: Option<f64>,
+}
+
+/// The one library that a workload is compared with, and the ratio to reach at one thread.
+#[derive(Debug, Clone, Copy)]
+pub struct Baseline {
+    /// The start of the peer's name.
+    pub library: &'static str,
+    /// The target without int8 dot-product instructions.
+    pub target: f64,
+    /// The target with AVX-512 VNNI or AMX.
+    pub target_with_vnni: f64,
 }
 
 impl Verdict {
     /// The verdict on an answer that is not even of the right shape.
-    pub const WRONG: Self = Self { max_error: f64::MAX, exact: false, inertia: None };
+    pub const WRONG: Self = Self { max_error: f64::MAX, exact: false, inertia: None, recall: None };
 
     /// The verdict on a largest difference. What lies below the oracle's own rounding is none.
     #[must_use]
@@ -31,7 +45,7 @@ impl Verdict {
             return Self::WRONG;
         }
         let exact = max_error < 1e-12;
-        Self { max_error: if exact { 0.0 } else { max_error }, exact, inertia: None }
+        Self { max_error: if exact { 0.0 } else { max_error }, exact, inertia: None, recall: None }
     }
 }
 
@@ -56,6 +70,16 @@ pub type Linked<'a> = (&'static str, Box<dyn Contender + 'a>);
 pub trait Workload {
     /// What is computed on which input.
     fn work(&self) -> Work;
+
+    /// The name under which the Python peers register, if it is not the workload's id.
+    fn family(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// The baseline, given the peers measured so far; `None` to compare with the fastest peer that is accurate.
+    fn baseline(&self, _measured: &[&Case]) -> Option<Baseline> {
+        None
+    }
 
     /// Writes the input for child processes.
     ///

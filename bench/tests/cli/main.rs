@@ -1,6 +1,9 @@
 //! The binary as a user meets it: what it refuses, what it leaves behind, what its exit codes say.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod docs;
+mod peers;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -79,7 +82,7 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
     }
     let output = bench(folder.path(), &["int8", "--quick", "--device", "gpu"]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("goes with kernels and search"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("supported only by kernels and search"), "{}", stderr(&output));
     let absent = bench(folder.path(), &["kernels", "--quick", "--device", "gpu:99"]);
     assert_eq!(absent.status.code(), Some(1));
     let no_adapter = stderr(&absent).contains("no adapter:");
@@ -112,7 +115,7 @@ fn missing_and_foreign_files_are_named() {
     std::fs::write(folder.path().join("text.json"), "hello").unwrap();
     for (arguments, says) in [
         (vec!["report", "absent.json"], "absent.json"),
-        (vec!["report", "foreign.json"], "layout 1"),
+        (vec!["report", "foreign.json"], "format version 1"),
         (vec!["report", "text.json"], "not a record"),
         ([&SMALL[..], &["--compare", "absent"]].concat(), "absent.json"),
     ] {
@@ -156,7 +159,7 @@ fn flags_that_would_change_nothing_are_refused() {
     ] {
         let output = bench(folder.path(), &[command, "--quick", flag, value]);
         assert_eq!(output.status.code(), Some(1), "{command} {flag}");
-        let says = format!("{command} has no use for {flag}");
+        let says = format!("{command} does not support {flag}");
         assert!(stderr(&output).contains(&says), "{command} {flag}: {}", stderr(&output));
     }
 }
@@ -218,7 +221,7 @@ fn data_of_ones_own_are_named_with_their_hash() {
         assert!(record.cases.iter().all(|case| case.variant.ends_with(", mine.npy")), "{command}");
     }
     for (command, says) in
-        [("sparse", "dense rows"), ("chain", "--data goes with"), ("kernels", "--data goes")]
+        [("sparse", "dense rows"), ("chain", "--data is supported by"), ("kernels", "--data is supported by")]
     {
         let output = bench(folder.path(), &[&[command], &flags[..2]].concat());
         assert_eq!(output.status.code(), Some(1), "{command}");
@@ -269,7 +272,7 @@ fn a_regression_ends_with_code_1_and_only_if_asked() {
     assert!(run(&["--compare", "before"]).status.success());
     let output = run(&["--compare", "before", "--fail-on-regression"]);
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    assert!(stderr(&output).contains("1 of 1 cases need over 10 %"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("1 of 1 cases take over 10 %"), "{}", stderr(&output));
     scale(1e6);
     let output = run(&["--compare", "before", "--fail-on-regression", "20"]);
     assert!(output.status.success(), "{}", stderr(&output));
