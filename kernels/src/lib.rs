@@ -60,7 +60,9 @@ pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
 pub use shared::independent_set::independent_set;
 pub use shared::kmeans_stream::{KMeansStream, StreamRate};
 pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
+pub use shared::sparse_search::SparseCorpus;
 pub use simd::variant::{Explanation, Variant};
+pub use types::SparseMetric;
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,

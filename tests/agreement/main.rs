@@ -18,3 +18,4 @@ mod prepared_pair;
 mod quantize;
 mod search;
 mod sparse_pair;
+mod sparse_search;

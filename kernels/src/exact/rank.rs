@@ -284,7 +284,7 @@ pub(crate) fn cosine_score(dot: f64, a: f64, b: f64) -> f64 {
 /// With exact D and squared norms N, M behind the sums D̂, N̂, M̂ and their bounds d, n, m: D̂/√(N̂M̂) differs from
 /// D/√(NM) by at most d/√(N̂M̂) plus the relative error (n/N̂ + m/M̂)/2 of the roots, to first order; the two roots, the
 /// product and the division add 4u. Twice that covers higher orders, because n/N̂ and m/M̂ are below 2⁻¹⁹.
-fn measured_cosine(dot: Sum, a: Sum, b: Sum) -> Interval {
+pub(super) fn measured_cosine(dot: Sum, a: Sum, b: Sum) -> Interval {
     if a.value() == 0.0 || b.value() == 0.0 {
         return Interval { value: 0.0, bound: 0.0 };
     }

@@ -3,3 +3,4 @@
 pub(crate) mod independent_set;
 pub(crate) mod kmeans_stream;
 pub(crate) mod quantize;
+pub(crate) mod sparse_search;

@@ -1,0 +1,57 @@
+//! Exact similarity search in sparse rows.
+
+use std::ops::Range;
+
+use super::{Kernels, same_dim};
+use crate::run::Run;
+use crate::shared::sparse_search::{SparseCorpus, search};
+use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
+
+impl Kernels {
+    /// Builds the inverted lists of `rows` for [`search_sparse`](Self::search_sparse), in O(nnz · log nnz).
+    ///
+    /// # Errors
+    /// None at present: every valid batch can be searched.
+    pub fn sparse_corpus<'a>(&self, rows: &'a SparseBatch<'_>) -> Result<Run<SparseCorpus<'a>>, KernelError> {
+        Ok(self.run(|_| SparseCorpus::new(rows)))
+    }
+
+    /// For each row in `range` of `queries`, the nearest rows of `corpus`: nearest first, ties by the lower row.
+    ///
+    /// `k` limits the number of rows. `threshold` keeps those whose score is at least the threshold, or whose `L2`
+    /// distance is at most the threshold; no returned score contradicts it. Without either, every row is returned.
+    ///
+    /// Rows and order are exact, and equal those of [`search`](Self::search) on the same numbers stored densely: rows that
+    /// share no column with the query take part too. A query costs the lengths of its columns' lists plus the values
+    /// of the rows returned or tied with them. A selective threshold skips the longest lists.
+    ///
+    /// ```
+    /// use tensor_kernels::{Kernels, SparseBatch, SparseMetric};
+    /// let kernels = Kernels::detect()?;
+    /// let rows = SparseBatch::view(1_000_000, &[0, 2, 3, 4], &[5, 999_999, 7, 999_999], &[3.0, 4.0, 1.0, 2.0])?;
+    /// let corpus = kernels.sparse_corpus(&rows)?.value;
+    /// let found = kernels.search_sparse(&corpus, &rows, 0..1, SparseMetric::Cosine, None, Some("0.8".parse()?))?;
+    /// assert_eq!(found.value[0].iter().map(|near| (near.row, near.score)).collect::<Vec<_>>(), [(0, 1.0), (2, 0.8)]);
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// The dimensions differ (an empty corpus or range fits any dimension), or `range` ends after the last query.
+    pub fn search_sparse(
+        &self,
+        corpus: &SparseCorpus<'_>,
+        queries: &SparseBatch<'_>,
+        range: Range<usize>,
+        metric: SparseMetric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+    ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
+        if range.end > queries.rows() {
+            return Err(KernelError::NoSuchRow { row: range.end - 1, rows: queries.rows() });
+        }
+        if corpus.rows().rows() > 0 && !range.is_empty() {
+            same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
+        }
+        Ok(self.run(|_| search(corpus, queries, range, metric, k.unwrap_or(usize::MAX), threshold)))
+    }
+}
