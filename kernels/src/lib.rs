@@ -30,6 +30,7 @@ mod corpus;
 mod exact;
 #[cfg(feature = "gpu")]
 pub mod gpu;
+mod index;
 mod kmeans;
 mod platform;
 mod run;
@@ -53,6 +54,7 @@ pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use corpus::Corpus;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
+pub use index::{Hit, Index, IndexError};
 pub use kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 pub use platform::aligned::AlignedBuf;
 pub use platform::isa::{ISA_ENV, Isa};

@@ -11,6 +11,7 @@ mod delta;
 mod golden;
 mod half;
 mod independent_set;
+mod index;
 mod int8;
 mod kmeans;
 mod kmeans_stream;

@@ -49,6 +49,11 @@ impl RowMask {
         Ok(())
     }
 
+    /// Removes a row, which must be below [`rows`](Self::rows).
+    pub(crate) fn forbid(&mut self, row: usize) {
+        self.words[row / WORD] &= !(1 << (row % WORD));
+    }
+
     /// Number of rows of the corpus.
     #[must_use]
     pub const fn rows(&self) -> usize {

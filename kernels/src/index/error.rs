@@ -1,0 +1,80 @@
+//! Errors of [`Index`](crate::Index).
+
+use std::io;
+use std::path::PathBuf;
+
+use crate::types::KernelError;
+
+/// Why an index was not created, changed, saved or opened.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum IndexError {
+    /// The rows or ids have the wrong shape, or exceed a limit.
+    #[error(transparent)]
+    Input(#[from] KernelError),
+    /// `add` was given an id that the index has.
+    #[error("id {id} is already in the index; use replace or upsert to change its row")]
+    IdExists {
+        /// The first such id.
+        id: u64,
+    },
+    /// `replace` was given an id that the index does not have.
+    #[error("id {id} is not in the index; use add or upsert for a new row")]
+    NoSuchId {
+        /// The first such id.
+        id: u64,
+    },
+    /// One call was given the same id twice.
+    #[error("id {id} is given more than once")]
+    RepeatedId {
+        /// The lowest such id.
+        id: u64,
+    },
+    /// The file cannot be read or written.
+    #[error("cannot {action} {}: {error}", path.display())]
+    Io {
+        /// `open` or `save`.
+        action: &'static str,
+        /// The index file.
+        path: PathBuf,
+        /// The operating system's error.
+        error: io::Error,
+    },
+    /// The file does not start with the magic bytes of an index.
+    #[error("{} is not an index file", path.display())]
+    NotAnIndex {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The file has a format version that this release cannot read.
+    #[error(
+        "{} has index format version {got}, but this release reads version {supported}; open it with a newer release",
+        path.display()
+    )]
+    UnsupportedVersion {
+        /// The file.
+        path: PathBuf,
+        /// Its version.
+        got: u32,
+        /// The version that this release reads.
+        supported: u32,
+    },
+    /// The file is shorter than its header says.
+    #[error("{} is truncated: it has {got} bytes, expected {expected}", path.display())]
+    Truncated {
+        /// The file.
+        path: PathBuf,
+        /// Its size.
+        got: u64,
+        /// The size it should have; the size of the header if even that is incomplete.
+        expected: u64,
+    },
+    /// A checksum does not match, or the content breaks a rule of the format.
+    #[error("{} is damaged: {reason}; restore it from a copy or rebuild the index", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// Which check failed.
+        reason: &'static str,
+    },
+}

@@ -1,0 +1,238 @@
+//! `Index`: any history of changes gives the results of brute force, and its file is verified.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use tensor_datasets::generate::clustered_dense;
+use tensor_kernels::{DenseView, Index, IndexError, KernelError, Kernels, Metric, Wanted};
+use tensor_tests::every_backend;
+
+/// Format version 1 with the rows of [`fixture_rows`]. Never regenerate it: it shows that old files still open.
+const FIXTURE: &[u8] = include_bytes!("fixtures/v1.index");
+
+type Model = BTreeMap<u64, Vec<f32>>;
+
+fn fixture_rows() -> Model {
+    [(0, vec![1.0, 0.0, -2.5]), (7, vec![0.1, 0.2, 0.3]), (u64::MAX, vec![0.0; 3])].into()
+}
+
+fn view(values: &[f32], dim: usize) -> DenseView<'_> {
+    DenseView::new(values, values.len() / dim, dim).unwrap()
+}
+
+fn content(index: &Index) -> Model {
+    index.iter().map(|(id, row)| (id, row.to_vec())).collect()
+}
+
+fn kernels() -> &'static Kernels {
+    every_backend().unwrap().last().unwrap()
+}
+
+/// Compares content and searches with the reference backend on the model's rows, which are sorted by id.
+fn check(index: &Index, model: &Model, queries: DenseView<'_>, wanted: Wanted) {
+    assert_eq!((index.len(), &content(index)), (model.len(), model));
+    assert!(model.iter().all(|(&id, row)| index.get(id) == Some(row)));
+    for every in [1, 3] {
+        let ids: Vec<u64> = model.keys().copied().filter(|id| id % every == 0).collect();
+        let values: Vec<f32> = ids.iter().flat_map(|id| model[id].clone()).collect();
+        for metric in [Metric::Cosine, Metric::Dot, Metric::L2] {
+            let expected =
+                every_backend().unwrap()[0].search(view(&values, index.dim()), queries, metric, wanted);
+            let found = match every {
+                1 => index.search(kernels(), queries, metric, wanted),
+                _ => index.search_filtered(kernels(), queries, metric, wanted, |id| id % every == 0),
+            };
+            let (found, expected) = (found.unwrap().value, expected.unwrap().value);
+            assert_eq!(found.len(), expected.len());
+            for (found, expected) in found.iter().zip(expected) {
+                let found: Vec<_> = found.iter().map(|hit| (hit.id, hit.score)).collect();
+                let expected: Vec<_> =
+                    expected.iter().map(|near| (ids[near.row as usize], near.score)).collect();
+                assert_eq!(found, expected, "{metric} {wanted:?}, every {every}, {index:?}");
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+enum Step {
+    Upsert(Model),
+    Remove(Vec<u64>),
+    Reopen,
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    // Few distinct values make many ties, and 1e-20 makes differences that no f64 score shows.
+    let row = prop::collection::vec(prop::sample::select(vec![0.0f32, 1.0, -1.0, 0.1, 1e-20]), 3);
+    prop_oneof![
+        2 => prop::collection::btree_map(0u64..60, row.clone(), 0..30).prop_map(Step::Upsert),
+        6 => prop::collection::btree_map(0u64..60, row, 1..3).prop_map(Step::Upsert),
+        3 => prop::collection::vec(0u64..60, 1..40).prop_map(Step::Remove),
+        1 => Just(Step::Reopen),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_history_gives_the_results_of_brute_force(steps in prop::collection::vec(step(), 1..30), k in 0usize..12) {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut index, mut model) = (Index::new(3).unwrap(), Model::new());
+        let queries = view(&[1.0, 1.0, 0.1, 0.0, 0.0, 0.0], 3);
+        for step in steps {
+            match step {
+                Step::Upsert(rows) => {
+                    let ids: Vec<u64> = rows.keys().rev().copied().collect();
+                    let values: Vec<f32> = rows.values().rev().flatten().copied().collect();
+                    index.upsert(&ids, view(&values, 3)).unwrap();
+                    model.extend(rows);
+                }
+                Step::Remove(ids) => {
+                    for id in ids {
+                        prop_assert_eq!(index.remove(id), model.remove(&id).is_some());
+                    }
+                }
+                Step::Reopen => {
+                    index.save(dir.path().join("index")).unwrap();
+                    index = Index::open(dir.path().join("index")).unwrap();
+                }
+            }
+            check(&index, &model, queries, Wanted::Top(k));
+            check(&index, &model, queries, Wanted::Within("1".parse().unwrap()));
+        }
+    }
+}
+
+#[test]
+fn packed_and_mapped_segments_respect_later_changes() {
+    let data = clustered_dense(4_500, 48, 5, 0.3, 1).unwrap();
+    let mut model: Model = (0..).zip(data.view().unwrap().iter().map(<[f32]>::to_vec)).collect();
+    let queries = [&model[&0][..], &model[&4_000][..]].concat();
+    let mut index = Index::new(48).unwrap();
+    for range in [0..3_300, 3_300..4_400, 4_400..4_500] {
+        let ids: Vec<u64> = range.collect();
+        let values: Vec<f32> = ids.iter().flat_map(|id| model[id].clone()).collect();
+        index.add(&ids, view(&values, 48)).unwrap();
+    }
+    let dir = tempfile::tempdir().unwrap();
+    for round in 0..2 {
+        check(&index, &model, view(&queries, 48), Wanted::Top(20));
+        for id in (round..4_500).step_by(7) {
+            assert_eq!(index.remove(id), model.remove(&id).is_some());
+        }
+        index.replace(&[3], view(&queries[48..], 48)).unwrap();
+        model.insert(3, queries[48..].to_vec());
+        check(&index, &model, view(&queries, 48), Wanted::Top(20));
+        index.save(dir.path().join("index")).unwrap();
+        index = Index::open(dir.path().join("index")).unwrap();
+    }
+}
+
+#[test]
+fn adding_one_row_at_a_time_copies_each_a_logarithmic_number_of_times() {
+    let mut index = Index::new(1).unwrap();
+    // A row's address changes exactly when a merge copies it.
+    let (mut address, mut copies) = (std::ptr::null(), 0);
+    for id in 0..4_096 {
+        index.add(&[id], view(&[1.0], 1)).unwrap();
+        let now = index.get(0).unwrap().as_ptr();
+        copies += usize::from(now != address);
+        address = now;
+    }
+    // Each copy is into a segment at least 1.5 times as large, and 1.5^21 > 4096.
+    assert!((2..=21).contains(&copies), "{copies}");
+}
+
+#[test]
+fn a_refused_change_changes_nothing() {
+    let mut index = Index::new(1).unwrap();
+    index.add(&[1], view(&[5.0], 1)).unwrap();
+    let two = view(&[6.0, 7.0], 1);
+    assert!(matches!(index.add(&[2, 1], two), Err(IndexError::IdExists { id: 1 })));
+    assert!(matches!(index.replace(&[1, 2], two), Err(IndexError::NoSuchId { id: 2 })));
+    assert!(matches!(index.upsert(&[1, 1], two), Err(IndexError::RepeatedId { id: 1 })));
+    assert!(matches!(index.upsert(&[1], two), Err(IndexError::Input(KernelError::LengthMismatch { .. }))));
+    let (wide, mismatch) = (view(&[6.0, 7.0], 2), KernelError::DimensionMismatch { got: 2, expected: 1 });
+    assert!(matches!(index.upsert(&[1], wide), Err(IndexError::Input(error)) if error == mismatch));
+    assert_eq!(content(&index), [(1, vec![5.0])].into());
+    assert_eq!(Index::new(1).unwrap().search(kernels(), wide, Metric::L2, Wanted::Top(1)), Err(mismatch));
+    assert!(matches!(Index::new(0), Err(IndexError::Input(KernelError::ZeroDimension))));
+}
+
+fn open(dir: &Path, bytes: &[u8]) -> Result<Index, IndexError> {
+    fs::write(dir.join("index"), bytes).unwrap();
+    Index::open(dir.join("index"))
+}
+
+#[test]
+fn the_version_1_file_opens_and_is_what_save_writes() {
+    fn shareable(_: &(impl Send + Sync + 'static)) {}
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(content(&open(dir.path(), FIXTURE).unwrap()), fixture_rows());
+    let mut index = Index::new(3).unwrap();
+    shareable(&index);
+    index.save(dir.path().join("index")).unwrap();
+    assert!(Index::open(dir.path().join("index")).is_ok_and(|empty| empty.is_empty() && empty.dim() == 3));
+    for (id, row) in fixture_rows().into_iter().rev() {
+        index.add(&[id], view(&row, 3)).unwrap();
+    }
+    index.save(dir.path().join("index")).unwrap();
+    assert_eq!(fs::read(dir.path().join("index")).unwrap(), FIXTURE);
+}
+
+#[test]
+fn every_flipped_bit_and_every_truncation_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    for at in 0..FIXTURE.len() {
+        let error = open(dir.path(), &FIXTURE[..at]).unwrap_err();
+        assert!(matches!(error, IndexError::Truncated { got, .. } if got == at as u64), "{error}");
+        for bit in 0..8 {
+            let mut bytes = FIXTURE.to_vec();
+            bytes[at] ^= 1 << bit;
+            let error = open(dir.path(), &bytes).unwrap_err().to_string();
+            assert!(
+                error.contains(if at < 8 { "is not an index file" } else { "is damaged" }),
+                "{at}: {error}"
+            );
+        }
+    }
+    assert!(matches!(open(dir.path(), &[FIXTURE, &[0]].concat()), Err(IndexError::Damaged { .. })));
+}
+
+#[test]
+fn wrong_content_under_valid_checksums_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let cases: [(usize, &[u8], &str); 5] = [
+        (8, &[2], "format version 2, but this release reads version 1"),
+        (12, &[0], "its dimension is 0"),
+        (12, &[0xff; 8], "is truncated"),
+        (64, &f32::NAN.to_le_bytes(), "not finite"),
+        (108, &[0], "not strictly ascending"),
+    ];
+    for (at, patch, message) in cases {
+        let mut bytes = FIXTURE.to_vec();
+        bytes[at..at + patch.len()].copy_from_slice(patch);
+        for (field, covered) in [(20, 64..100), (24, 100..124), (60, 0..60)] {
+            let checksum = crc32c::crc32c(&bytes[covered]);
+            bytes[field..field + 4].copy_from_slice(&checksum.to_le_bytes());
+        }
+        let error = open(dir.path(), &bytes).unwrap_err().to_string();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn save_leaves_open_readers_intact_and_no_temporary_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let reader = open(dir.path(), FIXTURE).unwrap();
+    Index::new(9).unwrap().save(dir.path().join("index")).unwrap();
+    assert_eq!(content(&reader), fixture_rows());
+    fs::create_dir(dir.path().join("folder")).unwrap();
+    assert!(matches!(reader.save(dir.path().join("folder")), Err(IndexError::Io { action: "save", .. })));
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
+    assert!(matches!(Index::open(dir.path().join("absent")), Err(IndexError::Io { action: "open", .. })));
+}
