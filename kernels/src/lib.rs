@@ -1,9 +1,9 @@
 //! Exact sparse and dense similarity, conflict, codebook, int8 and search kernels.
 //!
-//! Every operation gives the same answer, byte for byte, on the scalar oracle and on every SIMD level,
-//! for any number of threads; only the cosines of [`Kernels::all_pairs_scores`] may differ, within the
-//! bound that it states. Low precision and reordered sums are only ever filters with a proved
-//! error bound; what falls inside the bound is decided exactly.
+//! Every operation gives the same result, byte for byte, on the scalar reference backend and on every SIMD level, for
+//! any number of threads. Only the cosines of [`Kernels::all_pairs_scores`] may differ, within its stated bound. Low
+//! precision and reordered sums are used only as filters with a proved error bound; cases inside the bound are decided
+//! exactly.
 //!
 //! ```
 //! use tensor_kernels::{DenseView, Kernels, Metric, Wanted};
@@ -15,10 +15,10 @@
 //! # Ok::<(), tensor_kernels::KernelError>(())
 //! ```
 //!
-//! Where to look: [`Kernels`] is the front door, [`OPERATIONS`] the list of what there is, the types
-//! ([`SparseVec`], [`SparseBatch`], [`DenseView`], [`DeltaVector`], …) say what their constructors check;
-//! [`wire`] is how a vector travels. With the feature `gpu` there is a module of that name: an [`Accelerator`] that
-//! proposes while the CPU decides; a [`Selector`] knows which of the two is faster.
+//! [`Kernels`] is the entry point and [`OPERATIONS`] lists the operations. The input types ([`SparseVec`],
+//! [`SparseBatch`], [`DenseView`], [`DeltaVector`], …) document what their constructors check. [`Index`] owns rows by
+//! id and saves them to a file, and [`wire`] serialises vectors. The feature `gpu` adds a module of that name with an
+//! [`Accelerator`] that filters candidates for the CPU; a [`Selector`] picks the faster of the two.
 
 #![deny(unsafe_code)]
 
@@ -40,7 +40,7 @@ mod simd;
 mod types;
 pub mod wire;
 
-/// What the benchmark runner measures the machine with.
+/// Peak-throughput loops for the benchmark runner.
 #[doc(hidden)]
 pub mod roofs {
     pub use crate::simd::roofs::{Unit, arithmetic, common_bits, copy, read};

@@ -4,7 +4,7 @@ use bytemuck::{Pod, Zeroable};
 
 use crate::{Binding, Entry, Shader, compose, tile};
 
-/// What one dispatch is to do.
+/// Parameters of one dispatch.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 pub struct Job {
@@ -22,7 +22,7 @@ pub struct Job {
     pub first_left: u32,
     /// The first tile of the right side.
     pub first_right: u32,
-    /// Pairs that there is room for.
+    /// Capacity of the output, in pairs.
     pub capacity: u32,
 }
 

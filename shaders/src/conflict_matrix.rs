@@ -1,4 +1,4 @@
-//! The kernel that lists which pairs of rows may be other than orthogonal, and how its inputs and outputs lie.
+//! The kernel that lists the pairs of rows that may not be orthogonal, and the layout of its buffers.
 //!
 //! Bindings, in order: [`Job`], left codes, right codes, left [`Row`]s, right [`Row`]s, the list, the tallies.
 //! The codes of a row are whole chunks of 16 bytes: the high plane, the low plane if there is one, then presence
@@ -11,19 +11,19 @@ use crate::{Binding, Entry, Shader, compose};
 
 /// Rows and columns of a workgroup.
 pub const SIDE: usize = 32;
-/// Most rows on either side of a region: what an entry has room for.
+/// Maximum rows on either side of a region, limited by the bits of an entry.
 pub const MOST_ROWS: usize = 1 << 15;
 /// Greatest dimension: the sum of the two mixed products stays below 2^28 and thus in 32 bits, and `dot · 2^13`
 /// below 2^57.
 pub const MOST_DIMENSIONS: usize = 1 << 13;
-/// Marks an entry that was written, beside memory that was only cleared.
+/// Distinguishes a written entry from cleared memory.
 pub const WRITTEN: u32 = 1 << 31;
-/// Tallies before those of rows.
+/// Number of global counters, which precede those of the rows.
 pub const HEADER: usize = 2;
-/// Tallies of a row.
+/// Number of counters per row.
 pub const TALLIES: usize = 3;
 
-/// What one dispatch does. Rows are counted from the first of the bound codes.
+/// Parameters of one dispatch. Rows are counted from the start of the bound buffer of codes.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Pod, Zeroable)]
 pub struct Job {
@@ -35,7 +35,7 @@ pub struct Job {
     pub right_first: u32,
     /// Right rows, at least one.
     pub right_rows: u32,
-    /// Chunks from one row to the next.
+    /// Row stride, in chunks.
     pub row_chunks: u32,
     /// Planes of digits: 1 where codes are multiples of 256, otherwise 2.
     pub planes: u32,
@@ -43,12 +43,12 @@ pub struct Job {
     pub code_chunks: u32,
     /// Chunks of presence bits.
     pub bit_chunks: u32,
-    /// 1 where left and right are the same rows and only pairs i < j count. A row then meets the columns
-    /// from its own block of [`SIDE`] on.
+    /// 1 if left and right are the same rows and only pairs i < j count. A row is then compared with the columns from
+    /// its own block of [`SIDE`] on.
     pub triangle: u32,
     /// 10⁴ + the structural threshold in 10⁻⁴.
     pub structural_factor: u32,
-    /// Entries that the list has room for; more are counted but not written.
+    /// Capacity of the list; further entries are counted but not written.
     pub capacity: u32,
     /// Weight of `high·low + low·high` in checksums, where `high·high` has 1.
     pub mix_middle: u32,
@@ -56,11 +56,11 @@ pub struct Job {
     pub mix_low: u32,
     /// Weight of the number of shared positions in checksums.
     pub mix_shared: u32,
-    /// Uniform memory comes in steps of 16 bytes.
+    /// Padding: uniform buffers are sized in multiples of 16 bytes.
     pub unused: [u32; 2],
 }
 
-/// What decides pairs of a row.
+/// Per-row terms of the filter.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Pod, Zeroable)]
 pub struct Row {
@@ -70,7 +70,7 @@ pub struct Row {
     pub root: u32,
     /// Structural threshold in 10⁻⁴ times the number of positions.
     pub positions: u32,
-    /// What a pair with this right row weighs in the checksums of its left row.
+    /// Weights of this right row in the checksums of each left row.
     pub weights: [u32; 2],
 }
 

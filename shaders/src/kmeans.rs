@@ -1,10 +1,10 @@
-//! The nearest centroid of each row of signed bytes: `wgsl/kmeans.wgsl`.
+//! The nearest centroid of each int8 row: `wgsl/kmeans.wgsl`.
 
 use bytemuck::{Pod, Zeroable};
 
 use crate::{Binding, Entry, Shader, compose, tile};
 
-/// What one dispatch is to do.
+/// Parameters of one dispatch.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 pub struct Job {

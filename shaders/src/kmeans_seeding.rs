@@ -1,4 +1,4 @@
-//! The rows that k-means begins with: `wgsl/kmeans_seeding.wgsl`.
+//! k-means++ seeding: `wgsl/kmeans_seeding.wgsl`.
 //!
 //! In each round `take` and `measure` for one part of the rows after the other, then once `draw`.
 
@@ -6,7 +6,7 @@ use bytemuck::{Pod, Zeroable};
 
 use crate::{Binding, Entry, Shader, compose, tile};
 
-/// What is bound, and how many rows are tried.
+/// Parameters of one dispatch: the bound part of the rows, and the number of trials.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 pub struct Job {
@@ -26,15 +26,15 @@ pub struct Job {
     pub trials: u32,
 }
 
-/// Where the search is, and the rows that are tried.
+/// Progress of the seeding, and the current trial rows.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 pub struct State {
-    /// How many rounds are over.
+    /// Number of completed rounds.
     pub round: u32,
     /// The trial that the last of them chose.
     pub winner: u32,
-    /// Vectors begin at multiples of 16 bytes.
+    /// Padding: vectors are aligned to 16 bytes.
     pub unused: [u32; 2],
     /// For each trial the span of its row, the Σ D² in that span at which the row is found (low word, high word), and
     /// ‖x‖² of the row. In the first round every D² counts as 1.
@@ -51,7 +51,7 @@ pub struct Trial {
     pub drawn: [u32; 2],
     /// The row, counted from 1.
     pub row: u32,
-    /// Vectors begin at multiples of 16 bytes.
+    /// Padding: vectors are aligned to 16 bytes.
     pub unused: u32,
     /// Σ D² should the row be chosen, low word first.
     pub total: [u32; 2],
@@ -61,14 +61,14 @@ pub struct Trial {
 
 const _: () = assert!(size_of::<Job>() == 28 && size_of::<State>() == 288 && size_of::<Trial>() == 32);
 
-/// Rows that a round has room for.
+/// Maximum trial rows in a round.
 pub const TRIALS: usize = 16;
 /// Tiles of a span.
 pub const SPAN_TILES: usize = 4;
 /// Rows of a span.
 pub const SPAN_ROWS: usize = SPAN_TILES * tile::SIDE;
 
-/// All that was measured: the row that is chosen, and where the next ones lie.
+/// Picks a round's winner from the measured distances, and locates the next trial rows.
 pub const DRAW: Entry = tile::entry("draw");
 /// One trial (x): its row.
 pub const TAKE: Entry = Entry { name: "take", workgroup: [256, 1, 1] };

@@ -1,8 +1,8 @@
-//! WGSL sources and binding layouts of the GPU kernels. Knows no graphics library.
+//! WGSL sources and binding layouts of the GPU kernels. Independent of any graphics library.
 //!
-//! A kernel is a [`Shader`]: its source, composed of preludes and one file of its own from `wgsl/`, and what the host
-//! must know of it. The tests hold what is declared here against the source, and translate every shader to what each
-//! operating system runs, so that a shader that is wrong fails on a machine without a graphics processor.
+//! A kernel is a [`Shader`]: its source, composed of preludes and one file from `wgsl/`, and the layout that the host
+//! needs. The tests check these declarations against the source and translate every shader for each operating system,
+//! so a broken shader fails even on a machine without a GPU.
 //!
 //! Everything here is integer arithmetic, which WGSL defines to the bit; a shader with a float in it fails the tests.
 #![forbid(unsafe_code)]
@@ -58,11 +58,11 @@ pub enum Access {
     Write,
 }
 
-/// Most buffers of a shader: every adapter has as many.
+/// Maximum buffers of a shader; every adapter supports this many.
 pub const MAX_BINDINGS: usize = 8;
-/// Most invocations of a workgroup.
+/// Maximum invocations of a workgroup.
 pub const MAX_INVOCATIONS: u32 = 256;
-/// Most bytes that a workgroup shares.
+/// Maximum bytes of workgroup memory.
 pub const MAX_SHARED_BYTES: u32 = 16 << 10;
 
 /// Every shader.
@@ -74,7 +74,7 @@ pub const SHADERS: &[&Shader] = &[
     &all_pairs::SHADER,
 ];
 
-/// A hash of all sources (FNV-1a, 64 bits): what was measured of other kernels says nothing of these.
+/// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.
 #[must_use]
 pub fn fingerprint() -> u64 {
     let bytes = SHADERS.iter().flat_map(|shader| shader.source.bytes());

@@ -6,7 +6,7 @@ use bytemuck::{Pod, Zeroable};
 
 use crate::{Binding, Entry, Shader, compose, tile};
 
-/// What one dispatch is to do.
+/// Parameters of one dispatch.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 pub struct Job {
@@ -24,19 +24,19 @@ pub struct Job {
     pub first_row: u32,
     /// How many nearest rows `choose` is to find a floor for.
     pub wanted: u32,
-    /// Places in the list of a query.
+    /// Capacity of a query's candidate list.
     pub capacity: u32,
     /// Offsets, which are below 2²⁹ and not negative, are shifted right by so many bits, 0 to 31.
     pub shift: u32,
 }
 
-/// What is known of a query besides its codes.
+/// Per-query data other than its codes.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Pod, Zeroable)]
 pub struct Query {
     /// The floor: given, or chosen by `choose`.
     pub floor: i32,
-    /// How far below the floor the key of a wanted row can lie; `u32::MAX` stands for any distance.
+    /// How far below the floor the key of a wanted row can be; `u32::MAX` means unbounded.
     pub reach: u32,
     /// As [`tile::Row::weights`].
     pub weights: [u32; 2],

@@ -1,4 +1,4 @@
-//! The shape of `wgsl/tile.wgsl`: how rows lie in memory, and the tile that a workgroup computes.
+//! The layout of `wgsl/tile.wgsl`: rows in memory, and the tile that a workgroup computes.
 //!
 //! Rows lie in fours: word w of rows 4p .. 4p + 3 is the vector at p · words + w. The last tile is filled up with rows of
 //! zeros, and the last words of a row with zeros.
@@ -11,10 +11,10 @@ use crate::Entry;
 pub const SIDE: usize = 64;
 /// The number of words of a row is a multiple of this.
 pub const DEPTH: usize = 16;
-/// Rows whose words lie side by side.
+/// Number of rows whose words are interleaved.
 pub const FOUR: usize = 4;
 
-/// What is known of a row besides its words.
+/// Per-row data other than its words.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Pod, Zeroable)]
 pub struct Row {

@@ -113,7 +113,7 @@ fn no_answer_in_time() {
     }
     falls_back(&kernels, &batch, Fallback::Quarantined, Fallback::Quarantined);
     assert!(start.elapsed() < Duration::from_secs(30), "a timeout has to end");
-    assert!(lines.lock().unwrap()[0].contains("no answer within"));
+    assert!(lines.lock().unwrap()[0].contains("timed out after"));
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn nothing_is_opened_for_little_work_and_everything_measured_on_demand() {
     let (kernels, kept) = automatic(None);
     let expected = ask(&kernels);
     assert_eq!(expected.info.fallback, Some(Fallback::NotReady));
-    assert!(kernels.accelerator().unwrap().name().contains("not worth it so far"));
+    assert!(kernels.accelerator().unwrap().name().contains("too little work so far"));
 
     kernels.calibrate().unwrap();
     let figures = kernels.selector().unwrap().figures().unwrap();
@@ -77,7 +77,7 @@ fn figures_decide_if_they_are_of_this_device() {
     // One that takes no time: nothing is opened.
     let (fast, _) = automatic(Some(with_cpu_rate(1e30)));
     assert_eq!(ask(&fast).info.fallback, Some(Fallback::Slower));
-    assert!(fast.accelerator().unwrap().name().contains("not worth it so far"));
+    assert!(fast.accelerator().unwrap().name().contains("too little work so far"));
     // The figures of another device are dropped once this one is open, and why is told.
     let mut foreign = with_cpu_rate(1.0);
     foreign.key.driver = "another".to_owned();

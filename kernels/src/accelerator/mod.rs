@@ -14,23 +14,23 @@ use crate::types::{
     Thresholds,
 };
 
-/// A device that computes some operations, each to the bytes that every [`Backend`](crate::Backend) gives, or
-/// says why it did not. [`Kernels::with_accelerator`](crate::Kernels::with_accelerator) asks it first. What it says nothing
-/// of it has [no version](Fallback::NoVersion) of.
+/// A device that computes some operations with the same bytes as every [`Backend`](crate::Backend), or reports why it
+/// did not. [`Kernels::with_accelerator`](crate::Kernels::with_accelerator) tries it first. Methods that it does not
+/// override return [`Fallback::NoVersion`].
 pub trait Accelerator: Send + Sync + Debug {
-    /// The device, in its driver's words; or, where it could not be opened, why.
+    /// The device name from the driver, or the reason why the device could not be opened.
     fn name(&self) -> String;
 
-    /// Whether there is a version of the operation for these inputs. Opens nothing and computes nothing.
+    /// Whether the device implements the operation for these inputs. Does not open the device or compute.
     ///
     /// # Errors
     /// Why the CPU has to compute this.
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback>;
 
-    /// Opens the device, where that has not happened, and measures the way to it.
+    /// Opens the device if it is not open yet, and measures its latency and bandwidth.
     ///
     /// # Errors
-    /// [`Fallback::Absent`] where there is none; its [name](Self::name) says why.
+    /// [`Fallback::Absent`] if there is no device; [`name`](Self::name) then gives the reason.
     fn open(&self) -> Result<Opened, Fallback>;
 
     /// As [`Kernels::conflict_matrices`](crate::Kernels::conflict_matrices).
@@ -76,7 +76,7 @@ pub trait Accelerator: Send + Sync + Debug {
     /// As [`Kernels::kmeans_codes`](crate::Kernels::kmeans_codes).
     ///
     /// # Errors
-    /// Why the CPU has to compute this, or to say what is wrong with it.
+    /// Why the CPU has to compute this or report the invalid input.
     fn kmeans_codes(
         &self,
         codes: &[i8],
@@ -102,7 +102,7 @@ pub trait Accelerator: Send + Sync + Debug {
     }
 }
 
-/// An operation that an accelerator may have a version of, with its inputs.
+/// An operation that an accelerator may implement, with its inputs.
 #[derive(Debug, Clone, Copy)]
 pub enum Request<'a> {
     /// [`Accelerator::conflict_matrices`].
@@ -131,7 +131,7 @@ impl Request<'_> {
     }
 }
 
-/// A device that was opened: which one, and how far away it is.
+/// An open device: its identity and transfer costs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Opened {
     /// The device.
@@ -140,19 +140,19 @@ pub struct Opened {
     pub driver: String,
     /// A hash of the kernels that it runs.
     pub kernels: String,
-    /// The way to it.
+    /// Its latency and bandwidth.
     pub link: Link,
 }
 
-/// What it costs to reach a device.
+/// Latency and bandwidth between the host and a device.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Link {
-    /// Seconds from a submission without work until its end is known.
+    /// Round-trip time of an empty submission, in seconds.
     pub round_trip_s: f64,
-    /// Bytes a second to the device.
+    /// Upload bandwidth in bytes per second.
     pub up: f64,
-    /// Bytes a second from the device.
+    /// Download bandwidth in bytes per second.
     pub down: f64,
 }
 

@@ -1,4 +1,4 @@
-//! Codebooks: which entry is nearest, and how the entries are learned.
+//! Codebooks: nearest-entry lookup and training.
 
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
@@ -10,8 +10,8 @@ use crate::shared::quantize::{HierarchicalCodes, hierarchical_codes};
 use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor};
 
 impl Kernels {
-    /// The nearest entry of each row by the codebook's metric, ties to the lowest entry; `None` where
-    /// the codebook is empty. [`residual`](crate::residual) is what the entry leaves over.
+    /// The nearest entry of each row by the codebook's metric, ties to the lowest entry; `None` if the codebook is
+    /// empty. [`residual`](crate::residual) gives the row minus its entry.
     ///
     /// Agreement: exact. Shape: `rows × dim`, `k × dim` → one entry a row. Cost: O(rows · k · dim).
     ///
@@ -47,7 +47,7 @@ impl Kernels {
         Ok(self.run(|backend| backend.quantize_deltas(book, deltas, metric)))
     }
 
-    /// Codes of several stages: each codebook quantises what the ones before it left over.
+    /// Residual quantisation: each codebook quantises the residual of the ones before it.
     ///
     /// Agreement: exact. Shape: `rows × dim` → one code a stage and row, and the last residuals.
     ///
@@ -77,8 +77,8 @@ impl Kernels {
         self.run(train).transpose()
     }
 
-    /// Shows a batch to a codebook that learns as it goes, and gives the centroid that was nearest to each row
-    /// before any moved; empty where the codebook is. [`KMeansStream`] has the formula.
+    /// Updates an online codebook with one batch, and returns each row's nearest centroid before the update; empty if
+    /// the codebook is empty. [`KMeansStream`] has the formula.
     ///
     /// Agreement: exact: the same batches in the same order give the same bytes everywhere. Shape:
     /// `rows × dim` → one assignment a row. Cost: O(rows · k · dim).
@@ -96,7 +96,7 @@ impl Kernels {
         self.run(|backend| stream.update(batch, |book, rows| backend.quantize(book, rows))).transpose()
     }
 
-    /// [`kmeans`](Self::kmeans) on rows of signed bytes, in integers throughout: a codebook that nodes can agree on.
+    /// [`kmeans`](Self::kmeans) on int8 rows in integer arithmetic, so that every node trains the same codebook.
     ///
     /// Agreement: exact. Shape: `rows × dim` codes → at most `k × dim` codes. Cost: as [`kmeans`](Self::kmeans).
     ///

@@ -1,4 +1,4 @@
-//! Conflict classes: of all pairs of sparse rows, and by direction alone of dense ones.
+//! Conflict classes of all pairs: of sparse rows by all rules, and of dense rows by cosine alone.
 
 use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
@@ -47,8 +47,9 @@ impl Kernels {
         Ok(self.run_conflict_matrix(&ConflictInput::cross(left, right, keys)?, thresholds))
     }
 
-    /// Several conflict matrices asked at once, as the deltas of a block among themselves and beside earlier ones:
-    /// one list for each, and on a device one submission. Otherwise as [`conflict_matrix`](Self::conflict_matrix).
+    /// Several conflict matrices in one call, such as a block's deltas against each other and against earlier ones.
+    /// Returns one list for each, and takes one submission on a device. Otherwise as
+    /// [`conflict_matrix`](Self::conflict_matrix).
     ///
     /// ```
     /// use tensor_kernels::{ConflictInput, DeltaBatch, DeltaVector, Kernels, SparseVec, Thresholds};
@@ -87,8 +88,8 @@ impl Kernels {
         )
     }
 
-    /// How many pairs there are of each class and rule, without listing them; otherwise as
-    /// [`conflict_matrix`](Self::conflict_matrix). For batches whose list would not fit.
+    /// Counts the pairs of each class and rule without listing them, for batches whose list would not fit in memory.
+    /// Otherwise as [`conflict_matrix`](Self::conflict_matrix).
     ///
     /// # Errors
     /// Key sets for another number of rows.
@@ -102,12 +103,12 @@ impl Kernels {
         Ok(self.run_sized(input.size(), |backend| backend.conflict_counts(&input, thresholds)))
     }
 
-    /// Hands the pairs that are not orthogonal to `sink` in portions as they are found; otherwise as
+    /// Streams the pairs that are not orthogonal to `sink` in chunks; otherwise as
     /// [`conflict_matrix`](Self::conflict_matrix).
     ///
-    /// A portion ascends by (left, right) and no pair is in two of them; portions come from several threads in any
-    /// order. Memory is proportional to a portion. `sink` ends the walk by breaking off: the result then is
-    /// `Break`, and calls that had begun still end.
+    /// Each chunk is sorted by (left, right) and each pair is in one chunk. Chunks arrive from several threads in any
+    /// order, and memory is proportional to a chunk. If `sink` returns `Break`, the scan stops and returns `Break`;
+    /// calls in flight still finish.
     ///
     /// # Errors
     /// Key sets for another number of rows.
@@ -177,8 +178,7 @@ impl Kernels {
         self.run(|backend| backend.cosine_classes(rows, thresholds, &mut matrix)).map(|()| matrix)
     }
 
-    /// [`cosine_classes`](Self::cosine_classes) into memory that the caller keeps: memory that was written before
-    /// costs no page faults.
+    /// [`cosine_classes`](Self::cosine_classes) into the caller's buffer. Reusing a buffer avoids page faults.
     ///
     /// # Errors
     /// `out` of another number of rows.
@@ -208,7 +208,7 @@ impl Kernels {
         )
     }
 
-    /// Which way [`conflict_matrix`](Self::conflict_matrix) would go about its task, and why; `None` where there is but
+    /// Which algorithm [`conflict_matrix`](Self::conflict_matrix) would use and why; `None` if the backend has only
     /// one.
     #[must_use]
     pub fn explain_conflicts(&self, vectors: Vectors<'_>) -> Option<Explanation> {

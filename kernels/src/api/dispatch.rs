@@ -1,4 +1,4 @@
-//! The accelerator beside a backend: whether it is asked, and what came of that.
+//! Sends a request to the accelerator or falls back to the CPU, and counts the outcomes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! Rows in other formats: deltas, signed bytes, halves.
+//! Conversions to and from deltas, int8, f16 and bf16.
 
 use super::{Kernels, same_dim, same_len};
 use crate::platform::aligned::AlignedBuf;
@@ -11,8 +11,8 @@ impl Kernels {
     /// The nearest delta of each f32 row: codes rounded half to even under the smallest exponent that
     /// fits, never to zero. `‖x − x̂‖ ≤ √nnz · ‖x‖∞ / 16,319` where the exponent is above −64.
     ///
-    /// Agreement: exact. Shape: `rows × dim` sparse in, the same positions out. Cost: O(nnz).
-    /// [`DeltaBatch::to_sparse`] is the exact way back, [`DeltaSum::of`](crate::DeltaSum::of) the exact sum.
+    /// Agreement: exact. Shape: `rows × dim` sparse in, the same positions out. Cost: O(nnz). [`DeltaBatch::to_sparse`]
+    /// converts back exactly, and [`DeltaSum::of`](crate::DeltaSum::of) sums exactly.
     ///
     /// # Errors
     /// As [`DeltaVector::from_sparse`](crate::DeltaVector::from_sparse), for the first row refused.
@@ -20,7 +20,7 @@ impl Kernels {
         self.run(|backend| backend.delta(rows)).transpose()
     }
 
-    /// Dense rows to signed bytes, one scale a row. [`Int8Rows`] states the error bound.
+    /// Quantises dense rows to int8 with one scale per row. [`Int8Rows`] states the error bound.
     ///
     /// Agreement: exact: quotients in f64, rounded half to even. Shape: `rows × dim`. Cost: O(rows · dim).
     #[must_use]
@@ -29,8 +29,8 @@ impl Kernels {
         self.run(|backend| backend.int8_quantize(rows, &mut out)).map(|()| out)
     }
 
-    /// [`int8_quantize`](Self::int8_quantize) into memory that the caller keeps, in the mode of `out`. Memory
-    /// that was written before costs no page faults: for large batches that is most of the time.
+    /// [`int8_quantize`](Self::int8_quantize) into the caller's buffer, in the mode of `out`. Reusing a buffer avoids
+    /// page faults, which take most of the time for large batches.
     ///
     /// # Errors
     /// `out` of another shape than `rows`.
@@ -44,7 +44,7 @@ impl Kernels {
         Ok(self.run(|backend| backend.int8_quantize(rows, out)))
     }
 
-    /// The values of signed bytes, row-major; each is one f64 product and sum, rounded once.
+    /// Dequantises int8 rows to row-major f32; each value is one f64 product and sum, rounded once.
     ///
     /// Agreement: exact. Shape: `rows × dim`. Cost: O(rows · dim).
     #[must_use]
@@ -53,7 +53,7 @@ impl Kernels {
         self.run(|backend| backend.int8_dequantize(rows, &mut values)).map(|()| values)
     }
 
-    /// [`int8_dequantize`](Self::int8_dequantize) into memory that the caller keeps.
+    /// [`int8_dequantize`](Self::int8_dequantize) into the caller's buffer.
     ///
     /// # Errors
     /// `out` of another length than the codes.

@@ -51,7 +51,7 @@ impl Kernels {
         Self::new(Isa::from_env()?.unwrap_or_else(Isa::best), Threads::Auto)
     }
 
-    /// The oracle on one thread.
+    /// The scalar reference backend on one thread.
     ///
     /// # Errors
     /// The thread cannot be started.
@@ -59,10 +59,10 @@ impl Kernels {
         Self::new(Isa::Scalar, Threads::from_count(1))
     }
 
-    /// A particular level and number of threads. `Isa::Scalar` is the oracle.
+    /// A given instruction-set level and number of threads. `Isa::Scalar` is the reference backend.
     ///
     /// # Errors
-    /// [`KernelError::IsaUnavailable`] where this machine lacks the level; never another level instead.
+    /// [`KernelError::IsaUnavailable`] if this machine lacks the level. There is no fallback to another level.
     pub fn new(isa: Isa, threads: Threads) -> Result<Self, KernelError> {
         let backend: Arc<dyn Backend> = match SimdBackend::open(isa) {
             Some(simd) => Arc::new(simd),
@@ -72,7 +72,7 @@ impl Kernels {
         Self::with_backend(backend, threads)
     }
 
-    /// A backend of the caller's own, as tests use to record or to fail.
+    /// A custom backend, such as a test's mock that records calls or injects failures.
     ///
     /// # Errors
     /// [`KernelError::Threads`] where the threads cannot be started.
@@ -83,15 +83,15 @@ impl Kernels {
         Ok(Self { backend, pool: Arc::new(pool), accelerated: None })
     }
 
-    /// The same kernels with an accelerator, which is asked first where it has a version of the operation. Each
-    /// [`RunInfo`] says who computed.
+    /// Adds an accelerator, which is tried first for the operations that it implements. Each [`RunInfo`] names the side
+    /// that computed.
     #[must_use]
     pub fn with_accelerator(self, accelerator: Arc<dyn Accelerator>) -> Self {
         Self { accelerated: Some(Accelerated::new(accelerator)), ..self }
     }
 
-    /// From now on the accelerator is asked only where it is expected to be faster, which the selector knows, or measures
-    /// when that is worth it. Nothing where there is no accelerator.
+    /// Uses the accelerator only where the selector expects it to be faster; the selector calibrates when that is worth
+    /// the time. No effect without an accelerator.
     #[must_use]
     pub fn with_selector(mut self, selector: Selector) -> Self {
         selector.drop_foreign_figures(self.isa(), self.threads());
@@ -101,18 +101,18 @@ impl Kernels {
         self
     }
 
-    /// Who decides whether the accelerator is asked, if anyone does.
+    /// The selector, if there is one.
     #[must_use]
     pub fn selector(&self) -> Option<&Selector> {
         self.accelerated.as_ref()?.selector.as_deref()
     }
 
-    /// Opens the accelerator and measures it beside the CPU now, as far as this process has not, instead of when it is
-    /// first worth it. Takes about 0.1 s, and as long as its driver compiles kernels. Nothing without a selector.
+    /// Opens and calibrates the accelerator now instead of on demand, unless this process has already done so. Takes
+    /// about 0.1 s plus the driver's compile time. No effect without a selector.
     ///
     /// # Errors
-    /// Why there is nothing to measure: mostly [`Fallback::Absent`], whose reason is the accelerator's
-    /// [name](Accelerator::name).
+    /// Why calibration is impossible: usually [`Fallback::Absent`], for which the accelerator's
+    /// [name](Accelerator::name) gives the reason.
     pub fn calibrate(&self) -> Result<(), Fallback> {
         match &self.accelerated {
             Some(Accelerated { accelerator, selector: Some(selector), .. }) => {
@@ -128,7 +128,7 @@ impl Kernels {
         self.accelerated.as_ref().map(|accelerated| &*accelerated.accelerator)
     }
 
-    /// How often each operation went to the accelerator (`None`) or stayed on the CPU, and why.
+    /// Dispatch counts: how often each operation ran on the accelerator (`None`) or fell back to the CPU, by reason.
     #[must_use]
     pub fn asked(&self) -> BTreeMap<(&'static str, Option<Fallback>), u64> {
         self.accelerated.as_ref().map(Accelerated::asked).unwrap_or_default()

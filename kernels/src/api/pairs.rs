@@ -1,4 +1,4 @@
-//! Similarity of pairs: all of a batch, those listed, one with many, and two by themselves.
+//! Similarity of sparse rows: all pairs, listed pairs, one to many, and single pairs.
 
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
@@ -11,7 +11,7 @@ use crate::types::{
 };
 
 impl Kernels {
-    /// The pairs of sparse rows whose score is `at_least`, ascending, with their scores.
+    /// The pairs of sparse rows that score `at_least` or more, in ascending order of rows, with their scores.
     ///
     /// Agreement: exact: membership is that of the real numbers; scores are f64 sums in ascending position.
     /// Shape: `rows × dim` sparse in, the pairs found out. Cost: one multiply-add per pair and shared
@@ -45,7 +45,7 @@ impl Kernels {
         ))
     }
 
-    /// The scores of all pairs of sparse rows, in f32, each at its [place](Pairs::place).
+    /// The scores of all pairs of sparse rows in f32, each at the index given by [`Pairs::place`].
     ///
     /// Agreement: Jaccard indices are exact quotients rounded once; a cosine of rows that share s positions is
     /// within γ₍ₛ₊₄₎ = (s + 4)u / (1 − (s + 4)u), u = 2⁻²⁴, of the real one. Shape: `rows × dim` sparse in,
@@ -69,10 +69,10 @@ impl Kernels {
         Ok(run.map(|()| scores))
     }
 
-    /// [`all_pairs_scores`](Self::all_pairs_scores) into memory that the caller keeps.
+    /// [`all_pairs_scores`](Self::all_pairs_scores) into the caller's buffer.
     ///
     /// # Errors
-    /// Another number of places than pairs.
+    /// The buffer's length is not the number of pairs.
     pub fn all_pairs_scores_into(
         &self,
         pairs: &Pairs<'_>,
@@ -86,7 +86,7 @@ impl Kernels {
         Ok(self.run_sized(pairs.size(), |backend| backend.all_pairs_scores(pairs, similarity, scores)))
     }
 
-    /// Which way [`all_pairs`](Self::all_pairs) would go about its task, and why; `None` where there is but one.
+    /// Which algorithm [`all_pairs`](Self::all_pairs) would use and why; `None` if the backend has only one.
     ///
     /// ```
     /// use tensor_kernels::{Kernels, Pairs, Similarity, SparseBatch};
@@ -107,7 +107,7 @@ impl Kernels {
     /// For two vectors by themselves there are methods on [`SparseVec`](crate::SparseVec).
     ///
     /// # Errors
-    /// Dimensions that differ; a pair that names a row that is not there.
+    /// Dimensions that differ; a row number out of range.
     pub fn sparse_pair(
         &self,
         left: &SparseBatch<'_>,
@@ -141,11 +141,11 @@ impl Kernels {
         self.sparse_pair(&left, rows, &pairs, measure)
     }
 
-    /// Dot, cosine and Jaccard of two prepared vectors, within tens of nanoseconds: on the caller's thread and
-    /// without a [`Run`], which would take longer than the pair.
+    /// Dot, cosine and Jaccard of two prepared vectors, in tens of nanoseconds. It runs on the caller's thread and
+    /// returns no [`Run`], which would cost more than the computation.
     ///
-    /// Agreement: exact: what [`sparse_pair`](Self::sparse_pair) gives. Cost: O(dim / 64) and what they share;
-    /// O(nnz) where the dimension is large beside it.
+    /// Agreement: exact, and equal to [`sparse_pair`](Self::sparse_pair). Cost: O(dim / 64 + shared positions); O(nnz)
+    /// if the dimension is much larger than nnz.
     ///
     /// ```
     /// use tensor_kernels::{Kernels, PreparedSparse, SparseVec};
@@ -168,7 +168,7 @@ impl Kernels {
         Ok(self.backend.prepared_pair(left, right))
     }
 
-    /// The same of one prepared vector with each of many.
+    /// [`prepared_pair`](Self::prepared_pair) of one vector with each of many.
     ///
     /// # Errors
     /// As [`prepared_pair`](Self::prepared_pair).

@@ -1,4 +1,4 @@
-//! Which requests the device has a version of: by their shapes alone, before anything is opened.
+//! Decides from shapes alone, without opening the device, which requests it supports.
 
 use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, search};
 use crate::accelerator::Request;

@@ -1,15 +1,15 @@
-//! Which adapters this machine has, in an order that does not change between two looks.
+//! Lists this machine's adapters in a stable order.
 
 use std::fmt;
 
 use super::device::OpenError;
 
-/// One adapter. Its number is what `gpu:N` asks for.
+/// One adapter. `gpu:N` selects it by its number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Adapter {
-    /// Its place in the list.
+    /// Its index in the list.
     pub number: usize,
-    /// The device, in its driver's words.
+    /// The device name from the driver.
     pub name: String,
     /// What kind of device it is.
     pub kind: AdapterKind,
@@ -17,7 +17,7 @@ pub struct Adapter {
     pub driver: String,
     /// The graphics interface, e.g. `vulkan`.
     pub interface: String,
-    /// What kernels may use: 0 what every adapter has, 1 subgroups as well, 2 also 16-bit floats.
+    /// Feature tier: 0 is the baseline, 1 adds subgroups, 2 also adds 16-bit floats.
     pub tier: u8,
 }
 
@@ -30,18 +30,18 @@ fn tier(features: wgpu::Features) -> u8 {
     }
 }
 
-/// What kind of device an adapter is, the most promising first.
+/// The kind of an adapter, in order of preference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AdapterKind {
     /// With memory of its own.
     Discrete,
     /// Sharing the memory of the CPU.
     Integrated,
-    /// Handed to a virtual machine.
+    /// Provided to a virtual machine.
     Virtual,
-    /// Not said.
+    /// Not reported by the driver.
     Other,
-    /// A driver that computes on the CPU: right, but slower than the CPU's own kernels.
+    /// A driver that computes on the CPU: correct, but slower than the CPU kernels.
     Software,
 }
 
@@ -76,7 +76,7 @@ impl fmt::Display for Adapter {
     }
 }
 
-/// Every adapter, the most promising kind first; at least one. Takes some 50 to 250 ms: drivers are loaded.
+/// Every adapter, in order of preference; never empty. Takes about 50 to 250 ms, because it loads drivers.
 ///
 /// # Errors
 /// [`OpenError::NoAdapter`] with wgpu's reason.

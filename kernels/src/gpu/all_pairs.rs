@@ -1,5 +1,5 @@
-//! Pairs of sparse rows by Jaccard index, on their supports as bits: the device compares all pairs in integers, the CPU
-//! counts again what those share that were listed.
+//! All pairs of sparse rows by Jaccard index. The device compares bit sets in integers, and the CPU recounts the pairs
+//! that it lists.
 //!
 //! Rows are kept in strips, and one region, a strip of either side, is asked at a time. A list that does not fit is
 //! never cut short: the region is halved.
@@ -150,14 +150,14 @@ impl Region {
         };
         let readings = gpu.submit(&[dispatch], &[(&found, 0, words)])?;
         let found = readings.first().filter(|found| found.len() == words);
-        let (head, listed) = found.ok_or(Fault::Mismatch("a reading cut short"))?.split_at(FOUND_HEAD);
+        let (head, listed) = found.ok_or(Fault::Mismatch("a truncated readback"))?.split_at(FOUND_HEAD);
         let sums = (left.rows.sums_of(self.left.clone()), right.rows.sums_of(self.right.clone()));
         if head[..2] != sums.0.checksums(&sums.1) {
             return Err(Fault::Mismatch("the shared positions of pairs"));
         }
         let count = head[2] as usize;
         if count > self.left.len() * self.right.len() * SIDE * SIDE {
-            return Err(Fault::Mismatch("more pairs than there are"));
+            return Err(Fault::Mismatch("more pairs than exist"));
         }
         let Some(listed) = listed.get(..2 * count) else { return Ok(None) };
         // Rows count from 1; 0 is a place that nobody wrote.
@@ -168,7 +168,7 @@ impl Region {
             is_pair && (i as usize) < left.rows.rows() && (j as usize) < right.rows.rows()
         };
         if !pairs.iter().all(is_there) {
-            return Err(Fault::Mismatch("a pair that is not there"));
+            return Err(Fault::Mismatch("a pair out of range"));
         }
         let place = |&[i, j]: &[u32; 2]| (left.first as u32 + i, right.first as u32 + j);
         Ok(Some(pairs.iter().map(place).collect()))

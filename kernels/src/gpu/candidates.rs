@@ -1,4 +1,4 @@
-//! Pairs that may matter: the device's proposal, none of it used before all of it is checked.
+//! Candidate pairs from the device, all verified before any is used.
 
 use std::sync::Arc;
 

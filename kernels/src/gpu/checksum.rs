@@ -1,4 +1,4 @@
-//! A random checksum of every row: what a device's sums must add up to, known without making them.
+//! Random per-row checksums, which verify a device's sums without recomputing them.
 //!
 //! For a pair (i, j) the kernel makes hh = high·high, m = high·low + low·high, ll = low·low and the number s of shared
 //! positions. Into the checksum of row i goes w(i, j) = hh + μm + λll + σs, times a weight r(j), all modulo 2³²:

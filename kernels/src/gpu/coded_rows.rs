@@ -1,4 +1,4 @@
-//! Rows of integer codes, and how they lie on the device: planes of signed bytes, then presence bits.
+//! Device layout of rows of integer codes: int8 planes, then presence bits.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! Conflict classes of all pairs of deltas: the device leaves out what is surely orthogonal, the CPU judges the rest.
+//! Conflict classes of all pairs of deltas. The device filters out provably orthogonal pairs and the CPU classifies the
+//! rest.
 //!
 //! A pair of non-zero deltas is orthogonal if and only if |cos| < orthogonal and Jaccard < structural: of the rules
 //! before the sixth, 2, 3 and 5 need a Jaccard index at or above structural (1 for the first two), and 4 a cosine at

@@ -1,5 +1,4 @@
-//! Pairs of dense rows that are not orthogonal by direction: the device leaves out what surely is, the CPU judges
-//! the rest.
+//! Cosine classes of dense rows. The device filters out provably orthogonal pairs and the CPU classifies the rest.
 
 use rayon::prelude::*;
 

@@ -1,4 +1,4 @@
-//! One open device: its limits, what it is allowed, and the first fault, after which it is out of use.
+//! An open device: its limits, its options, and its first fault, which disables it.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ use crate::types::{
     Thresholds,
 };
 
-/// A graphics processor that passed its tests, ready to compute. Share one among all threads.
+/// A GPU that has passed its self-tests. Share one among all threads.
 pub struct Gpu {
     adapter: Adapter,
     device: wgpu::Device,
@@ -40,26 +40,25 @@ pub struct Gpu {
     first_use: FirstUse,
 }
 
-/// What a device may take, and who hears of its faults.
+/// Resource limits and the fault callback of a device.
 #[derive(Clone)]
 pub struct Options {
     /// Bytes of device memory that all buffers together may take. Default: 2 GiB.
     pub memory_bytes: u64,
-    /// Bytes of rows that one buffer may hold; larger batches lie in several. Default: what the adapter allows, on
-    /// many no more than 128 MiB.
+    /// Maximum bytes of rows in one buffer; larger batches are split. Default: the adapter's limit, often only 128 MiB.
     pub buffer_bytes: u64,
     /// How long one submission may take. Default: 10 s.
     pub timeout: Duration,
     /// Fewer pairs than these are left to the CPU. Default: 1,024, those of one workgroup.
     pub least_pairs: u64,
-    /// Room for pairs that one tile may list before it is split; at least 1,024. Default: 2²².
+    /// Maximum pairs that one tile may list before it is split; at least 1,024. Default: 2²².
     pub list_entries: usize,
-    /// Products of 16 bytes that one submission may make. Default: 2³¹, and 2²⁵ in software: some tens of
-    /// milliseconds, far below what makes an operating system reset a device.
+    /// Maximum 16-byte products in one submission. Default: 2³¹, or 2²⁵ in software. That takes tens of milliseconds,
+    /// far below the timeout at which an operating system resets a device.
     pub work: Option<u64>,
-    /// Told once, in one line, when a fault takes the device out of use.
+    /// Called once, with a one-line message, when a fault disables the device.
     pub on_fault: Option<Arc<OnFault>>,
-    /// Changes what is read from the device: how tests make it give wrong answers.
+    /// Modifies what is read from the device, so that tests can inject wrong results.
     #[doc(hidden)]
     pub tamper: Option<Arc<Tamper>>,
 }
@@ -90,37 +89,37 @@ pub enum OpenError {
     /// No adapter at all; the reason is wgpu's.
     #[error("no adapter: {reason}")]
     NoAdapter {
-        /// In wgpu's words.
+        /// The message from wgpu.
         reason: String,
     },
-    /// There are adapters, but not this one.
-    #[error("no adapter gpu:{number}, there are: {}", list(adapters))]
+    /// No adapter has the requested number.
+    #[error("no adapter gpu:{number}; available: {}", list(adapters))]
     NoSuchAdapter {
-        /// The number asked for.
+        /// The requested number.
         number: usize,
-        /// Those there are.
+        /// The available adapters.
         adapters: Vec<Adapter>,
     },
-    /// There are only adapters that compute on the CPU, which is faster by itself.
-    #[error("only adapters that compute on the CPU, which is faster by itself: {}", list(adapters))]
+    /// There are only software adapters, which are slower than the CPU kernels.
+    #[error("only software adapters found, which are slower than the CPU: {}", list(adapters))]
     OnlySoftware {
-        /// Those there are.
+        /// The available adapters.
         adapters: Vec<Adapter>,
     },
     /// The adapter lacks what every kernel needs.
     #[error("{adapter}: {reason}")]
     Refused {
-        /// Which.
+        /// The adapter.
         adapter: Adapter,
-        /// In wgpu's words.
+        /// The message from wgpu.
         reason: String,
     },
-    /// The device failed the tests that each must pass before it is used.
-    #[error("{adapter}: failed its tests: {fault}")]
+    /// The device failed its self-tests.
+    #[error("{adapter}: self-test failed: {fault}")]
     Failed {
-        /// Which.
+        /// The adapter.
         adapter: Adapter,
-        /// How.
+        /// The failure.
         fault: Fault,
     },
 }
@@ -130,7 +129,7 @@ fn list(adapters: &[Adapter]) -> String {
 }
 
 impl Gpu {
-    /// Opens an adapter by its number and holds it to answers that are known.
+    /// Opens an adapter by its number and runs known-answer tests on it.
     ///
     /// # Errors
     /// No such adapter, one that lacks what the kernels need, or one that gives a wrong answer.
@@ -189,31 +188,31 @@ impl Gpu {
         &self.adapter
     }
 
-    /// The fault that took the device out of use, if one has.
+    /// The fault that disabled the device, if any.
     #[must_use]
     pub fn fault(&self) -> Option<&Fault> {
         self.fault.get()
     }
 
-    /// Takes the device away, as a driver's crash does: how tests lose one.
+    /// Destroys the device as a driver crash would, for tests of device loss.
     #[doc(hidden)]
     pub fn destroy(&self) {
         self.device.destroy();
     }
 
-    /// Bytes of device memory that batches keep between operations.
+    /// Bytes of device memory that batches keep cached between operations.
     #[must_use]
     pub fn kept_bytes(&self) -> u64 {
         self.memory.kept_bytes()
     }
 
-    /// Another patience for all submissions from now on.
+    /// Sets the timeout of later submissions.
     #[doc(hidden)]
     pub fn set_timeout(&self, timeout: Duration) {
         *self.timeout.lock().unwrap_or_else(PoisonError::into_inner) = timeout;
     }
 
-    /// Another number of bytes that all buffers together may take.
+    /// Sets the limit on the total bytes of all buffers.
     #[doc(hidden)]
     pub fn set_memory(&self, bytes: u64) {
         self.memory.set_allowed(bytes);

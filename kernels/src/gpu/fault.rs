@@ -1,33 +1,33 @@
-//! What can go wrong with a device in use.
+//! Run-time faults of a device.
 
 use std::time::Duration;
 
 use crate::run::Fallback;
 
-/// Why a device gave no answer that can be used.
+/// Why a device returned no usable result.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// No answer in time.
-    #[error("no answer within {0:?}")]
+    /// The submission timed out.
+    #[error("timed out after {0:?}")]
     Timeout(Duration),
-    /// The device went away.
+    /// The device was lost.
     #[error("device lost: {0}")]
     Lost(String),
     /// The driver has no memory left.
     #[error("out of device memory: {0}")]
     OutOfMemory(String),
-    /// More memory than the options allow. Nothing is wrong with the device.
-    #[error("{wanted} bytes of device memory exceed the {allowed} that are allowed")]
+    /// The work exceeds the memory limit in the options. The device itself is healthy.
+    #[error("{wanted} bytes of device memory exceed the limit of {allowed}")]
     OverCap {
         /// Bytes that all buffers would take.
         wanted: u64,
         /// Bytes allowed.
         allowed: u64,
     },
-    /// The driver, or wgpu's own checks, refused the work.
+    /// The driver or wgpu's validation rejected the work.
     #[error("refused: {0}")]
     Refused(String),
-    /// The answer is not right.
+    /// The result failed verification.
     #[error("wrong answer: {0}")]
     Mismatch(&'static str),
 }

@@ -1,4 +1,4 @@
-//! Known answers of the operations that are tested when they are first asked for, so that a device opens quickly.
+//! Known-answer tests that run on an operation's first use, so that opening a device stays fast.
 //!
 //! As in `known_answers.rs`: the kernels of production, the extreme codes in every place, rows that fill no tile.
 

@@ -1,5 +1,5 @@
-//! k-means on integer codes: the device chooses the rows to begin with (`seeding.rs`) and finds the nearest centroids,
-//! all rows with all centroids, round after round.
+//! k-means on integer codes. The device picks the initial centroids (`seeding.rs`) and, in each iteration, compares all
+//! rows with all centroids.
 //!
 //! Rows stay in its memory; a round of Lloyd's sends centroids there and assignments back. Means are the CPU's, and so
 //! are some assignments that the device cannot foresee: those that differ give it away. Its products are covered by
@@ -153,12 +153,12 @@ impl<'a> Rows<'a> {
                 let reads = [(&*checksums, 0, 2), (&*part.nearest, 0, part.rows.len())];
                 readings = gpu.submit(&[dispatch], if is_last { &reads } else { &reads[..1] })?;
             }
-            let [found, ids] = &readings[..] else { return Err(Fault::Mismatch("a reading is missing")) };
+            let [found, ids] = &readings[..] else { return Err(Fault::Mismatch("a missing readback")) };
             if found[..] != part.sums.checksums(&sums) {
                 return Err(Fault::Mismatch("the products of rows and centroids"));
             }
             if ids.len() != part.rows.len() || ids.iter().any(|&id| id as usize >= count) {
-                return Err(Fault::Mismatch("a centroid that is not there"));
+                return Err(Fault::Mismatch("a centroid out of range"));
             }
             nearest.extend_from_slice(ids);
         }

@@ -1,4 +1,4 @@
-//! Questions whose answers are known: a device that gets one wrong is never used.
+//! Known-answer tests. A device that fails one is never used.
 //!
 //! Asked with the very kernels and tiles of production, at dimensions and numbers of rows that fill no chunk and no
 //! workgroup, with the extreme digits in every place, and with sums above 2²⁴, where f32 stops counting.

@@ -1,4 +1,4 @@
-//! The most promising adapter, which nobody opens before it is worth it.
+//! The preferred adapter, opened only when the selector expects a gain.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -19,7 +19,7 @@ use crate::types::{
 /// Name of the environment variable that, set to `1`, lets [`LazyGpu`] open an adapter that computes on the CPU.
 pub const ALLOW_SOFTWARE_ENV: &str = "TENSORCHAIN_ALLOW_SOFTWARE_GPU";
 
-/// The first adapter that is a GPU, opened when a [`Selector`](crate::Selector) asks for that, and until then absent.
+/// The first hardware adapter, opened on demand by a [`Selector`](crate::Selector) and absent until then.
 pub struct LazyGpu {
     options: Options,
     allow_software: bool,
@@ -27,13 +27,13 @@ pub struct LazyGpu {
 }
 
 impl LazyGpu {
-    /// Opens nothing yet. `allow_software`: an adapter that computes on the CPU will do where there is no other.
+    /// Does not open the device. With `allow_software`, a software adapter is used if there is no other.
     #[must_use]
     pub const fn new(options: Options, allow_software: bool) -> Self {
         Self { options, allow_software, gpu: OnceLock::new() }
     }
 
-    /// The device, once it is open; why it could not be opened; `None` before.
+    /// The open device, or why it could not be opened; `None` before the first attempt.
     pub fn opened(&self) -> Option<Result<&Gpu, &OpenError>> {
         self.gpu.get().map(Result::as_ref)
     }
@@ -57,7 +57,7 @@ impl LazyGpu {
 impl Accelerator for LazyGpu {
     fn name(&self) -> String {
         match self.gpu.get() {
-            None => "none opened: not worth it so far".to_owned(),
+            None => "not opened: too little work so far".to_owned(),
             Some(Ok(gpu)) => gpu.name(),
             Some(Err(error)) => format!("none: {error}"),
         }

@@ -1,4 +1,4 @@
-//! The way to the device and back: what a submission costs without any work, and how fast bytes go.
+//! Measures a device's round-trip latency and its upload and download bandwidth.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Buffers on the device: leased, kept for the next lease, and never more of them than allowed.
+//! A pool of device buffers with a memory limit.
 
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,12 +1,11 @@
 //! Kernels on a graphics processor, through wgpu.
 //!
-//! The GPU proposes and the CPU decides, with one exception: in k-means on codes its first rows and its assignments are
-//! used, after checksums and a sample of 16 rows a round. Everywhere else it only tells which pairs and rows may matter;
-//! the CPU decides each of them by the exact predicates that every other backend uses. What it left out is covered
-//! three times: by answers that are known (`known_answers.rs`, `first_use.rs`) when the device is opened or first asked,
-//! by random checksums of every run (`checksum.rs`, `tile_rows.rs`), and by counts of what was done and written. A fault
-//! of any kind discards the answer, the CPU computes, and the [`Gpu`] is out of use for good. A program opens one and
-//! shares it.
+//! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
+//! every backend uses. The one exception is k-means on codes, where the GPU's initial centroids and assignments are
+//! used after checksums and a sample of 16 rows per iteration. Three checks guard against missing candidates:
+//! known-answer tests (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run
+//! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded,
+//! the CPU computes, and the [`Gpu`] is disabled permanently. A program opens one and shares it.
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -19,7 +18,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Asked only where it is measured to be faster, and not opened before that may be worth it:
+//! To use it only where it is measured to be faster, and to open it only when that may pay off:
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -34,11 +33,11 @@
 //! | file | what it holds |
 //! |---|---|
 //! | `adapters.rs` | which adapters there are |
-//! | `device.rs`, `lazy.rs` | one open device, its limits and faults; one that is opened when that is worth it |
-//! | `accepts.rs`, `link.rs` | which requests it has a version of; what the way to it costs |
+//! | `device.rs`, `lazy.rs` | an open device with its limits and faults; opening on demand |
+//! | `accepts.rs`, `link.rs` | supported requests; latency and bandwidth |
 //! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, one submission and one wait |
-//! | `coded_rows.rs`, `resident_rows.rs` | rows as planes of signed bytes, and those that stay on the device |
-//! | `candidates.rs`, `regions.rs`, `checksum.rs` | pairs that may matter, region by region, and the check of each row |
+//! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
+//! | `candidates.rs`, `regions.rs`, `checksum.rs` | candidate pairs by region, and the checksum of each row |
 //! | `tile_rows.rs` | rows of bytes and of bits, and checksums of whole runs |
 //! | `conflict_matrix.rs`, `cosine_classes.rs`, `search.rs`, `kmeans.rs`, `all_pairs.rs` | the operations |
 

@@ -1,4 +1,4 @@
-//! Kernels compiled when they are first asked for, each once.
+//! Compiles each kernel once, on first use.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

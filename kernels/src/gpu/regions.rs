@@ -1,4 +1,4 @@
-//! Regions of pairs, of many workgroups each: what a dispatch is asked, and what its answer says if it can be right.
+//! Regions of pairs, each of many workgroups: the input of a dispatch, and the validation and decoding of its output.
 
 use std::ops::Range;
 
@@ -117,7 +117,7 @@ pub(super) fn ask(
     let reads: Vec<_> = asked.iter().flat_map(RegionBuffers::reads).collect();
     let readings = gpu.submit(&dispatches, &reads)?;
     if readings.len() != reads.len() {
-        return Err(Fault::Mismatch("a reading is missing"));
+        return Err(Fault::Mismatch("a missing readback"));
     }
     let mut readings = readings.into_iter();
     let each = asked.iter().map(|asked| {
@@ -183,11 +183,11 @@ impl<'t> RegionBuffers<'t> {
     fn proposal(&self, tallies: &[u32], mut entries: Vec<u32>) -> Result<Option<Proposal>, Fault> {
         let (Some(&[found, done]), true) = (tallies.first_chunk::<HEADER>(), tallies.len() == self.words)
         else {
-            return Err(Fault::Mismatch("a reading cut short"));
+            return Err(Fault::Mismatch("a truncated readback"));
         };
         let workgroups = self.workgroups();
         if u64::from(done) != u64::from(workgroups.0) * u64::from(workgroups.1) {
-            return Err(Fault::Mismatch("workgroups left undone"));
+            return Err(Fault::Mismatch("unfinished workgroups"));
         }
         let rows = tallies[HEADER..].as_chunks::<TALLIES>().0.to_vec();
         let entries_of_rows: u64 = rows.iter().map(|&[.., entries]| u64::from(entries)).sum();
@@ -204,7 +204,7 @@ impl<'t> RegionBuffers<'t> {
             entries.extend(rest.into_iter().flatten());
         }
         let Some(entries) = entries.get(..found) else {
-            return Err(Fault::Mismatch("a reading cut short"));
+            return Err(Fault::Mismatch("a truncated readback"));
         };
         Ok(Some((self.pairs(entries, &rows)?, rows)))
     }

@@ -1,5 +1,5 @@
-//! Rows of codes in the memory of a device, in strips. Those of a batch of deltas stay there as long as the batch
-//! lives, so that a batch that is compared again is not sent again.
+//! Rows of codes in device memory, in strips. A batch of deltas stays cached while it lives, so it is uploaded only
+//! once.
 
 use std::any::Any;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! Dispatches: cleared outputs, the kernels, a copy of what is to be read, and one wait that ends.
+//! One submission: clears the outputs, runs the kernels, copies the results and waits with a timeout.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::mpsc;
@@ -68,7 +68,7 @@ impl Gpu {
             // Where the driver says meanwhile that the device is lost, wgpu panics: it has no error for that.
             panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait)))
         })?;
-        let waited = waited.map_err(|_| Fault::Lost("while it was waited for".to_owned()))?;
+        let waited = waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))?;
         waited.map_err(|error| match error {
             wgpu::PollError::Timeout => Fault::Timeout(timeout),
             error @ wgpu::PollError::WrongSubmissionIndex(..) => Fault::Refused(error.to_string()),

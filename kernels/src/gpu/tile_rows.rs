@@ -1,4 +1,5 @@
-//! Rows as `tile.wgsl` takes them: in fours, filled up to whole tiles, each with two secret weights.
+//! Rows in the layout of `tile.wgsl`: interleaved in fours, padded to whole tiles, each with two secret checksum
+//! weights.
 //!
 //! # The checksums
 //! A kernel sums weight(i) · weight(j) · product(i, j) over all pairs of rows it computes, modulo 2³² and for both weights. As

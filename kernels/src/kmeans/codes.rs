@@ -4,34 +4,34 @@
 use super::{Points, lloyd};
 use crate::types::{ConsensusCodebook, KernelError, MAX_ENTRIES};
 
-/// What to train on codes, and what the codebook is to say about itself.
+/// Options of k-means on integer codes, and the metadata of the resulting codebook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KMeansCodesOptions {
     /// Centroids wanted, at most 65,536. Fewer are returned where fewer rows are distinct; 0 gives an
     /// empty codebook.
     pub k: usize,
-    /// Most times that centroids move. With 0 the seeds themselves are returned.
+    /// Maximum number of iterations. With 0 the initial centroids are returned.
     pub max_iterations: usize,
     /// Seed of every random draw.
     pub seed: u64,
-    /// The power of two that the codes are multiplied by, handed on to the codebook.
+    /// The power of two that the codes are multiplied by; stored in the codebook.
     pub exponent: i8,
     /// Epoch of the codebook.
     pub epoch: u64,
 }
 
-/// A trained integer codebook and how it came about.
+/// A trained integer codebook with its assignments and statistics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KMeansCodes {
     /// The centroids.
     pub codebook: ConsensusCodebook,
     /// The nearest centroid of each row by ‖x − c‖²; ties to the lowest. Empty where the codebook is.
     pub assignments: Vec<u32>,
-    /// How many times the centroids moved.
+    /// Number of iterations run.
     pub iterations: usize,
     /// Σ ‖x − c‖² over all rows and their centroids, in units of 4^exponent.
     pub inertia: u128,
-    /// Whether the last move changed no assignment.
+    /// Whether the last iteration changed no assignment.
     pub converged: bool,
 }
 

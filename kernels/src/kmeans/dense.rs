@@ -1,10 +1,10 @@
-//! k-means on f32 rows: what a caller asks and gets, and what the backends share.
+//! k-means on f32 rows: options, result, and the code that the backends share.
 
 use super::nearest::squared_distance;
 use super::{Points, lloyd};
 use crate::types::{Codebook, DenseView, KernelError, Metric};
 
-/// What to train. The default is what a codebook of states wants: 256 centroids by cosine.
+/// Options of k-means. The default, 256 centroids by cosine, suits a codebook of a chain's state embeddings.
 ///
 /// ```
 /// use tensor_kernels::{DenseView, KMeansOptions, Kernels, Metric};
@@ -20,12 +20,12 @@ use crate::types::{Codebook, DenseView, KernelError, Metric};
 pub struct KMeansOptions {
     /// Centroids wanted. Fewer are returned where fewer rows are distinct; 0 gives an empty codebook.
     pub k: usize,
-    /// Most times that centroids move. With 0 the seeds themselves are returned.
+    /// Maximum number of iterations. With 0 the initial centroids are returned.
     pub max_iterations: usize,
     /// Seed of every random draw: the same seed and rows give the same bytes.
     pub seed: u64,
-    /// `L2`: plain k-means. `Cosine`: spherical k-means, on rows and centroids of norm 1. A row of zeros has no
-    /// direction: it moves no centroid, and all are as near to it.
+    /// `L2`: plain k-means. `Cosine`: spherical k-means, on rows and centroids of norm 1. A zero row has no direction:
+    /// it moves no centroid and is equally near to all.
     pub metric: Metric,
 }
 
@@ -35,21 +35,21 @@ impl Default for KMeansOptions {
     }
 }
 
-/// A trained codebook and how it came about.
+/// A trained codebook with its assignments and statistics.
 #[derive(Debug, Clone, PartialEq)]
 pub struct KMeans {
     /// The centroids.
     pub codebook: Codebook,
-    /// The nearest centroid of each row, exactly; ties to the lowest. Empty where the codebook is. For `Cosine` rows and
-    /// centroids are normalised first, in f32: where two cosines are all but equal,
-    /// [`quantize`](crate::Kernels::quantize), which compares those of the rows as given, may find the other.
+    /// The exact nearest centroid of each row, ties to the lowest; empty if the codebook is empty. For `Cosine`, rows
+    /// and centroids are first normalised in f32. [`quantize`](crate::Kernels::quantize) uses the original rows, so it
+    /// may pick another centroid when two cosines nearly tie.
     pub assignments: Vec<u32>,
-    /// How many times the centroids moved.
+    /// Number of iterations run.
     pub iterations: usize,
     /// Σ ‖x − c‖² over all rows and their centroids, summed in f64 in ascending dimension, then row. For
     /// `Cosine` x is the normalised row, and a row of zeros counts 1.
     pub inertia: f64,
-    /// Whether the last move changed no assignment.
+    /// Whether the last iteration changed no assignment.
     pub converged: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The nearest centroid over the real numbers that f32 rows and centroids denote.
+//! Finds the nearest centroid of an f32 row exactly.
 //!
 //! Three steps, each deciding what the one before could not: f64 sums with a proved bound; f64 sums in
 //! which no operation rounded, as for small integers; exact binary fractions.

@@ -1,4 +1,4 @@
-//! Instruction-set levels: which exist, which this machine has, and the proof value that opens one.
+//! Instruction-set levels, their detection, and the token that proves one is available.
 //!
 //! A [`Level`] can only be made on a machine that has it, so code that holds one needs no further
 //! check. Dispatch happens once per batch, through [`Level::dispatch`].
@@ -14,7 +14,7 @@ pub const ISA_ENV: &str = "TENSORCHAIN_ISA";
 /// An instruction-set level, slowest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Isa {
-    /// Plain loops, one element at a time: the oracle.
+    /// Plain loops, one element at a time: the reference backend.
     Scalar,
     /// Arm Advanced SIMD, 128-bit lanes.
     Neon,

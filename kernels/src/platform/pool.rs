@@ -1,4 +1,4 @@
-//! Worker threads, and who may wait for them.
+//! Runs work on the thread pool without deadlocking callers from other pools.
 
 use std::panic::resume_unwind;
 use std::thread;

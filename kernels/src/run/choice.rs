@@ -1,4 +1,4 @@
-//! A choice, with everything that it follows from.
+//! The selector's choice between CPU and accelerator, with the estimates behind it.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,15 +6,15 @@ use std::time::Duration;
 /// How many times as fast the other side has to be before work of a size moves there.
 pub(crate) const MARGIN: f64 = 1.3;
 
-/// What is measured apart: operations, and kinds of their inputs whose speed differs.
+/// A workload class: an operation and kind of input that is calibrated separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 pub enum Class {
     /// Conflict classes of deltas.
     ConflictMatrix,
-    /// Pairs of rows of signed bytes by direction.
+    /// Cosine classes of int8 rows.
     CosineBytes,
-    /// Pairs of deltas by direction.
+    /// Cosine classes of deltas.
     CosineDeltas,
     /// Search for few queries.
     SearchFew,
@@ -38,7 +38,7 @@ impl Class {
         Self::AllPairs,
     ];
 
-    /// What it is called in reports.
+    /// The name used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -53,20 +53,20 @@ impl Class {
     }
 }
 
-/// Who is to do a piece of work, and what is expected of both.
+/// The side chosen for a piece of work, and the estimated times of both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Choice {
-    /// What kind of work.
+    /// The workload class.
     pub class: Class,
-    /// Whether it is the accelerator's.
+    /// Whether the accelerator was chosen.
     pub on_gpu: bool,
-    /// Whether work of this size was the accelerator's before.
+    /// Whether work of this size last ran on the accelerator.
     pub was_on_gpu: bool,
     /// The CPU's time.
     pub cpu: Duration,
-    /// The accelerator's: opening and compiling, where that is still to be done.
+    /// Accelerator: opening and compiling, if still needed.
     pub cold: Duration,
-    /// Its submissions without work.
+    /// Accelerator: round-trip latency of its submissions.
     pub round_trips: Duration,
     /// Sending the input.
     pub upload: Duration,
@@ -77,7 +77,7 @@ pub struct Choice {
 }
 
 impl Choice {
-    /// The accelerator's time, all of it.
+    /// The accelerator's total time.
     #[must_use]
     pub fn gpu(&self) -> Duration {
         let parts = [self.cold, self.round_trips, self.upload, self.compute, self.download];

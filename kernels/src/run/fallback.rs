@@ -5,29 +5,29 @@ use std::fmt;
 /// Why the CPU computed although there is an accelerator. The answer is the same; the time is not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Fallback {
-    /// The accelerator has no version of the operation for these inputs.
+    /// The accelerator does not implement the operation for these inputs.
     NoVersion,
-    /// Rows of more dimensions than the accelerator's dense tiles are good for.
+    /// The rows have too many dimensions for the accelerator's dense tiles.
     TooWide,
-    /// So few pairs that the CPU answers before the accelerator is reached.
+    /// There are so few pairs that the CPU finishes within one round trip to the accelerator.
     TooFew,
-    /// The CPU is expected to be done first.
+    /// The CPU is expected to be faster.
     Slower,
-    /// The accelerator is being opened or measured, or not worth that yet.
+    /// The accelerator is being opened or calibrated, or that is not yet worth the time.
     NotReady,
     /// There is no device that may be used.
     Absent,
     /// The inputs do not fit the memory that the accelerator may use.
     OutOfMemory,
-    /// No answer within the time allowed.
+    /// The submission timed out.
     Timeout,
-    /// The device went away.
+    /// The device was lost.
     Lost,
-    /// The driver refused what it was given.
+    /// The driver rejected the work.
     Refused,
-    /// An answer that is not right, found by a check.
+    /// The result failed verification.
     Mismatch,
-    /// An earlier fault took the device out of use for the rest of the process.
+    /// An earlier fault disabled the device for the rest of the process.
     Quarantined,
 }
 
@@ -51,22 +51,22 @@ impl Fallback {
         }
     }
 
-    /// The same as a sentence goes on.
+    /// The reason as a clause for use in a sentence.
     #[must_use]
     pub const fn in_words(self) -> &'static str {
         match self {
-            Self::NoVersion => "the GPU has no version of it",
-            Self::TooWide => "rows of too many dimensions for the GPU",
+            Self::NoVersion => "the GPU does not support this operation",
+            Self::TooWide => "too many dimensions for the GPU",
             Self::TooFew => "too few pairs for the GPU",
-            Self::Slower => "the CPU is expected to be done first",
-            Self::NotReady => "the GPU is opened and measured once that is worth it",
-            Self::Absent => "there is no GPU that may be used",
-            Self::OutOfMemory => "too large for the memory that the GPU may use",
-            Self::Timeout => "the GPU gave no answer in time",
-            Self::Lost => "the GPU went away",
+            Self::Slower => "the CPU is expected to be faster",
+            Self::NotReady => "the GPU is not opened and calibrated yet",
+            Self::Absent => "no GPU is available",
+            Self::OutOfMemory => "too large for the GPU's memory limit",
+            Self::Timeout => "the GPU timed out",
+            Self::Lost => "the GPU was lost",
             Self::Refused => "the GPU's driver refused the work",
             Self::Mismatch => "the GPU gave a wrong answer",
-            Self::Quarantined => "the GPU is out of use after a fault",
+            Self::Quarantined => "the GPU is disabled after a fault",
         }
     }
 }

@@ -42,7 +42,7 @@ impl Threads {
 /// Which kind of backend computed a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BackendKind {
-    /// The shortest honest loop for each operation; every other backend is held against it.
+    /// The reference backend: the simplest loop for each operation. Every other backend is tested against it.
     Scalar,
     /// The CPU's vector units.
     Simd,
@@ -65,9 +65,9 @@ impl fmt::Display for BackendKind {
 pub struct RunInfo {
     /// Backend that computed the result.
     pub backend: BackendKind,
-    /// Why this is not the accelerator that was to compute, where there is one.
+    /// Why the CPU computed instead of the accelerator, if there is an accelerator.
     pub fallback: Option<Fallback>,
-    /// What was expected of both, where a [selector](crate::Selector) compared them.
+    /// The estimated times of CPU and accelerator, if a [selector](crate::Selector) compared them.
     pub choice: Option<Choice>,
     /// Instruction-set level that the CPU used.
     pub isa: Isa,
@@ -84,7 +84,7 @@ impl fmt::Display for RunInfo {
             write!(f, "; accelerator: {reason}")?;
         }
         if let Some(choice) = &self.choice {
-            write!(f, "; expected {:.3?} of the accelerator, {:.3?} of the CPU", choice.gpu(), choice.cpu)?;
+            write!(f, "; expected {:.3?} on the accelerator, {:.3?} on the CPU", choice.gpu(), choice.cpu)?;
         }
         write!(f, ") in {:.3?}", self.elapsed)
     }

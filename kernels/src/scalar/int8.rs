@@ -1,4 +1,4 @@
-//! Dense rows to signed bytes and back, one value at a time.
+//! int8 quantisation and dequantisation, one value at a time.
 
 use crate::types::{DenseView, Int8Rows, Mapping, scale_of};
 

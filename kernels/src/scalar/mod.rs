@@ -1,4 +1,4 @@
-//! The oracle: the shortest honest loop for each operation. Every other backend is held against it.
+//! The reference backend: the simplest loop for each operation. Every other backend is tested against it.
 
 pub(crate) mod all_pairs;
 pub(crate) mod all_pairs_scores;

@@ -1,4 +1,4 @@
-//! Codebooks that learn from batch after batch, without the rows of the batches before.
+//! Online k-means: updates a codebook batch by batch without keeping earlier rows.
 //!
 //! Each centroid is a weighted mean of the rows that were nearest to it. Nearest is decided exactly and
 //! sums run in f64 in ascending row, so the same batches in the same order give the same bytes everywhere.
@@ -6,7 +6,7 @@
 use crate::kmeans::{Clusters, DensePoints};
 use crate::types::{Codebook, DenseView, KernelError, Metric, Neighbor};
 
-/// How much the rows of earlier batches count beside those of a new one.
+/// The weight of earlier batches relative to a new one.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum StreamRate {
     /// Every row counts alike: the learning rate of a centroid is 1 / n, n the rows it has seen (mini-batch
@@ -18,13 +18,12 @@ pub enum StreamRate {
     Decay(f64),
 }
 
-/// A codebook that moves with the batches it is shown.
+/// A codebook that is updated with each batch.
 ///
-/// With the n rows of a batch that are nearest to a centroid c of weight w, and their sum s:
-/// w′ = γw + αn and c′ = (γw·c + αs) / w′. [`StreamRate::Mean`] has γ = α = 1 and starts at w = 0;
-/// [`StreamRate::Decay`]`(γ)` has α = 1 − γ and starts at w = 1. A centroid without rows stays where it is.
-/// Under cosine the rows are those of norm 1, and the codebook holds c / ‖c‖; rows of zeros, which have no direction, count
-/// for nothing.
+/// With the n rows of a batch that are nearest to a centroid c of weight w, and their sum s: w′ = γw + αn and c′ =
+/// (γw·c + αs) / w′. [`StreamRate::Mean`] has γ = α = 1 and starts at w = 0; [`StreamRate::Decay`]`(γ)` has α = 1 − γ
+/// and starts at w = 1. A centroid without rows does not move. Under cosine, rows are normalised, the codebook holds c
+/// / ‖c‖, and zero rows are ignored.
 ///
 /// ```
 /// use tensor_kernels::{Codebook, DenseView, KMeansStream, Kernels, Metric, StreamRate};
@@ -48,7 +47,7 @@ pub struct KMeansStream {
 }
 
 impl KMeansStream {
-    /// A stream that starts from the centroids of `codebook`, as of k-means on a first sample.
+    /// A stream that starts from the centroids of `codebook`, such as those of k-means on a first sample.
     ///
     /// # Errors
     /// A decay outside 0..1; [`Metric::Dot`](crate::Metric::Dot), under which a longer centroid is always nearer.
@@ -67,13 +66,13 @@ impl KMeansStream {
         Ok(Self { codebook, rate, means, weights: vec![weight; len], counts: vec![0; len] })
     }
 
-    /// The centroids as they stand.
+    /// The current centroids.
     #[must_use]
     pub const fn codebook(&self) -> &Codebook {
         &self.codebook
     }
 
-    /// Rows that each centroid has been nearest to, over all batches.
+    /// Number of rows assigned to each centroid, over all batches.
     #[must_use]
     pub fn counts(&self) -> &[u64] {
         &self.counts

@@ -1,13 +1,12 @@
-//! What surrounds the nearest entry: residuals, codes of several stages, and the verdict whether a
-//! delta belongs to an entry. No lanes here, so every backend runs these same functions.
+//! Residuals, residual quantisation, and the test of whether a delta is near a codebook entry. All backends share these
+//! scalar functions.
 
 use crate::exact::DeltaRow;
 use crate::types::{
     Codebook, ConsensusCodebook, Decimal, DeltaVector, DenseView, KernelError, Neighbor, check_finite,
 };
 
-/// What is left of `vector` once a codebook entry has been taken away: `vector − centroid`, each
-/// component rounded once to f32.
+/// The residual `vector − centroid` for a codebook entry, each component rounded once to f32.
 ///
 /// ```
 /// use tensor_kernels::{Codebook, Metric, residual};
@@ -28,7 +27,7 @@ pub fn residual(book: &Codebook, entry: usize, vector: &[f32]) -> Result<Vec<f32
     Ok(rest)
 }
 
-/// Codes of several stages: each stage quantises what the stages before it left over.
+/// Codes of residual quantisation: each stage quantises the residual of the stages before it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HierarchicalCodes {
     stages: usize,
@@ -41,13 +40,13 @@ impl HierarchicalCodes {
     /// Codes of row `row`, one per stage.
     ///
     /// # Panics
-    /// Never for a row that was quantised; an out-of-range row is a bug of the caller, as for a slice.
+    /// If `row` is not below the number of rows that were quantised.
     #[must_use]
     pub fn codes(&self, row: usize) -> &[u32] {
         &self.codes[row * self.stages..(row + 1) * self.stages]
     }
 
-    /// What is left of row `row` after the last stage.
+    /// The residual of row `row` after the last stage.
     ///
     /// # Panics
     /// As [`codes`](Self::codes).

@@ -1,4 +1,4 @@
-//! Scores of all pairs of sparse rows, into a place of the caller's.
+//! Scores of all pairs of sparse rows, written to the caller's buffer.
 //!
 //! Cosines are the accumulators themselves, so only their bound is promised. A Jaccard index is a quotient
 //! of two counts, rounded correctly.

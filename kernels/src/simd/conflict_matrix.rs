@@ -1,5 +1,5 @@
-//! Conflict classes of all pairs: sums in f32 and counts settle sixteen pairs at a time; what is within the
-//! error bound of a threshold is judged exactly.
+//! Conflict classes of all pairs. f32 sums and counts classify sixteen pairs at a time; pairs within the error bound of
+//! a threshold are decided exactly.
 //!
 //! Pairs that share no position have cosine and Jaccard index 0, so they are orthogonal by [`Rule::ORTHOGONAL`].
 

@@ -1,4 +1,4 @@
-//! Dense rows to signed bytes and back in lanes.
+//! int8 quantisation and dequantisation with SIMD.
 
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;

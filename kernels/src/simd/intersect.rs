@@ -1,4 +1,4 @@
-//! Where two ascending index lists meet, found without the unpredictable branches of a merge.
+//! Intersects two sorted index lists without the unpredictable branches of a merge.
 //!
 //! [`PositionTable`] spreads one list over a table and looks the other up in it: the fastest way while
 //! the table stays in cache. [`by_windows`] needs no table: it compares each index of the shorter list

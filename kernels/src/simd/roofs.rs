@@ -1,5 +1,5 @@
-//! Loops that keep one execution unit or one level of memory busy and nothing else: the limits against
-//! which the benchmark runner holds the operations.
+//! Loops that saturate one execution unit or memory level: the roofline limits that the benchmark runner compares the
+//! operations with.
 //!
 //! They live here because only this crate may open an instruction-set level. Sums are carried in as many
 //! independent registers as hide the latency of one instruction.
@@ -50,7 +50,7 @@ pub fn arithmetic(isa: Isa, unit: Unit, rounds: u64) -> Option<u64> {
     }
 }
 
-/// Reads every word once; the exclusive or of all, so that nothing can be left out.
+/// Reads every word once, and returns their XOR so that no read is optimised away.
 #[must_use]
 pub fn read(isa: Isa, words: &[u32]) -> Option<u32> {
     Some(Level::open(isa)?.dispatch(Read { words }))

@@ -1,4 +1,4 @@
-//! Rows as signed bytes under one scale, for filters that know what the bytes leave over.
+//! Rounds rows to int8 under one scale and measures the residual, for certified filters.
 //!
 //! Floats are computed in lanes and turned into bytes by a loop of its own: one that writes both is compiled a lane at a
 //! time.

@@ -1,4 +1,4 @@
-//! Scores of pairs of sparse rows; `intersect.rs` finds where two rows meet.
+//! Scores of pairs of sparse rows; `intersect.rs` finds their shared positions.
 
 use rayon::prelude::*;
 

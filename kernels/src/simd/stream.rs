@@ -1,4 +1,4 @@
-//! Outputs too large for any cache, written past it.
+//! Non-temporal stores for outputs too large for any cache.
 //!
 //! A plain store first fetches the line that it overwrites. Streaming stores do not, which spares a third
 //! of the memory traffic of a copy. They pay only for whole lines that nobody reads soon, so results are

@@ -1,4 +1,4 @@
-//! Which way to compute all pairs of sparse rows: a small explicit model of what each way costs.
+//! Chooses the algorithm for all pairs of sparse rows with a small explicit cost model.
 //!
 //! Three ways combine. *Inverted lists* cost a multiply-add for each pair that shares a position. *Dense*
 //! dimensions cost a share of a vector instruction for each pair, whether it shares the position or not: the
@@ -78,12 +78,12 @@ pub(crate) struct Column {
     pub(crate) right: u32,
 }
 
-/// A way to compute all pairs of sparse rows.
+/// An algorithm for all pairs of sparse rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Variant {
-    /// Inverted lists; only partners that a row meets are looked at.
+    /// Inverted lists; only rows that share a position are visited.
     TouchedLists,
-    /// Inverted lists; every partner is looked at once.
+    /// Inverted lists; every row is visited once.
     InvertedLists,
     /// The dimensions that most rows use densely, the rest by inverted lists.
     Hybrid,
@@ -110,14 +110,14 @@ impl fmt::Display for Variant {
     }
 }
 
-/// Which variant runs, and what the model expects of it and of the others.
+/// The chosen variant, and the model's estimates for all variants.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Explanation {
     /// The variant that runs.
     pub variant: Variant,
     /// Dimensions that occur.
     pub dimensions: usize,
-    /// Those of them that are taken densely.
+    /// How many of them are stored densely.
     pub dense_dimensions: usize,
     /// The share of rows that use the least frequent of the dense dimensions.
     pub least_dense_share: f64,
@@ -125,7 +125,7 @@ pub struct Explanation {
     pub meetings: u64,
     /// Number of pairs.
     pub pairs: u64,
-    /// Nanoseconds on one thread that the model expects of each variant that is possible.
+    /// Estimated nanoseconds on one thread for each applicable variant.
     pub expected_ns: Vec<(Variant, f64)>,
 }
 

@@ -1,4 +1,4 @@
-//! Rows of signed bytes, borrowed.
+//! Borrowed int8 rows.
 
 use super::{Int8Rows, Int8Scale, KernelError};
 
@@ -66,7 +66,7 @@ impl<'a> ByteView<'a> {
     /// The codes of row `row`.
     ///
     /// # Panics
-    /// Never for `row < rows()`; an out-of-range row is a bug of the caller, as for a slice.
+    /// If `row >= rows()`.
     #[must_use]
     pub fn row(&self, row: usize) -> &'a [i8] {
         &self.codes[row * self.dim..][..self.dim]

@@ -20,9 +20,9 @@ pub struct ClassMatrix {
 }
 
 impl ClassMatrix {
-    /// All pairs orthogonal: memory for [`cosine_classes_into`](crate::Kernels::cosine_classes_into).
+    /// A matrix of orthogonal pairs: an output buffer for [`cosine_classes_into`](crate::Kernels::cosine_classes_into).
     ///
-    /// Where memory is exhausted it ends the process, like `vec![0; n]`.
+    /// Aborts the process if memory is exhausted, like `vec![0; n]`.
     ///
     /// # Errors
     /// More than `u32::MAX` rows, or more pairs than memory can address.
@@ -55,7 +55,7 @@ impl ClassMatrix {
         self.shape.rows
     }
 
-    /// The class of a pair of different rows, in either order; `None` where a row does not exist or both are one.
+    /// The class of a pair of rows, in either order; `None` if a row does not exist or both are the same.
     #[must_use]
     pub fn class_of(&self, a: usize, b: usize) -> Option<ConflictClass> {
         let (i, j) = (a.min(b), a.max(b));

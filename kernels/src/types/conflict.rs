@@ -1,4 +1,4 @@
-//! How two deltas stand to each other, and the compact list of pairs that matter.
+//! Conflict classes of pairs of deltas, and the compact list of pairs that are not orthogonal.
 
 use std::fmt;
 
@@ -26,13 +26,13 @@ pub enum ConflictClass {
     Orthogonal,
     /// Some common direction, little in common structurally.
     LowConflict,
-    /// Not separable without asking: keys overlap.
+    /// The keys overlap, so the caller has to decide.
     Ambiguous,
     /// Same or opposite direction, or mostly the same positions.
     Conflicting,
     /// The same change twice, on the same keys.
     Identical,
-    /// A change and its undoing, on the same keys.
+    /// A change and its inverse, on the same keys.
     Opposite,
 }
 
@@ -90,7 +90,7 @@ impl Rule {
     pub const ZERO: Self = Self(1);
     /// One change twice.
     pub const IDENTICAL: Self = Self(2);
-    /// A change and its undoing.
+    /// A change and its inverse.
     pub const OPPOSITE: Self = Self(3);
     /// Conflicting by a large cosine.
     pub const SAME_DIRECTION: Self = Self(4);

@@ -1,4 +1,4 @@
-//! A codebook of integer centroids: the vocabulary that every node agrees on.
+//! A codebook of integer centroids, identical on every node.
 
 use super::{KernelError, MAX_EXPONENT, MIN_EXPONENT};
 
@@ -29,7 +29,7 @@ impl ConsensusCodebook {
         Self { dim, exponent: MIN_EXPONENT, codes: Vec::new(), squared_norms: Vec::new(), epoch: 0 }
     }
 
-    /// A codebook from row-major codes. `epoch` counts replacements of the vocabulary.
+    /// A codebook from row-major codes. `epoch` counts how often the codebook has been replaced.
     ///
     /// # Errors
     /// A dimension of 0 or above 65,536, more than 65,536 entries, codes that do not fill whole
@@ -85,7 +85,7 @@ impl ConsensusCodebook {
         self.exponent
     }
 
-    /// How many times the vocabulary has been replaced.
+    /// How many times the codebook has been replaced.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch

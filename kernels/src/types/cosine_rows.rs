@@ -7,7 +7,7 @@ use super::{ByteView, DeltaBatch, DenseView};
 pub enum CosineRows<'a> {
     /// f32 components.
     F32(DenseView<'a>),
-    /// Signed bytes; a row's scale does not matter to its direction.
+    /// int8 codes; a row's scale does not affect its direction.
     Bytes(ByteView<'a>),
     /// Deltas, expanded to all their positions.
     Deltas(&'a DeltaBatch),

@@ -107,7 +107,7 @@ impl DeltaBatch {
     /// Indices and codes of delta `row`.
     ///
     /// # Panics
-    /// Never for `row < rows()`; an out-of-range row is a bug of the caller, as for a slice.
+    /// If `row >= rows()`.
     #[must_use]
     pub fn row(&self, row: usize) -> (&[u32], &[i16]) {
         let range = self.indptr[row]..self.indptr[row + 1];

@@ -89,7 +89,7 @@ impl DeltaSum {
         Self { dim, exponent, indices, components }
     }
 
-    /// A sum from parts that are already the one encoding of their value. Decoders use this.
+    /// A sum from parts that are already in canonical form. Decoders use this.
     ///
     /// # Errors
     /// Lengths that differ, bad indices, and [`KernelError::NotCanonical`] for a zero component, no
@@ -158,7 +158,7 @@ impl DeltaSum {
     /// zero are dropped.
     ///
     /// # Errors
-    /// [`KernelError::MagnitudeOutOfRange`] never for sums of fewer than 2^96 deltas: kept for decoded sums.
+    /// [`KernelError::MagnitudeOutOfRange`]. A sum of fewer than 2^96 deltas never causes it, but a decoded sum can.
     pub fn to_sparse(&self) -> Result<SparseVec, KernelError> {
         let scale = libm::ldexp(1.0, i32::from(self.exponent));
         let mut dense = Vec::with_capacity(self.indices.len());

@@ -36,7 +36,7 @@ pub struct DeltaVector {
 }
 
 impl DeltaVector {
-    /// Greatest magnitude of a code; 32,639 = 256 · 127 + 127, so a code splits into two signed bytes.
+    /// Greatest magnitude of a code; 32,639 = 256 · 127 + 127, so a code splits into two int8 digits.
     pub const MAX_CODE: i16 = 32_639;
 
     /// The zero delta of `dim` components.
@@ -45,7 +45,7 @@ impl DeltaVector {
         Self { dim, indices: Vec::new(), codes: Vec::new(), exponent: MIN_EXPONENT }
     }
 
-    /// A delta from codes and exponent that are already the one encoding of their value. Decoders use this.
+    /// A delta from codes and an exponent that are already in canonical form. Decoders use this.
     ///
     /// # Errors
     /// Indices as in [`SparseVec::new`]; more than [`MAX_NNZ`] codes; [`KernelError::NotCanonical`]

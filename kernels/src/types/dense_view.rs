@@ -76,7 +76,7 @@ impl<'a> DenseView<'a> {
     /// The components of row `row`.
     ///
     /// # Panics
-    /// Never for `row < rows()`; an out-of-range row is a bug of the caller, as for a slice.
+    /// If `row >= rows()`.
     #[must_use]
     pub fn row(&self, row: usize) -> &'a [f32] {
         &self.data[self.start(row)..][..self.dim]

@@ -1,5 +1,5 @@
-//! What can be wrong with an input. Every public constructor checks once, at the door; kernels
-//! then work on validated views and cannot fail. Each variant carries what was got and what was expected.
+//! Errors for invalid input. Every public constructor validates once; kernels then work on validated views and cannot
+//! fail. Each variant carries the actual and the expected value.
 
 use crate::platform::isa::Isa;
 use crate::types::{Decimal, Metric};
@@ -72,15 +72,15 @@ pub enum KernelError {
         expected: usize,
     },
     /// An entry that a codebook does not have.
-    #[error("no entry {got} in a codebook of {entries}")]
+    #[error("entry {got} is out of range for a codebook of {entries} entries")]
     NoSuchEntry {
-        /// The entry asked for.
+        /// The requested entry.
         got: usize,
-        /// Entries there are.
+        /// Number of entries.
         entries: usize,
     },
     /// A factor that is not finite, or zero where it divides.
-    #[error("factor {got}: must be finite, and not zero where it divides")]
+    #[error("invalid factor {got}: must be finite, and a divisor must not be zero")]
     BadFactor {
         /// The factor.
         got: f64,
@@ -105,22 +105,22 @@ pub enum KernelError {
         /// The largest magnitude that can be held.
         limit: f32,
     },
-    /// Codes, exponent or components that are not the one encoding of their value.
+    /// Codes, exponent or components that are not in canonical form.
     #[error("not the canonical form: {what}")]
     NotCanonical {
         /// Which rule is broken.
         what: &'static str,
     },
     /// A row that a batch does not have.
-    #[error("row {row} of a batch of {rows}")]
+    #[error("row {row} is out of range for {rows} rows")]
     NoSuchRow {
-        /// The row asked for.
+        /// The requested row.
         row: usize,
-        /// Rows there are.
+        /// Number of rows.
         rows: usize,
     },
     /// A number that none of the nine conflict rules has.
-    #[error("no rule {got}: they are numbered 1 to 9")]
+    #[error("unknown conflict rule {got}: rules are numbered 1 to 9")]
     NoSuchRule {
         /// The number asked for.
         got: u8,
@@ -130,7 +130,7 @@ pub enum KernelError {
         "f32 rows cannot be compared with deltas; DeltaBatch::to_sparse turns deltas into f32 rows exactly"
     )]
     MixedVectors,
-    /// Thresholds whose order makes no sense.
+    /// A threshold outside its allowed range.
     #[error("threshold {name} is {got}: must lie in {min}..={max}")]
     BadThreshold {
         /// Which threshold.

@@ -1,4 +1,4 @@
-//! Dense rows as signed bytes under one scale a row.
+//! Dense rows as int8 with one scale per row.
 
 use super::KernelError;
 use crate::platform::aligned::AlignedBuf;
@@ -15,13 +15,13 @@ pub enum Int8Mode {
 /// The scale and offset of one row.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Int8Scale {
-    /// What one code step is worth; 0 for a row without extent.
+    /// The value of one code step; 0 for a row whose range is 0.
     pub scale: f32,
     /// The value of the least code in [`Int8Mode::MinMax`]; 0 in [`Int8Mode::Symmetric`].
     pub offset: f32,
 }
 
-/// `rows × dim` signed bytes and the scale of each row.
+/// `rows × dim` int8 codes and the scale of each row.
 ///
 /// Every component comes back within max|x| / 254 (symmetric) or (max x − min x) / 510 (min–max) of
 /// its row, plus one unit in the last place of the row's greatest magnitude: half a step, the rounding
@@ -36,7 +36,7 @@ pub struct Int8Rows {
 }
 
 impl Int8Rows {
-    /// Rows of zeros under scales of 0: memory for
+    /// Zero rows with zero scales: an output buffer for
     /// [`Kernels::int8_quantize_into`](crate::Kernels::int8_quantize_into).
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Rows searched where they lie in a file, so that a corpus may be larger than memory.
+//! Memory-mapped rows, so that a corpus may be larger than memory.
 //!
 //! The system reads pages as a scan reaches them and drops them again under pressure. Values are checked
 //! once, when the file is mapped, in one pass from front to back.
@@ -15,24 +15,24 @@ use crate::types::{DenseView, check_dense};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MapError {
-    /// The system does not map the file.
+    /// The operating system could not map the file.
     #[error("cannot map the file: {0}")]
     Io(#[from] io::Error),
     /// The file ends before the last row does.
-    #[error("the file has {got} bytes, its rows reach to byte {expected}")]
+    #[error("the file is too short: it has {got} bytes, but its rows need {expected}")]
     TooShort {
         /// Bytes in the file.
         got: u64,
-        /// Bytes that the rows need, with what lies before them.
+        /// Bytes needed for the offset and the rows.
         expected: u64,
     },
-    /// The values begin where no f32 can.
-    #[error("values begin at byte {offset}, which is no multiple of 4")]
+    /// The offset is not aligned for f32.
+    #[error("values begin at byte {offset}, which is not a multiple of 4")]
     Misaligned {
         /// The offset that was given.
         offset: u64,
     },
-    /// The shape or a value is not one of a [`DenseView`].
+    /// The shape or a value is invalid for a [`DenseView`].
     #[error(transparent)]
     Rows(#[from] KernelError),
 }
@@ -51,9 +51,9 @@ pub enum MapError {
 /// ```
 ///
 /// # While a file is mapped
-/// Nothing may write to it. Other values than those that were checked may then be seen, and a process
-/// that touches a page which another process has cut off is ended by the system (SIGBUS). Replace such
-/// a file by renaming a new one over it: the mapping keeps the old content.
+/// The file must not be modified. After a write, values that were never validated may be read. After a truncation,
+/// touching a lost page kills the process (SIGBUS). To replace the file, rename a new one over it: the mapping keeps
+/// the old content.
 #[derive(Debug)]
 pub struct MappedRows {
     map: Mmap,
@@ -65,8 +65,8 @@ impl MappedRows {
     /// Maps `rows × dim` contiguous values that begin at byte `offset`, and reads them once to check them.
     ///
     /// # Errors
-    /// A file that ends too early or cannot be mapped, an offset that is no multiple of 4, and whatever
-    /// [`DenseView::new`] refuses.
+    /// A file that is too short or cannot be mapped, an offset that is not a multiple of 4, and any error of
+    /// [`DenseView::new`].
     pub fn new(file: &File, offset: u64, rows: usize, dim: usize) -> Result<Self, MapError> {
         let too_large =
             || KernelError::TooLarge { what: "rows × dimension", got: rows, limit: usize::MAX / 4 };

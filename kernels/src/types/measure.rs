@@ -1,4 +1,4 @@
-//! What can be measured of two sparse rows.
+//! Similarity and distance measures of two sparse rows.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Which pairs of sparse rows are scored, and what a pair that was found looks like.
+//! Input and output types of the all-pairs operations.
 
 use std::fmt;
 
@@ -87,8 +87,8 @@ impl<'a> Pairs<'a> {
         self.before(self.left.rows())
     }
 
-    /// Where the score of pair (i, j) stands among all of them, which are in ascending order of (i, j):
-    /// the rows of the upper triangle end to end, or a row-major matrix. `None` where there is no such pair.
+    /// The index of pair (i, j) among all pairs in ascending order of (i, j): the packed upper triangle, or a row-major
+    /// matrix. `None` if there is no such pair.
     #[must_use]
     pub fn place(&self, i: usize, j: usize) -> Option<u64> {
         if i >= self.left.rows() {

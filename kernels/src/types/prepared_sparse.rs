@@ -1,4 +1,4 @@
-//! A sparse vector laid out to meet others quickly.
+//! A sparse vector laid out for fast intersection with others.
 //!
 //! Where two vectors share no position in 64, one AND of two words says so; where they do, the number of
 //! bits before a position (its rank) says which entry stands there. Both are prepared once.
@@ -11,8 +11,8 @@ const ALWAYS_BITS: usize = 4_096;
 /// Words that are compared at once; the bits of a vector fill whole groups.
 pub(crate) const GROUP: usize = 8;
 
-/// A [`SparseVec`] with its magnitude, and presence bits with ranks where they are not many more than its
-/// entries: the input of [`Kernels::prepared_pair`](crate::Kernels::prepared_pair).
+/// The input of [`Kernels::prepared_pair`](crate::Kernels::prepared_pair): a [`SparseVec`] with its magnitude and,
+/// unless it would be much larger than the vector, a presence bitmap with ranks.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PreparedSparse {
     vector: SparseVec,

@@ -1,4 +1,4 @@
-//! Scores of two sparse rows, given where their positions meet.
+//! Scores of two sparse rows, given their shared positions.
 //!
 //! Backends differ only in how they find the meeting positions. The arithmetic is this one expression
 //! for all of them, so the scores are the same everywhere: f64 sums in ascending position, first over

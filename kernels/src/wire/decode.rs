@@ -1,4 +1,4 @@
-//! From bytes that anyone may have sent back to a vector.
+//! Decodes a vector from untrusted bytes.
 //!
 //! Memory is bounded by the length of the input: nothing is allocated for a declared length before the
 //! bytes it stands for are known to be there, and a dimension alone costs nothing.
@@ -8,7 +8,7 @@ use super::rounded::{LOSSY, Rounded, SPARSE};
 use super::{Form, Number, encode, leb128};
 use crate::types::SparseVec;
 
-/// A decoded vector and the form it travelled in.
+/// A decoded vector and the form it was encoded in.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decoded {
     /// The vector.
@@ -22,27 +22,27 @@ pub struct Decoded {
 #[non_exhaustive]
 pub enum WireError {
     /// The input ends early.
-    #[error("{got} bytes left, at least {needed} needed")]
+    #[error("truncated vector: {got} bytes left, at least {needed} needed")]
     Truncated {
         /// Bytes left.
         got: usize,
-        /// Bytes that what was declared needs at least.
+        /// Minimum bytes needed for the declared content.
         needed: u64,
     },
-    /// The input goes on after the vector.
-    #[error("{got} bytes after the end")]
+    /// Extra bytes follow the vector.
+    #[error("{got} trailing bytes after the vector")]
     TrailingBytes {
         /// How many.
         got: usize,
     },
-    /// A first byte that is no form.
+    /// The first byte is not a known form.
     #[error("unknown form {got:#04x}")]
     UnknownForm {
         /// The byte.
         got: u8,
     },
     /// An integer that does not fit 32 bits.
-    #[error("an integer of more than 32 bits")]
+    #[error("an integer does not fit in 32 bits")]
     IntegerTooLong,
     /// A scale or error bound that is not finite and positive.
     #[error("{field} is {got}, must be finite and positive")]
@@ -53,7 +53,7 @@ pub enum WireError {
         got: f32,
     },
     /// An index that is not below the dimension.
-    #[error("entry {entry} lies outside dimension {dim}")]
+    #[error("entry {entry} is out of bounds for dimension {dim}")]
     IndexOutOfBounds {
         /// Number of the entry.
         entry: u32,
@@ -61,7 +61,7 @@ pub enum WireError {
         dim: u32,
     },
     /// A component that is NaN or infinite, or the i8 code −128.
-    #[error("number {position} ({word:#x}) stands for no value")]
+    #[error("number {position} ({word:#x}) is not a valid value")]
     BadNumber {
         /// Position among the numbers.
         position: usize,

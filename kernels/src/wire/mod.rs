@@ -1,4 +1,4 @@
-//! How a vector travels between replicas: the smallest of six forms, never more than the caller allows lost.
+//! The wire encoding of a vector: the smallest of six forms that stays within the caller's error tolerance.
 //!
 //! A form is a [`Layout`] and a [`Number`]. [`encode`] loses nothing; [`encode_within`] may round each
 //! component by at most the caller's tolerance, and the encoding then carries the bound it kept. A vector

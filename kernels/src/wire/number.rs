@@ -11,7 +11,7 @@ pub enum Number {
     F32,
     /// IEEE half precision, 2 bytes.
     F16,
-    /// A signed byte in −127..=127 times one f32 scale of the vector.
+    /// An int8 in −127..=127 times one f32 scale for the whole vector.
     I8,
 }
 

@@ -148,7 +148,7 @@ fn a_gpu_builds_the_same_chain() {
 
     let absent = tensorchain(dir.path(), "", &["caps", "--device", "gpu:99"]);
     assert_eq!(absent.status.code(), Some(6));
-    assert!(String::from_utf8_lossy(&absent.stderr).contains("no adapter gpu:99, there are: gpu:0"));
+    assert!(String::from_utf8_lossy(&absent.stderr).contains("no adapter gpu:99; available: gpu:0"));
 }
 
 /// Who is faster is measured, kept, and measured again where what was kept cannot be used.
@@ -208,5 +208,5 @@ fn caps_say_who_is_faster_and_why() {
     let foreign = std::fs::read_to_string(file).unwrap().replacen("\"threads\": ", "\"threads\": 1", 1);
     std::fs::write(file, foreign).unwrap();
     let remark = &json(caps("1", &[]))["selection"]["remark"];
-    assert_eq!(*remark, "figures of an earlier run are of another number of threads");
+    assert_eq!(*remark, "the cached calibration is for another number of threads");
 }

@@ -1,4 +1,4 @@
-//! What was measured, and the choice that follows from it. Pure: the same table and work give the same choice.
+//! Calibration data, and the CPU-or-GPU choice derived from it. The same data and work always give the same choice.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ const SHARE: f64 = 0.2;
 /// A single run is not believed to be further off than this many times.
 const MOST_OFF: f64 = 4.0;
 
-/// What the figures hold for: any other machine, driver or version has others.
+/// The machine, driver and version for which a calibration is valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Key {
@@ -33,7 +33,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// The first thing in which the two differ.
+    /// The first field in which two keys differ.
     #[must_use]
     pub fn difference(&self, other: &Self) -> Option<&'static str> {
         let parts = [
@@ -49,43 +49,43 @@ impl Key {
     }
 }
 
-/// The figures of one adapter beside one CPU.
+/// Measured speeds of one adapter and one CPU.
 #[derive(Debug, Clone, PartialEq)]
 #[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Calibration {
-    /// What they hold for.
+    /// The configuration that was measured.
     pub key: Key,
-    /// The way to the device.
+    /// Latency and bandwidth of the device.
     pub link: Link,
-    /// Seconds until the device was open and had passed its tests.
+    /// Seconds taken to open the device and run its self-tests.
     pub open_s: f64,
-    /// What was measured of each class so far.
+    /// The workload classes measured so far.
     pub classes: BTreeMap<Class, Rates>,
 }
 
-/// How fast both sides are at one class of work.
+/// Speeds of the CPU and the accelerator for one workload class.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Rates {
     /// The CPU.
     pub cpu: Line,
-    /// The accelerator, without the way there and back.
+    /// The accelerator, excluding transfers.
     pub gpu: Line,
-    /// Seconds until the accelerator's kernels were compiled and tested.
+    /// Seconds taken to compile and test the accelerator's kernels.
     pub compile_s: f64,
     /// Seconds that measuring took.
     pub measured_in_s: f64,
-    /// Bit b: work of 2^b units and more, but less than 2^(b + 1), was the accelerator's when it last came.
+    /// Bit b is set if the last work of 2^b to 2^(b + 1) units (exclusive) ran on the accelerator.
     pub gpu_sizes: u64,
 }
 
-/// Time = `fixed_s` + units / `rate`.
+/// A linear cost model: time = `fixed_s` + units / `rate`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[cfg_attr(feature = "gpu", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Line {
-    /// Seconds before the first unit.
+    /// Fixed cost in seconds.
     pub fixed_s: f64,
-    /// Units a second.
+    /// Units per second.
     pub rate: f64,
 }
 
@@ -121,9 +121,9 @@ impl Line {
 }
 
 impl Calibration {
-    /// Who is to do this work: the accelerator where it is expected to be 1.3 times as fast, and where it did work of
-    /// this size before, until the CPU is expected to be. `None` for a class that was not measured. `cold` is what comes
-    /// first where the device has yet to be opened or its kernels compiled.
+    /// Chooses the side for this work, with hysteresis: work of one size moves to the other side only if that is
+    /// expected to be 1.3 times as fast, and starts on the CPU. `None` for a class that was not measured. `cold` is the
+    /// time still needed to open the device or compile its kernels.
     #[must_use]
     pub fn pick(&self, work: &Work, cold: Duration) -> Option<Choice> {
         let rates = self.classes.get(&work.class)?;
@@ -145,7 +145,7 @@ impl Calibration {
         Some(choice)
     }
 
-    /// Remembers who did work of this size and how long that took, by an exponentially weighted mean of rates.
+    /// Records which side ran work of this size, and updates its rate as an exponentially weighted mean.
     pub fn learn(&mut self, work: &Work, on_gpu: bool, took: Duration) {
         let way: Duration = self.link.time(work.round_trips, work.up, work.down).iter().sum();
         let Some(rates) = self.classes.get_mut(&work.class) else { return };
@@ -159,7 +159,7 @@ impl Calibration {
         }
     }
 
-    /// Whether every figure can be one: a file may hold anything.
+    /// Whether every figure is plausible. Use it to validate a calibration read from a file.
     #[must_use]
     pub fn is_possible(&self) -> bool {
         let times = |times: &[f64]| times.iter().all(|s| s.is_finite() && *s >= 0.0);

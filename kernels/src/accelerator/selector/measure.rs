@@ -1,5 +1,4 @@
-//! Measuring both sides at one class of work: the operation itself on a small input, then on ever larger ones, as long
-//! as a few milliseconds last.
+//! Calibrates both sides for one workload class by running the operation on growing inputs for a few milliseconds.
 
 use std::time::{Duration, Instant};
 

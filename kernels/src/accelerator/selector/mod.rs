@@ -39,8 +39,8 @@ const MEASURING: Duration = Duration::from_millis(100);
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Decides who computes. [`Kernels::with_selector`](crate::Kernels::with_selector) asks it for every request that the
-/// accelerator accepts.
+/// Chooses between the CPU and the accelerator. [`Kernels::with_selector`](crate::Kernels::with_selector) consults it
+/// for every request that the accelerator accepts.
 pub struct Selector {
     cpu: String,
     on_figures: Option<Box<OnFigures>>,
@@ -94,8 +94,8 @@ enum Step {
 }
 
 impl Selector {
-    /// Begins with the figures of an earlier process, which are used if they hold for the device that will be opened.
-    /// `cpu` names the CPU.
+    /// Starts from an earlier process's calibration, which is used if it matches the device that will be opened. `cpu`
+    /// is the CPU's name.
     #[must_use]
     pub fn new(cpu: impl Into<String>, figures: Option<Calibration>) -> Self {
         let state = State { figures, ..State::default() };
@@ -113,20 +113,20 @@ impl Selector {
         }
     }
 
-    /// Hands figures on whenever some were measured, and what was learnt since when the selector goes.
+    /// Sets a callback that receives the calibration after each measurement, and on drop if runs have refined it since.
     #[must_use]
     pub fn on_figures(mut self, keep: impl Fn(&Calibration) + Send + Sync + 'static) -> Self {
         self.on_figures = Some(Box::new(keep));
         self
     }
 
-    /// The present figures.
+    /// The current calibration.
     #[must_use]
     pub fn figures(&self) -> Option<Calibration> {
         self.state().figures.clone()
     }
 
-    /// Why figures of an earlier process are not used, if there were any.
+    /// Why an earlier process's calibration was discarded, if it was.
     #[must_use]
     pub fn remark(&self) -> Option<String> {
         self.state().remark.clone()
@@ -137,7 +137,7 @@ impl Selector {
         self.state().device == Device::Open
     }
 
-    /// Who would do this work now, and why, in plain words.
+    /// Which side would run this work now and why, as text.
     #[must_use]
     pub fn explain(&self, work: &Work) -> String {
         let state = self.state();
@@ -145,7 +145,7 @@ impl Selector {
             Step::Decided(Decision { choice: Some(choice), .. }) => choice.to_string(),
             Step::Decided(Decision { who: Err(reason), .. }) => format!("cpu: {}", reason.in_words()),
             Step::Decided(Decision { who: Ok(()), .. }) => "gpu".to_owned(),
-            Step::Open | Step::Measure(_) => "cpu or gpu: measured when it is next asked for".to_owned(),
+            Step::Open | Step::Measure(_) => "cpu or gpu: measured on next use".to_owned(),
         }
     }
 
@@ -276,7 +276,7 @@ impl State {
     fn drop_unless_of(&mut self, key: &Key) {
         let difference = self.figures.as_ref().and_then(|earlier| key.difference(&earlier.key));
         if let Some(part) = difference {
-            self.remark = Some(format!("figures of an earlier run are of another {part}"));
+            self.remark = Some(format!("the cached calibration is for another {part}"));
             self.figures = None;
         }
     }

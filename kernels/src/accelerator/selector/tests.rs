@@ -1,4 +1,4 @@
-//! When a device is opened and measured, with a device that is the oracle in disguise.
+//! Tests when a device is opened and calibrated, with a mock device that runs the reference backend.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -121,7 +121,7 @@ fn figures_beside_another_cpu_decide_nothing() {
         let kernels = kernels.with_accelerator(Arc::new(toy)).with_selector(selector);
         let selector = kernels.selector().unwrap();
         assert_eq!(selector.figures().is_some(), other.is_none(), "{other:?}");
-        let remark = other.map(|part| format!("figures of an earlier run are of another {part}"));
+        let remark = other.map(|part| format!("the cached calibration is for another {part}"));
         assert_eq!(selector.remark(), remark);
     }
 }

@@ -1,4 +1,4 @@
-//! How much there is to do: the numbers of a request that its time depends on, taken from its shape alone.
+//! Estimates the size of a request from its shape alone.
 
 use crate::accelerator::Request;
 use crate::exact::{AnyComparison, ConflictInput};
@@ -12,20 +12,20 @@ const MANY_QUERIES: usize = 8;
 /// Pairs of sparse rows that the CPU passes over in the time of one product.
 const PASSED_OVER: f64 = 16.0;
 
-/// How much there is to do. Units are products of components; only their ratio to the measured ones matters.
+/// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Work {
-    /// What kind of work.
+    /// The workload class.
     pub class: Class,
-    /// Units for the CPU, which passes over what both rows do not have.
+    /// Units for the CPU, which skips positions that two rows do not share.
     pub cpu: f64,
     /// Units for the accelerator, which multiplies every position.
     pub gpu: f64,
-    /// Times that the accelerator is waited for.
+    /// Number of round trips to the accelerator.
     pub round_trips: f64,
-    /// Bytes that go there.
+    /// Bytes uploaded.
     pub up: f64,
-    /// Bytes that come back.
+    /// Bytes downloaded.
     pub down: f64,
 }
 
@@ -40,7 +40,7 @@ struct Sides {
 }
 
 impl Work {
-    /// What a request amounts to.
+    /// The size of a request.
     #[must_use]
     pub fn of(request: &Request<'_>) -> Self {
         match *request {
@@ -64,8 +64,7 @@ impl Work {
         }
     }
 
-    /// A plain example of the class with so many rows of so many dimensions, one in twenty of them used where rows are
-    /// sparse.
+    /// A typical request of this class, row count and dimension. Sparse rows use one dimension in twenty.
     #[must_use]
     pub fn example(class: Class, rows: usize, dim: usize) -> Self {
         let entries = rows * dim.div_ceil(20);

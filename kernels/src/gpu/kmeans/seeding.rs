@@ -1,5 +1,5 @@
-//! The rows that k-means begins with, chosen on the device: many rounds of k-means++ are one submission, and what
-//! comes back of a round are the rows it tried and the Σ D² that each would have left.
+//! k-means++ seeding on the device. One submission runs many rounds, and returns each round's trial rows with the Σ D²
+//! that each would leave.
 //!
 //! Which of them is chosen follows from that, and is the CPU's word. Products with the rows tried are covered by
 //! checksums, D² by a sample at the end. That rows are drawn as they should be is for the known answers.
@@ -160,7 +160,7 @@ impl<'a> Search<'a> {
             [over, trials] if over[..] == [rounds.end as u32] && trials.len() == wanted => {
                 Ok(bytemuck::pod_collect_to_vec(trials))
             }
-            _ => Err(Fault::Mismatch("rounds left undone")),
+            _ => Err(Fault::Mismatch("unfinished rounds")),
         }
     }
 
@@ -189,7 +189,7 @@ impl<'a> Search<'a> {
                 row < points.rows() && self.sums.checksums_with(points.row(row)) == trial.checksums
             };
             if !tried[..self.trials_of(round - 1)].par_iter().all(is_sound) {
-                return Err(Fault::Mismatch("the products of a row tried"));
+                return Err(Fault::Mismatch("the products of a trial row"));
             }
             if least > before {
                 return Err(Fault::Mismatch("a sum of distances that grew"));

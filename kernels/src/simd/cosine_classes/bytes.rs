@@ -1,4 +1,4 @@
-//! The filter in signed bytes.
+//! The int8 filter.
 //!
 //! Every row is rounded to one byte a component. Where that leaves many pairs of a tile open, a second byte a component gives
 //! their cosines to about five digits. [`digits`](super::digits) has the rounding and the bounds.

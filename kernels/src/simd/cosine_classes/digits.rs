@@ -1,4 +1,4 @@
-//! Rows as one or two signed bytes a component, and how far their cosines can be from the truth.
+//! Rows as one or two int8 digits per component, with the error bound of their cosines.
 //!
 //! A row a is held as codes c with |c| ≤ 32,639, split into two digits c = 256h + l, both signed bytes:
 //!

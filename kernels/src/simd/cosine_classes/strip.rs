@@ -1,5 +1,5 @@
-//! The classes of some blocks of rows with all rows behind them, a tile of 32 × 32 pairs at a time: a [`Filter`] writes what
-//! it can tell, and the exact judge the rest.
+//! Classifies some blocks of rows against all later rows, in tiles of 32 × 32 pairs. A [`Filter`] decides what it can,
+//! and exact refinement the rest.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Every filter on every machine, whichever its level would choose.
+//! Tests every filter on every machine, whichever one its level would choose.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Codes and values of every level against the oracle's, on both sides of the size from which outputs stream.
+//! Tests every level against the reference backend, below and above the size at which outputs use streaming stores.
 
 use proptest::prelude::*;
 

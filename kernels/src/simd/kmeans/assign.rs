@@ -1,5 +1,5 @@
-//! The nearest centroid of each row: by bytes where they can tell, else exactly among those they leave. Rows
-//! to which they leave many meet all centroids in f32, a lane a row.
+//! Assigns each row to its nearest centroid: an int8 filter, then exact refinement. Rows with many candidates are
+//! compared with all centroids in f32, one row per lane.
 
 use pulp::{Simd, WithSimd};
 

@@ -1,5 +1,5 @@
-//! Distances of all rows from the candidates of a seed, as far as they matter: where bytes prove that a
-//! candidate is no nearer than what a row has, its distance stays infinite.
+//! Distances from all rows to the candidate seeds. A distance stays infinite if the int8 filter proves that the
+//! candidate is no nearer than the row's current seed.
 
 use std::ops::Range;
 

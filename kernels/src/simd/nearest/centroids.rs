@@ -1,4 +1,4 @@
-//! Centroids as signed bytes, with what was lost.
+//! Centroids as int8, with their quantisation error.
 
 use super::points::{Frame, Terms};
 use super::{GREATEST, TINY, U};

@@ -1,4 +1,4 @@
-//! Which rows a new centroid cannot be nearer to than what they have: the filter of seeding.
+//! The seeding filter: finds the rows that a new centroid cannot be nearer to than their current one.
 
 use pulp::{Simd, WithSimd};
 

@@ -1,4 +1,4 @@
-//! Which centroids can be the nearest of a row: a certified filter in signed bytes.
+//! A certified int8 filter for the centroids that can be nearest to a row.
 //!
 //! Rows and centroids are rounded to bytes, all products are made by tiles, and what rounding can have hidden
 //! is bounded per row. Most rows are left with one centroid, which then is the nearest; the caller

@@ -1,4 +1,4 @@
-//! Rows as signed bytes, with what was lost.
+//! Rows as int8, with their quantisation error.
 
 use std::ops::Range;
 

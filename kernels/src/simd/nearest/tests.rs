@@ -1,4 +1,4 @@
-//! What the filters leave out is never nearest, on every level, whatever the values.
+//! Tests that the filters never drop the nearest centroid, on every level and for any values.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Batches as the index wants them.
+//! Converts batches to the input of the all-pairs index.
 
 use super::{Index, Side, units};
 use crate::exact::SquaredNorm;

@@ -1,5 +1,5 @@
-//! The index of a few rows of small dimension: every dimension is dense at its own place, so nothing has to be
-//! counted, sorted or numbered first. Counting would take longer than comparing the rows.
+//! The index for a few rows of small dimension. Every dimension is stored densely at its own position, because
+//! counting, sorting and renumbering would take longer than comparing the rows.
 
 use super::index::{Block, Index, Ragged, Side};
 use super::{CHUNK, WORD};

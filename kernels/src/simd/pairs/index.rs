@@ -1,5 +1,5 @@
-//! The index of all pairs: the right rows in blocks, each with its inverted lists, its tile of dense
-//! dimensions and its masks; and the left rows as what they look up there.
+//! The all-pairs index. Right rows are in blocks, each with inverted lists, a tile of dense dimensions and masks; left
+//! rows are stored as lookups into them.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Walks the left rows over the blocks of an index and hands on what each row has with its partners.
+//! Scans the blocks of an index for each left row, and passes on its sums with the right rows.
 
 use std::ops::Range;
 

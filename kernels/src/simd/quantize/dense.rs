@@ -1,5 +1,5 @@
-//! Nearest codebook entries of f32 rows: by bytes where they can tell, else by the exact judge among what
-//! they leave. Rows to which they leave many are searched for in f32.
+//! Nearest codebook entries of f32 rows: an int8 filter, then exact refinement. Rows with many candidates are searched
+//! in f32.
 
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;

@@ -1,4 +1,4 @@
-//! The bf16 dot product, two products a lane, by itself.
+//! Peak throughput of the bf16 dot product, two products per lane.
 
 #![expect(
     unsafe_code,

@@ -1,4 +1,4 @@
-//! Dot products of signed bytes by themselves: VNNI in registers, AMX in tile registers.
+//! Peak throughput of int8 dot products: VNNI in vector registers, AMX in tile registers.
 
 #![expect(unsafe_code, reason = "tile instructions exist only as assembly")]
 

@@ -1,8 +1,8 @@
-//! A copy that does not read what it overwrites: the fastest that memory can be written.
+//! Peak write bandwidth: a copy that does not read its destination.
 
 #![expect(unsafe_code, reason = "streaming stores take a pointer")]
 
-/// Copies the words that both slices have, around the caches where the processor can.
+/// Copies the common length of both slices, with non-temporal stores if the processor has them.
 pub fn copy(from: &[u32], to: &mut [u32]) {
     let words = from.len().min(to.len());
     let (from, to) = (&from[..words], &mut to[..words]);
