@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{KernelError, SparseVec, check_indices, check_sparse_values};
+use super::{KernelError, SparseVec, check_finite, check_indices, check_sparse_values};
 
 /// A batch of sparse rows of one dimension in compressed sparse row (CSR) form.
 ///
@@ -51,6 +51,60 @@ impl<'a> SparseBatch<'a> {
         values: Vec<f32>,
     ) -> Result<SparseBatch<'static>, KernelError> {
         SparseBatch::check(dim, Cow::Owned(indptr), Cow::Owned(indices), Cow::Owned(values))
+    }
+
+    /// A batch from CSR arrays that need not be canonical, as SciPy and scikit-learn produce them.
+    ///
+    /// Each row is sorted by index. The values of a repeated index are added in f64, in the order given, and
+    /// rounded once. Zeros, stored or summed, are dropped. The arrays are reused.
+    ///
+    /// ```
+    /// use tensor_kernels::SparseBatch;
+    /// let batch = SparseBatch::from_unsorted(3, vec![0, 4], vec![2, 0, 1, 2], vec![0.5, 1.0, 0.0, 1.5])?;
+    /// assert_eq!(batch.row(0), (&[0, 2][..], &[1.0, 2.0][..]));
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Row pointers that [`view`](Self::view) refuses, an index from `dim` on, a value or a sum that is not a
+    /// finite f32. Positions are those of the arrays as given.
+    pub fn from_unsorted(
+        dim: u32,
+        mut indptr: Vec<usize>,
+        mut indices: Vec<u32>,
+        mut values: Vec<f32>,
+    ) -> Result<SparseBatch<'static>, KernelError> {
+        if indices.len() != values.len() {
+            let (got, expected) = (values.len(), indices.len());
+            return Err(KernelError::LengthMismatch { what: "values", got, expected });
+        }
+        check_row_pointers(&indptr, indices.len())?;
+        check_finite(&values)?;
+        if let Some(position) = indices.iter().position(|&index| index >= dim) {
+            return Err(KernelError::IndexOutOfBounds { position, got: indices[position], dim });
+        }
+        let (mut start, mut kept) = (0, 0);
+        let mut row: Vec<(u32, usize, f32)> = Vec::new();
+        for end in &mut indptr[1..] {
+            row.clear();
+            row.extend((start..*end).map(|position| (indices[position], position, values[position])));
+            row.sort_unstable_by_key(|&(index, position, _)| (index, position));
+            for repeats in row.chunk_by(|a, b| a.0 == b.0) {
+                let (index, position, _) = repeats[0];
+                let sum = repeats.iter().map(|entry| f64::from(entry.2)).sum::<f64>() as f32;
+                if !sum.is_finite() {
+                    return Err(KernelError::NonFinite { position });
+                }
+                if sum != 0.0 {
+                    (indices[kept], values[kept]) = (index, sum);
+                    kept += 1;
+                }
+            }
+            start = std::mem::replace(end, kept);
+        }
+        indices.truncate(kept);
+        values.truncate(kept);
+        Ok(Self::from_checked(dim, indptr, indices, values))
     }
 
     fn check(
