@@ -1,31 +1,59 @@
-//! `.fbin`, `.ibin`, `.u8bin`: two little-endian u32, rows and components, then the numbers row by row.
+//! The formats of nearest-neighbour benchmarks, all little-endian.
+//!
+//! `.fbin`, `.ibin`, `.u8bin`: two u32, rows and components, then the numbers row by row.
+//! `.fvecs`, `.ivecs`, `.bvecs`: each row is a u32, its length, then its numbers.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{BufReader, Read, Seek};
 
-use tensor_kernels::{DenseRows, MappedRows};
-
-use super::FileError;
+use super::dense::Array;
 use super::elements::Element;
-use super::npy::{exact_shape, rows};
+use super::error::{DAMAGED, Fault};
+use super::matrix::{Labels, Matrix};
+use super::{Context, Rows, memory};
 
-/// Bytes before the first number.
+/// Bytes before the first number of a `.fbin`.
 const HEADER: u64 = 8;
 
-pub(super) fn read(mut file: File, element: Element) -> Result<DenseRows, FileError> {
-    let shape = shape(&file, element)?;
-    rows(&mut file, element, shape)
+pub(super) fn read(mut file: File, element: Element, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    let shape = [length(&mut file)?, length(&mut file)?];
+    let array = Array::new(element, &shape, false)?;
+    array.check_length(HEADER, file.metadata()?.len())?;
+    array.read_or_map(&file, HEADER, context)
 }
 
-pub(super) fn map(file: &File) -> Result<MappedRows, FileError> {
-    let (rows, dim) = shape(file, Element::F4)?;
-    Ok(MappedRows::new(file, HEADER, rows, dim)?)
+pub(super) fn read_vecs(mut file: File, element: Element, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    let (bytes, dim) = (file.metadata()?.len(), length(&mut file)?);
+    let row_bytes = 4 + dim * element.size as u64;
+    if dim == 0 || row_bytes > bytes {
+        return Err(Fault::content(format!(
+            "row 0 declares {dim} numbers in a file of {bytes} bytes; {DAMAGED}"
+        )));
+    }
+    memory::check((bytes / row_bytes * dim).saturating_mul(4).saturating_add(row_bytes))?;
+    file.rewind()?;
+    let mut reader = BufReader::with_capacity(1 << 16, file);
+    let mut numbers = vec![0; row_bytes as usize - 4];
+    let mut matrix = Matrix::new(Labels::Positions, context);
+    for row in 0..bytes.div_ceil(row_bytes) {
+        let mut next = || -> Result<(), Fault> {
+            match length(&mut reader)? {
+                got if got == dim => Ok(reader.read_exact(&mut numbers)?),
+                got => Err(Fault::content(format!(
+                    "{got} numbers, but the rows before it have {dim}; {DAMAGED}"
+                ))),
+            }
+        };
+        next().map_err(|fault| fault.at(format_args!("row {row}")))?;
+        element.decode(&numbers, |number| matrix.push(number))?;
+        matrix.end_row()?;
+    }
+    context.element_type = element.name();
+    matrix.finish(context)
 }
 
-fn shape(mut file: &File, element: Element) -> Result<(usize, usize), FileError> {
-    let (mut rows, mut dim) = ([0; 4], [0; 4]);
-    file.read_exact(&mut rows)?;
-    file.read_exact(&mut dim)?;
-    let shape = (u32::from_le_bytes(rows).into(), u32::from_le_bytes(dim).into());
-    exact_shape(file, HEADER, shape, element)
+fn length(reader: &mut impl Read) -> Result<u64, Fault> {
+    let mut bytes = [0; 4];
+    reader.read_exact(&mut bytes)?;
+    Ok(u32::from_le_bytes(bytes).into())
 }

@@ -1,6 +1,7 @@
 //! What can be wrong with a file of vectors. Each variant carries what was got and what was expected.
 
-use std::io;
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use tensor_kernels::{KernelError, MapError};
 
@@ -18,7 +19,7 @@ pub enum FileError {
         got: String,
     },
     /// A file whose values do not lie in it as finite f32, row by row.
-    #[error("{got} cannot be mapped: only .fbin, and .npy of type '<f4', can")]
+    #[error("{got} cannot be mapped: only little-endian f32 rows in .npy, .fbin or .safetensors can")]
     NotMappable {
         /// What was to be mapped.
         got: String,
@@ -53,7 +54,7 @@ pub enum FileError {
         /// Types that are read there.
         expected: &'static str,
     },
-    /// An array stored column by column.
+    /// An array stored column by column, which cannot be mapped.
     #[error(
         "stored column by column (Fortran order): save it row by row, as numpy.ascontiguousarray gives it"
     )]
@@ -108,7 +109,7 @@ pub enum FileError {
         error: zip::result::ZipError,
     },
     /// Sparse rows in a layout that is not read here.
-    #[error("a sparse matrix in the format {got:?}, expected \"csr\"")]
+    #[error("a sparse matrix in the format {got:?}, expected \"csr\", \"csc\" or \"coo\"")]
     NotCsr {
         /// The format as the file names it.
         got: String,
@@ -123,12 +124,132 @@ pub enum FileError {
     /// The rows cannot be mapped.
     #[error(transparent)]
     Map(#[from] MapError),
+    /// Content that cannot be read as rows, or not in one way only.
+    #[error("{message}")]
+    #[non_exhaustive]
+    Content {
+        /// Where, why and what to do.
+        message: String,
+    },
 }
 
 const fn expected_extensions() -> &'static str {
     if cfg!(feature = "parquet") {
-        ".npy, .npz, .fbin, .ibin, .u8bin or .parquet"
+        ".npy, .npz, .parquet, .csv, .tsv, .txt, .jsonl, .safetensors, .fvecs, .bvecs, .ivecs, .fbin, .ibin or .u8bin"
     } else {
-        ".npy, .npz, .fbin, .ibin or .u8bin (.parquet takes a build with the feature `parquet`)"
+        ".npy, .npz, .csv, .tsv, .txt, .jsonl, .safetensors, .fvecs, .bvecs, .ivecs, .fbin, .ibin or .u8bin \
+         (.parquet takes a build with the feature `parquet`)"
+    }
+}
+
+/// Why [`load`](super::load) refused a file. The text names the file, the row and column, and the remedy.
+#[derive(Debug)]
+pub struct LoadError {
+    pub(super) path: PathBuf,
+    pub(super) fault: Fault,
+}
+
+impl LoadError {
+    /// Whether one of the [`ReadOptions`](super::ReadOptions) is wrong or missing, rather than the file.
+    #[must_use]
+    pub fn is_usage(&self) -> bool {
+        self.fault.0.usage
+    }
+
+    /// The file or folder.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The error as [`read`](super::read) reports it, for callers that match on its kind.
+    #[must_use]
+    pub fn kind(&self) -> &FileError {
+        &self.fault.0.error
+    }
+}
+
+impl fmt::Display for LoadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.path.display(), self.fault.0.message)
+    }
+}
+
+impl std::error::Error for LoadError {}
+
+/// What the decoders fail with: the typed error that `read` and `map` return, and the fuller text of `load`.
+/// Boxed, because a result is returned for every value.
+#[derive(Debug)]
+pub(super) struct Fault(Box<Details>);
+
+#[derive(Debug)]
+struct Details {
+    error: FileError,
+    message: String,
+    usage: bool,
+}
+
+impl Fault {
+    pub(super) fn new(error: impl Into<FileError>, message: impl Into<String>) -> Self {
+        Self(Box::new(Details { error: error.into(), message: message.into(), usage: false }))
+    }
+
+    /// A fault in the file that no other variant of [`FileError`] describes.
+    pub(super) fn content(message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self::new(FileError::Content { message: message.clone() }, message)
+    }
+
+    /// An option is wrong or missing.
+    pub(super) fn usage(message: impl Into<String>) -> Self {
+        let mut fault = Self::content(message);
+        fault.0.usage = true;
+        fault
+    }
+
+    /// Puts a place, such as a line, before the message.
+    pub(super) fn at(self, place: impl fmt::Display) -> Self {
+        let message = format!("{place}: {}", self.0.message);
+        self.with_message(message)
+    }
+
+    /// Puts a remedy after the message.
+    pub(super) fn remedy(self, remedy: &str) -> Self {
+        let message = format!("{}; {remedy}", self.0.message);
+        self.with_message(message)
+    }
+
+    pub(super) fn with_message(mut self, message: String) -> Self {
+        if let FileError::Content { message: inner } = &mut self.0.error {
+            inner.clone_from(&message);
+        }
+        self.0.message = message;
+        self
+    }
+
+    pub(super) fn with_error(mut self, error: FileError) -> Self {
+        self.0.error = error;
+        self
+    }
+
+    pub(super) fn into_error(self) -> FileError {
+        self.0.error
+    }
+}
+
+/// The remedy for a file that is shorter than it says, or fails a checksum.
+pub(super) const DAMAGED: &str = "the file is truncated or damaged: copy or save it again";
+
+impl<E: Into<FileError>> From<E> for Fault {
+    fn from(error: E) -> Self {
+        let error = error.into();
+        let message = match &error {
+            FileError::Io(io) if io.kind() == io::ErrorKind::UnexpectedEof => DAMAGED.to_owned(),
+            FileError::Length { .. } | FileError::Zip { .. } => format!("{error}; {DAMAGED}"),
+            #[cfg(feature = "parquet")]
+            FileError::Parquet(_) => format!("{error}; {DAMAGED}"),
+            _ => error.to_string(),
+        };
+        Self::new(error, message)
     }
 }

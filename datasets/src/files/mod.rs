@@ -1,27 +1,35 @@
-//! The user's own vectors: `.npy`, `.npz` (CSR), `.fbin`, `.ibin`, `.u8bin` and, with the feature
-//! `parquet`, `.parquet`. One file a format.
+//! The user's own vectors: NumPy, SciPy, Parquet, CSV, JSON Lines, safetensors and the binary formats of
+//! nearest-neighbour benchmarks. `docs/datasets.md` describes the formats and how columns are chosen.
 //!
-//! Nothing in a file is trusted. A shape is held against the bytes that are there before anything is
-//! reserved for it, every value is checked, and numbers that f32 cannot hold are refused, not bent.
-//! (`npyz` was considered for `.npy`; it reserves whatever length a header declares.) `.parquet` alone is read by a library
-//! that takes a file's word for its lengths: one made to do harm can take all memory or all of the stack, which ends the
-//! process.
+//! Nothing in a file is trusted. A shape is checked against the size of the file and against available memory
+//! before anything is allocated, and every value is checked. (`npyz` was considered for `.npy`; it allocates
+//! whatever length a header declares.) The exception is the `parquet` library, which trusts the lengths in a
+//! file: a crafted one can exhaust memory or the stack, which ends the process.
 
 mod bin;
+mod columns;
+mod dense;
 mod elements;
 mod error;
+mod format;
+mod matrix;
+mod memory;
 mod npy;
 mod npy_header;
 mod npz;
+mod npz_sparse;
 #[cfg(feature = "parquet")]
 mod parquet_file;
+mod rounding;
+mod safetensors;
+mod text;
 
-use std::fs::File;
 use std::path::Path;
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
 
-pub use error::FileError;
+use error::Fault;
+pub use error::{FileError, LoadError};
 pub use npy::write_npy;
 pub use npz::write_npz;
 
@@ -69,11 +77,124 @@ impl Rows {
     }
 }
 
-/// Reads a file into memory. The extension says what it is.
+/// Which columns of a table, or arrays of an archive, [`load`] reads. By default it finds them itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReadOptions {
+    /// The column or array that holds the vectors (`--column`).
+    pub column: Option<String>,
+    /// The numeric columns, one for each component, in this order (`--columns`).
+    pub columns: Vec<String>,
+    /// The column or array that holds an id for each row (`--id-column`).
+    pub id_column: Option<String>,
+}
+
+/// Rows, and what [`load`] found out while it read them.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Loaded {
+    /// At least one row of at least one component.
+    pub rows: Rows,
+    /// An id for each row, if [`ReadOptions::id_column`] asked for them.
+    pub ids: Option<Vec<String>>,
+    /// The format, such as `npy`, `parquet` or `csv`.
+    pub format: &'static str,
+    /// The type of the numbers in the file, such as `float16`; `text` for CSV and JSON Lines.
+    pub element_type: String,
+    /// Where in the file the vectors were, such as ``column `embedding` `` or `columns a, b, c`.
+    pub source: Option<String>,
+    /// The column or array that the ids came from.
+    pub id_column: Option<String>,
+    /// What the user should be told: columns left out, lines skipped, values merged by rounding.
+    pub warnings: Vec<String>,
+}
+
+/// The public call that a decoder works for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// [`load`]: rounds with a warning, and maps large files.
+    Load,
+    /// [`read`]: cannot warn, so refuses integers that f32 does not hold exactly.
+    Read,
+    /// [`map`].
+    Map,
+}
+
+/// What a decoder is asked for, and what it reports beside the rows.
+#[derive(Debug)]
+struct Context<'a> {
+    options: &'a ReadOptions,
+    mode: Mode,
+    element_type: String,
+    source: Option<String>,
+    ids: Option<Vec<String>>,
+    id_column: Option<String>,
+    warnings: Vec<String>,
+}
+
+impl<'a> Context<'a> {
+    fn new(options: &'a ReadOptions, mode: Mode) -> Self {
+        let (element_type, warnings) = (String::new(), Vec::new());
+        Self { options, mode, element_type, source: None, ids: None, id_column: None, warnings }
+    }
+
+    /// Refuses options that a file without named columns cannot follow.
+    fn refuse_options(&self, ids_too: bool) -> Result<(), Fault> {
+        let given = [
+            ("--column", self.options.column.is_some()),
+            ("--columns", !self.options.columns.is_empty()),
+            ("--id-column", ids_too && self.options.id_column.is_some()),
+        ];
+        match given.into_iter().find(|&(_, given)| given) {
+            Some((flag, _)) => Err(Fault::usage(format!("the file has no named columns; leave out {flag}"))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Reads a file, or a folder of Parquet files, as f32 rows. The extension, in any case, gives the format.
 ///
-/// Dense files become [`Rows::Dense`]: f32 as they are, f64 rounded to the nearest f32, integers where f32
-/// holds them exactly; of a `.parquet` the one column that holds lists of floats, or all columns if each
-/// holds floats. `.npz` becomes [`Rows::Sparse`]: a CSR matrix as scipy's `save_npz` writes it.
+/// A file that holds little-endian f32 row by row is memory-mapped if it is 256 MiB or larger; see
+/// [`MappedRows`] for what that asks of other processes.
+///
+/// ```
+/// use tensor_datasets::files::{ReadOptions, load};
+/// let folder = tempfile::tempdir()?;
+/// let path = folder.path().join("cities.csv");
+/// std::fs::write(&path, "city;lat;lon\nOslo;59,9;10,75\n")?;
+/// let mut options = ReadOptions::default();
+/// options.id_column = Some("city".to_owned());
+/// let loaded = load(&path, &options)?;
+/// assert_eq!(loaded.rows.dense().unwrap().row(0), [59.9, 10.75]);
+/// assert_eq!(loaded.ids.unwrap(), ["Oslo"]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// # Errors
+/// A file that is damaged, has no rows, holds a missing or non-finite value, or does not fit in memory; a choice
+/// of columns that is wrong or ambiguous ([`LoadError::is_usage`]).
+pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
+    let refuse = |fault| LoadError { path: path.to_owned(), fault };
+    if options.column.is_some() && !options.columns.is_empty() {
+        return Err(refuse(Fault::usage("give either --column or --columns, not both")));
+    }
+    let mut context = Context::new(options, Mode::Load);
+    let (format, rows) = format::decode(path, &mut context).map_err(refuse)?;
+    if rows.rows() == 0 {
+        return Err(refuse(Fault::content(NO_ROWS)));
+    }
+    if rows.dim() == 0 {
+        return Err(refuse(Fault::content("the rows have no columns")));
+    }
+    let Context { element_type, source, ids, id_column, warnings, .. } = context;
+    Ok(Loaded { rows, ids, format, element_type, source, id_column, warnings })
+}
+
+const NO_ROWS: &str = "the file has no rows";
+
+/// Reads a file into memory, as [`load`] does with default options.
+///
+/// It cannot warn, so it refuses integers that f32 does not hold exactly. An array may have no rows.
 ///
 /// ```
 /// use tensor_datasets::files::{read, write_npy};
@@ -87,38 +208,21 @@ impl Rows {
 ///
 /// # Errors
 /// See [`FileError`]: an extension, type or shape that is not read here, values that are not finite f32,
-/// a CSR matrix with unsorted or repeated indices or with stored zeros.
+/// a table in which several columns could be the vectors.
 pub fn read(path: &Path) -> Result<Rows, FileError> {
-    let file = File::open(path)?;
-    match extension(path) {
-        "npy" => npy::read(file).map(Rows::Dense),
-        "npz" => npz::read(file).map(Rows::Sparse),
-        "fbin" => bin::read(file, elements::Element::F4).map(Rows::Dense),
-        "ibin" => bin::read(file, elements::Element::I4).map(Rows::Dense),
-        "u8bin" => bin::read(file, elements::Element::U1).map(Rows::Dense),
-        #[cfg(feature = "parquet")]
-        "parquet" => parquet_file::read(file).map(Rows::Dense),
-        other => Err(FileError::UnknownFormat { got: other.to_owned() }),
-    }
+    decode(path, Mode::Read)
 }
 
-/// Maps a `.npy` of f32 or a `.fbin` instead of reading it, so that it may be larger than memory; see
-/// [`MappedRows`] for what that asks of other processes.
+/// Maps a `.npy` or `.safetensors` of f32, or a `.fbin`, instead of reading it, so that it may be larger than
+/// memory; see [`MappedRows`] for what that asks of other processes.
 ///
 /// # Errors
-/// As [`read`]; every format and type that does not lie in the file as the kernels need it.
+/// As [`read`]; every format and type that is not stored as the kernels need it.
 pub fn map(path: &Path) -> Result<Rows, FileError> {
-    if cfg!(target_endian = "big") {
-        return Err(FileError::NotMappable { got: "little-endian values on this machine".to_owned() });
-    }
-    let file = File::open(path)?;
-    match extension(path) {
-        "npy" => npy::map(&file).map(Rows::Mapped),
-        "fbin" => bin::map(&file).map(Rows::Mapped),
-        other => Err(FileError::NotMappable { got: format!(".{other}") }),
-    }
+    decode(path, Mode::Map)
 }
 
-fn extension(path: &Path) -> &str {
-    path.extension().and_then(|extension| extension.to_str()).unwrap_or_default()
+fn decode(path: &Path, mode: Mode) -> Result<Rows, FileError> {
+    let options = ReadOptions::default();
+    format::decode(path, &mut Context::new(&options, mode)).map(|(_, rows)| rows).map_err(Fault::into_error)
 }

@@ -1,122 +1,137 @@
-//! `.npz`: a CSR matrix as scipy's `save_npz` writes it, a zip of five arrays.
+//! `.npz`: a zip of arrays, as numpy's `savez` or scipy's `save_npz` writes it.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};
 
-use tensor_kernels::{KernelError, SparseBatch};
+use tensor_kernels::SparseBatch;
 use zip::result::ZipError;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
-use super::FileError;
-use super::elements::{Element, value_error};
+use super::columns::{NamedArray, choose_array, id_array};
+use super::elements::Element;
+use super::error::{DAMAGED, Fault};
 use super::npy_header::Header;
+use super::{Context, FileError, Rows, memory, npy, npz_sparse};
 
-pub(super) fn read(file: File) -> Result<SparseBatch<'static>, FileError> {
+/// Deflate packs at most this many bytes into one.
+const MAX_RATIO: u64 = 1_032;
+
+pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault> {
     let mut archive = Archive::open(file)?;
-    let format = archive.text("format.npy")?;
-    if format != "csr" {
-        return Err(FileError::NotCsr { got: format });
-    }
-    let shape = archive.integers("shape.npy", ("lengths in the shape", 2), |position, value| {
-        u64::try_from(value).map_err(|_| value_error("length", position, value, "at least 0"))
-    })?;
-    // Before anything as long is unpacked.
-    let check = |what, got: u64| {
-        let (limit, as_usize) = (u32::MAX as usize, usize::try_from(got).unwrap_or(usize::MAX));
-        u32::try_from(got).map_err(|_| KernelError::TooLarge { what, got: as_usize, limit })
+    let rows = if archive.has("format") && archive.has("shape") && archive.has("data") {
+        context.refuse_options(false)?;
+        Rows::Sparse(npz_sparse::read(&mut archive, context)?)
+    } else {
+        let arrays = archive.arrays()?;
+        let name = &arrays[choose_array(&arrays, context)?].name;
+        archive.array(name, |header, reader| npy::array(header)?.read(reader, context))?
     };
-    let rows = check("rows", shape[0])?;
-    let dim = check("dimension", shape[1])?;
-    let pointers = ("row pointers", u64::from(rows) + 1);
-    let indptr = archive.integers("indptr.npy", pointers, |position, value| {
-        usize::try_from(value).map_err(|_| value_error("row pointer", position, value, "at least 0"))
-    })?;
-    let count = check("entries", indptr.last().map_or(0, |&end| end as u64))?.into();
-    let indices = archive.integers("indices.npy", ("indices", count), |position, value| {
-        u32::try_from(value).map_err(|_| value_error("index", position, value, "an index below 2^32"))
-    })?;
-    let values = archive.floats("data.npy", ("values", count))?;
-    Ok(SparseBatch::new(dim, indptr, indices, values)?)
+    if context.options.id_column.is_some() {
+        let arrays = archive.arrays()?;
+        if let Some(position) = id_array(&arrays, rows.rows(), context)? {
+            context.ids = Some(archive.texts(&arrays[position].name)?);
+        }
+    }
+    Ok(rows)
 }
-
-/// What an array holds, and how many of it there must be.
-type Count = (&'static str, u64);
 
 /// The zip, and its arrays by name.
-struct Archive(ZipArchive<BufReader<File>>);
-
-impl Archive {
-    fn open(file: File) -> Result<Self, FileError> {
-        let archive = ZipArchive::new(BufReader::new(file));
-        archive.map(Self).map_err(|error| FileError::Zip { what: "the archive", error })
-    }
-
-    fn integers<T>(
-        &mut self,
-        name: &'static str,
-        expected: Count,
-        mut convert: impl FnMut(usize, i64) -> Result<T, FileError>,
-    ) -> Result<Vec<T>, FileError> {
-        self.array(name, expected, |element, count, reader| {
-            let mut values = Vec::new();
-            element.integers(reader, count, |position, value| {
-                values.push(convert(position, value)?);
-                Ok(())
-            })?;
-            Ok(values)
-        })
-    }
-
-    fn floats(&mut self, name: &'static str, expected: Count) -> Result<Vec<f32>, FileError> {
-        self.array(name, expected, |element, count, reader| {
-            let mut values = Vec::new();
-            element.floats(reader, count, true, |_, value| values.push(value))?;
-            Ok(values)
-        })
-    }
-
-    /// Reads an array of one dimension to the end of its entry, where the zip's checksum is held against it. How long it
-    /// must be is looked at first: what is zipped may be a thousand times as long as the file.
-    fn array<T>(
-        &mut self,
-        name: &'static str,
-        (what, expected): Count,
-        read: impl FnOnce(Element, usize, &mut dyn Read) -> Result<T, FileError>,
-    ) -> Result<T, FileError> {
-        let mut entry = self.0.by_name(name).map_err(|error| FileError::Zip { what: name, error })?;
-        let header = Header::read(&mut entry)?;
-        let &[count] = &*header.shape else {
-            return Err(FileError::Dimensions { what: name, got: header.shape.len(), expected: 1 });
-        };
-        if count != expected {
-            return Err(FileError::Length { what, got: count, expected });
-        }
-        let count = usize::try_from(count).map_err(|_| FileError::TooLarge { rows: count, dim: 1 })?;
-        let values = read(Element::of(&header.descr)?, count, &mut entry)?;
-        finish(&mut entry)?;
-        Ok(values)
-    }
-
-    /// The text of an array of no dimension and type `|S3`.
-    fn text(&mut self, name: &'static str) -> Result<String, FileError> {
-        let mut entry = self.0.by_name(name).map_err(|error| FileError::Zip { what: name, error })?;
-        let header = Header::read(&mut entry)?;
-        if header.descr != "|S3" || !header.shape.is_empty() {
-            return Err(FileError::UnsupportedType { got: header.descr, expected: "one |S3" });
-        }
-        let mut text = [0; 3];
-        entry.read_exact(&mut text)?;
-        finish(&mut entry)?;
-        Ok(String::from_utf8_lossy(&text).into_owned())
-    }
+pub(super) struct Archive {
+    zip: ZipArchive<BufReader<File>>,
+    bytes: u64,
 }
 
-/// Refuses bytes after the last number.
-fn finish(entry: &mut impl Read) -> Result<(), FileError> {
-    match io::copy(entry, &mut io::sink())? {
-        0 => Ok(()),
-        got => Err(FileError::Length { what: "bytes after the last number", got, expected: 0 }),
+impl Archive {
+    fn open(file: File) -> Result<Self, Fault> {
+        let bytes = file.metadata()?.len();
+        let zip = ZipArchive::new(BufReader::new(file));
+        Ok(Self { zip: zip.map_err(|error| FileError::Zip { what: "the archive", error })?, bytes })
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.zip.index_for_name(&format!("{name}.npy")).is_some()
+    }
+
+    /// Names and shapes of all arrays.
+    fn arrays(&mut self) -> Result<Vec<NamedArray>, Fault> {
+        let mut arrays = Vec::new();
+        for position in 0..self.zip.len() {
+            let damaged = |error| FileError::Zip { what: "the archive", error };
+            let mut entry = self.zip.by_index(position).map_err(damaged)?;
+            let Some(name) = entry.name().map_err(damaged)?.strip_suffix(".npy").map(str::to_owned) else {
+                continue;
+            };
+            let (numeric, shape) = match Header::read(&mut entry) {
+                Ok(header) => (Element::of(&header.descr).is_ok(), header.shape),
+                // An array with named fields is no reason to refuse the others.
+                Err(FileError::BadHeader { got, .. }) if got.contains("'descr': [") => (false, Vec::new()),
+                Err(error) => return Err(Fault::from(error).at(format_args!("array `{name}`"))),
+            };
+            arrays.push(NamedArray { name, shape, numeric });
+        }
+        Ok(arrays)
+    }
+
+    /// Reads an array to the end of its entry, where the zip's checksum is verified.
+    pub(super) fn array<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(&Header, &mut dyn Read) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let limit = self.bytes.saturating_mul(MAX_RATIO);
+        let whole = || -> Result<T, Fault> {
+            let entry = self.zip.by_name(&format!("{name}.npy"));
+            let mut entry = entry.map_err(|error| FileError::Zip { what: "an array", error })?;
+            let header = npy::header(&mut entry)?;
+            // No memory is reserved for a shape that an archive of this size cannot hold.
+            let count = header.shape.iter().fold(1_u64, |count, &length| count.saturating_mul(length));
+            if count > limit {
+                let what = "bytes that the archive can hold";
+                return Err(FileError::Length { what, got: limit, expected: count }.into());
+            }
+            let values = read(&header, &mut entry)?;
+            match io::copy(&mut entry, &mut io::sink()) {
+                Ok(0) => Ok(values),
+                Ok(got) => {
+                    Err(FileError::Length { what: "bytes after the last number", got, expected: 0 }.into())
+                }
+                Err(error) => Err(Fault::from(error).remedy(DAMAGED)),
+            }
+        };
+        whole().map_err(|fault| fault.at(format_args!("array `{name}`")))
+    }
+
+    /// The elements of an array of strings or numbers, as text.
+    pub(super) fn texts(&mut self, name: &str) -> Result<Vec<String>, Fault> {
+        let limit = self.bytes.saturating_mul(MAX_RATIO);
+        self.array(name, |header, reader| {
+            let count = header.shape.iter().fold(1_u64, |count, &length| count.saturating_mul(length));
+            let (order, kind) = (header.descr.get(..1), header.descr.get(1..2));
+            let width = header.descr.get(2..).and_then(|width| width.parse::<u32>().ok());
+            let (Some(kind @ ("U" | "S")), Some(width)) = (kind, width) else {
+                return Element::of(&header.descr)?.texts(reader, count as usize);
+            };
+            let width = u64::from(width) * if kind == "U" { 4 } else { 1 };
+            if width.saturating_mul(count.max(1)) > limit {
+                return Err(Fault::content(DAMAGED));
+            }
+            memory::check(count.max(1).saturating_mul(width + size_of::<String>() as u64))?;
+            let decode = if order == Some(">") { u32::from_be_bytes } else { u32::from_le_bytes };
+            let (mut bytes, mut texts) = (vec![0; width as usize], Vec::new());
+            for _ in 0..count {
+                reader.read_exact(&mut bytes)?;
+                let text: String = if kind == "U" {
+                    let character =
+                        |&unit| char::from_u32(decode(unit)).unwrap_or(char::REPLACEMENT_CHARACTER);
+                    bytes.as_chunks::<4>().0.iter().map(character).collect()
+                } else {
+                    String::from_utf8_lossy(&bytes).into_owned()
+                };
+                texts.push(text.trim_end_matches('\0').to_owned());
+            }
+            Ok(texts)
+        })
     }
 }
 

@@ -1,38 +1,23 @@
 //! Files that numpy and scipy wrote, files that we write, and files that are cut, altered or made up:
 //! nothing panics, and nothing takes more memory than a fixed multiple of the file.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::io::{Cursor, Read, Write};
-use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 use tensor_datasets::files::{self, FileError, Rows, write_npy, write_npz};
 use tensor_kernels::{DenseView, KernelError, SparseBatch};
-use tensor_tests::allocation::{Counting, peak_bytes};
+use tensor_tests::allocation::peak_bytes;
 
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
-
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
-}
-
-/// The matrix of the dense fixtures.
-const DENSE: [[f32; 3]; 2] = [[1.5, -2.0, 0.0], [0.25, 3.0, -0.5]];
+use crate::{DENSE, Folder, dense_rows, fixture, options, refusal};
 
 /// The matrix of the sparse fixtures.
 fn sparse() -> SparseBatch<'static> {
     SparseBatch::new(4, vec![0, 2, 2, 3], vec![1, 3, 0], vec![1.5, -2.0, 0.5]).unwrap()
 }
 
-fn dense_rows(rows: &Rows) -> Vec<Vec<f32>> {
-    rows.dense().unwrap().iter().map(<[f32]>::to_vec).collect()
-}
-
 #[test]
 fn reads_what_numpy_writes() {
-    for name in ["f4.npy", "f8.npy", "v2.npy", "six.fbin"] {
+    for name in ["f4.npy", "f8.npy", "v2.npy", "six.fbin", "big_endian.npy", "fortran.npy"] {
         assert_eq!(dense_rows(&files::read(&fixture(name)).unwrap()), DENSE, "{name}");
     }
     for name in ["u1.npy", "i1.npy", "i4.npy", "i8.npy"] {
@@ -59,7 +44,7 @@ fn maps_what_lies_in_the_file_as_kernels_need_it() {
 
 #[test]
 fn reads_what_scipy_writes() {
-    for name in ["csr_i4.npz", "csr_i8.npz", "csr_f8.npz"] {
+    for name in ["csr_i4.npz", "csr_i8.npz", "csr_f8.npz", "csc.npz", "unsorted.npz", "coo.npz"] {
         let Rows::Sparse(rows) = files::read(&fixture(name)).unwrap() else { panic!("{name} is sparse") };
         assert_eq!(rows, sparse(), "{name}");
     }
@@ -68,28 +53,16 @@ fn reads_what_scipy_writes() {
 #[test]
 fn refuses_what_it_would_misread_and_says_why() {
     let error = |name: &str| files::read(&fixture(name)).unwrap_err();
-    assert!(matches!(error("big_endian.npy"), FileError::UnsupportedType { got, .. } if got == ">f4"));
-    assert!(matches!(error("fortran.npy"), FileError::FortranOrder));
-    assert!(matches!(error("flat.npy"), FileError::Dimensions { got: 1, expected: 2, .. }));
-    assert!(matches!(error("csc.npz"), FileError::NotCsr { got } if got == "csc"));
-    assert!(matches!(error("unsorted.npz"), FileError::Rows(KernelError::UnsortedIndices { .. })));
+    assert!(matches!(error("bsr.npz"), FileError::NotCsr { got } if got == "bsr"));
+    assert!(refusal(&fixture("csc_nan.npz")).contains("row 1, column 2: NaN"));
+    // Without a way to warn, an integer that would be rounded is refused.
+    let odd = [1_i32, 1, (1 << 24) + 1].map(i32::to_le_bytes).concat();
+    let folder = Folder::new();
+    let path = folder.write("x.ibin", &odd);
+    assert!(matches!(files::read(&path), Err(FileError::Value { position: 0, .. })));
+    assert_eq!(dense_rows(&files::load(&path, &options("")).unwrap().rows), [[16_777_216.0]]);
     assert!(matches!(error("make.py"), FileError::UnknownFormat { got } if got == "py"));
     assert!(matches!(error("absent.npy"), FileError::Io(_)));
-}
-
-/// A folder for the files of one test.
-struct Folder(tempfile::TempDir);
-
-impl Folder {
-    fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
-    }
-
-    fn write(&self, name: &str, bytes: &[u8]) -> PathBuf {
-        let path = self.0.path().join(name);
-        std::fs::write(&path, bytes).unwrap();
-        path
-    }
 }
 
 fn npy(values: &[f32], rows: usize, dim: usize) -> Vec<u8> {
@@ -214,7 +187,7 @@ fn check(folder: &Folder, bytes: &[u8], extensions: &[&str]) {
     }
 }
 
-const EVERY: &[&str] = &["npy", "npz", "fbin", "ibin", "u8bin"];
+const EVERY: &[&str] = &["npy", "npz", "fbin", "ibin", "u8bin", "fvecs", "bvecs", "ivecs", "safetensors"];
 
 fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let read = |name| std::fs::read(fixture(name)).unwrap();
@@ -224,6 +197,8 @@ fn samples() -> Vec<(&'static str, Vec<u8>)> {
         ("npz", read("csr_i4.npz")),
         ("npz", npz(&sparse())),
         ("fbin", read("six.fbin")),
+        ("npz", read("labelled.npz")),
+        ("npz", read("coo.npz")),
     ]
 }
 
@@ -241,7 +216,7 @@ fn no_part_of_a_file_is_a_file() {
 proptest! {
     #[test]
     fn altered_files_are_refused_or_other_rows(
-        sample in 0..5_usize,
+        sample in 0..7_usize,
         edits in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
     ) {
         let (extension, mut bytes) = samples().swap_remove(sample);
@@ -255,7 +230,7 @@ proptest! {
     /// Lengths of 2, 4 and 8 bytes that nothing backs, wherever one may stand.
     #[test]
     fn declared_lengths_reserve_nothing(
-        sample in 0..5_usize,
+        sample in 0..7_usize,
         position in any::<prop::sample::Index>(),
         width in 1..9_usize,
         byte in prop_oneof![Just(0xff_u8), Just(0x7f)],

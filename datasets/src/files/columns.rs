@@ -1,0 +1,287 @@
+//! Chooses the columns of a table, or the array of an archive, that hold the vectors.
+//!
+//! CSV, JSON Lines and Parquet share these rules. Where they leave more than one reading, the file is refused.
+
+use super::Context;
+use super::dense::squeeze;
+use super::error::Fault;
+use super::matrix::Labels;
+
+/// A list of at most this length, such as a bounding box, is not assumed to be the vector by its length alone.
+const SHORT_LIST: usize = 8;
+/// Names listed in a message.
+const MAX_LISTED: usize = 12;
+
+/// What a column holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// A list of numbers in each row; `len` is that of the first.
+    Vector { integer: bool, len: usize },
+    /// A number or a boolean in each row.
+    Number { integer: bool },
+    /// Something else, described for messages: "text", "dates".
+    Other(&'static str),
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) kind: Kind,
+    /// Read only if an option names it: a pandas index, or one field of a struct.
+    pub(super) on_request: bool,
+}
+
+/// The chosen columns, by position.
+#[derive(Debug)]
+pub(super) struct Choice {
+    /// One vector column, or one column for each component.
+    pub(super) components: Vec<usize>,
+    pub(super) is_vector: bool,
+    pub(super) id: Option<usize>,
+}
+
+impl Choice {
+    pub(super) fn labels(&self, columns: &[Column]) -> Labels {
+        let mut names: Vec<String> = self.components.iter().map(|&at| columns[at].name.clone()).collect();
+        if self.is_vector { Labels::Vector(names.swap_remove(0)) } else { Labels::Columns(names) }
+    }
+}
+
+/// Follows the options, or else the rules in `docs/datasets.md`, and records the choice in the context.
+pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Choice, Fault> {
+    let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
+    let options = context.options;
+    let id =
+        options.id_column.as_deref().map(|name| find(&names, name, "--id-column", "column")).transpose()?;
+    let is_vector = |at: usize| matches!(columns[at].kind, Kind::Vector { .. });
+    if let Some(id) = id.filter(|&id| is_vector(id)) {
+        return Err(Fault::usage(format!("--id-column: column `{}` holds vectors, not ids", names[id])));
+    }
+    let components = if let Some(name) = &options.column {
+        vec![find(&names, name, "--column", "column")?]
+    } else if options.columns.is_empty() {
+        infer(columns, id, &mut context.warnings)?
+    } else {
+        options
+            .columns
+            .iter()
+            .map(|name| find(&names, name, "--columns", "column"))
+            .collect::<Result<_, _>>()?
+    };
+    if let Some(&at) = components.iter().find(|&&at| is_vector(at) && components.len() > 1) {
+        return Err(Fault::usage(format!(
+            "--columns: column `{}` holds vectors; name it alone, with --column",
+            names[at]
+        )));
+    }
+    for &at in &components {
+        if let Kind::Other(what) = columns[at].kind {
+            return Err(Fault::usage(format!(
+                "column `{}` holds {what}, not numbers; name another",
+                names[at]
+            )));
+        }
+    }
+    context.source = Some(match *components {
+        [only] => format!("column `{}`", names[only]),
+        _ => format!("columns {}", list(components.iter().map(|&at| names[at]))),
+    });
+    context.id_column = id.map(|id| names[id].to_owned());
+    Ok(Choice { is_vector: is_vector(components[0]), components, id })
+}
+
+fn infer(columns: &[Column], id: Option<usize>, warnings: &mut Vec<String>) -> Result<Vec<usize>, Fault> {
+    let names = |positions: &[usize]| list(positions.iter().map(|&at| &*columns[at].name));
+    let (mut floats, mut integers, mut numbers, mut unused) = (vec![], vec![], vec![], vec![]);
+    for (at, column) in
+        columns.iter().enumerate().filter(|&(at, column)| Some(at) != id && !column.on_request)
+    {
+        match column.kind {
+            Kind::Vector { integer: false, .. } => floats.push(at),
+            Kind::Vector { integer: true, .. } => integers.push(at),
+            _ if is_id(&column.name) => {}
+            Kind::Number { integer } if !is_metadata(&column.name, integer) => numbers.push(at),
+            Kind::Number { .. } => unused.push(format!("{} (by its name)", column.name)),
+            Kind::Other(what) => unused.push(format!("{} ({what})", column.name)),
+        }
+    }
+    // Beside a list of floats, lists of integers are token ids or tags, unless their name says otherwise.
+    let (mut vectors, passed): (Vec<usize>, Vec<usize>) =
+        integers.iter().partition(|&&at| floats.is_empty() || is_vector_name(&columns[at].name));
+    vectors.extend(floats);
+    vectors.sort_unstable();
+    let is_clear = |at: usize| {
+        let is_long =
+            matches!(columns[at].kind, Kind::Vector { len, .. } if len > SHORT_LIST.max(numbers.len()));
+        numbers.len() < 2 || is_long || is_vector_name(&columns[at].name)
+    };
+    match *vectors {
+        [] if numbers.is_empty() => {
+            let all = list(columns.iter().map(|column| &*column.name));
+            let usable = columns.iter().any(|column| !matches!(column.kind, Kind::Other(_)));
+            Err(if usable {
+                Fault::usage(format!(
+                    "no column is clearly the vectors; name one of {all} with --column or --columns"
+                ))
+            } else {
+                Fault::content(format!("no column holds numbers or vectors (columns: {all})"))
+            })
+        }
+        [] => {
+            if !unused.is_empty() {
+                let unused = list(unused.iter().map(String::as_str));
+                warnings.push(format!("columns left out: {unused}; choose columns with --columns"));
+            }
+            Ok(numbers)
+        }
+        [only] if is_clear(only) => {
+            if !passed.is_empty() {
+                warnings.push(format!(
+                    "lists of integers left out: {}; choose one with --column",
+                    names(&passed)
+                ));
+            }
+            Ok(vectors)
+        }
+        [only] => Err(Fault::usage(format!(
+            "the vectors could be column `{0}` or the columns {1}; choose with --column {0} or with --columns",
+            columns[only].name,
+            names(&numbers)
+        ))),
+        _ => Err(Fault::usage(format!(
+            "several columns could be the vectors: {}; choose one with --column",
+            names(&vectors)
+        ))),
+    }
+}
+
+/// The lower-case words of a name: `userId` and `user_id` both give `user` and `id`.
+fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut after_lower) = (String::new(), false);
+    for character in name.chars() {
+        if after_lower && character.is_uppercase() {
+            spaced.push(' ');
+        }
+        after_lower = character.is_lowercase();
+        spaced.extend(character.to_lowercase());
+    }
+    spaced.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+/// Whether a name is that of an id or a row number. `heat_index` is not.
+pub(super) fn is_id(name: &str) -> bool {
+    let words = words(name);
+    let whole = words.join(" ");
+    matches!(&*whole, "" | "index" | "idx" | "key" | "row" | "row number" | "no" | "nr" | "level 0")
+        || whole.starts_with("unnamed 0")
+        || whole.starts_with("index level ")
+        || words.iter().any(|word| matches!(&**word, "id" | "ids" | "uid" | "uuid" | "guid"))
+}
+
+/// Whether a numeric column is, by its name, a date, a class label or an id such as `userid`.
+fn is_metadata(name: &str, integer: bool) -> bool {
+    let words = words(name);
+    let Some(last) = words.last() else { return false };
+    let is_word = ["acid", "grid", "paid", "valid", "humid", "solid", "fluid", "liquid", "bid", "mid"]
+        .contains(&&**last);
+    let is_label = words.len() == 1 && matches!(&**last, "label" | "labels" | "class" | "target" | "cluster");
+    last == "date" || (integer && (is_label || (last.ends_with("id") && !is_word)))
+}
+
+fn is_vector_name(name: &str) -> bool {
+    let is_vector =
+        |word: &String| word.starts_with("embed") || matches!(&**word, "emb" | "vec" | "vector" | "vectors");
+    words(name).iter().any(is_vector)
+}
+
+/// The position of the name that a flag gives: an exact match, or else the only one in another case.
+fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Result<usize, Fault> {
+    let positions =
+        |matches: &dyn Fn(&str) -> bool| (0..names.len()).filter(|&at| matches(names[at])).collect();
+    let mut found: Vec<usize> = positions(&|name| name == wanted);
+    if found.is_empty() {
+        found = positions(&|name| name.trim().eq_ignore_ascii_case(wanted.trim()));
+    }
+    match *found {
+        [only] => Ok(only),
+        [] => Err(Fault::usage(format!(
+            "{flag}: no {noun} `{wanted}`; the file has {}",
+            list(names.iter().copied())
+        ))),
+        _ => Err(Fault::usage(format!("{flag}: {} {noun}s are named `{wanted}`; rename one", found.len()))),
+    }
+}
+
+/// Names separated by commas; of many, the first ones and the last.
+fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    let names: Vec<String> =
+        names.map(|name| name.chars().take(60).filter(|c| !c.is_control()).collect()).collect();
+    match names.last() {
+        Some(last) if names.len() > MAX_LISTED => {
+            format!("{}, ..., {last} ({} in all)", names[..MAX_LISTED - 4].join(", "), names.len())
+        }
+        _ => names.join(", "),
+    }
+}
+
+/// An array of an `.npz` or a `.safetensors`.
+#[derive(Debug)]
+pub(super) struct NamedArray {
+    pub(super) name: String,
+    pub(super) shape: Vec<u64>,
+    pub(super) numeric: bool,
+}
+
+/// The array that `--column` names, or else the only matrix, or else the only array.
+pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> Result<usize, Fault> {
+    let names: Vec<&str> = arrays.iter().map(|array| &*array.name).collect();
+    if !context.options.columns.is_empty() {
+        return Err(Fault::usage(
+            "the file holds arrays, not columns; choose one with --column instead of --columns",
+        ));
+    }
+    let is_id = |at: usize| context.options.id_column.as_deref() == Some(names[at]);
+    let mut candidates: Vec<usize> = (0..arrays.len()).filter(|&at| !is_id(at)).collect();
+    let is_matrix = |&at: &usize| arrays[at].numeric && squeeze(&arrays[at].shape).len() >= 2;
+    if candidates.iter().any(is_matrix) {
+        candidates.retain(is_matrix);
+    }
+    let chosen = match (&context.options.column, &*candidates) {
+        (Some(name), _) => find(&names, name, "--column", "array")?,
+        (None, []) => return Err(Fault::content("the file holds no array of vectors")),
+        (None, &[only]) => only,
+        (None, _) => {
+            let described: Vec<_> =
+                candidates.iter().map(|&at| format!("{} {:?}", names[at], arrays[at].shape)).collect();
+            let described = list(described.iter().map(String::as_str));
+            return Err(Fault::usage(format!(
+                "several arrays could be the vectors: {described}; choose one with --column"
+            )));
+        }
+    };
+    // Quantised rows are codes and scales; the codes alone are other vectors.
+    if let Some(scales) = names.iter().find(|name| name.starts_with("scale") && **name != names[chosen]) {
+        context.warnings.push(format!("array `{scales}` is not applied to the rows"));
+    }
+    context.source = Some(format!("array `{}`", names[chosen]));
+    Ok(chosen)
+}
+
+/// The array that `--id-column` names, which must have one element for each row.
+pub(super) fn id_array(
+    arrays: &[NamedArray],
+    rows: usize,
+    context: &mut Context<'_>,
+) -> Result<Option<usize>, Fault> {
+    let Some(name) = &context.options.id_column else { return Ok(None) };
+    let names: Vec<&str> = arrays.iter().map(|array| &*array.name).collect();
+    let position = find(&names, name, "--id-column", "array")?;
+    let NamedArray { name, shape, .. } = &arrays[position];
+    if *shape != [rows as u64] && *shape != [rows as u64, 1] {
+        return Err(Fault::usage(format!(
+            "--id-column: array `{name}` has shape {shape:?}, but there are {rows} rows"
+        )));
+    }
+    context.id_column = Some(name.clone());
+    Ok(Some(position))
+}

@@ -1,0 +1,79 @@
+//! Refuses an allocation that would abort the process or get it killed.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use super::error::Fault;
+
+/// Smaller allocations are not checked.
+const SMALL: u64 = 1 << 20;
+/// Left free for decoding and for the error message.
+const HEADROOM: u64 = 32 << 20;
+
+/// Checks that `bytes` more fit in physical memory and in the address space.
+pub(super) fn check(bytes: u64) -> Result<(), Fault> {
+    if bytes < SMALL {
+        return Ok(());
+    }
+    match available() {
+        Some(free) if bytes.saturating_add(HEADROOM) > free => Err(too_large(bytes)),
+        _ => check_address_space(bytes),
+    }
+}
+
+/// Checks that the system grants `bytes` more, which a `ulimit` can prevent. No page is touched.
+pub(super) fn check_address_space(bytes: u64) -> Result<(), Fault> {
+    if bytes < SMALL {
+        return Ok(());
+    }
+    let mut probe = Vec::<u8>::new();
+    let granted =
+        usize::try_from(bytes.saturating_add(HEADROOM)).is_ok_and(|n| probe.try_reserve_exact(n).is_ok());
+    // Without a use, the optimiser may remove the allocation and assume that it succeeded.
+    std::hint::black_box(&probe);
+    if granted { Ok(()) } else { Err(too_large(bytes)) }
+}
+
+/// Appends to a list whose final length is not known, or not trusted.
+#[inline]
+pub(super) fn push<T>(list: &mut Vec<T>, item: T) -> Result<(), Fault> {
+    if list.len() == list.capacity() {
+        check(2 * size_of_val(list.as_slice()) as u64)?;
+    }
+    list.push(item);
+    Ok(())
+}
+
+fn too_large(bytes: u64) -> Fault {
+    let message = format!(
+        "too large for memory: another {} MiB are needed and not available; split the file, or save it as a \
+         float32 .npy in C order, which is memory-mapped",
+        bytes.div_ceil(1 << 20)
+    );
+    Fault::new(io::Error::new(io::ErrorKind::OutOfMemory, message.clone()), message)
+}
+
+/// Bytes that Linux can still provide within the limits of this process's cgroups; `None` on other systems.
+fn available() -> Option<u64> {
+    let system = field(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")?.saturating_mul(1_024);
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let path = |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1)).unwrap_or("");
+    let (v2, v1) = (Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/memory"));
+    let v2 = Path::new(path("0::/")).ancestors().map(|group| room(&v2.join(group), "memory.max", "anon"));
+    let v1 = Path::new(path(":memory:/"))
+        .ancestors()
+        .map(|group| room(&v1.join(group), "memory.limit_in_bytes", "total_rss"));
+    Some(v2.chain(v1).flatten().fold(system, u64::min))
+}
+
+/// A cgroup's limit less its anonymous memory. The page cache does not count, because it is reclaimed.
+fn room(group: &Path, limit: &str, used: &str) -> Option<u64> {
+    let limit: u64 = fs::read_to_string(group.join(limit)).ok()?.trim().parse().ok()?;
+    Some(limit.saturating_sub(field(&fs::read_to_string(group.join("memory.stat")).ok()?, used)?))
+}
+
+fn field(text: &str, name: &str) -> Option<u64> {
+    text.lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.split_whitespace().next()?.parse().ok())
+}

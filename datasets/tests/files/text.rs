@@ -1,0 +1,196 @@
+//! CSV and JSON Lines as people and programs write them.
+
+use std::io::Write;
+
+use proptest::prelude::*;
+use tensor_datasets::files::{LoadError, Loaded, load};
+
+use crate::{DENSE, Folder, dense_rows, options};
+
+fn read(extension: &str, bytes: impl AsRef<[u8]>, flags: &str) -> Result<Loaded, LoadError> {
+    load(&Folder::new().write(&format!("x.{extension}"), bytes.as_ref()), &options(flags))
+}
+
+/// The rows, or the message, so that a failed comparison shows it.
+fn rows(extension: &str, bytes: impl AsRef<[u8]>, flags: &str) -> Result<Vec<Vec<f32>>, String> {
+    read(extension, bytes, flags).map(|loaded| dense_rows(&loaded.rows)).map_err(|error| error.to_string())
+}
+
+fn expected<const N: usize>(rows: &[[f32; N]]) -> Result<Vec<Vec<f32>>, String> {
+    Ok(rows.iter().map(|row| row.to_vec()).collect())
+}
+
+#[test]
+fn every_dialect_gives_the_same_rows() {
+    for text in [
+        "1.5,-2,0\n0.25,3,-0.5",
+        "a,b,c\r\n1.5,-2,0\r\n0.25,3,-0.5\r\n",
+        "a,b,c\r1.5,-2,0\r0.25,3,-0.5\r",
+        "\u{feff}a;b;c\n1,5;-2;0\n0,25;3;−0,5\n",
+        "1,5;-2;0\n0,25;3;-0,5\n",
+        "sep=;\na;b;c;\n1.5;-2;0;\n.25;3;-5e-1;\n",
+        "a\tb\tc\n1,5\t-2\tfalse\n0,25\t+3\t-0,5\n",
+        "a|b|c\n1.5|-2|0\n0.25|3|-0.5\n",
+        "# a b c\n 1.5e+00  -2 0\n0.25 3 -0.5\n",
+        "a, b, c\n\"1,5\",-2, 0\n\"0,25\",3,\"-0,5\"\n",
+        "Survey of 2024,,,\nRows,2\n\nid,a,b,c\n,m,m,m\n7,1.5,-2,0\n,,,\n  \n9,0.25,3,-0.5\n\n",
+        ",0,1,2\n0,1.5,-2.0,0.0\n1,0.25,3.0,-0.5\n",
+        "0,1,2\n1.5,-2.0,0.0\n0.25,3.0,-0.5\n",
+        "id_1,1.5,-2,0\nid_2,0.25,3,-0.5\n",
+        "Unnamed: 0,a,,b,c,userid,day,label,note\n0,1.5,,-2,0,5,2024-01-31,1,\"x,\ny\"\n1,0.25,,3,-0.5,6,2024-02-01,0,\n",
+        "name,embedding,score\nx,\"[1.5, -2, 0]\",1\ny,\"[ 0.25  3.\n -0.5 ]\",2\n",
+        "id;v\n1;\"[1,5; -2; 0]\"\n2;{0.25,3,-0.5}\n",
+        "v\n\"[np.float32(1.5), np.float32(-2.0), np.float32(0.0)]\"\n\"[0.25,3,-0.5]\"\n",
+        "[1.5 -2 0]\n[0.25 3 -0.5]\n",
+    ] {
+        assert_eq!(rows("csv", text, ""), expected(&DENSE), "{text:?}");
+    }
+    assert_eq!(
+        rows("txt", "100 200 300\n400 500 600\n", ""),
+        expected(&[[100.0, 200.0, 300.0], [400.0, 500.0, 600.0]])
+    );
+    assert_eq!(rows("csv", "0,1,2\n3,4,5\n", ""), expected(&[[0.0, 1.0, 2.0], [3.0, 4.0, 5.0]]));
+    assert_eq!(rows("csv", "id_1,1,2\nid_2,3,4\n", ""), expected(&[[1.0, 2.0], [3.0, 4.0]]));
+    assert_eq!(rows("csv", "name,x\na,0\nb,1.5\n", ""), expected(&[[0.0], [1.5]]));
+    for text in ["a;b\n1.234,5;2 000\n", "a,b\n\"1,234.5\",2'000\n"] {
+        assert_eq!(rows("csv", text, ""), expected(&[[1_234.5, 2_000.0]]), "{text:?}");
+    }
+}
+
+#[test]
+fn every_encoding_gives_the_same_rows_and_ids() {
+    // The long id has surrogate pairs at every even or every odd position, so one spans two buffers.
+    for long in ["😀".repeat(20_000), format!("x{}", "😀".repeat(20_000))] {
+        let text = format!("name\ta\tb\tc\r\né€\t1.5\t-2\t0\r\n{long}\t0.25\t3\t-0.5\r\n");
+        let utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            mark.encode_utf16().chain(text.encode_utf16()).flat_map(bytes).collect()
+        };
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(text.as_bytes()).unwrap();
+        for (extension, bytes) in [
+            ("TSV", utf16("\u{feff}", u16::to_le_bytes)),
+            ("csv", utf16("\u{feff}", u16::to_be_bytes)),
+            ("txt", utf16("", u16::to_le_bytes)),
+            ("tsv.gz", gzip.finish().unwrap()),
+        ] {
+            let loaded = read(extension, bytes, "id=name").unwrap();
+            assert_eq!(dense_rows(&loaded.rows), DENSE);
+            assert!(loaded.ids.unwrap() == ["é€", &long], "{extension}");
+        }
+    }
+    let loaded = read("csv", b"name,a\n\xe9\x80,1\n", "id=name").unwrap();
+    assert_eq!(loaded.ids.unwrap(), ["é€"]);
+    assert!(loaded.warnings[0].contains("Windows-1252"));
+}
+
+#[test]
+fn options_choose_columns_and_ids() {
+    let text = "code,a,b\n007,1,2\n008,3,4\n";
+    let loaded = read("csv", text, "id=code").unwrap();
+    assert_eq!(dense_rows(&loaded.rows), [[1.0, 2.0], [3.0, 4.0]]);
+    assert_eq!(loaded.ids.unwrap(), ["007", "008"]);
+    assert_eq!((loaded.source.as_deref(), loaded.warnings.len()), (Some("columns a, b"), 0));
+    assert_eq!(rows("csv", text, "columns=B,a"), expected(&[[2.0, 1.0], [4.0, 3.0]]));
+    assert_eq!(rows("csv", "1,2,3\n4,5,6\n", "columns=2,0"), expected(&[[3.0, 1.0], [6.0, 4.0]]));
+    for (text, flags, part) in [
+        (text, "column=z", "no column `z`; the file has code, a, b"),
+        (text, "column=a columns=b", "not both"),
+        ("a,a\n1,2\n", "column=a", "2 columns are named"),
+        ("u,v\n[1.5 2],[3.5 4]\n", "", "u, v; choose one with --column"),
+    ] {
+        let error = read("csv", text, flags).unwrap_err();
+        assert!(error.is_usage() && error.to_string().contains(part), "{error}");
+    }
+}
+
+#[test]
+fn a_guess_comes_with_a_warning() {
+    for (text, part) in [
+        ("Title\na,b\n1,2\n", "line 1 (\"Title\")"),
+        ("a,b,weight\n1,2,3 kg\n", "weight (text)"),
+        ("0,1,2\n1.5,2.5,3.5\n", "is read as the header"),
+        ("0,1,2\n3,4,5\n", "is read as a row"),
+        ("a;b\n1,234;5,678\n", "\"1,234\" is read as 1.234"),
+        ("n,a\n1,9\n2,9\n3,9\n4,9\n5,9\n", "`n` counts the rows"),
+        ("name,a\nx,1\ny,2\nTotal,3\n", "line 4 looks like a total"),
+        (
+            "t,a\n9007199254740993,1\n9007199254740992,2\n",
+            "`t`: rounding to f32 merges close values (largest error 1)",
+        ),
+    ] {
+        let warnings = read("csv", text, "").unwrap().warnings;
+        assert!(warnings.iter().any(|warning| warning.contains(part)), "{text:?}: {warnings:?}");
+    }
+}
+
+#[test]
+fn a_refusal_names_line_row_and_column() {
+    let late = format!("a,b\n{}1,x\n", "1,2\n".repeat(2_000));
+    for (extension, text, part) in [
+        ("csv", "a,b\r\n\r\n1,2\r\n3,oops\r\n5,6\r\n", "line 4: row 1, column `b`: \"oops\" is not a number"),
+        ("csv", &late, "line 2002: row 2000, column `b`"),
+        ("csv", "a,b\n1,\n3,4\n5,6\n", "line 2: row 0, column `b`: the value is missing"),
+        ("csv", "id,a,b\nx,,\ny,3,4\n", "line 2: row 0, column `a`: the value is missing"),
+        ("csv", "1,NaN\n3,4\n", "row 0, column `1`: NaN is not a finite number"),
+        ("csv", "a,b\n1,2\n3,4,5\n6,7\n", "line 3: row 1 has 3 cells"),
+        ("csv", "a,b\n1,5,2,5\n3,5,4,5\n", "line 1 has 2 cells, but the rows have 4"),
+        ("csv", "a,b\n\"1,234\",2\n", "decimal mark or a thousands separator"),
+        ("csv", "a,note\n1,x\n2,\"open\n3,y\n", "line 3: a quote is never closed"),
+        ("csv", "v\n[1. 2. ... 9.]\n", "NumPy shortened"),
+        ("csv", "v\n[1 2]\n[1 2 3]\n", "row 1, column `v`: 3 numbers"),
+        ("csv", "a,b\n", "no rows"),
+        ("csv", "", "the file is empty"),
+        (
+            "jsonl",
+            "{\"v\":[1,2]}\n\n{\"v\":[1,null]}\n",
+            "line 3: row 1, column `v`[1]: the value is missing",
+        ),
+        ("jsonl", "{\"v\":[1,2]}\n{\"w\":1}\n", "line 2: row 1, column `v`[0]: the value is missing"),
+        ("jsonl", "{\"v\":[1,NaN]}\n", "NaN and Infinity"),
+        ("jsonl", "{\"v\":[1],\"v\":[2]}\n", "appears twice"),
+        ("jsonl", "[[1,2],[3,4]]\n", "one row on each line"),
+    ] {
+        let message = read(extension, text, "").unwrap_err().to_string();
+        assert!(message.contains(part), "{message}");
+    }
+}
+
+#[test]
+fn json_lines_hold_arrays_or_objects() {
+    for text in [
+        "[1.5,-2,0]\n[0.25, 3, -5e-1]",
+        "\u{feff}{\"id\":1,\"text\":\"[1] a\",\"embedding\":[1.5,-2,0]}\r\n\r\n{\"embedding\":[0.25,3,-0.5],\"id\":2}\r\n",
+        "{\"z\":1.5,\"a\":-2,\"m\":0,\"zip\":\"0150\"}\n{\"m\":-0.5,\"z\":0.25,\"\\u0061\":3,\"zip\":\"5003\"}\n",
+    ] {
+        assert_eq!(rows("jsonl", text, ""), expected(&DENSE), "{text:?}");
+    }
+    let text = "{\"k\":\"a\\\"b\",\"v\":[1]}\n{\"k\":12345678901234567890,\"v\":[2]}\n";
+    assert_eq!(read("ndjson", text, "id=k").unwrap().ids.unwrap(), ["a\"b", "12345678901234567890"]);
+}
+
+#[test]
+fn rows_keep_their_order_across_blocks() {
+    let (count, dim) = (1_100_u32, 1_000_u32);
+    let row = |row: u32| {
+        [
+            &(dim.to_le_bytes())[..],
+            &(0..dim).flat_map(|at| (row * dim + at).to_le_bytes()).collect::<Vec<_>>(),
+        ]
+        .concat()
+    };
+    let loaded = read("ivecs", (0..count).flat_map(row).collect::<Vec<u8>>(), "").unwrap();
+    assert!(
+        loaded.rows.dense().unwrap().iter().flatten().copied().eq((0..count * dim).map(|value| value as f32))
+    );
+}
+
+proptest! {
+    #[test]
+    fn any_text_is_refused_or_rows(text in "([-0-9.,;\t \"#e\\[\\]{}:\r\n\u{a0}é]|id|nan|sep=|1,234|\"v\":){0,40}") {
+        for extension in ["csv", "jsonl"] {
+            if let Ok(loaded) = read(extension, &text, "") {
+                prop_assert!(loaded.rows.rows() <= text.len() && loaded.rows.dim() <= text.len());
+            }
+        }
+    }
+}
