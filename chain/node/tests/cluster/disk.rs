@@ -99,7 +99,7 @@ fn a_node_alone_survives_a_fault_in_any_system_call() {
     if !can_trace() {
         return;
     }
-    let calls = dose("CLUSTER_SYSCALLS", 6);
+    let calls = dose("CLUSTER_SYSCALLS", 16);
     let mut cluster = Cluster::of(1, alone());
     let mut written = Written::default();
     let mut took_effect = BTreeMap::from([Fault::Eio, Fault::Enospc, Fault::Kill].map(|fault| (fault, 0)));
@@ -264,8 +264,11 @@ impl SmallDisk {
     /// Takes room until so many kibibytes are left.
     fn fill(&self, left_kib: u64) {
         let disk = rustix::fs::statvfs(&self.mounted).unwrap();
-        let kib = (disk.f_bavail * disk.f_frsize / 1024).checked_sub(left_kib).unwrap();
-        fs::write(self.mounted.join("ballast"), vec![1; kib as usize * 1024]).unwrap();
+        let kib = (disk.f_bavail * disk.f_frsize / 1024).saturating_sub(left_kib);
+        // Writes that are still in flight may take the space first.
+        if let Err(error) = fs::write(self.mounted.join("ballast"), vec![1; kib as usize * 1024]) {
+            assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+        }
     }
 
     fn make_room(&self) {
