@@ -23,6 +23,7 @@ mod parquet_file;
 mod rounding;
 mod safetensors;
 mod text;
+pub mod write;
 
 use std::path::Path;
 

@@ -1,0 +1,76 @@
+//! CSV and TSV output, with text that a spreadsheet cannot run as a formula.
+
+use std::fmt::{self, Write as _};
+use std::fs::File;
+use std::io;
+
+use super::record::{Cell, Column, ColumnType};
+
+pub(super) struct CsvTable {
+    writer: csv::Writer<File>,
+    /// Reused for every formatted field.
+    field: String,
+}
+
+impl CsvTable {
+    pub(super) fn new(file: File, delimiter: u8, columns: &[Column]) -> io::Result<Self> {
+        let writer = csv::WriterBuilder::new().delimiter(delimiter).from_writer(file);
+        let mut table = Self { writer, field: String::new() };
+        for Column { name, kind } in columns {
+            match *kind {
+                ColumnType::Vector(dim) => {
+                    (0..dim).try_for_each(|component| table.field(format_args!("{name}_{component}")))?;
+                }
+                _ => table.text(name)?,
+            }
+        }
+        table.end_row()?;
+        Ok(table)
+    }
+
+    pub(super) fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
+        for cell in cells {
+            // Unlike `Display`, `Debug` writes very large and very small floats with an exponent.
+            match *cell {
+                Cell::Integer(value) => self.field(format_args!("{value}"))?,
+                Cell::Float(value) => self.field(format_args!("{value:?}"))?,
+                Cell::Text(text) => self.text(text)?,
+                Cell::Vector(values) => values.iter().try_for_each(|x| self.field(format_args!("{x:?}")))?,
+            }
+        }
+        self.end_row()
+    }
+
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        self.writer.flush()
+    }
+
+    fn text(&mut self, text: &str) -> io::Result<()> {
+        let prefix = if looks_like_formula(text) { "'" } else { "" };
+        self.field(format_args!("{prefix}{text}"))
+    }
+
+    fn field(&mut self, value: fmt::Arguments<'_>) -> io::Result<()> {
+        self.field.clear();
+        self.field.write_fmt(value).map_err(io::Error::other)?;
+        self.writer.write_field(&self.field).map_err(io_error)
+    }
+
+    fn end_row(&mut self) -> io::Result<()> {
+        self.writer.write_record(None::<&[u8]>).map_err(io_error)
+    }
+}
+
+/// Whether a spreadsheet may evaluate this text. A signed number such as `-5` is only a number, and stays unchanged.
+fn looks_like_formula(text: &str) -> bool {
+    let has_trigger = text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']);
+    has_trigger && !text.parse().is_ok_and(f64::is_finite)
+}
+
+/// Keeps the kind of an I/O error, by which callers recognise a full disk.
+fn io_error(error: csv::Error) -> io::Error {
+    match error.kind() {
+        csv::ErrorKind::Io(cause) => io::Error::new(cause.kind(), error),
+        _ => io::Error::other(error),
+    }
+}

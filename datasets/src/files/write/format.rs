@@ -1,0 +1,49 @@
+//! The file formats that can be written, chosen by extension.
+
+use std::path::Path;
+
+/// A file format that can be written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FileFormat {
+    /// Comma-separated text with a header line.
+    Csv,
+    /// Tab-separated text with a header line.
+    Tsv,
+    /// One JSON object per line.
+    JsonLines,
+    /// Parquet, compressed with Snappy. Writing it needs the feature `parquet`.
+    Parquet,
+    /// One NumPy array. For matrices only.
+    Npy,
+    /// An archive of NumPy arrays. For matrices only.
+    Npz,
+}
+
+impl FileFormat {
+    /// The formats that can hold a table.
+    pub const TABLES: &[Self] = &[Self::Csv, Self::Tsv, Self::Parquet, Self::JsonLines];
+    /// The formats that can hold a matrix.
+    pub const MATRICES: &[Self] =
+        &[Self::Npy, Self::Npz, Self::Csv, Self::Tsv, Self::Parquet, Self::JsonLines];
+
+    /// The format that the extension of `path` names, in upper or lower case.
+    #[must_use]
+    pub fn of(path: &Path) -> Option<Self> {
+        let extension = path.extension()?;
+        Self::MATRICES.iter().copied().find(|format| extension.eq_ignore_ascii_case(format.extension()))
+    }
+
+    /// The extension, without the dot.
+    #[must_use]
+    pub const fn extension(self) -> &'static str {
+        match self {
+            Self::Csv => "csv",
+            Self::Tsv => "tsv",
+            Self::JsonLines => "jsonl",
+            Self::Parquet => "parquet",
+            Self::Npy => "npy",
+            Self::Npz => "npz",
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Writes a dense matrix or its int8 codes, with the ids of its rows.
+
+use std::fs::File;
+use std::io::{self, BufWriter, ErrorKind, Write};
+
+use tensor_kernels::{DenseView, Int8Mode, Int8Rows};
+use zip::write::SimpleFileOptions;
+use zip::{CompressionMethod, ZipWriter};
+
+use super::format::FileFormat;
+use super::record::{Cell, Column, ColumnType};
+use super::table::TableWriter;
+use crate::files::npy_header::Header;
+use crate::files::write_npy;
+
+/// Writes a matrix of f32.
+///
+/// A `.npz` holds the arrays `vectors` and `ids`. A table has the columns `id` and `vector`. A `.npy` has no room for ids.
+///
+/// # Errors
+/// An I/O error, or a number of ids other than the number of rows.
+pub fn write_matrix(
+    file: File,
+    format: FileFormat,
+    rows: DenseView<'_>,
+    ids: Option<&[String]>,
+) -> io::Result<()> {
+    check_ids(ids, rows.rows())?;
+    match format {
+        FileFormat::Npy => {
+            let mut file = BufWriter::new(file);
+            write_npy(&mut file, rows)?;
+            file.flush()
+        }
+        FileFormat::Npz => {
+            let mut archive = Archive::new(file);
+            let values = rows.iter().flatten().map(|value| value.to_le_bytes());
+            archive.array("vectors", "<f4", &[rows.rows(), rows.dim()], values)?;
+            archive.finish(ids)
+        }
+        _ => {
+            let id = ids.map(|_| Column::new("id", ColumnType::Text));
+            let vector = Column::new("vector", ColumnType::Vector(rows.dim()));
+            let columns: Vec<_> = id.into_iter().chain([vector]).collect();
+            let mut table = TableWriter::new(file, format, &columns)?;
+            for (row, vector) in rows.iter().map(Cell::Vector).enumerate() {
+                match ids {
+                    Some(ids) => table.row(&[Cell::Text(&ids[row]), vector])?,
+                    None => table.row(&[vector])?,
+                }
+            }
+            table.finish()
+        }
+    }
+}
+
+/// Writes int8 rows as a `.npz` with the arrays `codes`, `scales`, `ids` and, for [`Int8Mode::MinMax`], `offsets`.
+///
+/// # Errors
+/// An I/O error, or a number of ids other than the number of rows.
+pub fn write_int8(file: File, rows: &Int8Rows, ids: Option<&[String]>) -> io::Result<()> {
+    check_ids(ids, rows.rows())?;
+    let mut archive = Archive::new(file);
+    let codes = rows.codes().iter().map(|code| code.to_le_bytes());
+    archive.array("codes", "|i1", &[rows.rows(), rows.dim()], codes)?;
+    let scales = rows.scales().iter().map(|row| row.scale.to_le_bytes());
+    archive.array("scales", "<f4", &[rows.rows()], scales)?;
+    if rows.mode() == Int8Mode::MinMax {
+        let offsets = rows.scales().iter().map(|row| row.offset.to_le_bytes());
+        archive.array("offsets", "<f4", &[rows.rows()], offsets)?;
+    }
+    archive.finish(ids)
+}
+
+fn check_ids(ids: Option<&[String]>, rows: usize) -> io::Result<()> {
+    match ids.map(<[String]>::len) {
+        Some(ids) if ids != rows => {
+            Err(io::Error::new(ErrorKind::InvalidInput, format!("{ids} ids for {rows} rows")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// An uncompressed `.npz`, as NumPy's `savez` writes it.
+struct Archive(ZipWriter<BufWriter<File>>);
+
+impl Archive {
+    fn new(file: File) -> Self {
+        Self(ZipWriter::new(BufWriter::new(file)))
+    }
+
+    fn array<const N: usize>(
+        &mut self,
+        name: &str,
+        dtype: &str,
+        shape: &[usize],
+        values: impl Iterator<Item = [u8; N]>,
+    ) -> io::Result<()> {
+        // Like NumPy, always use ZIP64, so that an array may exceed 4 GiB.
+        let options =
+            SimpleFileOptions::default().compression_method(CompressionMethod::Stored).large_file(true);
+        self.0.start_file(format!("{name}.npy"), options)?;
+        let mut entry = BufWriter::new(&mut self.0);
+        let shape: Vec<u64> = shape.iter().map(|&length| length as u64).collect();
+        Header::write(&mut entry, dtype, &shape)?;
+        for value in values {
+            entry.write_all(&value)?;
+        }
+        entry.flush()
+    }
+
+    /// Adds the ids as fixed-width UTF-32, which NumPy loads without pickle, and closes the archive.
+    fn finish(mut self, ids: Option<&[String]>) -> io::Result<()> {
+        if let Some(ids) = ids {
+            let width = ids.iter().map(|id| id.chars().count()).max().unwrap_or(0).max(1);
+            let padded = ids.iter().flat_map(|id| id.chars().chain(std::iter::repeat('\0')).take(width));
+            let values = padded.map(|character| u32::from(character).to_le_bytes());
+            self.array("ids", &format!("<U{width}"), &[ids.len()], values)?;
+        }
+        self.0.finish()?.flush()
+    }
+}

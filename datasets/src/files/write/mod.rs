@@ -1,0 +1,29 @@
+//! Writers for results: tables as CSV, TSV, JSON Lines or Parquet, and matrices also as `.npy` or `.npz`.
+//!
+//! Every writer streams, so its memory does not grow with the number of rows. The caller opens the file, and decides
+//! whether to replace it atomically.
+//!
+//! ```
+//! use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter};
+//! let dir = tempfile::tempdir()?;
+//! let path = dir.path().join("scores.csv");
+//! let columns = [Column::new("id", ColumnType::Text), Column::new("score", ColumnType::Float)];
+//! let mut table = TableWriter::new(std::fs::File::create(&path)?, FileFormat::Csv, &columns)?;
+//! table.row(&[Cell::Text("=1+1"), Cell::Float(-0.5)])?;
+//! table.finish()?;
+//! assert_eq!(std::fs::read_to_string(&path)?, "id,score\n'=1+1,-0.5\n");
+//! # Ok::<(), std::io::Error>(())
+//! ```
+
+mod csv_table;
+mod format;
+mod matrix;
+#[cfg(feature = "parquet")]
+mod parquet_table;
+mod record;
+mod table;
+
+pub use format::FileFormat;
+pub use matrix::{write_int8, write_matrix};
+pub use record::{Cell, Column, ColumnType, Record};
+pub use table::TableWriter;

@@ -1,0 +1,83 @@
+//! Writes a table row by row, in any of the table formats.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, BufWriter, ErrorKind, Write};
+
+use super::csv_table::CsvTable;
+use super::format::FileFormat;
+#[cfg(feature = "parquet")]
+use super::parquet_table::ParquetTable;
+use super::record::{Cell, Column, Record};
+
+/// A streaming table writer. The file is complete only after [`finish`](Self::finish).
+pub struct TableWriter {
+    columns: Vec<Column>,
+    encoder: Encoder,
+}
+
+enum Encoder {
+    Csv(Box<CsvTable>),
+    JsonLines(BufWriter<File>),
+    #[cfg(feature = "parquet")]
+    Parquet(Box<ParquetTable>),
+}
+
+impl TableWriter {
+    /// Starts a table in an empty file.
+    ///
+    /// # Errors
+    /// An I/O error, or a format that is not in [`FileFormat::TABLES`].
+    pub fn new(file: File, format: FileFormat, columns: &[Column]) -> io::Result<Self> {
+        let encoder = match format {
+            FileFormat::Csv => Encoder::Csv(Box::new(CsvTable::new(file, b',', columns)?)),
+            FileFormat::Tsv => Encoder::Csv(Box::new(CsvTable::new(file, b'\t', columns)?)),
+            FileFormat::JsonLines => Encoder::JsonLines(BufWriter::new(file)),
+            #[cfg(feature = "parquet")]
+            FileFormat::Parquet => Encoder::Parquet(Box::new(ParquetTable::new(file, columns)?)),
+            other => {
+                let message = format!("cannot write a table as .{}", other.extension());
+                return Err(io::Error::new(ErrorKind::Unsupported, message));
+            }
+        };
+        Ok(Self { columns: columns.to_vec(), encoder })
+    }
+
+    /// Appends one row.
+    ///
+    /// # Errors
+    /// An I/O error, or cells that do not match the columns.
+    pub fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
+        if !cells.iter().map(Cell::kind).eq(self.columns.iter().map(|column| column.kind)) {
+            return Err(io::Error::new(ErrorKind::InvalidInput, "the cells do not match the columns"));
+        }
+        match &mut self.encoder {
+            Encoder::Csv(table) => table.row(cells),
+            Encoder::JsonLines(file) => {
+                serde_json::to_writer(&mut *file, &Record::new(&self.columns, cells))?;
+                file.write_all(b"\n")
+            }
+            #[cfg(feature = "parquet")]
+            Encoder::Parquet(table) => table.row(cells),
+        }
+    }
+
+    /// Writes the buffered rows and the footer, if the format has one.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn finish(self) -> io::Result<()> {
+        match self.encoder {
+            Encoder::Csv(mut table) => table.flush(),
+            Encoder::JsonLines(mut file) => file.flush(),
+            #[cfg(feature = "parquet")]
+            Encoder::Parquet(table) => table.finish(),
+        }
+    }
+}
+
+impl fmt::Debug for TableWriter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TableWriter").field("columns", &self.columns).finish_non_exhaustive()
+    }
+}
