@@ -1,5 +1,5 @@
-//! Questions to a chain, answered in the words of the HTTP API. The command line on a directory and a node's HTTP
-//! API both ask here, so they cannot answer differently.
+//! Read queries on a chain, returning the HTTP API's response types. The command line and the HTTP API share them,
+//! so both give the same results.
 
 use tensor_chain::encoding::Encode;
 use tensor_chain::{Block, ChainError, CommitReceipt, GlobalCodebook, Height, TensorChain, Transaction};

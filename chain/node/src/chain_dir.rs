@@ -1,4 +1,4 @@
-//! The chain in the data directory, opened as a command needs it.
+//! Opens, creates and closes the chain in the data directory.
 
 use std::num::NonZeroU32;
 
@@ -43,8 +43,10 @@ pub fn open(config: &Config) -> Result<TensorChain, Failure> {
             return chain_in(store, kernels, None);
         }
     }
-    let message =
-        format!("no chain in {}: `tensorchain put` makes one, --data-dir names another", dir.display());
+    let message = format!(
+        "no chain in {}: create one with `tensorchain put`, or choose another directory with --data-dir",
+        dir.display()
+    );
     Err(Failure::new(Exit::Failed, message))
 }
 

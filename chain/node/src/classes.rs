@@ -1,4 +1,4 @@
-//! How many pairs of deltas fall into each conflict class, window by window.
+//! Counts the pairs of deltas in each conflict class, per window.
 
 use std::ops::AddAssign;
 

@@ -1,4 +1,4 @@
-//! Which device computes, and why not another.
+//! Selects the compute device, and explains a fallback to the CPU.
 
 use std::collections::BTreeSet;
 use std::thread::JoinHandle;
@@ -25,7 +25,11 @@ pub fn open(config: &Config) -> Result<Kernels, Failure> {
         (Device::Auto | Device::Gpu(_), forced) => forced.unwrap_or_else(Isa::best),
         (Device::Scalar, None | Some(Isa::Scalar)) => Isa::Scalar,
         (Device::Simd, None) => match Isa::best() {
-            Isa::Scalar => return Err(no_device("device simd: this machine has no SIMD level".to_owned())),
+            Isa::Scalar => {
+                return Err(no_device(
+                    "device simd: this machine has no supported SIMD instruction set".to_owned(),
+                ));
+            }
             best => best,
         },
         (Device::Simd, Some(isa)) if isa != Isa::Scalar => isa,
@@ -54,7 +58,7 @@ pub fn measure_in_background(kernels: &Kernels) -> Option<JoinHandle<()>> {
     let kernels = kernels.clone();
     let measure = move || match kernels.calibrate() {
         Ok(()) => tracing::info!("device auto: {}", gpu_in_use(&kernels)),
-        Err(reason) => tracing::info!("device auto: the CPU computes: {}", why_not(&kernels, reason)),
+        Err(reason) => tracing::info!("device auto: using the CPU: {}", why_not(&kernels, reason)),
     };
     // Without a thread it is measured when that is first worth it.
     std::thread::Builder::new().name("gpu calibration".to_owned()).spawn(measure).ok()
@@ -117,7 +121,7 @@ mod gpu {
     use crate::calibration;
     use crate::config::OnFallback;
 
-    pub(super) const NONE: &str = "none asked for";
+    pub(super) const NONE: &str = "none requested";
 
     /// Asks this GPU whatever that costs.
     pub(super) fn forced(kernels: Kernels, number: u32, config: &Config) -> Result<Kernels, Failure> {

@@ -1,6 +1,7 @@
-//! Logs: to stderr, a line an event, as text or as a JSON object that names the node and its term. Requests of
-//! clients, questions of other nodes, streams of entries and calls of kernels are spans: debug lines say in which they were
-//! written, and from trace on a line says how long each took.
+//! Logs to stderr, one line per event, as text or as JSON with the node id and Raft term.
+//!
+//! Client requests, peer RPCs, replication streams and kernel calls are spans. Debug lines name their span, and the
+//! trace level logs the duration of each.
 
 use std::fmt::{self, Debug};
 use std::sync::OnceLock;

@@ -1,5 +1,6 @@
-//! The only place that writes to stdout. Stdout carries answers and nothing else: with `--output json` one document,
-//! but for `dump` (a document a line), `completions` and `man`. Logs and progress bars go to stderr.
+//! The only module that writes to stdout. Stdout carries results only; logs and progress bars go to stderr.
+//!
+//! With `--output json` a command prints one document, except `dump` (one per line), `completions` and `man`.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};

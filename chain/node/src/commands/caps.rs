@@ -1,4 +1,4 @@
-//! `caps`: what this machine has, what is in use, and who runs which operation.
+//! `caps`: the available SIMD levels and GPUs, and the backend of each kernel.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -111,12 +111,12 @@ impl fmt::Display for Caps {
 impl fmt::Display for Selection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(file) = &self.file {
-            writeln!(f, "\nwho is faster, by figures kept in {}", file.display())?;
+            writeln!(f, "\nCPU or GPU, by the calibration in {}", file.display())?;
         }
         if let Some(remark) = &self.remark {
-            writeln!(f, "measured anew: {remark}")?;
+            writeln!(f, "recalibrated: {remark}")?;
         }
-        writeln!(f, "\n{:<25} {:>16}  who, and why", "work", "rows")?;
+        writeln!(f, "\n{:<25} {:>16}  device and reason", "work", "rows")?;
         for Example { class, rows, dim, why } in &self.examples {
             writeln!(f, "{class:<25} {:>16}  {why}", format!("{} x {dim}", grouped(*rows as u64)))?;
         }
@@ -200,15 +200,15 @@ fn gpu(config: &Config, kernels: &Kernels) -> Gpu {
     let adapter = |adapter: tensor_kernels::gpu::Adapter| {
         let in_use = used.as_ref() == Some(&adapter.to_string());
         let reason = match (adapter.kind, config.device) {
-            (_, Device::Auto) if in_use => "used where it is faster, passed its tests".to_owned(),
-            _ if in_use => "in use, passed its tests".to_owned(),
+            (_, Device::Auto) if in_use => "used where it is faster, passed its self-test".to_owned(),
+            _ if in_use => "in use, passed its self-test".to_owned(),
             (AdapterKind::Software, Device::Auto) => {
                 format!(
                     "not in use: computes on the CPU, slower than simd ({ALLOW_SOFTWARE_ENV}=1 allows it)"
                 )
             }
-            (_, Device::Auto) => format!("not in use; {}", used.as_deref().unwrap_or("none asked for")),
-            _ => "not in use: another device was asked for".to_owned(),
+            (_, Device::Auto) => format!("not in use; {}", used.as_deref().unwrap_or("none requested")),
+            _ => "not in use: another device was requested".to_owned(),
         };
         Adapter {
             device: format!("gpu:{}", adapter.number),
@@ -227,7 +227,7 @@ fn gpu(config: &Config, kernels: &Kernels) -> Gpu {
         (Some(adapter), _) => adapter.device.clone(),
         // Why the one that was looked for could not be used.
         (None, Some(why)) => why,
-        (None, None) => "none asked for".to_owned(),
+        (None, None) => "none requested".to_owned(),
     };
     Gpu { available: true, reason, adapters }
 }

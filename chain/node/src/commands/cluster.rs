@@ -1,4 +1,4 @@
-//! `cluster`: what operators ask of a cluster and do to it, over the API of its nodes.
+//! `cluster`: bootstrap, membership changes and leadership transfer, through the admin API.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,59 +13,58 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
 
-/// How long a node may take to say how it is.
+/// Timeout of a status request.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Digits of a whole id.
 const ID_DIGITS: usize = 64;
 
-/// What can be done with a cluster. All but `status` need the admin token: TENSORCHAIN_ADMIN_TOKEN.
+/// Subcommands of `cluster`. All but `status` need the admin token: TENSORCHAIN_ADMIN_TOKEN.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Make a cluster of the one node that is asked.
+    /// Bootstrap a new cluster with this node as its only voter.
     Init,
-    /// Say how the cluster is: exit code 0 healthy, 3 degraded, 4 no quorum, or unknown as no member answers.
+    /// Show the members and their health. Exits with 0 if healthy, 3 if degraded, 4 without a quorum or a response.
     Status,
-    /// Print a ticket with which one node may join: `tensorchain node --join TICKET`.
+    /// Print a single-use join token for `tensorchain node --join TICKET`.
     Ticket {
-        /// For how long, in seconds.
+        /// How long the ticket is valid.
         #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
         valid_for: u64,
     },
-    /// Change a member's addresses, or add a node again that was one: it receives the log and does not vote. A new node
-    /// joins with a ticket.
+    /// Re-add a former member as a learner, or change a member's addresses. New nodes join with a ticket instead.
     AddLearner(PeerArgs),
-    /// Give a learner a vote that has caught up.
+    /// Promote a caught-up learner to voter.
     Promote {
-        /// Its id, or a beginning that no other member's has.
+        /// The node id, or a unique prefix of it.
         node: String,
-        /// Whether it has caught up or not, and however short after the last change; refused all the same where that
-        /// would take the quorum away.
+        /// Skip the catch-up check and the wait after the last membership change. Still refused if the cluster would
+        /// lose its quorum.
         #[arg(long)]
         force: bool,
     },
     /// Remove a member.
     Remove {
-        /// Its id, or a beginning that no other member's has.
+        /// The node id, or a unique prefix of it.
         node: String,
     },
-    /// Make another voter lead.
+    /// Transfer leadership to another voter.
     Transfer {
-        /// Its id, or a beginning that no other member's has.
+        /// The node id, or a unique prefix of it.
         node: String,
     },
-    /// Have the node that is asked write a snapshot and forget the log below it.
+    /// Make the node take a Raft snapshot and compact its log.
     Snapshot,
 }
 
 /// A node and where it listens.
 #[derive(Debug, Args)]
 pub struct PeerArgs {
-    /// Its id.
+    /// The node id.
     node: String,
-    /// Where it listens for other nodes.
+    /// Its address for Raft traffic.
     #[arg(value_name = "HOST:PORT")]
     peer_address: String,
-    /// Where it listens for clients.
+    /// Its address for the HTTP API.
     #[arg(value_name = "HOST:PORT")]
     http_address: String,
 }
@@ -103,8 +102,8 @@ fn member(config: &Config, node: &Node, id: String) -> Result<String, Failure> {
     let mut named = members.into_iter().map(|member| member.node).filter(|node| node.starts_with(&id));
     match (named.next(), named.next()) {
         (Some(node), None) => Ok(node),
-        (None, _) => Err(Failure::new(Exit::Failed, format!("no member's id begins with {id:?}"))),
-        _ => Err(Failure::new(Exit::Usage, format!("the ids of several members begin with {id:?}"))),
+        (None, _) => Err(Failure::new(Exit::Failed, format!("no member id starts with {id:?}"))),
+        _ => Err(Failure::new(Exit::Usage, format!("several members have an id that starts with {id:?}"))),
     }
 }
 

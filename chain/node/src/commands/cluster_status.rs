@@ -1,5 +1,5 @@
-//! `cluster status`: how a cluster is, in the words of everyone who may know: the nodes at the endpoints that were
-//! named, and the members that they list. It always answers, also where nobody else does.
+//! `cluster status`: queries the given endpoints and the members that they list. Prints a report even if no node
+//! responds.
 
 use std::fmt;
 
@@ -139,22 +139,24 @@ impl fmt::Display for ClusterStatus {
                 Said::Error(error) => writeln!(f, "{error}")?,
                 Said::Status(status) if status.members.is_empty() => {
                     let way = match self.members.is_empty() {
-                        true => "`tensorchain cluster init` makes one",
+                        true => "`tensorchain cluster init` creates one",
                         // It has made itself a cluster id, and this cluster would not know it.
                         false => "to join this one, start it with `--join TICKET` and an empty directory",
                     };
                     writeln!(f, "node {:.12} is not part of a cluster yet: {way}", status.node)?
                 }
-                Said::Status(status) if self.has(&status.node) => {
-                    writeln!(f, "node {:.12}, whose address in the cluster is another", status.node)?
-                }
-                Said::Status(status) => writeln!(f, "node {:.12} is no member", status.node)?,
+                Said::Status(status) if self.has(&status.node) => writeln!(
+                    f,
+                    "node {:.12}, a member that is registered under a different address",
+                    status.node
+                )?,
+                Said::Status(status) => writeln!(f, "node {:.12} is not a member", status.node)?,
             }
         }
         if self.health == Health::NoQuorum {
             writeln!(
                 f,
-                "no majority of the voters has a leader: start those that are down, and never wipe one to help"
+                "no majority of the voters has a leader: restart the nodes that are down, and do not wipe their data"
             )?;
         }
         Ok(())
@@ -259,7 +261,7 @@ async fn ask_member(member: &wire::Member, endpoints: &[EndpointStatus]) -> Memb
     };
     let said = match said {
         Said::Status(status) if status.node != node => {
-            Said::Error(format!("node {:.12} answers there", status.node))
+            Said::Error(format!("node {:.12} responds at this address", status.node))
         }
         said => said,
     };

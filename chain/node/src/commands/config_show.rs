@@ -1,4 +1,4 @@
-//! `config show`: the settings in force and where each comes from.
+//! `config show`: the effective settings and their origins.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! `conflicts`: how the deltas of a chain stand to each other, and how that depends on the thresholds.
+//! `conflicts`: counts the conflict classes of a chain's deltas, at one or many thresholds.
 
 use std::fmt;
 
@@ -16,10 +16,10 @@ use crate::{device, output};
 /// Flags of `conflicts`.
 #[derive(Debug, Args)]
 pub struct ConflictsArgs {
-    /// Consecutive deltas that are compared with each other.
+    /// Compare all pairs within each window of N consecutive deltas.
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..))]
     window: u32,
-    /// Show the classes at other thresholds too.
+    /// Repeat the count for a range of thresholds.
     #[arg(long)]
     sweep: bool,
 }
@@ -127,6 +127,6 @@ impl fmt::Display for Conflicts {
                 shares[0], shares[1], shares[2], shares[3]
             )?;
         }
-        writeln!(f, "* the default; the other thresholds stay at theirs")
+        writeln!(f, "* the default; each row changes one threshold only")
     }
 }

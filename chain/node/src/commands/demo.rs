@@ -1,4 +1,4 @@
-//! `demo`: the whole product on 27 years of real data.
+//! `demo`: its flags and entry point.
 
 use std::path::PathBuf;
 
@@ -12,15 +12,13 @@ use crate::{demo, device, output};
 /// Flags of `demo`.
 #[derive(Debug, Args)]
 pub struct DemoArgs {
-    /// Where to write the report: a file is replaced, a pipe or a device is written into [default:
-    /// tensorchain-report.html].
+    /// Where to write the HTML report; an existing file is replaced [default: tensorchain-report.html].
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
-    /// Magnitude above which a log return is part of a day's delta [default: 0.002].
+    /// Keep only log returns above this magnitude in a day's delta [default: 0.002].
     #[arg(long, value_name = "RETURN", value_parser = threshold)]
     threshold: Option<f64>,
-    /// Replay the rates through a cluster of this many processes on this machine, until Ctrl-C; leaves no report and
-    /// no chain.
+    /// Replay the rates into a temporary local cluster of N nodes, which runs until Ctrl-C. Writes no report.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9),
         conflicts_with_all = ["report", "data_dir"])]
     nodes: Option<u8>,

@@ -1,4 +1,4 @@
-//! `node`: a node of a cluster, until it is told to stop.
+//! `node`: runs a cluster node until SIGTERM or Ctrl-C.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -35,16 +35,16 @@ pub struct NodeArgs {
 /// Where a node listens and is reached.
 #[derive(Debug, Args)]
 pub struct AddressArgs {
-    /// Where to listen for other nodes [default: 127.0.0.1:7080].
+    /// Listen address for Raft traffic [default: 127.0.0.1:7080].
     #[arg(long, value_name = "ADDRESS")]
     pub listen_peer: Option<SocketAddr>,
-    /// Where to listen for clients, on this machine only [default: 127.0.0.1:8080].
+    /// Listen address for the HTTP API; must be a loopback address [default: 127.0.0.1:8080].
     #[arg(long, value_name = "ADDRESS")]
     pub listen_http: Option<SocketAddr>,
-    /// Where other nodes reach this one, where that is not the address it listens on.
+    /// The address that other nodes connect to [default: --listen-peer].
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise_peer: Option<String>,
-    /// Where clients reach this one, where that is not the address it listens on: the outside of a tunnel or proxy.
+    /// The address that clients connect to, such as a tunnel or proxy [default: --listen-http].
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise_http: Option<String>,
 }
@@ -112,7 +112,7 @@ pub(super) fn run(config: &Config, args: NodeArgs) -> Result<(), Failure> {
         kernels,
     };
     let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(talking_threads()).enable_all().build();
+        tokio::runtime::Builder::new_multi_thread().worker_threads(network_threads()).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
     let ended = runtime.block_on(serve(config, options));
     if let Some(measuring) = measuring {
@@ -124,14 +124,14 @@ pub(super) fn run(config: &Config, args: NodeArgs) -> Result<(), Failure> {
     ended
 }
 
-/// Threads that talk to clients and other nodes: half as many as processors. Each more makes every message dearer, and
-/// entries are applied, logs synced and vectors compared on others.
-fn talking_threads() -> usize {
+/// Threads for client and peer traffic: half the cores. More of them raise the cost of each message, and other threads
+/// apply entries, sync logs and run kernels.
+fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |processors| processors.get().div_ceil(2))
 }
 
 async fn serve(config: &Config, options: NodeOptions) -> Result<(), Failure> {
-    let failed = |error| Failure::new(Exit::Failed, format!("cannot watch for signals: {error}"));
+    let failed = |error| Failure::new(Exit::Failed, format!("cannot install the signal handlers: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
     // It may have the whole chain to apply again, on a thread of its own, and can be cut short at any moment.
@@ -163,7 +163,7 @@ async fn serve(config: &Config, options: NodeOptions) -> Result<(), Failure> {
     tracing::info!("stopping");
     let closed = tokio::select! {
         closed = timeout(SHUTDOWN_DEADLINE, node.shutdown()) => closed.unwrap_or_else(|_| {
-            let late = format!("did not stop within {SHUTDOWN_DEADLINE:?}; what was acknowledged is on disk");
+            let late = format!("did not stop within {SHUTDOWN_DEADLINE:?}; all acknowledged writes are on disk");
             Err(Failure::new(Exit::Failed, late))
         }),
         // Whoever asks twice does not want to wait.

@@ -1,4 +1,4 @@
-//! `get`, `list`, `history`: what the chain holds and how it came about.
+//! `get`, `list` and `history`: key-value reads.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! `ready`: whether nodes can serve, and waiting until they can.
+//! `ready`: the readiness check, with an optional wait.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -13,21 +13,21 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
 
-/// How long a node that is asked once has for its answer.
+/// Timeout of one request.
 const ONCE: Duration = Duration::from_secs(1);
-/// How long to wait where nothing else was said.
-const PATIENCE_MS: u64 = 30_000;
+/// Default of `--timeout-ms`.
+const DEFAULT_TIMEOUT_MS: u64 = 30_000;
 
 /// Arguments of `ready`.
 #[derive(Debug, Args)]
 pub struct ReadyArgs {
-    /// Wait until all of them are ready; exit code 7 where they are not in time.
+    /// Wait until all endpoints are ready; exits with 7 on timeout.
     #[arg(long)]
     wait: bool,
     /// How long to wait, in milliseconds [default: 30000].
     #[arg(long, value_name = "MS", requires = "wait")]
     timeout_ms: Option<u64>,
-    /// Be content with nodes that answer but know no leader, as before `cluster init`.
+    /// Accept nodes that respond but have no leader, as before `cluster init`.
     #[arg(long)]
     no_leader: bool,
 }
@@ -45,13 +45,13 @@ impl fmt::Display for Ready {
 
 pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
     let endpoints = cluster::endpoints(config);
-    let patience = match args.wait {
-        true => Duration::from_millis(args.timeout_ms.unwrap_or(PATIENCE_MS)),
+    let timeout = match args.wait {
+        true => Duration::from_millis(args.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS)),
         false => ONCE,
     };
     let began = Instant::now();
     for endpoint in &endpoints {
-        let left = patience.saturating_sub(began.elapsed());
+        let left = timeout.saturating_sub(began.elapsed());
         let config = ClientConfig { attempt_timeout: ONCE, deadline: left };
         let node = Node::new([endpoint], config)?;
         node.wait(node.client().ready(!args.no_leader)).map_err(|error| not_ready(args.wait, error))?;
@@ -59,7 +59,7 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
     Ok(output::answer(config.output, &Ready { ready: endpoints })?)
 }
 
-/// In time is what was asked for with `--wait`; else it is a matter of the moment.
+/// An unavailable node is a timeout with `--wait`, and plain unavailability without.
 fn not_ready(waited: bool, error: ClientError) -> Failure {
     match error {
         ClientError::Unavailable { last } => {

@@ -1,4 +1,4 @@
-//! `snapshot`: everything that a cluster's chain has come to as one file, and a new cluster from such a file.
+//! `snapshot`: exports a cluster to one file, and restores a new cluster from it.
 
 use std::fmt;
 use std::io::{BufWriter, IntoInnerError, Write};
@@ -21,34 +21,33 @@ use crate::node::restore::{of_snapshot, restore};
 use crate::{device, output};
 
 /// How long a node may take until it begins to send: it writes a snapshot first.
-const PATIENCE: Duration = Duration::from_secs(90);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// What can be done with the state of a whole cluster.
+/// Subcommands of `snapshot`.
 #[derive(Debug, Subcommand)]
 pub enum SnapshotCommand {
-    /// Save all that a cluster's chain has come to: blocks, state and sessions, as of one moment.
+    /// Save a point-in-time copy of the cluster: blocks, state and sessions.
     ///
-    /// One node is asked, while the cluster goes on. The file holds no key and no address of any node: who has it can
-    /// read the chain and begin another cluster with it, not join this one. Needs TENSORCHAIN_ADMIN_TOKEN.
+    /// The cluster stays online. The file holds no private keys or node addresses: it lets its holder read the chain
+    /// and start a new cluster, but not join this one. Needs TENSORCHAIN_ADMIN_TOKEN.
     Save {
         /// The file to write.
         file: PathBuf,
-        /// Take what this node has applied, without a quorum: for when there is none any more. Writes that only other
-        /// nodes have are not in it.
+        /// Save this node's local state without a quorum check, for when the quorum is lost. May miss acknowledged
+        /// writes.
         #[arg(long)]
         stale: bool,
     },
-    /// Make the data directory of a new node, the first of a NEW cluster, from a snapshot.
+    /// Create the first node of a NEW cluster from a snapshot.
     ///
-    /// This is no way to repair a node of a cluster that lives: let a fresh one join instead. The new cluster has the
-    /// old one's blocks, history, values and sessions, and an id, a key and members of its own; what the old one writes
-    /// from then on is not in it. Every hash, link, signature, verdict and state root is checked before anything is
-    /// put into --data-dir, which must be empty or not there. Start the node with the same addresses, then add others
+    /// Do not use this to repair a node of a running cluster; join a fresh node instead. The new cluster has the
+    /// snapshot's blocks, history, values and sessions, but its own id, key and members. The snapshot is fully verified
+    /// before anything is written to --data-dir, which must be empty or not exist. Start the node with the same addresses, then add others
     /// with `cluster ticket`.
     Restore {
         /// The file that `snapshot save` wrote.
         file: PathBuf,
-        /// Where the node will listen: the new cluster has to know.
+        /// The node's addresses, which are recorded in the new cluster's membership.
         #[command(flatten)]
         addresses: AddressArgs,
     },
@@ -94,7 +93,7 @@ pub(super) fn run(config: &Config, command: SnapshotCommand) -> Result<(), Failu
 }
 
 fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
-    let timeouts = ClientConfig { attempt_timeout: PATIENCE, deadline: PATIENCE };
+    let timeouts = ClientConfig { attempt_timeout: SAVE_TIMEOUT, deadline: SAVE_TIMEOUT };
     let node = Node::new(cluster::endpoints(config), timeouts)?;
     let admin = cluster::admin(config, &node)?;
     // A node that is not there is not waited for so long.

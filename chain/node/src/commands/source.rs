@@ -1,4 +1,4 @@
-//! Where a command's chain is: in a directory, opened for this command alone, or with a cluster that serves it.
+//! Chooses between a local chain directory and a remote cluster.
 
 use tensor_chain::TensorChain;
 use tensor_client::Client;

@@ -1,4 +1,4 @@
-//! `verify` and `dump`: the block log by itself, without opening the chain and without writing anything.
+//! `verify` and `dump`: read the block log directly, without opening the chain or writing anything.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -31,7 +31,7 @@ impl fmt::Display for Verified {
         if *torn_tail_bytes > 0 {
             writeln!(
                 f,
-                "a crash left {torn_tail_bytes} bytes of an unfinished block; the next open puts them aside"
+                "a crash left {torn_tail_bytes} bytes of an unfinished block; the next open moves them to a separate file"
             )?;
         }
         write!(f, "tip {height} {tip_hash}")

@@ -1,4 +1,4 @@
-//! What the demo asks of the deltas that the chain holds: how far each day moved, and typical days.
+//! The demo's analysis of the deltas: the size of each day's move, and a codebook of typical days.
 
 use tensor_datasets::{Date, EcbFx};
 use tensor_kernels::{DeltaVector, DenseView, KMeansOptions, KernelError, Kernels, Metric};

@@ -1,5 +1,5 @@
-//! What the demo answers: about 25 lines for people, one object for programs. Apart from `device`, `timing`
-//! and the names of files the object is the same on every machine, level and thread count.
+//! The demo's output, as text or JSON. Except for `device`, `timing` and file names, the JSON is the same on every
+//! machine, SIMD level and thread count.
 
 use std::fmt;
 use std::path::PathBuf;

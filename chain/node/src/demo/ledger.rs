@@ -1,7 +1,7 @@
-//! The demo's chain: one block a business day, signed with a published key, with the day itself as clock.
+//! The demo's chain: one block per business day, signed with a published key and timestamped with the day.
 //!
-//! So every byte of it is the same on every machine, and so is its tip hash. It is built in memory; to keep it,
-//! it is copied into a directory, whole or not at all. One that is found there is compared with the data.
+//! The chain is therefore byte-identical on every machine. It is built in memory and, if requested, copied atomically
+//! into a directory. An existing chain in that directory is compared with the data.
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};

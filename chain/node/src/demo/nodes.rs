@@ -1,4 +1,4 @@
-//! `demo --nodes N`: the same rates through a cluster of processes of this program on this machine.
+//! `demo --nodes N`: replays the rates into a cluster of local child processes.
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read};
@@ -24,7 +24,7 @@ use crate::output;
 use crate::progress::Progress;
 
 /// How long the nodes may take to agree on something.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Settings that the nodes have from this process, and variables that they must not have.
 const OF_DEVICE: [&str; 3] = ["device", "threads", "on_fallback"];
 const OF_A_PLACE: [&str; 4] = [
@@ -65,7 +65,7 @@ impl fmt::Display for ClusterDemo {
         let first = endpoints.first().map_or("", String::as_str);
         writeln!(f, "try       tensorchain get CHF --endpoint {first}")?;
         writeln!(f, "          tensorchain cluster status --endpoint {first}")?;
-        write!(f, "Ctrl-C ends the nodes and removes what they wrote.")
+        write!(f, "Ctrl-C stops the nodes and removes their data.")
     }
 }
 
@@ -74,8 +74,9 @@ impl fmt::Display for ClusterDemo {
 /// # Errors
 /// Nodes that cannot be started or do not agree in time.
 pub fn run(config: &Config, nodes: usize, threshold: f64) -> Result<(), Failure> {
-    let interrupted = watch_for_signals()
-        .map_err(|error| Failure::new(Exit::Failed, format!("cannot watch for signals: {error}")))?;
+    let interrupted = watch_for_signals().map_err(|error| {
+        Failure::new(Exit::Failed, format!("cannot install the signal handlers: {error}"))
+    })?;
     let folder = Folder::new()?;
     // Known to this process and its nodes alone.
     let token = ChainId::random().map_err(|error| Failure::new(Exit::Failed, error))?.to_string();
@@ -152,7 +153,7 @@ fn agreement(endpoints: &[String]) -> Result<ClusterDemo, Failure> {
             let (height, state_hash) = (first.height, first.state_hash.clone());
             return Ok(ClusterDemo { days: 0, height, state_hash, endpoints, replay_s: 0.0 });
         }
-        in_time(began, "the nodes do not agree")?;
+        in_time(began, "the nodes did not converge")?;
     }
 }
 
@@ -191,7 +192,7 @@ impl Node {
         let mut text = String::new();
         while let Some(lines) = lines.as_mut().filter(|_| !text.ends_with("}\n")) {
             match lines.read_line(&mut text) {
-                Ok(0) => return Err(failed(&"it ended at once")),
+                Ok(0) => return Err(failed(&"it exited immediately")),
                 Ok(_) => {}
                 Err(error) => return Err(failed(&error)),
             }
@@ -225,13 +226,13 @@ fn start(
     let mut nodes = vec![first];
     while nodes.len() < count {
         is_interrupted()?;
-        let ticket = client.wait(admin.issue_ticket(PATIENCE.as_secs()))?;
+        let ticket = client.wait(admin.issue_ticket(TIMEOUT.as_secs()))?;
         let node = Node::start(config, &folder.join((nodes.len() + 1).to_string()), token, Some(&ticket))?;
         let began = Instant::now();
         // It has a vote once it has been let in.
         while client.wait(admin.promote(&node.said.node)).is_err() {
             is_interrupted()?;
-            in_time(began, "a node was not let in")?;
+            in_time(began, "a node did not join")?;
         }
         nodes.push(node);
     }
@@ -240,8 +241,8 @@ fn start(
 
 /// Waits a little; fails where that has been going on for too long.
 fn in_time(began: Instant, what: &str) -> Result<(), Failure> {
-    if began.elapsed() > PATIENCE {
-        return Err(Failure::new(Exit::Failed, format!("{what} within {} s", PATIENCE.as_secs())));
+    if began.elapsed() > TIMEOUT {
+        return Err(Failure::new(Exit::Failed, format!("{what} within {} s", TIMEOUT.as_secs())));
     }
     thread::park_timeout(PAUSE);
     Ok(())

@@ -1,4 +1,4 @@
-//! The file of the report, looked at before anything is computed: a path that cannot be written fails at once.
+//! The report's output file, checked before the demo runs so that an unwritable path fails early.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};

@@ -1,4 +1,4 @@
-//! How long each stage took.
+//! Times the stages of the demo.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The demo's report: one HTML file with inline SVG and CSS, light and dark, that asks nothing of the network.
+//! The demo's report: one self-contained HTML file with inline SVG and CSS, in light and dark themes.
 
 mod plots;
 
