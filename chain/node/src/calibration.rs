@@ -1,10 +1,9 @@
-//! What was measured of a GPU beside the CPU, kept for the next process in the user's cache folder.
+//! Caches the GPU and CPU timings in the user's cache directory, for the next process.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::{AtomicIoError, atomic_write};
-use tensor_datasets::Cache;
 use tensor_kernels::{Calibration, Selector};
 
 /// The file, in the folder of the cache.
@@ -29,7 +28,7 @@ pub fn selector() -> Selector {
 /// Where figures are kept, if there is a place.
 #[must_use]
 pub fn path() -> Option<PathBuf> {
-    Cache::from_env().ok().map(|cache| cache.folder().join(FILE))
+    crate::home::cache().ok().map(|cache| cache.folder().join(FILE))
 }
 
 /// The figures in a file; `None` where there is no file.
@@ -43,7 +42,11 @@ pub fn read(path: &Path) -> Result<Option<Calibration>, String> {
         Err(error) => return Err(error.to_string()),
     };
     let figures: Calibration = serde_json::from_slice(&text).map_err(|error| error.to_string())?;
-    if figures.is_possible() { Ok(Some(figures)) } else { Err("figures that cannot be".to_owned()) }
+    if figures.is_possible() {
+        Ok(Some(figures))
+    } else {
+        Err("the measurements are out of range".to_owned())
+    }
 }
 
 fn write(path: &Path, figures: &Calibration) -> Result<(), WriteError> {
@@ -89,8 +92,8 @@ mod tests {
             (SOUND[..SOUND.len() - 2].to_owned(), "EOF"),
             (SOUND.replace("\"link\"", "\"chain\""), "unknown field"),
             (SOUND.replace("search_few", "search_none"), "unknown variant"),
-            (SOUND.replace("\"up\": 1e9", "\"up\": 0"), "cannot be"),
-            (SOUND.replace("1e10", "-1"), "cannot be"),
+            (SOUND.replace("\"up\": 1e9", "\"up\": 0"), "out of range"),
+            (SOUND.replace("1e10", "-1"), "out of range"),
             ("[]".to_owned(), "invalid"),
             ("\u{0}".to_owned(), "expected value"),
         ] {

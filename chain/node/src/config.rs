@@ -1,4 +1,4 @@
-//! Settings: flag > environment > file > default, each with where it came from.
+//! Loads the settings (flag > environment > file > default) and records the origin of each.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,10 +12,12 @@ use figment::providers::{Env, Format as _, Serialized, Toml};
 use figment::value::{Dict, Map, Value};
 use figment::{Figment, Metadata, Profile, Provider};
 use serde::{Deserialize, Serialize};
+use tensor_chain::dir::holds_chain;
 use tensor_cluster::Timing;
 use tensor_kernels::{ISA_ENV, Threads};
 
 use crate::exit::{Exit, Failure};
+use crate::home;
 use crate::http::{HealthLimits, Token};
 
 /// Prefix of environment variables.
@@ -47,16 +49,16 @@ pub struct GlobalArgs {
     #[arg(long, global = true, value_name = "DIR")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<PathBuf>,
-    /// Ask the cluster with a node at this address, instead of a directory: http://HOST:PORT. May be repeated.
+    /// Use the cluster at http://HOST:PORT instead of a directory. May be repeated.
     #[arg(long, global = true, value_name = "URL", value_delimiter = ',', conflicts_with = "data_dir",
         value_parser = clap::builder::NonEmptyStringValueParser::new())]
     #[serde(serialize_with = "joined", skip_serializing_if = "Vec::is_empty")]
     pub endpoint: Vec<String>,
-    /// What computes: auto, scalar, simd, gpu or gpu:N [default: auto].
+    /// Compute device: auto, scalar, simd, gpu or gpu:N [default: auto].
     #[arg(long, global = true, value_name = "DEVICE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// What to do when a device fails in use: warn or error [default: warn].
+    /// If the GPU fails: warn (continue on the CPU) or error (exit) [default: warn].
     #[arg(long, global = true, value_name = "ACTION")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_fallback: Option<String>,
@@ -64,11 +66,11 @@ pub struct GlobalArgs {
     #[arg(long, global = true, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub threads: Option<usize>,
-    /// Form of the answer: table or json [default: table]. `completions` and `man` have one form.
+    /// Output format: table or json [default: table].
     #[arg(long, global = true, value_name = "FORMAT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
-    /// Form of the logs on stderr: text or json [default: text].
+    /// Log format on stderr: text or json [default: text].
     #[arg(long, global = true, value_name = "FORMAT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_format: Option<String>,
@@ -76,7 +78,7 @@ pub struct GlobalArgs {
     #[arg(short, long, global = true, action = ArgAction::Count)]
     #[serde(skip)]
     pub verbose: u8,
-    /// Log less and draw no progress bars.
+    /// Print only errors on stderr, and no progress bars.
     #[arg(short, long, global = true, action = ArgAction::Count, conflicts_with = "verbose")]
     #[serde(skip)]
     pub quiet: u8,
@@ -87,12 +89,12 @@ fn joined<S: serde::Serializer>(list: &[String], serializer: S) -> Result<S::Ok,
     serializer.serialize_str(&list.join(","))
 }
 
-/// What may compute.
+/// The compute device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Device {
-    /// The fastest there is, operation by operation.
+    /// The fastest available device for each operation.
     Auto,
-    /// The oracle.
+    /// The scalar reference implementation.
     Scalar,
     /// The CPU's vector units.
     Simd,
@@ -168,10 +170,9 @@ pub struct Config {
     pub data_dir_given: bool,
     /// Nodes to ask instead of the directory; none for the directory.
     pub endpoints: Vec<String>,
-    /// Where the file names a directory and the environment nodes, or the other way round: what to say of it to who asks
-    /// for either.
+    /// The error to report if the file names a directory and the environment a cluster, or the reverse.
     pub ambiguity: Option<String>,
-    /// What computes.
+    /// The compute device.
     pub device: Device,
     /// What to do when a device fails in use.
     pub on_fallback: OnFallback,
@@ -199,15 +200,15 @@ pub struct NodeConfig {
     pub advertise_peer: Option<String>,
     /// Where clients reach this node, where that is not the address it listens on.
     pub advertise_http: Option<String>,
-    /// What makes it healthy.
+    /// Thresholds of the health checks.
     pub health: HealthLimits,
     /// Token of the requests that change the cluster; without one a node takes none.
     pub admin_token: Option<Token>,
-    /// When it takes others for dead.
+    /// Heartbeat and election timeouts.
     pub timing: Timing,
-    /// It votes on the blocks at the heights that this divides. The same for all nodes of a cluster.
+    /// Blocks between finality checkpoints. The same for all nodes of a cluster.
     pub checkpoint_every: NonZeroU64,
-    /// From how full a disk on it refuses writes, in percent: 1 to 100.
+    /// Disk usage at which the node refuses writes, in percent: 1 to 100.
     pub disk_limit_percent: u8,
 }
 
@@ -260,7 +261,7 @@ impl Config {
             args.config.clone().or_else(|| std::env::var_os(format!("{PREFIX}CONFIG")).map(PathBuf::from));
         let mut figment = Figment::from(Named("default", Serialized::defaults(Raw::default())));
         if let Some(path) = &file {
-            figment = figment.merge(read_file(path).map_err(bad)?);
+            figment = figment.merge(read_file(&home::expand(path)?).map_err(bad)?);
         }
         let is_setting = |key: &figment::value::UncasedStr| {
             let of_a_service =
@@ -273,7 +274,11 @@ impl Config {
             .merge(AsWritten { variables, defaults: &defaults })
             .merge(Named(COMMAND_LINE, Serialized::defaults(args)));
         check_keys(&figment, &defaults).map_err(bad)?;
-        let raw: Raw = figment.extract().map_err(|error| bad(in_words(error)))?;
+        let mut raw: Raw = figment.extract().map_err(|error| bad(in_words(error)))?;
+        // The first release took `~` literally. A chain created there must not be replaced by an empty one.
+        if raw.data_dir.starts_with("~") && !holds_chain(&raw.data_dir) {
+            raw.data_dir = home::expand(&raw.data_dir)?;
+        }
 
         let settings = settings(&figment, &raw);
         let origin = |key: &str| settings.iter().find(|s| s.key == key).map_or("", |s| &s.origin).to_owned();
@@ -284,7 +289,7 @@ impl Config {
         let is_decided = [&dir, &nodes].iter().any(|from| *from == "default" || *from == COMMAND_LINE);
         let from_environment = |from: &str| from.starts_with("environment");
         let ambiguity = (!is_decided && from_environment(&dir) != from_environment(&nodes)).then(|| {
-            format!("data_dir is set by {dir} and endpoint by {nodes}: say --data-dir or --endpoint")
+            format!("data_dir is set by {dir} and endpoint by {nodes}: choose with --data-dir or --endpoint")
         });
         Ok(Self {
             ambiguity,

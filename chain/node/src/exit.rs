@@ -1,4 +1,4 @@
-//! Exit codes: what a script may rely on.
+//! Exit codes, and the mapping from errors to them.
 
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
@@ -16,43 +16,43 @@ use tensor_client::ClientError;
 use tensor_client::wire::Problem;
 use tensor_cluster::ReplicaError;
 use tensor_datasets::fetch::FetchError;
-use tensor_datasets::files::FileError;
+use tensor_datasets::files::{FileError, LoadError};
 use tensor_datasets::{CacheError, EcbFxError, Name};
 use tensor_kernels::KernelError;
 
-/// What the system says of a disk that fails; the library has no name for it.
+/// The errno of a failing disk; `ErrorKind` has no variant for it.
 const EIO: i32 = 5;
 
 /// How a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// It did what was asked.
+    /// Success.
     Ok = 0,
     /// It failed for a reason with no code of its own.
     Failed = 1,
     /// The arguments are wrong.
     Usage = 2,
-    /// Some members of the cluster do not answer.
+    /// Some members of the cluster are unreachable or unhealthy.
     Degraded = 3,
-    /// No node could do it, and nothing was done.
+    /// No node could serve the request; nothing was changed.
     Unavailable = 4,
-    /// What was to be verified does not hold.
+    /// Verification failed.
     Mismatch = 5,
     /// The requested device or instruction set is not available.
     NoDevice = 6,
-    /// The time was over: what was waited for did not come about, or no node said what became of a write.
+    /// A wait timed out, or the outcome of a write is unknown.
     Timeout = 7,
-    /// A key is not as expected: it has no value, or another one.
+    /// Key not found, or compare-and-swap failed.
     Unexpected = 8,
     /// The configuration is wrong.
     BadConfig = 10,
     /// Stored data are damaged.
     Corruption = 20,
-    /// The disk fails: it did not confirm a write.
+    /// An fsync failed.
     SyncFailed = 21,
     /// The disk is full.
     NoSpace = 22,
-    /// The chain here is not the one that the cluster's voters have signed.
+    /// The local chain differs from the one that the cluster's voters signed.
     Divergence = 30,
     /// Ctrl-C.
     Interrupted = 130,
@@ -86,7 +86,7 @@ impl Failure {
         Self { exit, message: Some(message.to_string()) }
     }
 
-    /// A failure of which everything has been said.
+    /// A failure that has already been reported.
     #[must_use]
     pub const fn silent(exit: Exit) -> Self {
         Self { exit, message: None }
@@ -134,7 +134,7 @@ impl Failure {
         self.exit
     }
 
-    /// The message, unless everything has been said.
+    /// The message, unless it has already been reported.
     #[must_use]
     pub fn message(&self) -> Option<&str> {
         self.message.as_deref()
@@ -276,6 +276,12 @@ impl From<KernelError> for Failure {
     }
 }
 
+impl From<LoadError> for Failure {
+    fn from(error: LoadError) -> Self {
+        Self::new(if error.is_usage() { Exit::Usage } else { Exit::Failed }, error)
+    }
+}
+
 impl From<EcbFxError> for Failure {
     fn from(error: EcbFxError) -> Self {
         Self::new(Exit::Failed, error)
@@ -286,13 +292,13 @@ impl From<EcbFxError> for Failure {
 #[derive(Debug, thiserror::Error)]
 pub enum OutputError {
     /// The reader closed the pipe.
-    #[error("the reader of the output is gone")]
+    #[error("stdout was closed")]
     ReaderGone,
     /// Stdout refused it.
-    #[error("cannot write the answer: {0}")]
+    #[error("cannot write to stdout: {0}")]
     Io(io::Error),
     /// The answer has no JSON form.
-    #[error("cannot put the answer into JSON: {0}")]
+    #[error("cannot encode the result as JSON: {0}")]
     Json(serde_json::Error),
 }
 

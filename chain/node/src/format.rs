@@ -1,4 +1,6 @@
-//! Numbers as people read them.
+//! Formats and parses numbers for people.
+
+use std::num::NonZeroUsize;
 
 /// An integer with its digits in groups of three: `7,126`.
 #[must_use]
@@ -18,6 +20,25 @@ pub fn grouped(n: u64) -> String {
 #[must_use]
 pub fn percent(share: f64) -> String {
     format!("{:.1} %", share * 100.0)
+}
+
+/// A count with its noun: `1 row`, `7,126 rows`.
+pub(crate) fn counted(n: u64, noun: &str) -> String {
+    format!("{} {noun}{}", grouped(n), if n == 1 { "" } else { "s" })
+}
+
+/// A number with six decimals, or with an exponent if it is very small or very large.
+pub(crate) fn significant(value: f64) -> String {
+    if value == 0.0 || (1e-3..1e9).contains(&value.abs()) {
+        format!("{value:.6}")
+    } else {
+        format!("{value:.5e}")
+    }
+}
+
+/// Parses a count that must not be zero.
+pub(crate) fn positive(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse().map_err(|_| "expected a whole number of at least 1")
 }
 
 #[cfg(test)]

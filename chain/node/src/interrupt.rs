@@ -1,4 +1,4 @@
-//! Ctrl-C: what is being made and would never be found again goes with the program.
+//! Handles Ctrl-C: removes unfinished temporary files and exits.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::exit::Exit;
 
 static IN_THE_MAKING: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
-/// How often a directory is removed in which the program may still be making files.
+/// Attempts to remove a directory, in which other threads may still be creating files.
 const ATTEMPTS: usize = 100;
 
 /// A file or directory that is removed when the program is interrupted, until this is dropped.
@@ -33,8 +33,9 @@ fn paths() -> MutexGuard<'static, Vec<PathBuf>> {
 
 /// Ends the program at once. Every write is acknowledged only after it is durable, so that is always safe.
 pub fn end() -> ! {
-    // Held to the end: nothing is put in its place any more that would be removed here.
-    for path in paths().iter() {
+    // The lock is held until the exit, so that other threads cannot register or finish a file meanwhile.
+    let paths = paths();
+    for path in paths.iter() {
         let gone = |_: &usize| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).is_ok();
         let _ = (0..ATTEMPTS).find(gone);
     }

@@ -1,6 +1,6 @@
-//! The `tensorchain` command: arguments in, one answer on stdout, one exit code.
+//! The `tensorchain` program: parses arguments, runs one command, prints its result and sets the exit code.
 //!
-//! Reading order: [`cli`] (what can be asked) → [`config`] (flag > environment > file > default) →
+//! Reading order: [`cli`] (the arguments) → [`config`] (flag > environment > file > default) →
 //! [`commands`] (one file each) → [`output`] (the only place that writes to stdout) → [`exit`].
 #![forbid(unsafe_code)]
 
@@ -16,10 +16,12 @@ pub mod demo;
 pub mod device;
 pub mod exit;
 pub mod format;
+mod home;
 pub mod http;
 pub mod interrupt;
 pub mod logging;
 pub mod node;
+mod notice;
 pub mod output;
 pub mod progress;
 pub mod upstream;

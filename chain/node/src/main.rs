@@ -5,20 +5,20 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
-use tensor_node::cli::{Cli, Command};
+use tensor_node::cli::{AnyCommand, Command, Program};
 use tensor_node::exit::{Exit, Failure};
 use tensor_node::{commands, config, interrupt, logging};
 
-/// A node makes and drops buffers of every size on many threads. With this allocator a write takes a tenth less time than
+/// A node allocates buffers of every size on many threads. With this allocator a write takes a tenth less time than
 /// with mimalloc, and a node a quarter less memory.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let cli = match Program::try_parse() {
         Ok(cli) => cli,
         Err(answer) => {
-            // Help and version are answers and go to stdout with code 0; the rest is wrong usage.
+            // Help and version go to stdout with code 0; everything else is a usage error.
             let _ = answer.print();
             return if answer.use_stderr() { Exit::Usage } else { Exit::Ok }.into();
         }
@@ -34,18 +34,19 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result<(), Failure> {
+fn run(cli: Program) -> Result<(), Failure> {
     let config = config::Config::load(&cli.global)?;
     logging::start(&config);
-    // A node has requests of others to end, and who starts nodes ends them.
+    // These handle signals themselves: a node drains its requests, and the demo stops its nodes.
     let watches = match &cli.command {
-        Command::Node(_) => true,
-        Command::Demo(args) => args.watches_for_interrupts(),
+        AnyCommand::Chain(Command::Node(_)) => true,
+        AnyCommand::Chain(Command::Demo(args)) => args.watches_for_interrupts(),
         _ => false,
     };
     if !watches {
-        ctrlc::set_handler(|| interrupt::end())
-            .map_err(|error| Failure::new(Exit::Failed, format!("cannot watch for Ctrl-C: {error}")))?;
+        ctrlc::set_handler(|| interrupt::end()).map_err(|error| {
+            Failure::new(Exit::Failed, format!("cannot install the Ctrl-C handler: {error}"))
+        })?;
     }
-    commands::run(cli.command, &config)
+    commands::run_any(cli.command, &config)
 }

@@ -1,4 +1,4 @@
-//! Progress bars: on stderr, and only where someone watches.
+//! Progress bars on stderr, shown only on a terminal.
 
 use std::time::Duration;
 
@@ -14,13 +14,22 @@ impl Progress {
     /// Starts a bar that says what is being done.
     #[must_use]
     pub fn new(config: &Config, what: &'static str, total: usize) -> Self {
+        Self::start(config, what, Some(total as u64), "{msg:<9} {bar:40} {pos}/{len}  {elapsed}, {eta} left")
+    }
+
+    /// Starts a spinner, for work whose length is not known.
+    pub(crate) fn spinner(config: &Config, what: &'static str) -> Self {
+        Self::start(config, what, None, "{msg:<9} {spinner} {elapsed}")
+    }
+
+    fn start(config: &Config, what: &'static str, total: Option<u64>, template: &str) -> Self {
         let bar = if config.verbosity < 0 {
             ProgressBar::hidden()
         } else {
-            // The target hides itself where stderr is not a terminal.
-            ProgressBar::with_draw_target(Some(total as u64), ProgressDrawTarget::stderr())
+            // The target hides itself if stderr is not a terminal.
+            ProgressBar::with_draw_target(total, ProgressDrawTarget::stderr())
         };
-        if let Ok(style) = ProgressStyle::with_template("{msg:<9} {bar:40} {pos}/{len}  {elapsed}") {
+        if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style);
         }
         bar.set_message(what);

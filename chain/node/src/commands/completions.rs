@@ -3,12 +3,12 @@
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use crate::cli::Cli;
+use crate::cli::Program;
 use crate::exit::Failure;
 use crate::output;
 
 pub(super) fn run(shell: Shell) -> Result<(), Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "tensorchain", &mut script);
+    clap_complete::generate(shell, &mut Program::command(), "tensorchain", &mut script);
     Ok(output::bytes(&script)?)
 }

@@ -1,13 +1,14 @@
-//! `data`: the larger data sets, fetched through the clients of the registries that ship them.
+//! `data`: downloads, lists and verifies the benchmark data sets.
 
 use std::fmt;
 
 use serde::Serialize;
-use tensor_datasets::{Cache, Name, Sha256, Source, State, fetch::fetch};
+use tensor_datasets::{Name, Sha256, Source, State, fetch::fetch};
 
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::grouped;
+use crate::home::cache;
 use crate::output;
 use crate::progress::Progress;
 
@@ -30,7 +31,7 @@ struct FetchedSet {
 impl fmt::Display for FetchedSets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for FetchedSet { name, path, sha256, was_there, licence, terms } in &self.fetched {
-            writeln!(f, "{name}: {}", if *was_there { "was there already" } else { "fetched" })?;
+            writeln!(f, "{name}: {}", if *was_there { "already cached" } else { "fetched" })?;
             writeln!(f, "  file     {path}\n  sha256   {sha256}\n  licence  {licence}")?;
             if let Some(terms) = terms {
                 writeln!(f, "  terms    {terms}")?;
@@ -164,17 +165,13 @@ pub(super) fn verify(config: &Config, names: &[Name]) -> Result<(), Failure> {
     }
     output::answer(config.output, &Verified { cache: cache.folder().display().to_string(), sets })?;
     if changed {
-        let message = "a data set is not as it was made; `tensorchain data fetch` makes it again";
+        let message = "a data set does not match its checksum; run `tensorchain data fetch` to restore it";
         return Err(Failure::new(Exit::Mismatch, message));
     }
     if absent && !names.is_empty() {
-        return Err(Failure::new(Exit::Failed, "a data set is absent; `tensorchain data fetch` fetches it"));
+        return Err(Failure::new(Exit::Failed, "a data set is not cached; run `tensorchain data fetch`"));
     }
     Ok(())
-}
-
-fn cache() -> Result<Cache, Failure> {
-    Ok(Cache::from_env()?)
 }
 
 /// The data sets of these names; of none, all.

@@ -2,13 +2,13 @@
 
 use clap::CommandFactory;
 
-use crate::cli::Cli;
+use crate::cli::Program;
 use crate::exit::{Exit, Failure};
 use crate::output;
 
 /// The page of a command, or of the program where none is named.
 pub(super) fn run(command: &[String]) -> Result<(), Failure> {
-    let mut program = Cli::command();
+    let mut program = Program::command();
     program.build();
     let unknown = || Failure::new(Exit::Usage, format!("there is no command {:?}", command.join(" ")));
     let found =

@@ -1,4 +1,4 @@
-//! One file a command: what it asks of the chain and what it answers.
+//! Dispatches to the commands, which have one file each.
 
 mod backup;
 mod caps;
@@ -9,6 +9,8 @@ mod config_show;
 mod conflicts;
 mod data;
 mod demo;
+mod files;
+mod json_input;
 mod man;
 mod node;
 mod prove;
@@ -23,21 +25,38 @@ mod write;
 pub use cluster::ClusterCommand;
 pub use conflicts::ConflictsArgs;
 pub use demo::DemoArgs;
+pub use files::FileCommand;
 pub use node::{AddressArgs, NodeArgs};
 pub use ready::ReadyArgs;
 pub use snapshot::SnapshotCommand;
 
-use crate::cli::{Command, ConfigCommand, DataCommand};
+use crate::cli::{AnyCommand, Command, ConfigCommand, DataCommand};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use tensor_kernels::{KernelError, SparseVec};
 
-/// Runs one command.
+/// Runs any command of the program.
 ///
 /// # Errors
-/// Why it failed, with the exit code that says so.
+/// The failure, with its exit code.
+pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
+    match command {
+        AnyCommand::File(command) => files::run(command, config),
+        AnyCommand::Chain(command) => run(command, config),
+    }
+}
+
+/// Runs a command other than those on data files.
+///
+/// # Errors
+/// The failure, with its exit code.
 pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
     refuse_other_source(&command, config)?;
+    if config.data_dir.starts_with("~") {
+        let dir = config.data_dir.display();
+        tracing::warn!(
+            "using the existing chain in ./{dir}; move it to your home directory, or write ./{dir}"
+        );
+    }
     match command {
         Command::Demo(args) => demo::run(config, args),
         Command::Node(args) => node::run(config, args),
@@ -74,8 +93,8 @@ pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
     }
 }
 
-/// Refuses to ask a cluster what only a directory can answer, and a directory what only makes sense of a cluster:
-/// another chain than the one meant must not be read.
+/// Refuses directory-only commands on a cluster and cluster-only flags on a directory, so that a command never reads a
+/// different chain than the user meant.
 fn refuse_other_source(command: &Command, config: &Config) -> Result<(), Failure> {
     let needs_dir = match command {
         Command::Verify { dir, .. } | Command::Dump { dir } => dir.is_none(),
@@ -93,25 +112,13 @@ fn refuse_other_source(command: &Command, config: &Config) -> Result<(), Failure
     };
     let message = match config.endpoints.is_empty() {
         false if matches!(command, Command::Demo(_)) => {
-            "the demo builds a chain of its own: it takes no --endpoint"
+            "the demo builds its own chain and does not accept --endpoint"
         }
-        false if needs_dir => "this needs the chain's directory: --data-dir instead of --endpoint",
-        true if is_stale => "--stale is for a cluster, named by --endpoint: a directory is never behind",
+        false if needs_dir => {
+            "this command needs the chain's directory: use --data-dir instead of --endpoint"
+        }
+        true if is_stale => "--stale needs --endpoint: reads from a local directory are never stale",
         _ => return Ok(()),
     };
     Err(Failure::new(Exit::Usage, message))
-}
-
-/// A vector that was given as a JSON array of numbers, and why one was refused.
-#[derive(Debug, thiserror::Error)]
-enum VectorError {
-    #[error("expected a JSON array of numbers: {0}")]
-    Json(#[from] serde_json::Error),
-    #[error(transparent)]
-    Vector(#[from] KernelError),
-}
-
-fn parse_vector(text: &str) -> Result<SparseVec, VectorError> {
-    let dense: Vec<f32> = serde_json::from_str(text)?;
-    Ok(SparseVec::from_dense(&dense)?)
 }

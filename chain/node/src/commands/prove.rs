@@ -1,4 +1,4 @@
-//! `prove` and `verify-proof`: what the state says of a key, for whoever knows nothing but a block hash.
+//! `prove` and `verify-proof`: Merkle proofs that can be checked with a block hash alone.
 
 use std::fmt;
 use std::path::Path;
@@ -9,6 +9,7 @@ use tensor_chain::{BlockHash, KeyProof};
 use tensor_client::text::{Data, unhex};
 use tensor_client::wire;
 
+use super::json_input::read_text;
 use super::source::Source;
 use crate::answers;
 use crate::config::Config;
@@ -51,7 +52,7 @@ impl fmt::Display for Proven {
 
 pub(super) fn verify_proof(config: &Config, file: &Path, trusted: Option<&str>) -> Result<(), Failure> {
     let failed = |exit, error: &dyn fmt::Display| Failure::new(exit, format!("{}: {error}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| failed(Exit::Failed, &error))?;
+    let text = read_text(file).map_err(|error| failed(Exit::Failed, &error))?;
     let stated: wire::Proof = serde_json::from_str(&text).map_err(|error| failed(Exit::Mismatch, &error))?;
     let bytes =
         unhex(&stated.proof).ok_or_else(|| failed(Exit::Mismatch, &"the proof is not hexadecimal"))?;

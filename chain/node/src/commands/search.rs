@@ -1,4 +1,4 @@
-//! `similar` and `drift`: the chain read as a series of vectors.
+//! `similar` and `drift`: queries on the blocks' delta vectors.
 
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use tensor_chain::{ChainError, GlobalCodebook, Height, TensorChain};
 use tensor_kernels::Metric;
 
+use super::json_input::parse_vector;
 use super::source::{Source, reader};
 use crate::answers;
 use crate::cli::Freshness;
@@ -13,7 +14,7 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
 
-/// Most rounds of k-means when a codebook is trained for a question.
+/// Maximum k-means rounds for `drift --train`.
 const TRAINING_ROUNDS: usize = 100;
 
 pub(super) fn similar(
@@ -24,7 +25,7 @@ pub(super) fn similar(
     freshness: Freshness,
 ) -> Result<(), Failure> {
     let bad_vector = |error| Failure::new(Exit::Usage, format!("--vector: {error}"));
-    let vector = vector.map(|text| super::parse_vector(&text)).transpose().map_err(bad_vector)?;
+    let vector = vector.map(|text| parse_vector(&text)).transpose().map_err(bad_vector)?;
     let source = Source::open(config)?;
     let similar = match (&source, vector, block) {
         (Source::Dir(chain), Some(vector), _) => answers::similar_to_vector(chain, &vector, k)?,
@@ -35,7 +36,7 @@ pub(super) fn similar(
         (Source::Cluster(node), None, Some(block)) => {
             node.wait(reader(node, freshness).similar_to_block(block, k))?
         }
-        (_, None, None) => return Err(Failure::new(Exit::Usage, "one of --vector and --block is needed")),
+        (_, None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --block is required")),
     };
     source.close()?;
     Ok(output::answer(config.output, &similar)?)
@@ -51,13 +52,13 @@ pub(super) fn drift(
     if let (Some(from), Some(to)) = (from, to)
         && from > to
     {
-        return Err(Failure::new(Exit::Usage, format!("--from {from} is above --to {to}")));
+        return Err(Failure::new(Exit::Usage, format!("--from {from} is greater than --to {to}")));
     }
     let source = Source::open(config)?;
     let drift = match &source {
         Source::Dir(chain) => {
             let tip = chain.height().0;
-            // Before a codebook is trained on what is not there.
+            // Check the range before training on it.
             refuse_above(tip, from.max(to))?;
             let trained = train.map(|k| trained(chain, from.unwrap_or(0)..=to.unwrap_or(tip), k));
             answers::drift(chain, from, to, trained.transpose()?.as_ref())?

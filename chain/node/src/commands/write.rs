@@ -7,11 +7,14 @@ use std::io::{self, Read};
 use std::num::NonZeroU32;
 use std::path::Path;
 
-use tensor_chain::{ChainError, Changeset, MAX_EMBEDDING_DIM, MAX_VALUE_BYTES, TensorChain, Transaction};
+use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, TensorChain, Transaction};
 use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Operation, Receipt};
+use tensor_datasets::files::write::FileFormat;
+use tensor_datasets::files::{ReadOptions, Rows, load};
 use tensor_kernels::{DeltaVector, SparseVec};
 
+use super::json_input::{check_dim, parse_vector, read_text};
 use super::source;
 use crate::answers;
 use crate::chain_dir;
@@ -29,7 +32,7 @@ pub(super) fn put(
     let data = match (value, file) {
         (Some(value), _) => value.into_bytes(),
         (None, Some(file)) => read_value(file)?,
-        (None, None) => return Err(Failure::new(Exit::Usage, "a value or --file is needed")),
+        (None, None) => return Err(Failure::new(Exit::Usage, "either a value or --file is required")),
     };
     let vector = embedding.map(read_vector).transpose()?;
     // A chain that is made now takes the dimension of the vector that it is to hold.
@@ -78,7 +81,7 @@ pub(super) fn cas(
     commit(config, chain, changeset)
 }
 
-/// One operation, held to every limit before a chain is opened: what is refused must not make one.
+/// Validates one operation before the chain is opened, so that a refused write does not create a chain.
 fn changeset(operation: Transaction, vector: Option<&SparseVec>) -> Result<Changeset, Failure> {
     let delta = vector.map(DeltaVector::from_sparse).transpose()?;
     Ok(Changeset::new(None, BTreeSet::new(), vec![operation], delta).map_err(ChainError::from)?)
@@ -108,18 +111,28 @@ fn read_value(path: &Path) -> Result<Vec<u8>, Failure> {
     };
     match read.map_err(|error| failed(&error))? {
         0..=MAX_VALUE_BYTES => Ok(value),
-        _ => Err(failed(&format!("longer than a value may be: at most {MAX_VALUE_BYTES} bytes"))),
+        _ => Err(failed(&format!("too long: a value has at most {MAX_VALUE_BYTES} bytes"))),
     }
 }
 
-/// A vector from a JSON file: an array of numbers.
+/// Reads an embedding from a JSON file, or from a NumPy file with one row.
 fn read_vector(path: &Path) -> Result<SparseVec, Failure> {
     let failed =
         |error: &dyn fmt::Display| Failure::new(Exit::Failed, format!("{}: {error}", path.display()));
-    let text = std::fs::read_to_string(path).map_err(|error| failed(&error))?;
-    let vector = super::parse_vector(&text).map_err(|error| failed(&error))?;
-    match vector.dim() {
-        1..=MAX_EMBEDDING_DIM => Ok(vector),
-        got => Err(failed(&format!("{got} components: expected 1 to {MAX_EMBEDDING_DIM}"))),
-    }
+    let vector = if matches!(FileFormat::of(path), Some(FileFormat::Npy | FileFormat::Npz)) {
+        let rows =
+            load(path, &ReadOptions::default()).map_err(|error| Failure::new(Exit::Failed, error))?.rows;
+        match (&rows, rows.dense()) {
+            (_, Some(dense)) if dense.rows() == 1 => SparseVec::from_dense(dense.row(0))?,
+            (Rows::Sparse(sparse), _) if sparse.rows() == 1 => {
+                SparseVec::new(sparse.dim(), sparse.indices().to_vec(), sparse.values().to_vec())?
+            }
+            _ => return Err(failed(&format!("expected one vector, found {} rows", rows.rows()))),
+        }
+    } else {
+        let text = read_text(path).map_err(|error| failed(&error))?;
+        parse_vector(&text).map_err(|error| failed(&error))?
+    };
+    check_dim(vector.dim() as usize).map_err(|error| failed(&error))?;
+    Ok(vector)
 }

@@ -90,7 +90,10 @@ fn a_directory_and_a_cluster_from_different_places_are_refused() {
     };
     let refused = run(&[]);
     let says = String::from_utf8(refused.stderr).unwrap();
-    assert!(refused.status.code() == Some(10) && says.contains("say --data-dir or --endpoint"), "{says}");
+    assert!(
+        refused.status.code() == Some(10) && says.contains("choose with --data-dir or --endpoint"),
+        "{says}"
+    );
     let written = run(&["--data-dir", "data"]);
     assert!(written.status.success() && dir.path().join("data").exists(), "{written:?}");
 }

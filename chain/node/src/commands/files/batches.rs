@@ -1,0 +1,50 @@
+//! Runs queries in batches whose size adapts, so that memory does not grow with the number of results.
+//!
+//! A threshold search can return any number of rows per query. Each query of a batch is therefore capped at its share
+//! of a fixed budget. A query that reaches the cap may be incomplete, and runs again in a smaller batch with a larger
+//! share. A batch of one query has no cap.
+
+use std::ops::Range;
+
+use tensor_kernels::Neighbor;
+
+use crate::exit::Failure;
+
+/// The most neighbours that a batch of several queries returns: 16 MiB.
+const BUDGET: usize = 1 << 20;
+/// The most queries in a batch: enough to amortise a pass over the corpus.
+const MAX_BATCH: usize = 1_024;
+/// A batch shrinks by this factor, and doubles only if its lists are this many times shorter than the cap.
+const MARGIN: usize = 4;
+
+/// Calls `search(queries, k)` batch by batch, and `visit(query, neighbours)` once for each query, in order.
+///
+/// `k` is the most neighbours that the caller wants for a query; `None` means all within the threshold.
+pub(super) fn for_each_query(
+    queries: usize,
+    corpus_rows: usize,
+    k: Option<usize>,
+    mut search: impl FnMut(Range<usize>, Option<usize>) -> Result<Vec<Vec<Neighbor>>, Failure>,
+    mut visit: impl FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let longest_possible = k.unwrap_or(corpus_rows).min(corpus_rows).max(1);
+    let largest = k.map_or(MAX_BATCH, |_| (BUDGET / longest_possible).clamp(1, MAX_BATCH));
+    let (mut next, mut size) = (0, largest);
+    while next < queries {
+        let batch = next..queries.min(next + size);
+        let share = BUDGET / batch.len();
+        let cap = (batch.len() > 1 && share < longest_possible).then_some(share);
+        let lists = search(batch, cap.or(k))?;
+        let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
+        for list in lists.into_iter().take_while(|list| Some(list.len()) != cap) {
+            visit(next, list)?;
+            next += 1;
+        }
+        if Some(longest) == cap {
+            size = (size / MARGIN).max(1);
+        } else if longest * MARGIN <= share {
+            size = (size * 2).min(largest);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,181 @@
+//! The search behind `search` and `pairs`: picks the dense or the sparse kernel and runs all queries through it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Range;
+use std::time::Instant;
+
+use clap::ValueEnum;
+use serde::Serialize;
+use tensor_kernels::{
+    Corpus, DenseView, Kernels, Metric, Neighbor, Run, SearchStats, SparseMetric, Threshold,
+};
+
+use super::batches;
+use super::input::Input;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::{counted, grouped};
+use crate::notice;
+use crate::progress::Progress;
+
+/// For fewer queries than this, preparing the corpus costs more than it saves.
+const PREPARE_FROM_QUERIES: usize = 8;
+
+/// How vectors are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum MetricArg {
+    /// Cosine similarity; higher is nearer.
+    Cosine,
+    /// Inner product; higher is nearer.
+    Dot,
+    /// Euclidean distance, not squared; lower is nearer.
+    L2,
+    /// Jaccard index of the non-zero positions; higher is nearer.
+    Jaccard,
+}
+
+impl MetricArg {
+    const fn dense(self) -> Option<Metric> {
+        match self {
+            Self::Cosine => Some(Metric::Cosine),
+            Self::Dot => Some(Metric::Dot),
+            Self::L2 => Some(Metric::L2),
+            Self::Jaccard => None,
+        }
+    }
+
+    const fn sparse(self) -> SparseMetric {
+        match self {
+            Self::Cosine => SparseMetric::Cosine,
+            Self::Dot => SparseMetric::Dot,
+            Self::L2 => SparseMetric::L2,
+            Self::Jaccard => SparseMetric::Jaccard,
+        }
+    }
+
+    /// Refuses a threshold outside the range of the metric, such as a cosine of 95 meant as a percentage.
+    pub(super) fn check(self, threshold: Threshold) -> Result<(), Failure> {
+        let (range, expected) = match self {
+            Self::Cosine => (-1.0..=1.0, "a cosine lies between -1 and 1"),
+            Self::Jaccard => (0.0..=1.0, "a Jaccard index lies between 0 and 1"),
+            Self::L2 => (0.0..=f64::INFINITY, "a distance cannot be negative"),
+            Self::Dot => return Ok(()),
+        };
+        match range.contains(&threshold.to_f64()) {
+            true => Ok(()),
+            false => Err(Failure::new(Exit::Usage, format!("--threshold {threshold}: {expected}"))),
+        }
+    }
+}
+
+impl fmt::Display for MetricArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_possible_value().map_or(Ok(()), |value| f.write_str(value.get_name()))
+    }
+}
+
+/// A search of every row of `queries` in `corpus`. At least one of `k` and `threshold` is set.
+pub(super) struct Search<'a> {
+    pub(super) corpus: &'a Input,
+    /// `None` searches the corpus for its own rows.
+    pub(super) queries: Option<&'a Input>,
+    pub(super) metric: MetricArg,
+    pub(super) k: Option<usize>,
+    pub(super) threshold: Option<Threshold>,
+}
+
+/// What was searched, on which device, and how long it took.
+#[derive(Serialize)]
+pub(super) struct Summary {
+    metric: MetricArg,
+    threshold: Option<f64>,
+    queries: usize,
+    corpus_rows: usize,
+    device: String,
+    /// Includes preparing the corpus and writing the results, but not reading the input.
+    seconds: f64,
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { metric, queries, corpus_rows, device, seconds, .. } = self;
+        let (queries, rows) = (grouped(*queries as u64), counted(*corpus_rows as u64, "row"));
+        write!(f, "compared {queries} x {rows} by {metric} in {seconds:.2} s on {device}")
+    }
+}
+
+impl Search<'_> {
+    /// Calls `visit` with each query's neighbours, nearest first, in query order.
+    pub(super) fn run(
+        &self,
+        config: &Config,
+        kernels: &Kernels,
+        mut visit: impl FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
+    ) -> Result<Summary, Failure> {
+        if self.metric == MetricArg::Cosine {
+            std::iter::once(self.corpus).chain(self.queries).for_each(|file| file.warn_of_zero_rows(config));
+        }
+        let (corpus, queries) = (self.corpus, self.queries.unwrap_or(self.corpus));
+        let began = Instant::now();
+        let progress = Progress::new(config, "searching", queries.rows());
+        let mut backends = BTreeSet::new();
+        let mut run_batches = |kernel: &mut Kernel<'_>| {
+            let search = |batch, k| {
+                let run = kernel(batch, k)?;
+                backends.insert(run.info.backend);
+                Ok(run.value)
+            };
+            batches::for_each_query(queries.rows(), corpus.rows(), self.k, search, |query, neighbors| {
+                progress.step();
+                visit(query, neighbors)
+            })
+        };
+        let stages = match (corpus.dense_rows(), queries.dense_rows(), self.metric.dense()) {
+            (Some(rows), Some(queries), Some(metric)) => {
+                let prepared = match queries.rows() < PREPARE_FROM_QUERIES {
+                    true => Corpus::unpacked(rows),
+                    false => kernels.corpus(rows).value,
+                };
+                let mut total = SearchStats::default();
+                run_batches(&mut |batch, k| {
+                    let mut values = Vec::with_capacity(batch.len() * queries.dim());
+                    batch.clone().for_each(|query| values.extend_from_slice(queries.row(query)));
+                    let batch = DenseView::new(&values, batch.len(), queries.dim())?;
+                    let (run, stats) =
+                        kernels.search_with_stats(&prepared, batch, metric, k, self.threshold)?;
+                    total += stats;
+                    Ok(run)
+                })?;
+                total.to_string()
+            }
+            _ => {
+                let rows = corpus.to_sparse()?;
+                let queries = self.queries.map(Input::to_sparse).transpose()?;
+                let queries = queries.as_ref().unwrap_or(&rows);
+                let prepared = kernels.sparse_corpus(&rows)?.value;
+                let metric = self.metric.sparse();
+                run_batches(&mut |batch, k| {
+                    Ok(kernels.search_sparse(&prepared, queries, batch, metric, k, self.threshold)?)
+                })?;
+                format!("inverted index of {}", counted(rows.nnz() as u64, "non-zero"))
+            }
+        };
+        drop(progress);
+        notice::detail(config, format_args!("search stages: {stages}"));
+        let backends: Vec<_> = backends.iter().map(ToString::to_string).collect();
+        let threads = counted(kernels.threads() as u64, "thread");
+        Ok(Summary {
+            metric: self.metric,
+            threshold: self.threshold.map(|threshold| threshold.to_f64()),
+            queries: queries.rows(),
+            corpus_rows: corpus.rows(),
+            device: format!("{} ({}, {threads})", backends.join(" and "), kernels.isa()),
+            seconds: began.elapsed().as_secs_f64(),
+        })
+    }
+}
+
+/// Searches a range of the queries for at most `k` neighbours each.
+type Kernel<'a> = dyn FnMut(Range<usize>, Option<usize>) -> Result<Run<Vec<Vec<Neighbor>>>, Failure> + 'a;

@@ -1,0 +1,65 @@
+//! Reads the JSON that users pass to commands: proofs and vectors.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use serde::Deserialize;
+use tensor_chain::MAX_EMBEDDING_DIM;
+use tensor_kernels::{KernelError, SparseVec};
+
+/// Reads a text file in UTF-8 or UTF-16. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16.
+pub(super) fn read_text(path: &Path) -> io::Result<String> {
+    let bytes = std::fs::read(path)?;
+    let utf16 = |unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
+        (units, []) => char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect(),
+        _ => None,
+    };
+    // JSON starts with an ASCII character, so a zero byte shows UTF-16 without a byte order mark.
+    let text: Option<String> = match bytes[..] {
+        [0xFF, 0xFE, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
+        [0xFE, 0xFF, ..] | [0, _, ..] => utf16(u16::from_be_bytes),
+        _ => String::from_utf8(bytes).ok(),
+    };
+    let text = text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "not UTF-8 or UTF-16 text"))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// Why a vector was refused.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum VectorError {
+    #[error("expected a JSON array of numbers: {0}")]
+    Dense(serde_json::Error),
+    #[error("expected a JSON array of numbers, or an object with dim, indices and values: {0}")]
+    Sparse(serde_json::Error),
+    #[error("{0} components: expected 1 to {MAX_EMBEDDING_DIM}")]
+    Dimension(usize),
+    #[error(transparent)]
+    Vector(#[from] KernelError),
+}
+
+/// The form in which `dump` prints a delta.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Sparse {
+    dim: usize,
+    indices: Vec<u32>,
+    values: Vec<f32>,
+}
+
+/// Parses `[1, 0, 0]` or `{"dim": 3, "indices": [0], "values": [1]}`.
+pub(super) fn parse_vector(text: &str) -> Result<SparseVec, VectorError> {
+    if text.trim_start().starts_with('{') {
+        let Sparse { dim, indices, values } = serde_json::from_str(text).map_err(VectorError::Sparse)?;
+        return Ok(SparseVec::new(check_dim(dim)?, indices, values)?);
+    }
+    let dense: Vec<f32> = serde_json::from_str(text).map_err(VectorError::Dense)?;
+    Ok(SparseVec::from_dense(&dense)?)
+}
+
+/// Refuses a dimension that no chain can have.
+pub(super) fn check_dim(dim: usize) -> Result<u32, VectorError> {
+    u32::try_from(dim)
+        .ok()
+        .filter(|dim| (1..=MAX_EMBEDDING_DIM).contains(dim))
+        .ok_or(VectorError::Dimension(dim))
+}
