@@ -8,12 +8,12 @@ use std::time::Instant;
 use clap::ValueEnum;
 use serde::Serialize;
 use tensor_kernels::{
-    Corpus, DenseView, Kernels, Metric, Neighbor, Run, SearchStats, SparseMetric, Threshold,
+    BackendKind, Corpus, DenseView, Kernels, Metric, Neighbor, Run, SearchStats, SparseMetric, Threshold,
 };
 
 use super::batches;
 use super::input::Input;
-use crate::config::Config;
+use crate::config::{Config, Device};
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
 use crate::notice;
@@ -164,6 +164,12 @@ impl Search<'_> {
         };
         drop(progress);
         notice::detail(config, format_args!("search stages: {stages}"));
+        if matches!(config.device, Device::Gpu(_)) && !backends.contains(&BackendKind::Gpu) {
+            notice::warning(
+                config,
+                "the GPU could not run this search, so it ran on the CPU; the result is the same",
+            );
+        }
         let backends: Vec<_> = backends.iter().map(ToString::to_string).collect();
         let threads = counted(kernels.threads() as u64, "thread");
         Ok(Summary {
