@@ -5,4 +5,7 @@ mod cli;
 mod data;
 mod demo;
 mod deploy;
+mod files;
+mod inputs;
 mod ledger;
+mod workdir;
