@@ -19,6 +19,18 @@ impl InTheMaking {
         paths().push(path.to_owned());
         Self(path.to_owned())
     }
+
+    /// Creates a file and registers its path in one step, so that Ctrl-C cannot come between the two.
+    pub(crate) fn create<T, E>(create: impl FnOnce() -> Result<(T, PathBuf), E>) -> Result<(T, Self), E> {
+        let mut paths = paths();
+        let (file, path) = create()?;
+        paths.push(path.clone());
+        Ok((file, Self(path)))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
 }
 
 impl Drop for InTheMaking {

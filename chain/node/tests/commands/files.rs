@@ -1,11 +1,12 @@
 //! The commands on data files, from input file to output file.
 
-use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::io::Write;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use rustix::fs::{CWD, FileType, Mode, mknodat};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tensor_datasets::files::{ReadOptions, load, write_npz};
@@ -277,20 +278,24 @@ fn bad_requests_name_the_cause_and_change_no_file() {
     assert_eq!((dir.names(), dir.read("old.csv")), (before, "x\n1\n".to_owned()));
 }
 
-/// The queries are a FIFO without a writer, so the command blocks after it has read the corpus.
+/// The command's stderr is full, so it blocks on its first line, after it has created the temporary file.
 #[test]
 fn ctrl_c_keeps_the_old_output_and_leaves_no_temporary_file() {
     let dir = Workdir::new();
     dir.matrix("a", &[[1.0, 2.0]]);
     dir.write("out.csv", "old");
-    mknodat(CWD, dir.path("queries.csv"), FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
     let before = dir.names();
-    let mut child =
-        dir.command("search a.npy queries.csv --out out.csv").stderr(Stdio::piped()).spawn().unwrap();
-    let first_line = BufReader::new(child.stderr.take().unwrap()).lines().next().unwrap().unwrap();
-    let during = dir.names();
+    let (_unread, mut stderr) = UnixStream::pair().unwrap();
+    stderr.set_nonblocking(true).unwrap();
+    while stderr.write(b".").is_ok() {}
+    stderr.set_nonblocking(false).unwrap();
+    let mut child = dir.command("search a.npy --out out.csv").stderr(OwnedFd::from(stderr)).spawn().unwrap();
+    let began = Instant::now();
+    while dir.names() == before {
+        assert!(began.elapsed() < Duration::from_secs(60), "no temporary file appeared");
+        std::thread::yield_now();
+    }
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(130), "{first_line}");
-    assert_eq!(during.len(), before.len() + 1, "the temporary file existed");
+    assert_eq!(child.wait().unwrap().code(), Some(130));
     assert_eq!((dir.names(), dir.read("out.csv")), (before, "old".to_owned()));
 }

@@ -20,8 +20,7 @@ pub(super) struct Destination {
     target: PathBuf,
     format: FileFormat,
     writer: AtomicWriter,
-    temporary: PathBuf,
-    _removed_on_interrupt: InTheMaking,
+    temporary: InTheMaking,
 }
 
 impl Destination {
@@ -49,14 +48,17 @@ impl Destination {
             return Err(refuse("this would overwrite or change an input; choose another path"));
         }
         let failed = |error| Failure::of_file(path, &error);
-        let mut writer = AtomicWriter::new(&target).map_err(failed)?;
-        let temporary = writer.settle().map_err(failed)?.to_owned();
-        let _removed_on_interrupt = InTheMaking::new(&temporary);
+        let create = || {
+            let mut writer = AtomicWriter::new(&target)?;
+            writer.settle().map(Path::to_owned).map(|temporary| (writer, temporary))
+        };
+        let (writer, temporary) = InTheMaking::create(create).map_err(failed)?;
         if let Some(existing) = existing {
             // A private file stays private.
-            fs::set_permissions(&temporary, existing.permissions()).map_err(|error| failed(error.into()))?;
+            fs::set_permissions(temporary.path(), existing.permissions())
+                .map_err(|error| failed(error.into()))?;
         }
-        Ok(Self { path: path.to_owned(), target, format, writer, temporary, _removed_on_interrupt })
+        Ok(Self { path: path.to_owned(), target, format, writer, temporary })
     }
 
     pub(super) const fn format(&self) -> FileFormat {
@@ -69,7 +71,11 @@ impl Destination {
 
     /// Calls `write` with the empty temporary file. It gets a handle of its own because a `.npz` writer has to seek.
     pub(super) fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
-        File::options().write(true).open(&self.temporary).and_then(write).map_err(|error| self.failure(error))
+        File::options()
+            .write(true)
+            .open(self.temporary.path())
+            .and_then(write)
+            .map_err(|error| self.failure(error))
     }
 
     /// A write error, with the name of the file and the exit code for its cause.

@@ -18,7 +18,8 @@ use crate::progress::Progress;
 /// The most values that sparse input is expanded to: 2 GiB of f32. A small sparse file can have any shape.
 const MAX_EXPANDED_VALUES: usize = 1 << 29;
 /// Extensions of files that hold arrays, not tables with named columns.
-const ARRAY_FILES: [&str; 8] = ["npy", "npz", "safetensors", "fvecs", "bvecs", "fbin", "ibin", "u8bin"];
+const ARRAY_FILES: [&str; 9] =
+    ["npy", "npz", "safetensors", "fvecs", "ivecs", "bvecs", "fbin", "ibin", "u8bin"];
 
 /// Flags that select the data within a file.
 #[derive(Debug, Args)]
