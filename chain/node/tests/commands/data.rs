@@ -98,7 +98,7 @@ fn a_file_that_changed_in_the_cache_is_a_mismatch() {
     let (code, said) = machine.run(&system(), &["data", "verify"]);
     assert_eq!(
         said,
-        "tensorchain: a data set is not as it was made; `tensorchain data fetch` makes it again\n"
+        "tensorchain: a data set does not match its checksum; run `tensorchain data fetch` to restore it\n"
     );
     assert_eq!(code, Some(5));
 

@@ -242,8 +242,8 @@ fn drift_says_what_is_wrong_with_a_range() {
     for (args, code, why) in [
         (&["--to", "99999"][..], 1, "no block at height 99999: the last one is at 1"),
         (&["--from", "9"], 1, "no block at height 9: the last one is at 1"),
-        (&["--from", "9", "--to", "3"], 2, "--from 9 is above --to 3"),
-        (&["--from", "9", "--to", "3", "--train", "2"], 2, "--from 9 is above --to 3"),
+        (&["--from", "9", "--to", "3"], 2, "--from 9 is greater than --to 3"),
+        (&["--from", "9", "--to", "3", "--train", "2"], 2, "--from 9 is greater than --to 3"),
         (&["--to", "0", "--train", "2"], 1, "--train: blocks 0 to 0 have no change"),
         (&["--train", "0"], 2, "--train"),
     ] {
