@@ -65,7 +65,7 @@ impl<'a> DeltaRow<'a> {
         })
     }
 
-    /// The score as search gives it for the f32 values of both.
+    /// The score of the f32 values of both. Unlike in search, the cosine of equal vectors may round to just below 1.
     fn score(self, book: &ConsensusCodebook, id: usize, metric: Metric, met: Met) -> f64 {
         #[expect(clippy::cast_precision_loss, reason = "|dot| < 2^38")]
         let dot = met.dot as f64;

@@ -79,6 +79,8 @@ impl Index {
         if queries.rows() > 0 {
             self.check_dim(queries.dim())?;
         }
+        // The merge must rank by the same values as the segments do.
+        let queries = queries.for_metric(options.metric);
         let mut runs = Vec::with_capacity(self.segments.len());
         for segment in &self.segments {
             let mask = mask_of(segment);

@@ -72,8 +72,11 @@ pub(crate) fn search_with_stats(
     let queries = queries.for_metric(spec.metric);
     let search = Search::new(level, corpus, queries, spec);
     let mut answers = Vec::with_capacity(queries.rows());
+    // The filters compare squared distances, so they would keep every row within a negative radius.
+    let is_negative_radius =
+        spec.metric == Metric::L2 && spec.goal.threshold.is_some_and(|t| t.to_f64() < 0.0);
     // An empty corpus may have any dimension.
-    if spec.goal.k == Some(0) || corpus.rows.rows() == 0 {
+    if spec.goal.k == Some(0) || is_negative_radius || corpus.rows.rows() == 0 {
         answers.resize(queries.rows(), Vec::new());
     } else {
         let (batch, mut room) = (search.batch(), Vec::new());
@@ -152,7 +155,9 @@ impl<'a> Search<'a> {
         let answers = queries.iter().map(|query| self.answer_zero(query)).collect();
         complete(answers, queries, |queries| {
             if self.int8_pays(queries.len()) {
-                self.by_int8(queries, (PIECE_BYTES / self.rows.dim()).next_multiple_of(SIDE))
+                // Codes are padded to blocks of 64, and a row's terms take up to another block.
+                let row_bytes = self.rows.dim().next_multiple_of(64) + 64;
+                self.by_int8(queries, (PIECE_BYTES / row_bytes).next_multiple_of(SIDE))
             } else {
                 float::search(self, queries)
             }

@@ -47,7 +47,10 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
             if !bench.options.is_matrix() && bench.wants(&work) {
                 let (corpus, queries) = inputs::corpus_and_queries(n, many, dim)?;
                 let [corpus, queries] = [codes(&corpus)?, codes(&queries)?];
-                let [corpus, queries] = [ByteView::try_from(&corpus)?, ByteView::try_from(&queries)?];
+                // The codes without their scales, which is what the peers multiply.
+                let [corpus, queries] =
+                    [&corpus, &queries].map(|rows| ByteView::new(rows.codes(), rows.rows(), rows.dim()));
+                let (corpus, queries) = (corpus?, queries?);
                 in_packed(bench, &work, corpus.into(), queries.into())?;
             }
         }

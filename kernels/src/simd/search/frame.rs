@@ -51,7 +51,7 @@ impl Frame {
     /// The frame of the rows in `range`. Rows of bytes are their own codes, and have no directions.
     pub(super) fn find(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
         let dim = rows.dim();
-        // Four directions keep a long corpus of short rows within a third more than its f32 size.
+        // Each direction costs four bytes a row, which adds up in a long corpus of short rows.
         let most = match rows {
             SearchRows::Bytes(_) => 0,
             _ if range.is_empty() => 0,
