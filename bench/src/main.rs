@@ -7,9 +7,9 @@ use clap::Parser;
 use tensor_bench::cli::{Cli, run};
 use tensor_bench::error::BenchError;
 
-/// It asks for huge pages, as `NumPy` does for the inputs of the peers.
+/// The allocator of `tensorchain`, so that what is measured is what is shipped.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     match run(Cli::parse(), &mut std::io::stdout().lock()) {
