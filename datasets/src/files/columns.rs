@@ -86,6 +86,9 @@ pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
         [only] => format!("column `{}`", names[only]),
         _ => format!("columns {}", list(components.iter().map(|&at| names[at]))),
     });
+    if !is_vector(components[0]) {
+        context.columns = components.iter().map(|&at| names[at].to_owned()).collect();
+    }
     context.id_column = id.map(|id| names[id].to_owned());
     Ok(Choice { is_vector: is_vector(components[0]), components, id })
 }
@@ -99,6 +102,10 @@ fn infer(columns: &[Column], id: Option<usize>, warnings: &mut Vec<String>) -> R
         match column.kind {
             Kind::Vector { integer: false, .. } => floats.push(at),
             Kind::Vector { integer: true, .. } => integers.push(at),
+            // Floats are rarely ids: `NO` may be nitric oxide.
+            Kind::Number { integer: false } if is_id(&column.name) => {
+                unused.push(format!("{} (by its name)", column.name));
+            }
             _ if is_id(&column.name) => {}
             Kind::Number { integer } if !is_metadata(&column.name, integer) => numbers.push(at),
             Kind::Number { .. } => unused.push(format!("{} (by its name)", column.name)),
@@ -110,6 +117,18 @@ fn infer(columns: &[Column], id: Option<usize>, warnings: &mut Vec<String>) -> R
         integers.iter().partition(|&&at| floats.is_empty() || is_vector_name(&columns[at].name));
     vectors.extend(floats);
     vectors.sort_unstable();
+    // Spark ML stores its vectors in a struct, and the numbers beside it are labels or weights.
+    let is_nested =
+        |column: &&Column| column.on_request && matches!(column.kind, Kind::Vector { integer: false, .. });
+    if vectors.is_empty()
+        && let Some(nested) = columns.iter().find(is_nested)
+    {
+        return Err(Fault::usage(format!(
+            "the vectors could be `{0}`, a field of a struct; choose it with --column {0} if it holds dense \
+             vectors and not the values of sparse ones, or choose numeric columns with --columns",
+            nested.name
+        )));
+    }
     let is_clear = |at: usize| {
         let is_long =
             matches!(columns[at].kind, Kind::Vector { len, .. } if len > SHORT_LIST.max(numbers.len()));

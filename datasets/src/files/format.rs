@@ -29,7 +29,7 @@ impl Format {
             "ivecs" => format("ivecs", |path, to| bin::read_vecs(File::open(path)?, Element::I32, to)),
             "bvecs" => format("bvecs", |path, to| bin::read_vecs(File::open(path)?, Element::U8, to)),
             "csv" | "txt" => format("csv", text::read_csv),
-            "tsv" | "tab" => format("tsv", text::read_csv),
+            "tsv" | "tab" => format("tsv", text::read_tsv),
             "jsonl" | "ndjson" => format("jsonl", text::read_jsonl),
             #[cfg(feature = "parquet")]
             "parquet" | "parq" | "pq" => format("parquet", super::parquet_file::read),

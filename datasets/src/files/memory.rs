@@ -11,6 +11,14 @@ const SMALL: u64 = 1 << 20;
 /// Left free for decoding and for the error message.
 const HEADROOM: u64 = 32 << 20;
 
+/// Whether `bytes` more can be allocated and used. Ask before a large allocation, whose failure ends the process.
+///
+/// On Linux this checks available memory and cgroup limits; elsewhere, only that the system grants the allocation.
+#[must_use]
+pub fn fits_in_memory(bytes: u64) -> bool {
+    check(bytes).is_ok()
+}
+
 /// Checks that `bytes` more fit in physical memory and in the address space.
 pub(super) fn check(bytes: u64) -> Result<(), Fault> {
     if bytes < SMALL {

@@ -31,6 +31,7 @@ use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
 
 use error::Fault;
 pub use error::{FileError, LoadError};
+pub use memory::fits_in_memory;
 pub use npy::write_npy;
 pub use npz::write_npz;
 
@@ -104,6 +105,8 @@ pub struct Loaded {
     pub element_type: String,
     /// Where in the file the vectors were, such as ``column `embedding` `` or `columns a, b, c`.
     pub source: Option<String>,
+    /// The column of each component, in order. Empty for a column of vectors, an array, or CSV without a header.
+    pub columns: Vec<String>,
     /// The column or array that the ids came from.
     pub id_column: Option<String>,
     /// What the user should be told: columns left out, lines skipped, values merged by rounding.
@@ -128,6 +131,7 @@ struct Context<'a> {
     mode: Mode,
     element_type: String,
     source: Option<String>,
+    columns: Vec<String>,
     ids: Option<Vec<String>>,
     id_column: Option<String>,
     warnings: Vec<String>,
@@ -136,7 +140,16 @@ struct Context<'a> {
 impl<'a> Context<'a> {
     fn new(options: &'a ReadOptions, mode: Mode) -> Self {
         let (element_type, warnings) = (String::new(), Vec::new());
-        Self { options, mode, element_type, source: None, ids: None, id_column: None, warnings }
+        Self {
+            options,
+            mode,
+            element_type,
+            source: None,
+            columns: Vec::new(),
+            ids: None,
+            id_column: None,
+            warnings,
+        }
     }
 
     /// Refuses options that a file without named columns cannot follow.
@@ -187,8 +200,8 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
     if rows.dim() == 0 {
         return Err(refuse(Fault::content("the rows have no columns")));
     }
-    let Context { element_type, source, ids, id_column, warnings, .. } = context;
-    Ok(Loaded { rows, ids, format, element_type, source, id_column, warnings })
+    let Context { element_type, source, columns, ids, id_column, warnings, .. } = context;
+    Ok(Loaded { rows, ids, format, element_type, source, columns, id_column, warnings })
 }
 
 const NO_ROWS: &str = "the file has no rows";

@@ -77,6 +77,29 @@ fn several_candidates_are_named_and_can_be_chosen() {
 }
 
 #[test]
+fn a_label_is_not_taken_for_the_vectors_in_a_struct() {
+    let error = load(&fixture("spark"), &options("")).unwrap_err();
+    assert!(error.is_usage() && error.to_string().contains("--column features.values"), "{error}");
+    assert_eq!(dense_rows(&loaded("spark", "column=features.values").rows), DENSE);
+}
+
+#[test]
+fn floats_named_like_ids_are_kept_by_read_and_reported_by_load() {
+    assert_eq!(dense_rows(&files::read(&fixture("gases")).unwrap()), DENSE);
+    let found = loaded("gases", "");
+    assert_eq!(found.columns, ["CO"]);
+    assert!(found.warnings[0].contains("NO (by its name), key (by its name)"), "{:?}", found.warnings);
+}
+
+#[test]
+fn a_delta_lake_table_is_refused() {
+    let folder = Folder::new();
+    folder.write("part-0.parquet", &std::fs::read(fixture("columns")).unwrap());
+    std::fs::create_dir(folder.0.path().join("_delta_log")).unwrap();
+    assert!(refusal(folder.0.path()).contains("Delta Lake"));
+}
+
+#[test]
 fn faults_are_named_by_row_and_column() {
     for (name, place) in [
         ("null", "row 2, column `y`"),

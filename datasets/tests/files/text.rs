@@ -124,6 +124,63 @@ fn a_guess_comes_with_a_warning() {
 }
 
 #[test]
+fn gaps_in_the_last_column_do_not_change_the_delimiter() {
+    let places = "lat;lon;note\n59,9;10,7;x\n60,4;5,3;\n63,4;10,4;\n";
+    assert_eq!(rows("csv", places, ""), expected(&[[59.9, 10.7], [60.4, 5.3], [63.4, 10.4]]));
+    let notes = "id\tembedding\tnote\n1\t[1.5, 2, 3]\tx\n2\t[4.5, 5, 6]\t\n3\t[7.5, 8, 9]\t\n";
+    for extension in ["tsv", "txt"] {
+        assert_eq!(
+            rows(extension, notes, ""),
+            expected(&[[1.5, 2.0, 3.0], [4.5, 5.0, 6.0], [7.5, 8.0, 9.0]])
+        );
+    }
+    // Commas split more of these lines evenly than tabs do.
+    let ragged = "a\tb\tnote\n1,5\t2\n3,5\t4\n5,5\t6\tx\n";
+    assert_eq!(rows("tsv", ragged, ""), expected(&[[1.5, 2.0], [3.5, 4.0], [5.5, 6.0]]));
+}
+
+#[test]
+fn the_names_of_the_components_are_reported() {
+    let none: &[&str] = &[];
+    for (text, names) in [
+        ("id,b,a,c\n7,1.5,-2,0\n9,0.25,3,-0.5\n", &["b", "a", "c"][..]),
+        ("# a b c\n1.5 -2 0\n0.25 3 -0.5\n# end\n", &["a", "b", "c"][..]),
+        ("# two words\n1.5 -2 0\n0.25 3 -0.5\n", none),
+        ("# no header but a comment\n1.5 -2 0\n0.25 3 -0.5\n", none),
+        ("1.5,-2,0\n0.25,3,-0.5\n", none),
+        ("v\n[1.5 -2 0]\n[0.25 3 -0.5]\n", none),
+    ] {
+        let loaded = read("csv", text, "").unwrap();
+        assert_eq!(dense_rows(&loaded.rows), DENSE, "{text:?}");
+        assert_eq!(loaded.columns, names, "{text:?}");
+    }
+}
+
+#[test]
+fn years_are_a_header_if_an_option_says_so() {
+    let text = "country,2019,2020\nNO,5,6\nSE,7,8\n";
+    let loaded = read("csv", text, "id=country").unwrap();
+    assert_eq!(dense_rows(&loaded.rows), [[5.0, 6.0], [7.0, 8.0]]);
+    assert_eq!(loaded.ids.unwrap(), ["NO", "SE"]);
+    assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
+    let warnings = read("csv", text, "").unwrap().warnings;
+    assert!(warnings[0].contains("is read as a row"), "{warnings:?}");
+}
+
+#[test]
+fn dropped_floats_and_empty_rows_come_with_a_warning() {
+    for (text, part) in [
+        ("id,NO,CO\n1,0.5,2.5\n2,1.5,3.5\n", "left out: NO (by its name);"),
+        ("a,b\n1,2\n,\n,\n3,4\n,\n", "2 in all, the first on line 3"),
+        ("a\n1\n\"\"\n3\n", "1 in all, the first on line 3"),
+    ] {
+        let warnings = read("csv", text, "").unwrap().warnings;
+        assert!(warnings.iter().any(|warning| warning.contains(part)), "{text:?}: {warnings:?}");
+    }
+    assert!(read("csv", ",\na,b\n1,2\n\n  \n3,4\n,\n", "").unwrap().warnings.is_empty());
+}
+
+#[test]
 fn a_refusal_names_line_row_and_column() {
     let late = format!("a,b\n{}1,x\n", "1,2\n".repeat(2_000));
     for (extension, text, part) in [

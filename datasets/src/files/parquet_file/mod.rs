@@ -79,7 +79,14 @@ impl Table {
                 *len = first_length(file, position).unwrap_or(0);
             }
         }
-        let choice = choose(&columns, context).map_err(|fault| {
+        let choice = match schema::all_floats(file, &columns) {
+            // `read` cannot warn, so it drops no column of such a file for its name.
+            Some(components) if context.mode == Mode::Read => {
+                Ok(Choice { components, is_vector: false, id: None })
+            }
+            _ => choose(&columns, context),
+        };
+        let choice = choice.map_err(|fault| {
             if context.mode == Mode::Load {
                 return fault;
             }

@@ -28,6 +28,12 @@ fn collect(folder: &Path, depth: usize, parts: &mut Vec<PathBuf>) -> Result<(), 
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let path = entry.path();
+        if entry.file_name() == "_delta_log" {
+            return Err(Fault::content(
+                "a Delta Lake table (it has `_delta_log`) keeps parts with deleted and replaced rows; export the \
+                 table as plain Parquet",
+            ));
+        }
         // Markers, checksums and unfinished output: `_SUCCESS`, `.part-0.crc`, `_temporary`.
         if entry.file_name().to_string_lossy().starts_with(['_', '.']) {
             continue;

@@ -54,6 +54,15 @@ pub(super) fn type_name(column: &ColumnDescriptor) -> String {
     }
 }
 
+/// If the file holds nothing but columns of floats, the positions of all of them but a pandas index.
+pub(super) fn all_floats(file: &Reader, columns: &[Column]) -> Option<Vec<usize>> {
+    let leaves = file.metadata().file_metadata().schema_descr().columns();
+    let are_floats = leaves.iter().all(|leaf| meaning(leaf) == Meaning::Float && leaf.max_rep_level() == 0);
+    let is_index = |at: usize| columns[at].on_request && leaves[at].path().parts().len() == 1;
+    let positions: Vec<usize> = (0..columns.len()).filter(|&at| !is_index(at)).collect();
+    (are_floats && !positions.is_empty()).then_some(positions)
+}
+
 /// One entry for each leaf column. The length of lists is left at 0.
 pub(super) fn columns(file: &Reader) -> Vec<Column> {
     let metadata = file.metadata().file_metadata();

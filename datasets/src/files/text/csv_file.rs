@@ -16,9 +16,20 @@ use crate::files::matrix::Matrix;
 use crate::files::{Context, Rows, memory};
 
 pub(in crate::files) fn read(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
-    let (delimiter, sample) = sniff(path)?;
+    read_table(path, None, context)
+}
+
+pub(in crate::files) fn read_tsv(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    read_table(path, Some(b'\t'), context)
+}
+
+fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    let (delimiter, sample) = sniff(path, expected)?;
     let layout = Layout::find(&sample, context)?;
     let choice = choose(&layout.columns, context)?;
+    if !layout.has_header {
+        context.columns.clear();
+    }
     let notation = notation(&sample[layout.skip..], &choice.components, delimiter, &mut context.warnings)?;
     drop(sample);
 
@@ -28,6 +39,9 @@ pub(in crate::files) fn read(path: &Path, context: &mut Context<'_>) -> Result<R
     for _ in 0..layout.skip {
         records.advance()?;
     }
+    // Empty rows count only between the header and the last row, where they shift the row numbers.
+    records.empty_rows = None;
+    let mut empty_rows = None;
     while records.advance()? {
         let record = &records.record;
         let is_numeric = |cell: &[u8]| Cell::of(text(cell).trim()).is_numeric();
@@ -65,6 +79,12 @@ pub(in crate::files) fn read(path: &Path, context: &mut Context<'_>) -> Result<R
         let is_total =
             [&b"total"[..], b"sum"].iter().any(|word| record[0].trim_ascii().eq_ignore_ascii_case(word));
         total = is_total.then(|| records.line());
+        empty_rows = records.empty_rows;
+    }
+    if let Some((line, count)) = empty_rows {
+        context.warnings.push(format!(
+            "rows of empty cells are skipped ({count} in all, the first on line {line}); row numbers do not count them"
+        ));
     }
     if let Some(line) = total {
         context
@@ -79,12 +99,14 @@ pub(in crate::files) fn read(path: &Path, context: &mut Context<'_>) -> Result<R
     matrix.finish(context)
 }
 
-/// The delimiter that splits the start of the file best, and the records that it gives.
-fn sniff(path: &Path) -> Result<(u8, Vec<Record>), Fault> {
+/// The delimiter that splits the start of the file best, and the records that it gives. The one that the
+/// extension implies is taken if it splits the file at all.
+fn sniff(path: &Path, expected: Option<u8>) -> Result<(u8, Vec<Record>), Fault> {
     // Under a wrong delimiter a quote may open that never closes, so only the chosen one may fail.
     let short = |delimiter| sample(path, delimiter, SAMPLE_BYTES / 16).unwrap_or_default();
     let by_comma = short(b',');
     let declared = by_comma.first().and_then(Record::declared_delimiter);
+    let declared = declared.or_else(|| expected.filter(|&delimiter| score(&short(delimiter)) > 0));
     let delimiter = declared.unwrap_or_else(|| {
         // The last of equal scores wins: a comma is the likeliest to stand inside cells.
         let others = [b'|', b';', b'\t'].map(|delimiter| (score(&short(delimiter)), delimiter));
@@ -118,6 +140,8 @@ struct Records {
     record: ByteRecord,
     /// Set where runs of spaces separate cells, as `numpy.savetxt` writes them.
     spare: Option<ByteRecord>,
+    /// The line of the first skipped row of empty cells, and the number of such rows.
+    empty_rows: Option<(u64, u64)>,
 }
 
 impl Records {
@@ -128,7 +152,12 @@ impl Records {
         let lines = Lines { inner, line_end, line: 0, at_line_start: true, row_bytes: 0, ended: false };
         let reader =
             ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(lines);
-        Ok(Self { reader, record: ByteRecord::new(), spare: (delimiter == b' ').then(ByteRecord::new) })
+        Ok(Self {
+            reader,
+            record: ByteRecord::new(),
+            spare: (delimiter == b' ').then(ByteRecord::new),
+            empty_rows: None,
+        })
     }
 
     /// The line on which the current record ends, from 1.
@@ -156,17 +185,21 @@ impl Records {
             }
             if let Some(spare) = &mut self.spare {
                 spare.clear();
-                let mut cells = self.record.iter().filter(|cell| !cell.is_empty());
-                // The mark of a comment is no column of its own.
-                match cells.next() {
-                    Some(b"#") => spare.push_field(&[&b"# "[..], cells.next().unwrap_or_default()].concat()),
-                    first => spare.extend(first),
+                let mut cells = self.record.iter().filter(|cell| !cell.is_empty()).peekable();
+                // The `#` that `numpy.savetxt` puts before its header is not a cell.
+                if cells.next_if(|cell| matches!(**cell, [b'#'])).is_some() {
+                    spare.push_field(&[&b"# "[..], cells.next().unwrap_or_default()].concat());
                 }
                 spare.extend(cells);
                 std::mem::swap(spare, &mut self.record);
             }
             if !self.record.as_slice().trim_ascii().is_empty() {
                 return Ok(true);
+            }
+            // Delimiters alone, or `""` in a table of one column, unlike a line of spaces.
+            if self.record.len() > 1 || self.record.get(0).is_some_and(<[u8]>::is_empty) {
+                let (line, count) = self.empty_rows.unwrap_or((self.line(), 0));
+                self.empty_rows = Some((line, count + 1));
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::cell::{Cell, Notation, excerpt, kind};
 use crate::files::columns::{Column, Kind, is_id};
 use crate::files::error::Fault;
-use crate::files::{Context, NO_ROWS};
+use crate::files::{Context, NO_ROWS, ReadOptions};
 
 /// A record of the sample, with trimmed cells.
 #[derive(Debug)]
@@ -47,21 +47,26 @@ impl Record {
 }
 
 /// The most common width of the records that hold numbers; the larger of two as common.
-fn common_width(sample: &[Record]) -> Option<usize> {
+fn common_width(sample: &[Record], width_of: fn(&Record) -> usize) -> Option<usize> {
     let mut counts = BTreeMap::new();
     for record in sample.iter().filter(|record| record.is_data()) {
-        *counts.entry(record.width()).or_insert(0_usize) += 1;
+        *counts.entry(width_of(record)).or_insert(0_usize) += 1;
     }
     counts.into_iter().max_by_key(|&(_, count)| count).map(|(width, _)| width)
 }
 
 /// How well a delimiter splits the sample: the records of the common width, if that is 2 or more.
 pub(super) fn score(sample: &[Record]) -> usize {
-    let Some(width) = common_width(sample).filter(|&width| width > 1) else { return 0 };
+    // A last column with gaps is regular only if empty cells count; stray delimiters, only if they do not.
+    score_by(sample, |record| record.texts.len()).max(score_by(sample, Record::width))
+}
+
+fn score_by(sample: &[Record], width_of: fn(&Record) -> usize) -> usize {
+    let Some(width) = common_width(sample, width_of).filter(|&width| width > 1) else { return 0 };
     let data = sample.iter().filter(|record| record.is_data()).count();
     // A title or a text with this character in it does not make it the delimiter.
     let others = sample.len() - data;
-    if others > data.max(20) { 0 } else { sample.iter().filter(|record| record.width() == width).count() }
+    if others > data.max(20) { 0 } else { sample.iter().filter(|&record| width_of(record) == width).count() }
 }
 
 /// Whether the last record of the sample is a vector, whose spaces and commas are no delimiters.
@@ -76,11 +81,13 @@ pub(super) struct Layout {
     /// Cells that every row must have.
     pub(super) width: usize,
     pub(super) columns: Vec<Column>,
+    /// Without a header the columns are named by position.
+    pub(super) has_header: bool,
 }
 
 impl Layout {
     pub(super) fn find(sample: &[Record], context: &mut Context<'_>) -> Result<Self, Fault> {
-        let Some(width) = common_width(sample) else {
+        let Some(width) = common_width(sample, Record::width) else {
             return Err(Fault::content(match sample.get(1).and(sample.last()) {
                 None => NO_ROWS.to_owned(),
                 Some(Record { line, texts, .. }) => {
@@ -98,10 +105,9 @@ impl Layout {
             let names = || sample[at].texts.iter().filter(|text| text.contains(char::is_alphanumeric));
             (names().count(), names().any(|name| is_id_name(name)), if width > 2 { full - at } else { at })
         };
-        let fits = |&at: &usize| {
-            sample[at].width() == width || (sample[at].width() > width && !sample[at].is_remark())
-        };
-        let header = (0..full).filter(fits).max_by_key(rank);
+        let is_prose = |at: usize| sample[at].is_remark() && sample[at].width() > sample[full].texts.len();
+        let header = (0..full).filter(|&at| sample[at].width() >= width && !is_prose(at)).max_by_key(rank);
+        let header = header.or_else(|| is_named_by(&sample[full], context.options).then_some(full));
         let header =
             header.or_else(|| is_numeric_header(&sample[full..], &mut context.warnings).then_some(full));
         // A first row that lacks values must give an error, and not be skipped as a title or as units.
@@ -150,13 +156,21 @@ impl Layout {
             Column { name, kind, on_request: is_spacer }
         };
         let columns = (0..header.map_or(width, |header| sample[header].width())).map(column).collect();
-        Ok(Self { skip, width, columns })
+        Ok(Self { skip, width, columns, has_header: header.is_some() })
     }
 }
 
 /// Whether a cell is the name of an id column. `id_7` is more likely an id.
 fn is_id_name(text: &str) -> bool {
     is_id(text) && text.contains(char::is_alphabetic) && !text.contains(char::is_numeric)
+}
+
+/// Whether an option names a text cell of the record, which makes it the header.
+fn is_named_by(record: &Record, options: &ReadOptions) -> bool {
+    options.columns.iter().chain(&options.column).chain(&options.id_column).any(|name| {
+        let mut cells = record.texts.iter().zip(&record.cells);
+        cells.any(|(text, &cell)| cell == Cell::Text && text.eq_ignore_ascii_case(name.trim()))
+    })
 }
 
 /// Whether the first record, which holds numbers, is a header all the same, such as pandas' `,0,1,2`.
@@ -181,13 +195,17 @@ fn is_numeric_header(records: &[Record], warnings: &mut Vec<String>) -> bool {
         && body.iter().all(|row| numbers.iter().all(|&at| row.cell(at) != Cell::Number { integer: true }));
     let is_long = numbers.len() >= 8 && body[0].texts[0] != numbers.len().to_string();
     let is_header = has_name || (counts && (is_long || only_floats || (over_floats && numbers.len() >= 3)));
+    // Such as years.
+    let integer = |at: usize| first.texts[at].parse::<u32>().ok().map(u64::from);
+    let consecutive =
+        numbers.windows(2).all(|pair| integer(pair[0]).is_some_and(|n| integer(pair[1]) == Some(n + 1)));
     if is_header && !(has_name && counts) {
         warnings.push(format!(
             "line {line} ({text}) is read as the header; if it is a row, put a header above it"
         ));
-    } else if !is_header && numbers.len() > 1 && (counts || (over_floats && body.len() >= 5)) {
+    } else if !is_header && numbers.len() > 1 && (consecutive || (over_floats && body.len() >= 5)) {
         warnings.push(format!(
-            "line {line} ({text}) is read as a row; if it is the header, give the columns names"
+            "line {line} ({text}) is read as a row; if it is the header, give the columns names, or name a text cell of it with --id-column"
         ));
     }
     is_header

@@ -9,7 +9,7 @@ mod csv_layout;
 mod decode;
 mod jsonl;
 
-pub(super) use csv_file::read as read_csv;
+pub(super) use csv_file::{read as read_csv, read_tsv};
 pub(super) use jsonl::read as read_jsonl;
 
 /// The sample ends after this many rows or bytes.
