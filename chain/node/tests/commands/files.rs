@@ -146,6 +146,55 @@ fn the_queries_need_not_have_the_columns_of_the_corpus() {
 }
 
 #[test]
+fn two_tables_are_matched_by_column_name() {
+    let dir = Workdir::new();
+    dir.write("places.csv", "lat,lon\n60,10\n10,60\n");
+    for (queries, flags, row, warns) in [
+        ("lon,lat\n11,59\n", "", 0, false),
+        ("LON,height,LAT\n11,7,59\n", "", 0, false),
+        ("lon,lat\n11,59\n", " --query-columns lon,lat", 1, false),
+        ("x,y\n11,59\n", "", 1, true),
+        ("11,59\n", "", 1, false),
+    ] {
+        dir.write("queries.csv", queries);
+        let args = format!("search places.csv queries.csv --metric l2 -k 1{flags}");
+        assert_eq!(dir.columns(&args, ["row"]), [[row]], "{queries:?}");
+        assert_eq!(dir.ok(&args).1.contains("matched by position"), warns, "{queries:?}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn work_that_does_not_fit_in_memory_is_refused() {
+    let dir = Workdir::new();
+    let wide = SparseBatch::new(1 << 29, vec![0, 1], vec![7], vec![1.0]).unwrap();
+    write_npz(std::fs::File::create(dir.path("wide.npz")).unwrap(), &wide).unwrap();
+    // The dense row takes 2 GiB and its codes 0.5 GiB. The limits are 2 and 2.5 GiB.
+    for (limit, command) in
+        [("-v 2097152", "convert --out out.npy"), ("-v 2621440", "quantize --out out.npz")]
+    {
+        let args = format!("{command} wide.npz --device scalar --threads 1");
+        let stderr = dir.fails_under(limit, &args);
+        assert!(stderr.contains("not enough memory for"), "{stderr}");
+    }
+    assert_eq!(dir.names(), ["wide.npz"]);
+}
+
+#[test]
+fn kmeans_keeps_the_old_centroids_if_the_result_cannot_be_written() {
+    let dir = Workdir::new();
+    dir.matrix("rows", &random_rows(500, 3));
+    dir.write("centroids.npy", "old");
+    let args = "kmeans rows.npy -k 2 --out clusters.csv --centroids centroids.npy --device scalar";
+    // One block holds the centroids, but not the result.
+    let stderr = dir.fails_under("-f 1", args);
+    assert!(stderr.contains("clusters.csv"), "{stderr}");
+    assert_eq!(dir.read("centroids.npy"), "old");
+    dir.ok(args);
+    assert_eq!(matrix_in(&dir, "centroids.npy", &[]).len(), 2);
+}
+
+#[test]
 fn pairs_appear_once_and_groups_are_transitive() {
     let dir = Workdir::new();
     dir.matrix("line", &[[12.0], [1.0], [50.0], [10.0], [11.0], [1.0]]);

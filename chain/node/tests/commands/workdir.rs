@@ -62,6 +62,23 @@ impl Workdir {
         (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
     }
 
+    /// Stderr of a command that must exit with code 1 under a `ulimit` such as `-f 1`.
+    pub(crate) fn fails_under(&self, limit: &str, args: &str) -> String {
+        let (binary, mut shell) = (self.command(args), Command::new("sh"));
+        shell.arg("-c").arg(format!("trap '' XFSZ; ulimit {limit} && exec \"$0\" \"$@\""));
+        shell.arg(binary.get_program()).args(binary.get_args()).current_dir(self.0.path());
+        for (name, value) in binary.get_envs() {
+            match value {
+                Some(value) => shell.env(name, value),
+                None => shell.env_remove(name),
+            };
+        }
+        let output = shell.output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{args}: {stderr}");
+        stderr
+    }
+
     /// Stdout and stderr of a command that must succeed.
     pub(crate) fn ok(&self, args: &str) -> (String, String) {
         let (code, stdout, stderr) = self.run(args);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
+use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, fits_in_memory, load};
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
 
 use crate::config::Config;
@@ -115,7 +115,8 @@ impl Input {
     ) -> Result<Self, Failure> {
         let same_kind = array_kind(path) == array_kind(&self.path);
         let mut options = if same_kind { first.options() } else { ReadOptions::default() };
-        if own.query_column.is_some() || !own.query_columns.is_empty() {
+        let has_own_columns = own.query_column.is_some() || !own.query_columns.is_empty();
+        if has_own_columns {
             options.column.clone_from(&own.query_column);
             options.columns.clone_from(&own.query_columns);
         }
@@ -123,15 +124,19 @@ impl Input {
         if !inherits_ids {
             options.id_column.clone_from(&own.query_id_column);
         }
-        let loaded = match read(config, path, &options) {
+        let read_second = |mut options: ReadOptions| match read(config, path, &options) {
             // Queries often have no ids. If something else was wrong, the second attempt fails too.
             Err(error) if inherits_ids && error.is_usage() => {
                 let column = options.id_column.take().unwrap_or_default();
                 let mut loaded = read(config, path, &options)?;
                 loaded.warnings.push(format!("no id column `{column}`; --query-id-column names another"));
-                loaded
+                Ok::<Loaded, LoadError>(loaded)
             }
-            loaded => loaded?,
+            loaded => loaded,
+        };
+        let loaded = match has_own_columns {
+            true => read_second(options)?,
+            false => self.read_same_columns(options, read_second)?,
         };
         let second = Self::announce(config, path, loaded);
         if second.dim() != self.dim() {
@@ -145,6 +150,35 @@ impl Input {
             return Err(Failure::new(Exit::Failed, message));
         }
         Ok(second)
+    }
+
+    /// Reads a second file by the names of this one's columns, in their order, or else as it is, with a warning if
+    /// its columns have other names.
+    fn read_same_columns(
+        &self,
+        options: ReadOptions,
+        read_second: impl Fn(ReadOptions) -> Result<Loaded, LoadError>,
+    ) -> Result<Loaded, LoadError> {
+        let names = &self.loaded.columns;
+        if names.is_empty() || options.column.is_some() || !options.columns.is_empty() {
+            return read_second(options);
+        }
+        let mut by_name = options.clone();
+        by_name.columns.clone_from(names);
+        match read_second(by_name) {
+            Ok(loaded) if !loaded.columns.is_empty() => return Ok(loaded),
+            Err(error) if !error.is_usage() => return Err(error),
+            _ => {}
+        }
+        let mut loaded = read_second(options)?;
+        if loaded.columns.len() == names.len() && loaded.columns != *names {
+            loaded.warnings.push(format!(
+                "the columns have other names than those of {} and are matched by position; --query-columns \
+                 sets their order",
+                self.path.display()
+            ));
+        }
+        Ok(loaded)
     }
 
     fn announce(config: &Config, path: &Path, loaded: Loaded) -> Self {
@@ -218,6 +252,7 @@ impl Input {
         }
         let rows = || self.dense_rows().into_iter().flat_map(|rows| rows.iter());
         let non_zeros = rows().flatten().filter(|&&value| value != 0.0).count();
+        self.check_memory((non_zeros as u64 + self.rows() as u64) * 8, "a sparse copy")?;
         let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
         indices.try_reserve_exact(non_zeros).and_then(|()| values.try_reserve_exact(non_zeros)).map_err(
             |_| self.failure(format_args!("not enough memory for a sparse copy of {non_zeros} values")),
@@ -256,6 +291,7 @@ impl Input {
                 grouped(MAX_EXPANDED_VALUES as u64),
             ))
         })?;
+        self.check_memory((len * size_of::<f32>()) as u64, "the dense rows")?;
         let mut dense = AlignedBuf::zeroed(len);
         for row in 0..rows {
             let (indices, values) = sparse.row(row);
@@ -264,6 +300,15 @@ impl Input {
             }
         }
         Ok(DenseRows::new(dense, rows, dim)?)
+    }
+
+    /// Refuses to go on if `bytes` more do not fit in memory, since a failed allocation aborts the process.
+    pub(super) fn check_memory(&self, bytes: u64, purpose: &str) -> Result<(), Failure> {
+        if fits_in_memory(bytes) {
+            return Ok(());
+        }
+        let size = grouped(bytes.div_ceil(1 << 20));
+        Err(self.failure(format_args!("not enough memory for {purpose} ({size} MiB); split the file")))
     }
 
     /// A failure that is caused by this file.

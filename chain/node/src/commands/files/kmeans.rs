@@ -142,13 +142,13 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
             let found = counted(clusters as u64, "cluster");
             input.warn(config, format_args!("too few distinct vectors for -k {k}; found {found}"));
         }
-        let save = |out: Destination| {
-            out.write(|file| write_matrix(file, out.format(), codebook.view(), None))?;
-            out.commit()
-        };
-        let centroids = centroids.map(save).transpose()?;
         let ids = [IdColumn { name: "id", row_column: 0, input: &input }];
         let mut results = Results::new(config, out, &COLUMNS, &ids)?;
+        if let Some(out) = centroids {
+            out.write(|file| write_matrix(file, out.format(), codebook.view(), None))?;
+            results.commit_last(out)?;
+        }
+        let centroids = args.centroids.as_ref().map(|path| path.display().to_string());
         let mut sizes = vec![0; clusters];
         for (row, cluster) in assignments.iter().map(|&cluster| cluster as usize).enumerate() {
             sizes[cluster] += 1;

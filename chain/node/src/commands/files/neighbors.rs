@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 use serde::Serialize;
+use tensor_datasets::files::fits_in_memory;
 use tensor_kernels::{
     BackendKind, Corpus, DenseView, Kernels, Metric, Neighbor, Run, SearchStats, SparseMetric, Threshold,
 };
@@ -134,10 +135,11 @@ impl Search<'_> {
         };
         let stages = match (corpus.dense_rows(), queries.dense_rows(), self.metric.dense()) {
             (Some(rows), Some(queries), Some(metric)) => {
-                let prepared = match queries.rows() < PREPARE_FROM_QUERIES {
-                    true => Corpus::unpacked(rows),
-                    false => kernels.corpus(rows).value,
-                };
+                let prepared =
+                    match queries.rows() < PREPARE_FROM_QUERIES || !can_pack(rows.rows(), rows.dim()) {
+                        true => Corpus::unpacked(rows),
+                        false => kernels.corpus(rows).value,
+                    };
                 let mut total = SearchStats::default();
                 run_batches(&mut |batch, k| {
                     let mut values = Vec::with_capacity(batch.len() * queries.dim());
@@ -183,5 +185,21 @@ impl Search<'_> {
     }
 }
 
+/// Whether the int8 copy of a packed [`Corpus`] fits in memory: rows padded to 64 bytes, and up to 64 more for each.
+fn can_pack(rows: usize, dim: usize) -> bool {
+    fits_in_memory((rows as u64).saturating_mul((dim as u64).next_multiple_of(64) + 64))
+}
+
 /// Searches a range of the queries for at most `k` neighbours each.
 type Kernel<'a> = dyn FnMut(Range<usize>, Option<usize>) -> Result<Run<Vec<Vec<Neighbor>>>, Failure> + 'a;
+
+#[cfg(test)]
+mod tests {
+    use super::can_pack;
+
+    #[test]
+    fn a_corpus_is_packed_only_if_the_copy_fits_in_memory() {
+        assert!(can_pack(10_000, 128));
+        assert!(!can_pack(1 << 31, 1 << 30));
+    }
+}

@@ -57,6 +57,8 @@ pub(super) fn run(config: &Config, args: &QuantizeArgs) -> Result<(), Failure> {
     let input = Input::load(config, &args.file, &args.columns)?;
     let progress = Progress::spinner(config, "quantizing");
     let (run, (max_error, max_error_row)) = input.with_dense(|rows| {
+        // A byte for each value, and two f32 for each row.
+        input.check_memory(rows.rows() as u64 * (rows.dim() as u64 + 8), "the int8 codes")?;
         let run = kernels.int8_quantize(rows, Int8Mode::Symmetric);
         let error = largest_error(rows, &run.value);
         Ok((run, error))

@@ -34,6 +34,8 @@ pub(super) struct Results<'a> {
     /// Reused for every row.
     cells: Vec<Cell<'a>>,
     sink: Sink,
+    /// Another output file, which is committed after `--out`.
+    companion: Option<Destination>,
     preview: Vec<Vec<String>>,
     count: u64,
 }
@@ -73,7 +75,19 @@ impl<'a> Results<'a> {
             (None, Format::Json) => Sink::Json(b"{\n  \"results\": [".to_vec()),
             (None, Format::Table) => Sink::Discard,
         };
-        Ok(Self { columns, ids, cells: Vec::new(), sink, preview: Vec::new(), count: 0 })
+        Ok(Self { columns, ids, cells: Vec::new(), sink, companion: None, preview: Vec::new(), count: 0 })
+    }
+
+    /// Commits another, complete output file after `--out`, so that a failure there changes neither.
+    ///
+    /// Without `--out` it is committed at once: a reader that closes stdout early ends the command with success.
+    pub(super) fn commit_last(&mut self, file: Destination) -> Result<(), Failure> {
+        if matches!(self.sink, Sink::File(..)) {
+            self.companion = Some(file);
+        } else {
+            file.commit()?;
+        }
+        Ok(())
     }
 
     /// Appends a row. The ids are added here.
@@ -112,13 +126,14 @@ impl<'a> Results<'a> {
         inputs: &[&Input],
         summary: impl Display + Serialize,
     ) -> Result<(), Failure> {
-        let Self { columns, sink, preview, count, .. } = self;
+        let Self { columns, sink, companion, preview, count, .. } = self;
         let inputs = inputs.iter().map(|input| input.describe()).collect();
         let mut report = Report { inputs, summary, count, out: None, columns, preview };
         match sink {
             Sink::File(out, table) => {
                 table.finish().map_err(|error| out.failure(error))?;
                 report.out = Some(out.commit()?);
+                companion.map(Destination::commit).transpose()?;
             }
             Sink::Json(mut buffer) => {
                 // The fields of the report continue the object that `results` began.
