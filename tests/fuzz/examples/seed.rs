@@ -1,0 +1,18 @@
+//! Writes valid inputs into `corpus/TARGET`, and fails if a target does not accept one.
+
+use std::error::Error;
+use std::fs;
+use std::path::Path;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for (target, check, seeds) in tensor_fuzz::seeds::all(&root.join("../../datasets/tests/fixtures"))? {
+        let corpus = root.join("corpus").join(target);
+        fs::create_dir_all(&corpus)?;
+        for (number, seed) in seeds.iter().enumerate() {
+            assert!(check(seed), "{target} refuses seed {number}");
+            fs::write(corpus.join(format!("seed-{number}")), seed)?;
+        }
+    }
+    Ok(())
+}

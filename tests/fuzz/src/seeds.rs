@@ -1,0 +1,92 @@
+//! Valid inputs for each target, from which the fuzzer starts.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::fs;
+use std::path::Path;
+
+use tensor_chain::encoding::Decode;
+use tensor_chain::encoding::Encode;
+use tensor_chain::log::{FileLog, Frame, LOG_FILE_NAME};
+use tensor_chain::replicated::{
+    Electorate, LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry, Write,
+};
+use tensor_chain::{
+    ChainConfig, ChainId, Changeset, Height, Identity, TensorChain, TensorStore, Transaction,
+};
+use tensor_cluster::api::Peer;
+use tensor_cluster::ticket::Ticket;
+use tensor_kernels::{DeltaVector, SparseVec, wire};
+
+/// The name of a target, its check, and inputs that the check accepts.
+pub type Seeds = (&'static str, fn(&[u8]) -> bool, Vec<Vec<u8>>);
+
+/// The seeds of all targets. `fixtures` is the folder of data files that `tensor-datasets` is tested with.
+pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
+    let arrays = ["f4.npy", "fortran.npy", "labelled.npz", "csr_i8.npz", "coo.npz", "csc.npz", "six.fbin"];
+    let mut arrays =
+        arrays.iter().map(|name| fs::read(fixtures.join(name))).collect::<Result<Vec<_>, _>>()?;
+    let header = br#"{"w":{"dtype":"U8","shape":[1,2],"data_offsets":[0,2]}}"#;
+    arrays.push([&(header.len() as u64).to_le_bytes()[..], header, &[1, 2]].concat());
+    arrays.push(vec![2, 0, 0, 0, 7, 9]);
+    let tables = [
+        "Title\nnames;a;b\nx;1.234,5;2\ny;3;-4e2\n",
+        ",0,1\r\n0,1.5,2.5\r\n",
+        "names,v\nx,\"[1, 2]\"\ny,[3. 4.]\n",
+        "{\"names\":\"x\",\"v\":[1,2.5]}\n",
+        "[1,2]\n[3,4]\n",
+    ];
+
+    let vector = SparseVec::from_dense(&[0.5, 0.0, -1.0, 0.3])?;
+    let delta = DeltaVector::from_sparse(&vector)?;
+    let vectors = vec![
+        wire::encode(&vector).into_bytes(),
+        wire::encode_within(&vector, 0.1).into_bytes(),
+        delta.to_bytes(),
+    ];
+
+    let put = Transaction::Put { key: "key".to_owned(), data: vec![1, 2, 3] };
+    let chain = TensorChain::with_config(TensorStore::new(), ChainConfig::default());
+    chain.initialize()?;
+    let workspace = chain.begin()?;
+    workspace.add_operation(put.clone())?;
+    workspace.add_operation(Transaction::Embed { key: "vector".to_owned(), vector: delta })?;
+    chain.commit(workspace)?;
+    let block = chain.get_tip()?.ok_or("no block")?;
+    let params = chain.params()?.to_bytes();
+    let folder = tempfile::tempdir()?;
+    let frame = Frame { offset: 0, end: 0, height: Height(0), payload: vec![7; 20] };
+    FileLog::create_with(folder.path(), &params, [Ok(frame)])?;
+    let log = fs::read(folder.path().join(LOG_FILE_NAME))?;
+    let blocks = vec![block.to_bytes(), block.header.to_bytes(), chain.prove("key")?.to_bytes(), params];
+
+    let identity = Identity::from_bytes(&[1; 32]);
+    let node = identity.node_id();
+    let replica = ReplicatedChain::open(TensorStore::replicated(identity), ChainConfig::default())?;
+    let at = |index| LogPosition { term: 1, index };
+    let electorate = Electorate::new(vec![BTreeSet::from([node])]);
+    replica.advance(at(1), Some(MembershipChange { record: vec![7], electorate }))?;
+    let genesis = replica.genesis_entry()?;
+    replica.apply(at(2), &genesis)?;
+    let changeset = Changeset::single(put)?;
+    let write = Write { changeset: changeset.clone(), session: None };
+    let batch = ReplicatedEntry::Batch(replica.propose(vec![write], 0)?.ok_or("no batch")?);
+    replica.apply(at(3), &batch)?;
+    let (draft, mut snapshot) = (replica.snapshot()?, Vec::new());
+    let header = draft.header().to_bytes();
+    draft.write(&mut snapshot)?;
+
+    let peer = Peer { node, peer_address: "a.example:1".to_owned(), http_address: "a.example:2".to_owned() };
+    let ticket = Ticket::issue(<ChainId as Decode>::from_bytes(&[2; 32])?, vec![peer], 1)?;
+
+    Ok(vec![
+        ("arrays", super::arrays, arrays),
+        ("tables", super::tables, tables.map(Vec::from).into()),
+        ("blocks", super::blocks, blocks),
+        ("changesets", super::changesets, vec![changeset.to_bytes(), genesis.to_bytes(), batch.to_bytes()]),
+        ("vectors", super::vectors, vectors),
+        ("snapshots", super::snapshots, vec![snapshot, header]),
+        ("tickets", super::tickets, vec![ticket.encode()?.into_bytes(), ticket.to_bytes()]),
+        ("frames", super::frames, vec![log]),
+    ])
+}
