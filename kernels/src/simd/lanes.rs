@@ -92,14 +92,17 @@ fn plain(rows: Part<'_>) -> Lanes {
 mod x86 {
     use std::arch::x86_64::__m128;
 
+    use pulp::core_arch::x86::Sse;
     use pulp::x86::{V3, V4};
 
     use super::{DEPTH, Lanes, Part, ROWS};
 
-    /// Dimensions `at..at + 4` of a row.
+    /// Dimensions `at..at + 4` of a row, for a multiple of 4. This compiles to one load; with debug assertions a cast of
+    /// the array goes through the stack and stalls.
     #[inline(always)]
-    fn quarter(row: &[f32; DEPTH], at: usize) -> __m128 {
-        bytemuck::cast([row[at], row[at + 1], row[at + 2], row[at + 3]])
+    fn quarter(sse: Sse, row: &[f32; DEPTH], at: usize) -> __m128 {
+        let [a, b, c, d] = row.as_chunks::<4>().0[at / 4];
+        sse._mm_setr_ps(a, b, c, d)
     }
 
     #[inline(always)]
@@ -110,10 +113,10 @@ mod x86 {
             // Rows k, k + 4, k + 8 and k + 12.
             let mut four = [f._mm512_setzero_ps(); 4];
             for (k, four) in four.iter_mut().enumerate() {
-                *four = f._mm512_castps128_ps512(quarter(rows[k], at));
-                *four = f._mm512_insertf32x4::<1>(*four, quarter(rows[k + 4], at));
-                *four = f._mm512_insertf32x4::<2>(*four, quarter(rows[k + 8], at));
-                *four = f._mm512_insertf32x4::<3>(*four, quarter(rows[k + 12], at));
+                *four = f._mm512_castps128_ps512(quarter(simd.sse, rows[k], at));
+                *four = f._mm512_insertf32x4::<1>(*four, quarter(simd.sse, rows[k + 4], at));
+                *four = f._mm512_insertf32x4::<2>(*four, quarter(simd.sse, rows[k + 8], at));
+                *four = f._mm512_insertf32x4::<3>(*four, quarter(simd.sse, rows[k + 12], at));
             }
             let low = [f._mm512_unpacklo_ps(four[0], four[1]), f._mm512_unpacklo_ps(four[2], four[3])];
             let high = [f._mm512_unpackhi_ps(four[0], four[1]), f._mm512_unpackhi_ps(four[2], four[3])];
@@ -135,8 +138,8 @@ mod x86 {
                 // Rows k and k + 4 of the half.
                 let mut two = [f._mm256_setzero_ps(); 4];
                 for (k, two) in two.iter_mut().enumerate() {
-                    *two = f._mm256_castps128_ps256(quarter(rows[8 * half + k], at));
-                    *two = f._mm256_insertf128_ps::<1>(*two, quarter(rows[8 * half + k + 4], at));
+                    *two = f._mm256_castps128_ps256(quarter(simd.sse, rows[8 * half + k], at));
+                    *two = f._mm256_insertf128_ps::<1>(*two, quarter(simd.sse, rows[8 * half + k + 4], at));
                 }
                 let low = [f._mm256_unpacklo_ps(two[0], two[1]), f._mm256_unpacklo_ps(two[2], two[3])];
                 let high = [f._mm256_unpackhi_ps(two[0], two[1]), f._mm256_unpackhi_ps(two[2], two[3])];

@@ -114,13 +114,32 @@ impl Shortlist {
             return;
         };
         if (1..=self.entries.len()).contains(&k) {
-            let (_, kth, _) = self.entries.select_nth_unstable_by(k - 1, |a, b| b.lower.total_cmp(&a.lower));
-            self.floor = self.floor.max(kth.lower);
-            self.entries.retain(|entry| entry.upper >= self.floor);
+            // Selection is much faster among plain integers than among entries.
+            let mut lowers: Vec<i32> =
+                self.entries.iter().map(|e| ordered(e.lower.to_bits().cast_signed())).collect();
+            let kth = *lowers.select_nth_unstable(self.entries.len() - k).1;
+            self.floor = self.floor.max(f32::from_bits(ordered(kth).cast_unsigned()));
+            self.drop_below_floor();
         }
         let len = self.entries.len().max(k);
         self.full = len.saturating_add(len / 2 + 16);
     }
+
+    /// Without a branch on each entry, which could not be predicted.
+    fn drop_below_floor(&mut self) {
+        let (entries, mut kept) = (&mut self.entries[..], 0);
+        for index in 0..entries.len() {
+            let entry = entries[index];
+            entries[kept] = entry;
+            kept += usize::from(entry.upper >= self.floor);
+        }
+        self.entries.truncate(kept);
+    }
+}
+
+/// Maps the bits of an f32 to an integer that sorts as the number does, and back.
+const fn ordered(bits: i32) -> i32 {
+    bits ^ ((bits >> 31) & i32::MAX)
 }
 
 /// More rows than a scan that works well leaves.
