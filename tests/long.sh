@@ -30,9 +30,10 @@ declare -A what=(
   [guard]="slices next to guard pages: every length up to 1,100 at every offset"
   [asan]="AddressSanitizer: kernels, guard and agreement tests"
   [second-driver]="the GPU backend under a second driver"
+  [fuzz]="each fuzz target of the decoders for a minute"
 )
 suites=(kills pauses partitions syscalls faults flips puts bytes power power-files divergence simulation properties guard
-  asan second-driver)
+  asan second-driver fuzz)
 
 run() {
   case $1 in
@@ -58,6 +59,7 @@ run() {
     guard) GUARD_FULL=1 cargo test --release --locked -p tensor-tests --test guard ;;
     asan) tests/asan.sh ;;
     second-driver) tests/second-driver.sh ;;
+    fuzz) tests/fuzz.sh ;;
   esac
 }
 

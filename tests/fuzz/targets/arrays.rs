@@ -1,3 +1,4 @@
+//! Fuzzes the readers of array files.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,3 +1,4 @@
+//! Fuzzes the readers of text tables.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,3 +1,4 @@
+//! Fuzzes the wire format of vectors.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
