@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use tensor_datasets::files::{self, Rows};
+use tensor_datasets::files::{self, ReadOptions, Rows};
 use tensor_datasets::{Name, OpenError, Sha256};
 use tensor_kernels::{DenseView, SparseBatch};
 
@@ -59,11 +59,10 @@ impl UserData {
         let failed = |error| OpenError::Io { path: path.to_owned(), error };
         let version = || std::fs::metadata(path).and_then(|file| Ok((file.len(), file.modified()?)));
         let before = version().map_err(failed)?;
-        if column.is_some() {
-            return Err(BenchError::NoUseForFlag { command: "this file format", flag: "--column" });
-        }
-        let rows = files::read(path).map_err(|error| OpenError::File { path: path.to_owned(), error })?;
-        let sha256 = match rows.dense() {
+        let mut options = ReadOptions::default();
+        options.column = column.map(str::to_owned);
+        let loaded = files::load(path, &options).map_err(io::Error::other)?;
+        let sha256 = match loaded.rows.dense() {
             // A directory of parts has no bytes of its own.
             Some(rows) if path.is_dir() => digest(rows),
             _ => Sha256::of_file(path).map_err(failed)?,
@@ -73,7 +72,7 @@ impl UserData {
         }
         let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
         let name = column.map_or_else(|| name.to_string(), |column| format!("{name}:{column}"));
-        Ok(Self { name, sha256: sha256.to_string(), warnings: Vec::new(), rows })
+        Ok(Self { name, sha256: sha256.to_string(), warnings: loaded.warnings, rows: loaded.rows })
     }
 
     /// The rows, if they are dense.

@@ -72,6 +72,18 @@ fn files_replace_the_generated_workloads_unless_both_are_asked_for() {
 }
 
 #[test]
+fn a_column_is_chosen_by_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let lines = "{\"a\": [1, 2], \"b\": [1, 2, 3]}\n{\"a\": [3, 4], \"b\": [4, 5, 7]}\n";
+    std::fs::write(folder.path().join("two.jsonl"), lines).unwrap();
+    let got = variants(folder.path(), &["--data", "two.jsonl", "--column", "b"]);
+    assert_eq!(got, ["two.jsonl:b, cosine, top 1, 1 x 1 x 3 f32"]);
+    let output = bench(folder.path(), &["int8", "--data", "two.jsonl", "--column", "absent"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("absent"), "{}", stderr(&output));
+}
+
+#[test]
 fn rows_are_printed_before_the_next_workload_runs() {
     let folder = tempfile::tempdir().unwrap();
     // An interpreter with one peer, which saves what has been printed so far and fails.

@@ -109,12 +109,7 @@ pub(crate) fn stream(
 }
 
 fn check_searchable(file: &UserData) -> Result<(), BenchError> {
-    let rows = file.dense()?;
-    match (rows.rows(), rows.dim()) {
-        (..2, _) => Err(file.mismatch("fewer than 2", "at least 2")),
-        (_, 0) => Err(file.mismatch("empty", "non-empty")),
-        _ => Ok(()),
-    }
+    if file.dense()?.rows() < 2 { Err(file.mismatch("fewer than 2", "at least 2")) } else { Ok(()) }
 }
 
 /// The state of one `peers` run.
