@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -18,21 +18,19 @@ use tensor_cluster::{Replica, ReplicaConfig};
 use tokio::net::TcpSocket;
 
 use super::{Fixture, assert_includes, sorted_keys, text};
+use crate::process::await_within;
 
 const DIRS: [&str; 3] = ["n1", "n2", "n3"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls until `probe` returns a value.
-#[track_caller]
 fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(value) = probe() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    let mut found = None;
+    await_within(TIMEOUT, what, || {
+        found = probe();
+        found.is_some()
+    });
+    found.unwrap()
 }
 
 /// The two loopback addresses of a node.
