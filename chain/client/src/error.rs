@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 
-use crate::wire::{BatchError, Kind, Problem};
+use crate::wire::{BatchError, Kind, Problem, Refused};
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -106,5 +106,11 @@ impl ClientError {
             Self::Refused(problem) => Some(problem),
             _ => None,
         }
+    }
+
+    /// Returns the specific cause, if the node refused the request for one that [`Problem`] only approximates.
+    #[must_use]
+    pub fn refused(&self) -> Option<Refused> {
+        self.problem().and_then(Refused::from_problem)
     }
 }

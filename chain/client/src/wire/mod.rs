@@ -6,6 +6,7 @@
 mod answers;
 mod node;
 mod problem;
+mod refused;
 mod requests;
 
 pub use answers::{
@@ -14,6 +15,7 @@ pub use answers::{
 };
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
+pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
 
 /// Request header of a write: the session's client id.

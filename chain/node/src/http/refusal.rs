@@ -4,7 +4,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure};
 use tensor_client::text::Data;
-use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody};
+use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, RefusedBody};
 use tensor_cluster::api::{AdminError, Peer, ReadError, SubmitError};
 
 /// A problem on its way to the client.
@@ -23,6 +23,10 @@ struct LeaderAddress(String);
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
+        if let Some(refused) = Refused::from_problem(&self.0) {
+            let status = StatusCode::from_u16(refused.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+            return (status, axum::Json(RefusedBody::from(refused))).into_response();
+        }
         let status = StatusCode::from_u16(self.0.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let leader = match &self.0 {
             Problem::NotLeader { leader } => Some(LeaderAddress(leader.http_address.clone())),
@@ -62,6 +66,12 @@ pub(super) trait AsProblem {
 impl AsProblem for Problem {
     fn problem(self) -> Problem {
         self
+    }
+}
+
+impl AsProblem for Refused {
+    fn problem(self) -> Problem {
+        self.nearest()
     }
 }
 
