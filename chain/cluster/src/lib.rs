@@ -34,6 +34,7 @@ pub mod api;
 pub mod histogram;
 pub mod link;
 pub mod memory_link;
+pub mod multiplexer;
 pub mod ticket;
 pub mod transport;
 

@@ -33,6 +33,7 @@ use tokio::task::JoinSet;
 
 use crate::api::{Committed, Member, ReadError, ReplicaStatus, Role, SubmitError, Write};
 use crate::link::{Channel, PeerLink, PeerService};
+use crate::multiplexer::{Multiplexer, ServiceId, ServiceLink, Services};
 use crate::raft::command::Command;
 use crate::raft::config::ReplicaConfig;
 use crate::raft::counters::Counters;
@@ -74,6 +75,7 @@ struct Inner {
     chain: Arc<ReplicatedChain>,
     snapshots: Arc<Snapshots>,
     link: Arc<dyn PeerLink>,
+    services: Arc<Services>,
     log: Hold,
     queue: Queue,
     reads: Coalescer<Result<u64, ReadError>>,
@@ -191,6 +193,7 @@ impl Replica {
                 chain,
                 snapshots,
                 link,
+                services: Arc::default(),
                 log: hold,
                 queue,
                 reads: Coalescer::default(),
@@ -209,7 +212,7 @@ impl Replica {
     #[must_use]
     pub fn service(&self) -> Arc<dyn PeerService> {
         let Inner { raft, chain, snapshots, monitor, counters, confirmations, config, .. } = &*self.inner;
-        Arc::new(Service {
+        let raft = Arc::new(Service {
             raft: raft.clone(),
             chain: Arc::downgrade(chain),
             snapshots: Arc::clone(snapshots),
@@ -217,7 +220,21 @@ impl Replica {
             counters: Arc::clone(counters),
             confirmations: Arc::clone(confirmations),
             deadline: config.write_timeout,
-        })
+        });
+        Arc::new(Multiplexer::new(raft, &self.inner.services))
+    }
+
+    /// Serves the requests that other nodes send to `id`, replacing any earlier service. The replica keeps
+    /// the service until [`shutdown`](Self::shutdown), so one that holds the replica keeps it alive until then.
+    pub fn register(&self, id: ServiceId, service: Arc<dyn PeerService>) {
+        self.inner.services.register(id, service);
+    }
+
+    /// Returns a link to the service `id` of other nodes. A node without it answers
+    /// [`Refused`](crate::link::LinkError::Refused).
+    #[must_use]
+    pub fn link(&self, id: ServiceId) -> Arc<dyn PeerLink> {
+        Arc::new(ServiceLink { id, link: Arc::clone(&self.inner.link) })
     }
 
     /// Returns this node's id: the hash of its public key.
@@ -402,6 +419,7 @@ impl Replica {
             tracing::error!(%error, "the Raft task panicked");
         }
         self.inner.tasks.lock().await.shutdown().await;
+        self.inner.services.clear();
         if tokio::time::timeout(RELEASE_TIMEOUT, self.inner.log.released()).await.is_err() {
             tracing::warn!("the Raft log is still open: its directory stays locked until this process ends");
         }
