@@ -31,9 +31,16 @@ impl Node {
         endpoints: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
     ) -> Result<Self, ClientError> {
+        Self::from_client(Client::with_config(endpoints, config)?)
+    }
+
+    /// Gives an async client its own runtime.
+    ///
+    /// # Errors
+    /// The runtime cannot be started.
+    pub fn from_client(client: Client) -> Result<Self, ClientError> {
         // On a thread of its own it also sees a connection end while nobody waits for an answer.
         let runtime: io::Result<_> = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let client = Client::with_config(endpoints, config)?;
         Ok(Self { runtime: runtime.map_err(ClientError::Runtime)?, client })
     }
 

@@ -5,9 +5,9 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
-use tensor_node::cli::{AnyCommand, Command, Program};
+use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::exit::{Exit, Failure};
-use tensor_node::{commands, config, interrupt, logging};
+use tensor_node::{commands, interrupt, logging};
 
 /// A node allocates buffers of every size on many threads. With this allocator a write takes a tenth less time than
 /// with mimalloc, and a node a quarter less memory.
@@ -35,12 +35,12 @@ fn main() -> ExitCode {
 }
 
 fn run(cli: Program) -> Result<(), Failure> {
-    let config = config::Config::load(&cli.global)?;
+    let config = cli.config()?;
     logging::start(&config);
     // These handle signals themselves: a node drains its requests, and the demo stops its nodes.
     let watches = match &cli.command {
-        AnyCommand::Chain(Command::Node(_)) => true,
-        AnyCommand::Chain(Command::Demo(args)) => args.watches_for_interrupts(),
+        AnyCommand::Node(_) => true,
+        AnyCommand::Demo(args) => args.watches_for_interrupts(),
         _ => false,
     };
     if !watches {

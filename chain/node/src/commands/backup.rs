@@ -1,8 +1,9 @@
 //! `backup`: a consistent copy of the chain.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use clap::Args;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use serde::Serialize;
@@ -24,14 +25,23 @@ impl fmt::Display for Copied {
     }
 }
 
-pub(super) fn run(config: &Config, to: &Path) -> Result<(), Failure> {
+/// Arguments of `backup`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct BackupArgs {
+    /// The directory to create.
+    pub to: PathBuf,
+}
+
+pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
+    let BackupArgs { to } = args;
     let chain = chain_dir::open(config)?;
     // Who can read the copy can read the chain.
     let usual = umask(Mode::RWXG | Mode::RWXO);
-    let copied = chain.backup(to);
+    let copied = chain.backup(&to);
     umask(usual);
     let height = copied?;
     chain_dir::close(chain)?;
-    let copied = Copied { to: to.to_owned(), height: height.0 };
+    let copied = Copied { to, height: height.0 };
     Ok(output::answer(config.output, &copied)?)
 }

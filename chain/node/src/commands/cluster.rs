@@ -20,7 +20,8 @@ const ID_DIGITS: usize = 64;
 
 /// Subcommands of `cluster`. All but `status` need the admin token: TENSORCHAIN_ADMIN_TOKEN.
 #[derive(Debug, Subcommand)]
-pub enum ClusterCommand {
+#[non_exhaustive]
+pub enum ClusterAction {
     /// Bootstrap a new cluster with this node as its only voter.
     Init,
     /// Show the members and their health. Exits with 0 if healthy, 3 if degraded, 4 without a quorum or a response.
@@ -88,7 +89,8 @@ pub(super) fn seen(config: &Config) -> Result<wire::Status, Failure> {
     let endpoints = endpoints(config);
     // Time for each, should those before it hang.
     let deadline = STATUS_TIMEOUT.saturating_mul(endpoints.len().try_into().unwrap_or(u32::MAX));
-    let node = Node::new(&endpoints, ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline })?;
+    let node =
+        config.connect_blocking(&endpoints, ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline })?;
     Ok(node.wait(node.client().status())?)
 }
 
@@ -107,33 +109,33 @@ fn member(config: &Config, node: &Node, id: String) -> Result<String, Failure> {
     }
 }
 
-pub(super) fn run(config: &Config, command: ClusterCommand) -> Result<(), Failure> {
-    let node = Node::new(endpoints(config), ClientConfig::default())?;
+pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure> {
+    let node = config.connect_blocking(&endpoints(config), ClientConfig::default())?;
     let admin = || admin(config, &node);
     match command {
-        ClusterCommand::Init => done(config, "initialized", node.wait(admin()?.initialize())),
-        ClusterCommand::Status => cluster_status::run(config),
-        ClusterCommand::Ticket { valid_for } => {
+        ClusterAction::Init => done(config, "initialized", node.wait(admin()?.initialize())),
+        ClusterAction::Status => cluster_status::run(config),
+        ClusterAction::Ticket { valid_for } => {
             let ticket = node.wait(admin()?.issue_ticket(valid_for))?;
             Ok(output::answer(config.output, &Ticket { ticket })?)
         }
-        ClusterCommand::AddLearner(PeerArgs { node: id, peer_address, http_address }) => {
+        ClusterAction::AddLearner(PeerArgs { node: id, peer_address, http_address }) => {
             let peer = wire::Peer { node: member(config, &node, id)?, peer_address, http_address };
             done(config, "added", node.wait(admin()?.add_learner(&peer)))
         }
-        ClusterCommand::Promote { node: id, force: false } => {
+        ClusterAction::Promote { node: id, force: false } => {
             done(config, "promoted", node.wait(admin()?.promote(&member(config, &node, id)?)))
         }
-        ClusterCommand::Promote { node: id, force: true } => {
+        ClusterAction::Promote { node: id, force: true } => {
             done(config, "promoted", node.wait(admin()?.promote_by_force(&member(config, &node, id)?)))
         }
-        ClusterCommand::Remove { node: id } => {
+        ClusterAction::Remove { node: id } => {
             done(config, "removed", node.wait(admin()?.remove(&member(config, &node, id)?)))
         }
-        ClusterCommand::Transfer { node: id } => {
+        ClusterAction::Transfer { node: id } => {
             done(config, "asked", node.wait(admin()?.transfer(&member(config, &node, id)?)))
         }
-        ClusterCommand::Snapshot => done(config, "asked", node.wait(admin()?.snapshot())),
+        ClusterAction::Snapshot => done(config, "asked", node.wait(admin()?.snapshot())),
     }
 }
 

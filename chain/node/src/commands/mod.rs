@@ -10,6 +10,8 @@ mod conflicts;
 mod data;
 mod demo;
 mod files;
+mod get;
+mod history;
 mod json_input;
 mod man;
 mod node;
@@ -22,14 +24,23 @@ mod source;
 mod verify;
 mod write;
 
-pub use cluster::ClusterCommand;
+pub use backup::BackupArgs;
+pub use cluster::{ClusterAction, PeerArgs};
 pub use conflicts::ConflictsArgs;
 pub use demo::DemoArgs;
 pub use files::FileCommand;
-pub use node::{AddressArgs, NodeArgs};
+pub use get::GetArgs;
+pub use history::HistoryArgs;
+pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
+pub use prove::{ProveArgs, VerifyProofArgs};
+pub use read::ListArgs;
 pub use ready::ReadyArgs;
-pub use snapshot::SnapshotCommand;
+pub use search::{DriftArgs, SimilarArgs};
+pub use snapshot::SnapshotAction;
+pub use verify::{DumpArgs, VerifyArgs};
+pub use write::{CasArgs, DeleteArgs, PutArgs};
 
+pub use crate::cli::released::{ClusterCommand, SnapshotCommand};
 use crate::cli::{AnyCommand, Command, ConfigCommand, DataCommand};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -39,17 +50,6 @@ use crate::exit::{Exit, Failure};
 /// # Errors
 /// The failure, with its exit code.
 pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
-    match command {
-        AnyCommand::File(command) => files::run(command, config),
-        AnyCommand::Chain(command) => run(command, config),
-    }
-}
-
-/// Runs a command other than those on data files.
-///
-/// # Errors
-/// The failure, with its exit code.
-pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
     refuse_other_source(&command, config)?;
     if config.data_dir.starts_with("~") {
         let dir = config.data_dir.display();
@@ -58,60 +58,63 @@ pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
         );
     }
     match command {
-        Command::Demo(args) => demo::run(config, args),
-        Command::Node(args) => node::run(config, args),
-        Command::Cluster(command) => cluster::run(config, command),
-        Command::Ready(args) => ready::run(config, &args),
-        Command::Snapshot(command) => snapshot::run(config, command),
-        Command::Put { key, value, file, embedding } => {
-            write::put(config, key, value, file.as_deref(), embedding.as_deref())
-        }
-        Command::Get { key, at, freshness } => read::get(config, key, at, freshness),
-        Command::Delete { key } => write::delete(config, key),
-        Command::Cas { key, expected, new } => write::cas(config, key, expected, new),
-        Command::List { prefix, freshness } => read::list(config, &prefix, freshness),
-        Command::History { key, freshness } => read::history(config, &key, freshness),
-        Command::Prove { key } => prove::prove(config, &key),
-        Command::VerifyProof { file, block_hash } => {
-            prove::verify_proof(config, &file, block_hash.as_deref())
-        }
-        Command::Similar { vector, block, k, freshness } => {
-            search::similar(config, vector, block, k, freshness)
-        }
-        Command::Drift { from, to, train, freshness } => search::drift(config, from, to, train, freshness),
-        Command::Verify { dir, full } => verify::verify(config, dir.as_deref(), full),
-        Command::Dump { dir } => verify::dump(config, dir.as_deref()),
-        Command::Backup { to } => backup::run(config, &to),
-        Command::Conflicts(args) => conflicts::run(config, &args),
-        Command::Data(DataCommand::Fetch { names, .. }) => data::fetch_sets(config, &names),
-        Command::Data(DataCommand::List) => data::list(config),
-        Command::Data(DataCommand::Verify { names }) => data::verify(config, &names),
-        Command::Caps => caps::run(config),
-        Command::Config(ConfigCommand::Show { origin }) => config_show::run(config, origin),
-        Command::Completions { shell } => completions::run(shell),
-        Command::Man { command } => man::run(&command),
+        AnyCommand::File(command) => files::run(command, config),
+        AnyCommand::Demo(args) => demo::run(config, args),
+        AnyCommand::Node(args) => node::run(config, args),
+        AnyCommand::Cluster(command) => cluster::run(config, command),
+        AnyCommand::Ready(args) => ready::run(config, &args),
+        AnyCommand::Snapshot(command) => snapshot::run(config, command),
+        AnyCommand::Put(args) => write::put(config, args),
+        AnyCommand::Get(args) => get::run(config, args),
+        AnyCommand::Delete(args) => write::delete(config, args),
+        AnyCommand::Cas(args) => write::cas(config, args),
+        AnyCommand::List(args) => read::list(config, args),
+        AnyCommand::History(args) => history::run(config, args),
+        AnyCommand::Prove(args) => prove::prove(config, args),
+        AnyCommand::VerifyProof(args) => prove::verify_proof(config, args),
+        AnyCommand::Similar(args) => search::similar(config, args),
+        AnyCommand::Drift(args) => search::drift(config, args),
+        AnyCommand::Verify(args) => verify::verify(config, args),
+        AnyCommand::Dump(args) => verify::dump(config, args),
+        AnyCommand::Backup(args) => backup::run(config, args),
+        AnyCommand::Conflicts(args) => conflicts::run(config, &args),
+        AnyCommand::Data(DataCommand::Fetch { names, .. }) => data::fetch_sets(config, &names),
+        AnyCommand::Data(DataCommand::List) => data::list(config),
+        AnyCommand::Data(DataCommand::Verify { names }) => data::verify(config, &names),
+        AnyCommand::Caps => caps::run(config),
+        AnyCommand::Config(ConfigCommand::Show { origin }) => config_show::run(config, origin),
+        AnyCommand::Completions { shell } => completions::run(shell),
+        AnyCommand::Man { command } => man::run(&command),
     }
+}
+
+/// Runs a command of the first release.
+///
+/// # Errors
+/// The failure, with its exit code.
+pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
+    run_any(command.into(), config)
 }
 
 /// Refuses directory-only commands on a cluster and cluster-only flags on a directory, so that a command never reads a
 /// different chain than the user meant.
-fn refuse_other_source(command: &Command, config: &Config) -> Result<(), Failure> {
+fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
     let needs_dir = match command {
-        Command::Verify { dir, .. } | Command::Dump { dir } => dir.is_none(),
-        Command::Backup { .. } | Command::Conflicts(_) => true,
-        Command::Drift { train, .. } => train.is_some(),
+        AnyCommand::Verify(VerifyArgs { dir, .. }) | AnyCommand::Dump(DumpArgs { dir, .. }) => dir.is_none(),
+        AnyCommand::Backup(_) | AnyCommand::Conflicts(_) => true,
+        AnyCommand::Drift(DriftArgs { train, .. }) => train.is_some(),
         _ => false,
     };
     let is_stale = match command {
-        Command::Get { freshness, .. }
-        | Command::List { freshness, .. }
-        | Command::History { freshness, .. }
-        | Command::Similar { freshness, .. }
-        | Command::Drift { freshness, .. } => freshness.stale,
+        AnyCommand::Get(GetArgs { freshness, .. })
+        | AnyCommand::List(ListArgs { freshness, .. })
+        | AnyCommand::History(HistoryArgs { freshness, .. })
+        | AnyCommand::Similar(SimilarArgs { freshness, .. })
+        | AnyCommand::Drift(DriftArgs { freshness, .. }) => freshness.stale,
         _ => false,
     };
     let message = match config.endpoints.is_empty() {
-        false if matches!(command, Command::Demo(_)) => {
+        false if matches!(command, AnyCommand::Demo(_)) => {
             "the demo builds its own chain and does not accept --endpoint"
         }
         false if needs_dir => {

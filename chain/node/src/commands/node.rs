@@ -10,7 +10,7 @@ use tensor_cluster::ticket::Ticket;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use crate::config::{Config, NodeConfig};
+use crate::config::{ApiArgs, Config, NodeConfig};
 use crate::device;
 use crate::exit::{Exit, Failure};
 use crate::node::{Node, NodeOptions, service_manager};
@@ -22,6 +22,24 @@ const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(20);
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Arguments of `node`. Each but `--join` can also be set in the environment or the configuration file.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct RunNodeArgs {
+    /// Its addresses, and the cluster to join.
+    #[command(flatten)]
+    pub node: NodeArgs,
+    /// How the API is protected. [`Program::config`](crate::cli::Program::config) puts these into [`Config::api`].
+    #[command(flatten)]
+    pub api: ApiArgs,
+}
+
+impl From<NodeArgs> for RunNodeArgs {
+    fn from(node: NodeArgs) -> Self {
+        Self { node, api: ApiArgs::default() }
+    }
+}
+
+/// A node's addresses, and the cluster that it joins.
 #[derive(Debug, Args)]
 pub struct NodeArgs {
     /// Where it listens.
@@ -81,7 +99,8 @@ impl fmt::Display for Listening {
     }
 }
 
-pub(super) fn run(config: &Config, args: NodeArgs) -> Result<(), Failure> {
+pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
+    let args = args.node;
     let ticket = |text: &str| Ticket::decode(text).map_err(|error| Failure::new(Exit::Usage, error));
     let kernels = device::open(config)?;
     let measuring = device::measure_in_background(&kernels);

@@ -1,8 +1,9 @@
 //! `prove` and `verify-proof`: Merkle proofs that can be checked with a block hash alone.
 
 use std::fmt;
-use std::path::Path;
+use std::path::PathBuf;
 
+use clap::Args;
 use serde::Serialize;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{BlockHash, KeyProof};
@@ -16,11 +17,20 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
 
-pub(super) fn prove(config: &Config, key: &str) -> Result<(), Failure> {
+/// Arguments of `prove`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct ProveArgs {
+    /// The key.
+    pub key: String,
+}
+
+pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
+    let ProveArgs { key } = args;
     let source = Source::open(config)?;
     let proof = match &source {
-        Source::Dir(chain) => answers::proof(chain, key)?,
-        Source::Cluster(node) => node.wait(node.client().prove(key))?,
+        Source::Dir(chain) => answers::proof(chain, &key)?,
+        Source::Cluster(node) => node.wait(node.client().prove(&key))?,
     };
     source.close()?;
     Ok(output::answer(config.output, &proof)?)
@@ -50,14 +60,26 @@ impl fmt::Display for Proven {
     }
 }
 
-pub(super) fn verify_proof(config: &Config, file: &Path, trusted: Option<&str>) -> Result<(), Failure> {
+/// Arguments of `verify-proof`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct VerifyProofArgs {
+    /// The JSON output of `prove`.
+    pub file: PathBuf,
+    /// The block hash, from a source you trust [default: the hash in the file].
+    #[arg(long, value_name = "HEX")]
+    pub block_hash: Option<String>,
+}
+
+pub(super) fn verify_proof(config: &Config, args: VerifyProofArgs) -> Result<(), Failure> {
+    let VerifyProofArgs { file, block_hash } = args;
     let failed = |exit, error: &dyn fmt::Display| Failure::new(exit, format!("{}: {error}", file.display()));
-    let text = read_text(file).map_err(|error| failed(Exit::Failed, &error))?;
+    let text = read_text(&file).map_err(|error| failed(Exit::Failed, &error))?;
     let stated: wire::Proof = serde_json::from_str(&text).map_err(|error| failed(Exit::Mismatch, &error))?;
     let bytes =
         unhex(&stated.proof).ok_or_else(|| failed(Exit::Mismatch, &"the proof is not hexadecimal"))?;
     let proof = KeyProof::from_bytes(&bytes).map_err(|error| failed(Exit::Mismatch, &error))?;
-    let hash: BlockHash = match trusted {
+    let hash: BlockHash = match block_hash {
         Some(hash) => {
             hash.parse().map_err(|error| Failure::new(Exit::Usage, format!("--block-hash: {error}")))?
         }

@@ -1,65 +1,36 @@
-//! `get`, `list` and `history`: key-value reads.
+//! `list`: the keys that have a value.
 
-use std::fmt;
-
-use serde::Serialize;
-use tensor_chain::{Height, Transaction};
+use clap::Args;
+use tensor_chain::Transaction;
 use tensor_client::text::Data;
 use tensor_client::wire::{self, OperationName};
-use tensor_client::{Client, ClientError, Found};
+use tensor_client::{Client, ClientError};
 
 use super::source::{Source, reader};
 use crate::answers;
 use crate::cli::Freshness;
-use crate::config::{Config, Format};
-use crate::exit::{Exit, Failure};
+use crate::config::Config;
+use crate::exit::Failure;
 use crate::output;
 
-#[derive(Serialize)]
-struct Value {
-    key: String,
-    height: u64,
-    value: Data,
+/// Arguments of `list`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct ListArgs {
+    /// List only keys with this prefix.
+    #[arg(default_value = "")]
+    pub prefix: String,
+    /// Read consistency.
+    #[command(flatten)]
+    pub freshness: Freshness,
 }
 
-impl fmt::Display for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.value.fmt(f)
-    }
-}
-
-pub(super) fn get(
-    config: &Config,
-    key: String,
-    at: Option<u64>,
-    freshness: Freshness,
-) -> Result<(), Failure> {
-    let source = Source::open(config)?;
-    let Found { value, height } = match &source {
-        Source::Dir(chain) => {
-            let height = at.map_or(chain.height(), Height);
-            Found { value: chain.get_at(&key, height)?, height: height.0 }
-        }
-        Source::Cluster(node) => node.wait(node.client().get_with(&key, at, freshness.consistency()))?,
-    };
-    source.close()?;
-    let Some(bytes) = value else {
-        return Err(Failure::new(Exit::Unexpected, format!("{key:?} has no value at height {height}")));
-    };
-    match config.output {
-        Format::Table => Ok(output::value(&bytes)?),
-        Format::Json => {
-            let value = Data::of(&bytes);
-            Ok(output::answer(config.output, &Value { key, height, value })?)
-        }
-    }
-}
-
-pub(super) fn list(config: &Config, prefix: &str, freshness: Freshness) -> Result<(), Failure> {
+pub(super) fn list(config: &Config, args: ListArgs) -> Result<(), Failure> {
+    let ListArgs { prefix, freshness } = args;
     let source = Source::open(config)?;
     let keys = match &source {
-        Source::Dir(chain) => answers::keys(chain, prefix, None, usize::MAX)?,
-        Source::Cluster(node) => node.wait(all_keys(&reader(node, freshness), prefix))?,
+        Source::Dir(chain) => answers::keys(chain, &prefix, None, usize::MAX)?,
+        Source::Cluster(node) => node.wait(all_keys(&reader(node, freshness), &prefix))?,
     };
     source.close()?;
     Ok(output::answer(config.output, &keys)?)
@@ -74,24 +45,6 @@ async fn all_keys(client: &Client, prefix: &str) -> Result<wire::Keys, ClientErr
         (all.height, all.more) = (page.height, page.more);
     }
     Ok(all)
-}
-
-pub(super) fn history(config: &Config, key: &str, freshness: Freshness) -> Result<(), Failure> {
-    let source = Source::open(config)?;
-    let page = |from| -> Result<wire::History, Failure> {
-        match &source {
-            Source::Dir(chain) => Ok(answers::history(chain, key, Height(from))?),
-            Source::Cluster(node) => Ok(node.wait(reader(node, freshness).history(key, from))?),
-        }
-    };
-    let mut all = page(0)?;
-    while let Some(from) = all.next {
-        let next = page(from)?;
-        all.changes.extend(next.changes);
-        all.next = next.next;
-    }
-    source.close()?;
-    Ok(output::answer(config.output, &all)?)
 }
 
 /// An operation in a line.

@@ -3,6 +3,7 @@
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 
+use clap::{ArgGroup, Args};
 use tensor_chain::{ChainError, GlobalCodebook, Height, TensorChain};
 use tensor_kernels::Metric;
 
@@ -17,13 +18,27 @@ use crate::output;
 /// Maximum k-means rounds for `drift --train`.
 const TRAINING_ROUNDS: usize = 100;
 
-pub(super) fn similar(
-    config: &Config,
-    vector: Option<String>,
-    block: Option<u64>,
-    k: usize,
-    freshness: Freshness,
-) -> Result<(), Failure> {
+/// Arguments of `similar`.
+#[derive(Debug, Default, Args)]
+#[command(group(ArgGroup::new("change").required(true)))]
+#[non_exhaustive]
+pub struct SimilarArgs {
+    /// The query vector, as a JSON array or an object with dim, indices and values.
+    #[arg(long, value_name = "JSON", group = "change")]
+    pub vector: Option<String>,
+    /// Use this block's delta as the query.
+    #[arg(long, value_name = "HEIGHT", group = "change")]
+    pub block: Option<u64>,
+    /// Number of results.
+    #[arg(short, default_value_t = 10)]
+    pub k: usize,
+    /// Read consistency.
+    #[command(flatten)]
+    pub freshness: Freshness,
+}
+
+pub(super) fn similar(config: &Config, args: SimilarArgs) -> Result<(), Failure> {
+    let SimilarArgs { vector, block, k, freshness } = args;
     let bad_vector = |error| Failure::new(Exit::Usage, format!("--vector: {error}"));
     let vector = vector.map(|text| parse_vector(&text)).transpose().map_err(bad_vector)?;
     let source = Source::open(config)?;
@@ -42,13 +57,26 @@ pub(super) fn similar(
     Ok(output::answer(config.output, &similar)?)
 }
 
-pub(super) fn drift(
-    config: &Config,
-    from: Option<u64>,
-    to: Option<u64>,
-    train: Option<NonZeroUsize>,
-    freshness: Freshness,
-) -> Result<(), Failure> {
+/// Arguments of `drift`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct DriftArgs {
+    /// First block [default: 0].
+    #[arg(long, value_name = "HEIGHT")]
+    pub from: Option<u64>,
+    /// Last block [default: the latest].
+    #[arg(long, value_name = "HEIGHT")]
+    pub to: Option<u64>,
+    /// Train a codebook of this many entries on the range, instead of using the one in the chain.
+    #[arg(long, value_name = "K")]
+    pub train: Option<NonZeroUsize>,
+    /// Read consistency.
+    #[command(flatten)]
+    pub freshness: Freshness,
+}
+
+pub(super) fn drift(config: &Config, args: DriftArgs) -> Result<(), Failure> {
+    let DriftArgs { from, to, train, freshness } = args;
     if let (Some(from), Some(to)) = (from, to)
         && from > to
     {

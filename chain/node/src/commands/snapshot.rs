@@ -8,7 +8,6 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde::Serialize;
 use tensor_chain::atomic_io::AtomicWriter;
-use tensor_client::blocking::Node;
 use tensor_client::{ClientConfig, ExportError};
 use tensor_cluster::RestoreError;
 
@@ -25,7 +24,8 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Subcommands of `snapshot`.
 #[derive(Debug, Subcommand)]
-pub enum SnapshotCommand {
+#[non_exhaustive]
+pub enum SnapshotAction {
     /// Save a point-in-time copy of the cluster: blocks, state and sessions.
     ///
     /// The cluster stays online. The file holds no private keys or node addresses: it lets its holder read the chain
@@ -85,16 +85,16 @@ impl fmt::Display for RestoredNode<'_> {
     }
 }
 
-pub(super) fn run(config: &Config, command: SnapshotCommand) -> Result<(), Failure> {
+pub(super) fn run(config: &Config, command: SnapshotAction) -> Result<(), Failure> {
     match command {
-        SnapshotCommand::Save { file, stale } => save(config, &file, stale),
-        SnapshotCommand::Restore { file, addresses } => restore_to(config, &file, addresses),
+        SnapshotAction::Save { file, stale } => save(config, &file, stale),
+        SnapshotAction::Restore { file, addresses } => restore_to(config, &file, addresses),
     }
 }
 
 fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     let timeouts = ClientConfig { attempt_timeout: SAVE_TIMEOUT, deadline: SAVE_TIMEOUT };
-    let node = Node::new(cluster::endpoints(config), timeouts)?;
+    let node = config.connect_blocking(&cluster::endpoints(config), timeouts)?;
     let admin = cluster::admin(config, &node)?;
     // A node that is not there is not waited for so long.
     cluster::seen(config)?;

@@ -48,6 +48,6 @@ pub(super) fn cluster(config: &Config) -> Result<Option<Node>, Failure> {
     }
     match config.endpoints.is_empty() {
         true => Ok(None),
-        false => Ok(Some(Node::new(&config.endpoints, Default::default())?)),
+        false => Ok(Some(config.connect_blocking(&config.endpoints, Default::default())?)),
     }
 }

@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::ops::ControlFlow;
-use std::path::Path;
+use std::path::PathBuf;
 
+use clap::Args;
 use serde::Serialize;
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir, verify_dir_with};
 use tensor_client::wire;
@@ -38,13 +39,25 @@ impl fmt::Display for Verified {
     }
 }
 
-pub(super) fn verify(config: &Config, dir: Option<&Path>, full: bool) -> Result<(), Failure> {
+/// Arguments of `verify`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct VerifyArgs {
+    /// The directory [default: the data directory].
+    pub dir: Option<PathBuf>,
+    /// Also replay every block, and check its conflict decisions and state root.
+    #[arg(long)]
+    pub full: bool,
+}
+
+pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
+    let VerifyArgs { dir, full } = args;
     let (depth, says) = match full {
         false => (VerifyDepth::Links, "hashes, links, times and signatures"),
         true => (VerifyDepth::Full, "hashes, links, times, signatures, verdicts and state roots"),
     };
     let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } =
-        verify_dir_with(dir.unwrap_or(&config.data_dir), depth, device::open(config)?)?;
+        verify_dir_with(dir.as_deref().unwrap_or(&config.data_dir), depth, device::open(config)?)?;
     let verified = Verified {
         blocks,
         operations: transactions,
@@ -75,10 +88,19 @@ struct Delta {
     values: Vec<f32>,
 }
 
+/// Arguments of `dump`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct DumpArgs {
+    /// The directory [default: the data directory].
+    pub dir: Option<PathBuf>,
+}
+
 /// A block a line: a long log never has to fit into memory.
-pub(super) fn dump(config: &Config, dir: Option<&Path>) -> Result<(), Failure> {
+pub(super) fn dump(config: &Config, args: DumpArgs) -> Result<(), Failure> {
+    let DumpArgs { dir } = args;
     let mut written = Ok(());
-    dump_dir(dir.unwrap_or(&config.data_dir), |block| {
+    dump_dir(dir.as_deref().unwrap_or(&config.data_dir), |block| {
         written = write_line(config.output, &block);
         if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;

@@ -5,8 +5,9 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::num::NonZeroU32;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, TensorChain, Transaction};
 use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Operation, Receipt};
@@ -22,19 +23,33 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
 
-pub(super) fn put(
-    config: &Config,
-    key: String,
-    value: Option<String>,
-    file: Option<&Path>,
-    embedding: Option<&Path>,
-) -> Result<(), Failure> {
+/// Arguments of `put`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct PutArgs {
+    /// The key.
+    pub key: String,
+    /// The value. For binary data, use --file.
+    #[arg(required_unless_present = "file")]
+    pub value: Option<String>,
+    /// Read the value from this file; - means standard input.
+    #[arg(long, value_name = "FILE", conflicts_with = "value")]
+    pub file: Option<PathBuf>,
+    /// The embedding of this write: a .npy with one vector, a JSON array, or a JSON object with dim, indices and
+    /// values. Open transactions are checked against it for conflicts; this put never conflicts itself. By default
+    /// the vector is derived from the write and causes no conflicts.
+    #[arg(long, value_name = "FILE")]
+    pub embedding: Option<PathBuf>,
+}
+
+pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
+    let PutArgs { key, value, file, embedding } = args;
     let data = match (value, file) {
         (Some(value), _) => value.into_bytes(),
-        (None, Some(file)) => read_value(file)?,
+        (None, Some(file)) => read_value(&file)?,
         (None, None) => return Err(Failure::new(Exit::Usage, "either a value or --file is required")),
     };
-    let vector = embedding.map(read_vector).transpose()?;
+    let vector = embedding.as_deref().map(read_vector).transpose()?;
     // A chain that is made now takes the dimension of the vector that it is to hold.
     let dim = vector.as_ref().and_then(|vector| NonZeroU32::new(vector.dim()));
     let changeset = changeset(Transaction::Put { key: key.clone(), data: data.clone() }, vector.as_ref())?;
@@ -49,7 +64,16 @@ pub(super) fn put(
     }
 }
 
-pub(super) fn delete(config: &Config, key: String) -> Result<(), Failure> {
+/// Arguments of `delete`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct DeleteArgs {
+    /// The key.
+    pub key: String,
+}
+
+pub(super) fn delete(config: &Config, args: DeleteArgs) -> Result<(), Failure> {
+    let DeleteArgs { key } = args;
     match source::cluster(config)? {
         Some(node) => acknowledge(config, &node.wait(node.client().delete(&key))?),
         None => {
@@ -59,12 +83,21 @@ pub(super) fn delete(config: &Config, key: String) -> Result<(), Failure> {
     }
 }
 
-pub(super) fn cas(
-    config: &Config,
-    key: String,
-    expected: Option<String>,
-    new: String,
-) -> Result<(), Failure> {
+/// Arguments of `cas`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct CasArgs {
+    /// The key.
+    pub key: String,
+    /// The required current value [default: the key must not exist].
+    #[arg(long, value_name = "VALUE")]
+    pub expected: Option<String>,
+    /// The value to write.
+    pub new: String,
+}
+
+pub(super) fn cas(config: &Config, args: CasArgs) -> Result<(), Failure> {
+    let CasArgs { key, expected, new } = args;
     let expected = expected.map(String::into_bytes);
     if let Some(node) = source::cluster(config)? {
         let swap = node.client().cas(&key, expected.as_deref(), new.as_bytes());

@@ -1,12 +1,17 @@
 //! Loads the settings (flag > environment > file > default) and records the origin of each.
 
+mod connect;
+mod flags;
+
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
-use clap::{ArgAction, Args};
 use figment::error::{Actual, Kind};
 use figment::providers::{Env, Format as _, Serialized, Toml};
 use figment::value::{Dict, Map, Value};
@@ -16,14 +21,18 @@ use tensor_chain::dir::holds_chain;
 use tensor_cluster::Timing;
 use tensor_kernels::{ISA_ENV, Threads};
 
+pub use self::connect::ClientSettings;
+pub use self::flags::{ApiArgs, ConnectionArgs, GlobalArgs};
 use crate::exit::{Exit, Failure};
 use crate::home;
 use crate::http::{HealthLimits, Token};
 
 /// Prefix of environment variables.
 const PREFIX: &str = "TENSORCHAIN_";
-/// The setting whose value is shown nowhere.
-const SECRET: &str = "admin_token";
+/// The settings whose values are shown nowhere.
+const SECRETS: [&str; 2] = ["admin_token", "token"];
+/// The longest token that is read from a file.
+const MAX_SECRET_BYTES: u64 = 4_096;
 /// What is shown of a secret.
 const HIDDEN: &str = "(set)";
 /// Most worker threads: more than any machine has processors for; starting millions would never end.
@@ -35,59 +44,6 @@ const COMMAND_LINE: &str = "command line";
 const NOT_SETTINGS: [&str; 4] = ["CONFIG", "ISA", "CACHE", "ALLOW_SOFTWARE_GPU"];
 /// What Kubernetes puts into every container beside a service named `tensorchain`: how these variables begin.
 const OF_A_SERVICE: [&str; 2] = ["PORT", "SERVICE_"];
-
-/// Flags of every command. Each can also be set in the environment (TENSORCHAIN_DATA_DIR …) or in
-/// the configuration file (data_dir = …); a flag wins over the environment, that over the file.
-#[derive(Debug, Default, Args, Serialize)]
-#[command(next_help_heading = "Global options")]
-pub struct GlobalArgs {
-    /// Configuration file (TOML); also TENSORCHAIN_CONFIG.
-    #[arg(long, global = true, value_name = "FILE")]
-    #[serde(skip)]
-    pub config: Option<PathBuf>,
-    /// Directory that holds the chain [default: tensorchain-data].
-    #[arg(long, global = true, value_name = "DIR")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub data_dir: Option<PathBuf>,
-    /// Use the cluster at http://HOST:PORT instead of a directory. May be repeated.
-    #[arg(long, global = true, value_name = "URL", value_delimiter = ',', conflicts_with = "data_dir",
-        value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    #[serde(serialize_with = "joined", skip_serializing_if = "Vec::is_empty")]
-    pub endpoint: Vec<String>,
-    /// Compute device: auto, scalar, simd, gpu or gpu:N [default: auto].
-    #[arg(long, global = true, value_name = "DEVICE")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub device: Option<String>,
-    /// If the GPU fails: warn (continue on the CPU) or error (exit) [default: warn].
-    #[arg(long, global = true, value_name = "ACTION")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub on_fallback: Option<String>,
-    /// Worker threads, at most 1024; 0 means one per core [default: 0].
-    #[arg(long, global = true, value_name = "N")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub threads: Option<usize>,
-    /// Output format: table or json [default: table].
-    #[arg(long, global = true, value_name = "FORMAT")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub output: Option<String>,
-    /// Log format on stderr: text or json [default: text].
-    #[arg(long, global = true, value_name = "FORMAT")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub log_format: Option<String>,
-    /// Log more; may be repeated.
-    #[arg(short, long, global = true, action = ArgAction::Count)]
-    #[serde(skip)]
-    pub verbose: u8,
-    /// Print only errors on stderr, and no progress bars.
-    #[arg(short, long, global = true, action = ArgAction::Count, conflicts_with = "verbose")]
-    #[serde(skip)]
-    pub quiet: u8,
-}
-
-/// A list as files and environment have it: with commas.
-fn joined<S: serde::Serializer>(list: &[String], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&list.join(","))
-}
 
 /// The compute device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,6 +92,14 @@ struct Raw {
     health: String,
     checkpoint_every: u64,
     disk_limit_percent: u8,
+    ca_file: PathBuf,
+    token: String,
+    token_file: PathBuf,
+    admin_token_file: PathBuf,
+    tls_cert: PathBuf,
+    tls_key: PathBuf,
+    behind_proxy: bool,
+    lock_timeout_ms: u64,
 }
 
 impl Default for Raw {
@@ -157,6 +121,14 @@ impl Default for Raw {
             health: String::new(),
             checkpoint_every: 1_000,
             disk_limit_percent: 95,
+            ca_file: PathBuf::new(),
+            token: String::new(),
+            token_file: PathBuf::new(),
+            admin_token_file: PathBuf::new(),
+            tls_cert: PathBuf::new(),
+            tls_key: PathBuf::new(),
+            behind_proxy: false,
+            lock_timeout_ms: 30_000,
         }
     }
 }
@@ -186,7 +158,25 @@ pub struct Config {
     pub node: NodeConfig,
     /// `-v` counts up, `-q` counts down.
     pub verbosity: i16,
+    /// The credentials of commands that use a cluster.
+    pub client: ClientSettings,
+    /// How a node protects its API.
+    pub api: ApiSettings,
+    /// How long to wait for the lock on the data directory.
+    pub lock_timeout: Duration,
     settings: Vec<Setting>,
+}
+
+/// How a node protects its API.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ApiSettings {
+    /// The certificate chain, as a PEM file.
+    pub tls_cert: Option<PathBuf>,
+    /// Its private key, as a PEM file.
+    pub tls_key: Option<PathBuf>,
+    /// Whether a proxy terminates TLS.
+    pub behind_proxy: bool,
 }
 
 /// How a node is run.
@@ -256,6 +246,15 @@ impl Config {
     /// # Errors
     /// Exit 10 naming the key: a file that cannot be read, an unknown key, a value out of range.
     pub fn load(args: &GlobalArgs) -> Result<Self, Failure> {
+        Self::load_with(args, &ConnectionArgs::default(), &ApiArgs::default())
+    }
+
+    /// As [`load`](Self::load), with all flags that are settings.
+    pub(crate) fn load_with(
+        args: &GlobalArgs,
+        connection: &ConnectionArgs,
+        api: &ApiArgs,
+    ) -> Result<Self, Failure> {
         let bad = |message: String| Failure::new(Exit::BadConfig, message);
         let file =
             args.config.clone().or_else(|| std::env::var_os(format!("{PREFIX}CONFIG")).map(PathBuf::from));
@@ -272,7 +271,9 @@ impl Config {
         let defaults = defaults().map_err(bad)?;
         let figment = figment
             .merge(AsWritten { variables, defaults: &defaults })
-            .merge(Named(COMMAND_LINE, Serialized::defaults(args)));
+            .merge(Named(COMMAND_LINE, Serialized::defaults(args)))
+            .merge(Named(COMMAND_LINE, Serialized::defaults(connection)))
+            .merge(Named(COMMAND_LINE, Serialized::defaults(api)));
         check_keys(&figment, &defaults).map_err(bad)?;
         let mut raw: Raw = figment.extract().map_err(|error| bad(in_words(error)))?;
         // The first release took `~` literally. A chain created there must not be replaced by an empty one.
@@ -291,7 +292,16 @@ impl Config {
         let ambiguity = (!is_decided && from_environment(&dir) != from_environment(&nodes)).then(|| {
             format!("data_dir is set by {dir} and endpoint by {nodes}: choose with --data-dir or --endpoint")
         });
+        let token = secret("token", &raw.token, &raw.token_file, &origin)?;
+        let admin_token = secret("admin_token", &raw.admin_token, &raw.admin_token_file, &origin)?;
         Ok(Self {
+            client: ClientSettings { ca_file: optional_path(&raw.ca_file)?, token },
+            api: ApiSettings {
+                tls_cert: optional_path(&raw.tls_cert)?,
+                tls_key: optional_path(&raw.tls_key)?,
+                behind_proxy: raw.behind_proxy,
+            },
+            lock_timeout: Duration::from_millis(raw.lock_timeout_ms),
             ambiguity,
             data_dir_given: origin("data_dir") != "default",
             // A directory on the command line means the directory, whatever the environment says.
@@ -338,11 +348,15 @@ impl Config {
                     .health
                     .parse()
                     .map_err(|wrong: String| bad(format!("health (from {}): {wrong}", origin("health"))))?,
-                admin_token: match raw.admin_token.as_str() {
-                    "" => None,
-                    secret => Some(
-                        Token::new(secret).ok_or_else(|| parse_error(SECRET, HIDDEN, "16 bytes or more"))?,
-                    ),
+                admin_token: match admin_token.as_deref() {
+                    None => None,
+                    Some(secret) => Some(Token::new(secret).ok_or_else(|| {
+                        parse_error(
+                            if raw.admin_token.is_empty() { "admin_token_file" } else { "admin_token" },
+                            HIDDEN,
+                            "16 bytes or more",
+                        )
+                    })?),
                 },
                 timing: match raw.timing.as_str() {
                     "default" => Timing::default(),
@@ -368,6 +382,44 @@ impl Config {
     #[must_use]
     pub fn settings(&self) -> &[Setting] {
         &self.settings
+    }
+}
+
+/// A path that may be unset, with `~` expanded.
+fn optional_path(path: &Path) -> Result<Option<PathBuf>, Failure> {
+    (!path.as_os_str().is_empty()).then(|| home::expand(path)).transpose()
+}
+
+/// The secret that the setting `key` holds, or the file that `key_file` names. If both are set, the usual precedence
+/// decides.
+fn secret(
+    key: &str,
+    value: &str,
+    file: &Path,
+    origin: &dyn Fn(&str) -> String,
+) -> Result<Option<String>, Failure> {
+    let bad = |message: String| Failure::new(Exit::BadConfig, message);
+    let value = (!value.is_empty()).then(|| value.to_owned());
+    let Some(file) = optional_path(file)? else { return Ok(value) };
+    let (of_value, of_file) = (origin(key), origin(&format!("{key}_file")));
+    let rank = |from: &str| (from == COMMAND_LINE, from.starts_with("environment "));
+    if value.is_some() && rank(&of_value) > rank(&of_file) {
+        return Ok(value);
+    }
+    if value.is_some() && rank(&of_value) == rank(&of_file) {
+        return Err(bad(format!(
+            "{key} (from {of_value}) and {key}_file (from {of_file}) are both set: keep one"
+        )));
+    }
+    let failed = |why: &str| bad(format!("{key}_file {} (from {of_file}): {why}", file.display()));
+    let mut text = String::new();
+    let read = File::open(&file).and_then(|file| file.take(MAX_SECRET_BYTES + 1).read_to_string(&mut text));
+    let bytes = read.map_err(|error| failed(&error.to_string()))?;
+    match text.trim() {
+        _ if bytes as u64 > MAX_SECRET_BYTES => Err(failed(&format!("longer than {MAX_SECRET_BYTES} bytes"))),
+        "" => Err(failed("the file is empty")),
+        token if token.contains(char::is_control) => Err(failed("expected a token on a single line")),
+        token => Ok(Some(token.to_owned())),
     }
 }
 
@@ -399,6 +451,8 @@ impl Provider for AsWritten<'_> {
     fn data(&self) -> Result<Map<Profile, Dict>, figment::Error> {
         let value = |key: &str, text: String| match (self.defaults.get(key), text.parse::<u64>()) {
             (Some(Value::Num(..)), Ok(number)) => Value::from(number),
+            (Some(Value::Bool(..)), _) if matches!(text.as_str(), "true" | "1") => Value::from(true),
+            (Some(Value::Bool(..)), _) if matches!(text.as_str(), "false" | "0") => Value::from(false),
             _ => Value::from(text),
         };
         let dict = self.variables.iter().map(|(key, text)| (key.to_string(), value(key.as_str(), text)));
@@ -414,7 +468,7 @@ fn defaults() -> Result<BTreeMap<String, Value>, String> {
 /// What is wrong, without a secret: neither its value nor a line of the file, which may hold one.
 fn in_words(error: figment::Error) -> String {
     let words = error.into_iter().map(|mut error| {
-        let secret = error.path.iter().any(|key| key == SECRET);
+        let secret = error.path.iter().any(|key| SECRETS.contains(&key.as_str()));
         match &mut error.kind {
             Kind::InvalidType(found, _) | Kind::InvalidValue(found, _) if secret => {
                 *found = Actual::Other("a value that is not shown".to_owned());
@@ -461,11 +515,14 @@ fn origin(figment: &Figment, key: &str) -> String {
 }
 
 fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
-    let secret = if raw.admin_token.is_empty() { "" } else { HIDDEN };
+    let hidden = |secret: &str| if secret.is_empty() { "" } else { HIDDEN }.to_owned();
     let values = [
-        (SECRET, secret.to_owned()),
+        ("admin_token", hidden(&raw.admin_token)),
+        ("admin_token_file", raw.admin_token_file.display().to_string()),
         ("advertise_http", raw.advertise_http.clone()),
         ("advertise_peer", raw.advertise_peer.clone()),
+        ("behind_proxy", raw.behind_proxy.to_string()),
+        ("ca_file", raw.ca_file.display().to_string()),
         ("checkpoint_every", raw.checkpoint_every.to_string()),
         ("data_dir", raw.data_dir.display().to_string()),
         ("device", raw.device.clone()),
@@ -474,11 +531,16 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("health", raw.health.clone()),
         ("listen_http", raw.listen_http.clone()),
         ("listen_peer", raw.listen_peer.clone()),
+        ("lock_timeout_ms", raw.lock_timeout_ms.to_string()),
         ("log_format", raw.log_format.clone()),
         ("on_fallback", raw.on_fallback.clone()),
         ("output", raw.output.clone()),
         ("threads", raw.threads.to_string()),
         ("timing", raw.timing.clone()),
+        ("tls_cert", raw.tls_cert.display().to_string()),
+        ("tls_key", raw.tls_key.display().to_string()),
+        ("token", hidden(&raw.token)),
+        ("token_file", raw.token_file.display().to_string()),
     ];
     let mut settings: Vec<_> = values
         .into_iter()

@@ -3,17 +3,21 @@
 //! Configurable flags have no default here, because it would override the configuration file. Defaults
 //! are in [`config`](crate::config).
 
-use std::num::NonZeroUsize;
-use std::path::PathBuf;
+pub(crate) mod released;
 
-use clap::{ArgGroup, Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 use tensor_client::Consistency;
 use tensor_datasets::Name;
 
+pub use self::released::{Cli, Command};
 use crate::commands::{
-    ClusterCommand, ConflictsArgs, DemoArgs, FileCommand, NodeArgs, ReadyArgs, SnapshotCommand,
+    BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs, DumpArgs,
+    FileCommand, GetArgs, HistoryArgs, ListArgs, ProveArgs, PutArgs, ReadyArgs, RunNodeArgs, SimilarArgs,
+    SnapshotAction, VerifyArgs, VerifyProofArgs,
 };
 pub use crate::config::GlobalArgs;
+use crate::config::{ApiArgs, Config, ConnectionArgs};
+use crate::exit::Failure;
 
 const EXIT_CODES: &str = "Exit codes:
     0  success
@@ -44,9 +48,25 @@ pub struct Program {
     /// Flags of every command.
     #[command(flatten)]
     pub global: GlobalArgs,
+    /// More flags of every command.
+    #[command(flatten)]
+    pub connection: ConnectionArgs,
     /// The command.
     #[command(subcommand)]
     pub command: AnyCommand,
+}
+
+impl Program {
+    /// Loads the settings, with the flags of this command line on top.
+    ///
+    /// # Errors
+    /// As [`Config::load`].
+    pub fn config(&self) -> Result<Config, Failure> {
+        match &self.command {
+            AnyCommand::Node(args) => Config::load_with(&self.global, &self.connection, &args.api),
+            _ => Config::load_with(&self.global, &self.connection, &ApiArgs::default()),
+        }
+    }
 }
 
 /// Every command of the program.
@@ -56,166 +76,51 @@ pub enum AnyCommand {
     /// A command on data files.
     #[command(flatten)]
     File(FileCommand),
-    /// Any other command.
-    #[command(flatten)]
-    Chain(Command),
-}
-
-/// The command line without the commands on data files. [`Program`] has all commands.
-#[derive(Debug, Parser)]
-#[command(name = "tensorchain", version, max_term_width = 100, after_help = EXIT_CODES)]
-pub struct Cli {
-    /// Flags of every command.
-    #[command(flatten)]
-    pub global: GlobalArgs,
-    /// The command.
-    #[command(subcommand)]
-    pub command: Command,
-}
-
-/// The commands on chains and clusters, and the utilities.
-#[derive(Debug, Subcommand)]
-pub enum Command {
     /// Build and analyse an example chain of 27 years of exchange rates, with an HTML report.
     Demo(DemoArgs),
     /// Run a cluster node until SIGTERM or Ctrl-C.
-    Node(NodeArgs),
+    Node(RunNodeArgs),
     /// Show the status of a cluster, or change its membership.
     #[command(subcommand)]
-    Cluster(ClusterCommand),
+    Cluster(ClusterAction),
     /// Check whether nodes are ready to serve, or wait until they are.
     ///
     /// Exits with 0 if all are ready, 4 if one is not, and 7 if --wait times out.
     Ready(ReadyArgs),
     /// Save a snapshot of a cluster to a file, or start a new cluster from one.
     #[command(subcommand)]
-    Snapshot(SnapshotCommand),
+    Snapshot(SnapshotAction),
     /// Write a value. Creates the chain if needed.
-    Put {
-        /// The key.
-        key: String,
-        /// The value. For binary data, use --file.
-        #[arg(required_unless_present = "file")]
-        value: Option<String>,
-        /// Read the value from this file; - means standard input.
-        #[arg(long, value_name = "FILE", conflicts_with = "value")]
-        file: Option<PathBuf>,
-        /// The embedding of this write: a .npy with one vector, a JSON array, or a JSON object with dim, indices and
-        /// values. Open transactions are checked against it for conflicts; this put never conflicts itself. By default
-        /// the vector is derived from the write and causes no conflicts.
-        #[arg(long, value_name = "FILE")]
-        embedding: Option<PathBuf>,
-    },
+    Put(PutArgs),
     /// Print the value of a key. Adds a newline only on a terminal.
-    Get {
-        /// The key.
-        key: String,
-        /// Read the value as of this block [default: the latest].
-        #[arg(long, value_name = "HEIGHT")]
-        at: Option<u64>,
-        /// Read consistency.
-        #[command(flatten)]
-        freshness: Freshness,
-    },
+    Get(GetArgs),
     /// Delete a key. A missing key is not an error.
-    Delete {
-        /// The key.
-        key: String,
-    },
+    Delete(DeleteArgs),
     /// Compare and swap: write a value only if the current one matches.
     ///
     /// Without --expected the key must not exist, and the chain is created if needed.
-    Cas {
-        /// The key.
-        key: String,
-        /// The required current value [default: the key must not exist].
-        #[arg(long, value_name = "VALUE")]
-        expected: Option<String>,
-        /// The value to write.
-        new: String,
-    },
+    Cas(CasArgs),
     /// List keys.
-    List {
-        /// List only keys with this prefix.
-        #[arg(default_value = "")]
-        prefix: String,
-        /// Read consistency.
-        #[command(flatten)]
-        freshness: Freshness,
-    },
+    List(ListArgs),
     /// List every change of a key.
-    History {
-        /// The key.
-        key: String,
-        /// Read consistency.
-        #[command(flatten)]
-        freshness: Freshness,
-    },
+    History(HistoryArgs),
     /// Print a Merkle proof of a key's current value, or of its absence.
-    Prove {
-        /// The key.
-        key: String,
-    },
+    Prove(ProveArgs),
     /// Verify a Merkle proof offline.
-    VerifyProof {
-        /// The JSON output of `prove`.
-        file: PathBuf,
-        /// The block hash, from a source you trust [default: the hash in the file].
-        #[arg(long, value_name = "HEX")]
-        block_hash: Option<String>,
-    },
+    VerifyProof(VerifyProofArgs),
     /// Find the blocks whose deltas are most similar to a vector or to a block.
-    #[command(group(ArgGroup::new("change").required(true)))]
-    Similar {
-        /// The query vector, as a JSON array or an object with dim, indices and values.
-        #[arg(long, value_name = "JSON", group = "change")]
-        vector: Option<String>,
-        /// Use this block's delta as the query.
-        #[arg(long, value_name = "HEIGHT", group = "change")]
-        block: Option<u64>,
-        /// Number of results.
-        #[arg(short, default_value_t = 10)]
-        k: usize,
-        /// Read consistency.
-        #[command(flatten)]
-        freshness: Freshness,
-    },
+    Similar(SimilarArgs),
     /// Show how far blocks are from the typical deltas (the codebook), and the trend.
-    Drift {
-        /// First block [default: 0].
-        #[arg(long, value_name = "HEIGHT")]
-        from: Option<u64>,
-        /// Last block [default: the latest].
-        #[arg(long, value_name = "HEIGHT")]
-        to: Option<u64>,
-        /// Train a codebook of this many entries on the range, instead of using the one in the chain.
-        #[arg(long, value_name = "K")]
-        train: Option<NonZeroUsize>,
-        /// Read consistency.
-        #[command(flatten)]
-        freshness: Freshness,
-    },
+    Drift(DriftArgs),
     /// Verify the hashes and signatures of a chain, read-only.
-    Verify {
-        /// The directory [default: the data directory].
-        dir: Option<PathBuf>,
-        /// Also replay every block, and check its conflict decisions and state root.
-        #[arg(long)]
-        full: bool,
-    },
+    Verify(VerifyArgs),
     /// Print every block, one per line, read-only.
     ///
     /// With --output json, each line is a JSON object: the block as the HTTP API returns it, its delta in sparse form,
     /// and its codebook codes.
-    Dump {
-        /// The directory [default: the data directory].
-        dir: Option<PathBuf>,
-    },
+    Dump(DumpArgs),
     /// Write a consistent copy of the chain to a new directory.
-    Backup {
-        /// The directory to create.
-        to: PathBuf,
-    },
+    Backup(BackupArgs),
     /// Count how many pairs of a chain's deltas would conflict.
     Conflicts(ConflictsArgs),
     /// Download, list and verify the benchmark data sets.
@@ -241,7 +146,7 @@ pub enum Command {
 }
 
 /// Read consistency: linearizable unless `--stale` is given.
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Default, Clone, Copy, Args)]
 pub struct Freshness {
     /// Read the node's local state without a quorum check; may miss acknowledged writes. Needs --endpoint.
     #[arg(long)]

@@ -1,0 +1,229 @@
+//! The argument types of the first release. Callers match on them exhaustively, so they cannot grow; each converts into
+//! the type that the program parses today.
+#![expect(missing_docs, reason = "each variant and field is documented on the type that it converts into")]
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Parser, Subcommand};
+
+use super::{AnyCommand, ConfigCommand, DataCommand, EXIT_CODES, Freshness, GlobalArgs};
+use crate::commands::{
+    AddressArgs, BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs,
+    DumpArgs, GetArgs, HistoryArgs, ListArgs, NodeArgs, PeerArgs, ProveArgs, PutArgs, ReadyArgs, SimilarArgs,
+    SnapshotAction, VerifyArgs, VerifyProofArgs,
+};
+
+/// The command line of the first release. [`Program`](super::Program) has all commands.
+#[derive(Debug, Parser)]
+#[command(name = "tensorchain", version, max_term_width = 100, after_help = EXIT_CODES)]
+pub struct Cli {
+    /// Flags of every command.
+    #[command(flatten)]
+    pub global: GlobalArgs,
+    /// The command.
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+/// The first release's commands. [`AnyCommand`] has all commands.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    Demo(DemoArgs),
+    Node(NodeArgs),
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    Ready(ReadyArgs),
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
+    Put {
+        key: String,
+        #[arg(required_unless_present = "file")]
+        value: Option<String>,
+        #[arg(long, value_name = "FILE", conflicts_with = "value")]
+        file: Option<PathBuf>,
+        #[arg(long, value_name = "FILE")]
+        embedding: Option<PathBuf>,
+    },
+    Get {
+        key: String,
+        #[arg(long, value_name = "HEIGHT")]
+        at: Option<u64>,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    Delete {
+        key: String,
+    },
+    Cas {
+        key: String,
+        #[arg(long, value_name = "VALUE")]
+        expected: Option<String>,
+        new: String,
+    },
+    List {
+        #[arg(default_value = "")]
+        prefix: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    History {
+        key: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    Prove {
+        key: String,
+    },
+    VerifyProof {
+        file: PathBuf,
+        #[arg(long, value_name = "HEX")]
+        block_hash: Option<String>,
+    },
+    #[command(group(ArgGroup::new("change").required(true)))]
+    Similar {
+        #[arg(long, value_name = "JSON", group = "change")]
+        vector: Option<String>,
+        #[arg(long, value_name = "HEIGHT", group = "change")]
+        block: Option<u64>,
+        #[arg(short, default_value_t = 10)]
+        k: usize,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    Drift {
+        #[arg(long, value_name = "HEIGHT")]
+        from: Option<u64>,
+        #[arg(long, value_name = "HEIGHT")]
+        to: Option<u64>,
+        #[arg(long, value_name = "K")]
+        train: Option<NonZeroUsize>,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    Verify {
+        dir: Option<PathBuf>,
+        #[arg(long)]
+        full: bool,
+    },
+    Dump {
+        dir: Option<PathBuf>,
+    },
+    Backup {
+        to: PathBuf,
+    },
+    Conflicts(ConflictsArgs),
+    #[command(subcommand)]
+    Data(DataCommand),
+    Caps,
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    Completions {
+        shell: clap_complete::Shell,
+    },
+    Man {
+        command: Vec<String>,
+    },
+}
+
+/// The first release's subcommands of `cluster`. [`ClusterAction`] has all of them.
+#[derive(Debug, Subcommand)]
+pub enum ClusterCommand {
+    Init,
+    Status,
+    Ticket {
+        #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
+        valid_for: u64,
+    },
+    AddLearner(PeerArgs),
+    Promote {
+        node: String,
+        #[arg(long)]
+        force: bool,
+    },
+    Remove {
+        node: String,
+    },
+    Transfer {
+        node: String,
+    },
+    Snapshot,
+}
+
+/// The first release's subcommands of `snapshot`. [`SnapshotAction`] has all of them.
+#[derive(Debug, Subcommand)]
+pub enum SnapshotCommand {
+    Save {
+        file: PathBuf,
+        #[arg(long)]
+        stale: bool,
+    },
+    Restore {
+        file: PathBuf,
+        #[command(flatten)]
+        addresses: AddressArgs,
+    },
+}
+
+impl From<Command> for AnyCommand {
+    fn from(command: Command) -> Self {
+        match command {
+            Command::Demo(args) => Self::Demo(args),
+            Command::Node(args) => Self::Node(args.into()),
+            Command::Cluster(command) => Self::Cluster(command.into()),
+            Command::Ready(args) => Self::Ready(args),
+            Command::Snapshot(command) => Self::Snapshot(command.into()),
+            Command::Put { key, value, file, embedding } => {
+                Self::Put(PutArgs { key, value, file, embedding })
+            }
+            Command::Get { key, at, freshness } => Self::Get(GetArgs { key, at, freshness }),
+            Command::Delete { key } => Self::Delete(DeleteArgs { key }),
+            Command::Cas { key, expected, new } => Self::Cas(CasArgs { key, expected, new }),
+            Command::List { prefix, freshness } => Self::List(ListArgs { prefix, freshness }),
+            Command::History { key, freshness } => Self::History(HistoryArgs { key, freshness }),
+            Command::Prove { key } => Self::Prove(ProveArgs { key }),
+            Command::VerifyProof { file, block_hash } => {
+                Self::VerifyProof(VerifyProofArgs { file, block_hash })
+            }
+            Command::Similar { vector, block, k, freshness } => {
+                Self::Similar(SimilarArgs { vector, block, k, freshness })
+            }
+            Command::Drift { from, to, train, freshness } => {
+                Self::Drift(DriftArgs { from, to, train, freshness })
+            }
+            Command::Verify { dir, full } => Self::Verify(VerifyArgs { dir, full }),
+            Command::Dump { dir } => Self::Dump(DumpArgs { dir }),
+            Command::Backup { to } => Self::Backup(BackupArgs { to }),
+            Command::Completions { shell } => Self::Completions { shell },
+            Command::Man { command } => Self::Man { command },
+            Command::Conflicts(args) => Self::Conflicts(args),
+            Command::Data(command) => Self::Data(command),
+            Command::Caps => Self::Caps,
+            Command::Config(command) => Self::Config(command),
+        }
+    }
+}
+
+impl From<ClusterCommand> for ClusterAction {
+    fn from(command: ClusterCommand) -> Self {
+        match command {
+            ClusterCommand::Init => Self::Init,
+            ClusterCommand::Status => Self::Status,
+            ClusterCommand::Ticket { valid_for } => Self::Ticket { valid_for },
+            ClusterCommand::AddLearner(peer) => Self::AddLearner(peer),
+            ClusterCommand::Promote { node, force } => Self::Promote { node, force },
+            ClusterCommand::Remove { node } => Self::Remove { node },
+            ClusterCommand::Transfer { node } => Self::Transfer { node },
+            ClusterCommand::Snapshot => Self::Snapshot,
+        }
+    }
+}
+
+impl From<SnapshotCommand> for SnapshotAction {
+    fn from(command: SnapshotCommand) -> Self {
+        match command {
+            SnapshotCommand::Save { file, stale } => Self::Save { file, stale },
+            SnapshotCommand::Restore { file, addresses } => Self::Restore { file, addresses },
+        }
+    }
+}

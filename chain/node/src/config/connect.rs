@@ -1,0 +1,53 @@
+//! Creates the clients that commands use.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use tensor_client::blocking::Node;
+use tensor_client::{Client, ClientConfig};
+
+use super::{Config, HIDDEN};
+use crate::exit::Failure;
+
+/// How a command authenticates a cluster, and itself.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct ClientSettings {
+    /// The CA certificates to trust instead of the system's.
+    pub ca_file: Option<PathBuf>,
+    /// The bearer token.
+    pub token: Option<String>,
+}
+
+impl fmt::Debug for ClientSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let token = self.token.as_ref().map(|_| HIDDEN);
+        f.debug_struct("ClientSettings").field("ca_file", &self.ca_file).field("token", &token).finish()
+    }
+}
+
+impl Config {
+    /// A client for these endpoints, with the default timeouts.
+    ///
+    /// # Errors
+    /// An endpoint or a client setting is invalid.
+    pub fn connect(&self, endpoints: &[String]) -> Result<Client, Failure> {
+        self.connect_with(endpoints, ClientConfig::default())
+    }
+
+    /// A client for these endpoints.
+    ///
+    /// # Errors
+    /// As [`connect`](Self::connect).
+    pub fn connect_with(&self, endpoints: &[String], timeouts: ClientConfig) -> Result<Client, Failure> {
+        Ok(Client::with_config(endpoints, timeouts)?)
+    }
+
+    /// A blocking client for these endpoints.
+    ///
+    /// # Errors
+    /// As [`connect`](Self::connect), or its runtime cannot start.
+    pub fn connect_blocking(&self, endpoints: &[String], timeouts: ClientConfig) -> Result<Node, Failure> {
+        Ok(Node::from_client(self.connect_with(endpoints, timeouts)?)?)
+    }
+}
