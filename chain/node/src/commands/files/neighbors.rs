@@ -185,9 +185,15 @@ impl Search<'_> {
     }
 }
 
-/// Whether the int8 copy of a packed [`Corpus`] fits in memory: rows padded to 64 bytes, and up to 64 more for each.
+/// Whether to keep the int8 copy of a packed [`Corpus`]: rows padded to 64 bytes, and up to 58 more for each.
+///
+/// It must fit in memory and, from 128 columns on, add at most a third to the f32 rows, plus 32 MiB. Otherwise each
+/// batch of queries packs the rows piece by piece.
 fn can_pack(rows: usize, dim: usize) -> bool {
-    fits_in_memory((rows as u64).saturating_mul((dim as u64).next_multiple_of(64) + 64))
+    let (rows, dim) = (rows as u64, dim as u64);
+    let copy = rows.saturating_mul(dim.next_multiple_of(64) + 58);
+    let third = rows.saturating_mul(dim).saturating_mul(4) / 3;
+    fits_in_memory(copy) && (dim < 128 || copy <= third + (32 << 20))
 }
 
 /// Searches a range of the queries for at most `k` neighbours each.
@@ -201,5 +207,11 @@ mod tests {
     fn a_corpus_is_packed_only_if_the_copy_fits_in_memory() {
         assert!(can_pack(10_000, 128));
         assert!(!can_pack(1 << 31, 1 << 30));
+    }
+
+    #[test]
+    fn padding_may_not_add_more_than_a_third_to_a_large_corpus() {
+        assert!(can_pack(1_000_000, 192));
+        assert!(!can_pack(1_000_000, 129));
     }
 }
