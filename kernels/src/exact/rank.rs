@@ -132,12 +132,28 @@ impl<'a> Refiner<'a> {
         if let Some(threshold) = threshold {
             candidates.retain(|candidate| self.is_within(candidate, threshold));
         }
-        if let Some(k) = k.filter(|&k| k < candidates.len()) {
-            candidates.select_nth_unstable_by(k.saturating_sub(1), nearer);
-            candidates.truncate(k);
+        // Small items sort much faster than candidates do.
+        let mut order: Vec<&Candidate> = candidates.iter().collect();
+        match k.filter(|&k| k < order.len() / 2) {
+            Some(k) => {
+                order.select_nth_unstable_by(k, |a, b| nearer(a, b));
+                order.truncate(k);
+            }
+            None => self.sort_by_score(&mut order),
         }
-        candidates.sort_unstable_by(nearer);
-        candidates.iter().map(|c| Neighbor { row: c.row, score: self.score(c, threshold) }).collect()
+        // The stable sort takes linear time where the rounded scores already gave the exact order.
+        order.sort_by(|a, b| nearer(a, b));
+        order.truncate(k.unwrap_or(usize::MAX));
+        order.iter().map(|c| Neighbor { row: c.row, score: self.score(c, threshold) }).collect()
+    }
+
+    /// Sorts by the rounded scores, nearest first, ties by the lower row.
+    fn sort_by_score(&self, candidates: &mut [&Candidate]) {
+        let sign = if self.metric == Metric::L2 { 1.0 } else { -1.0 };
+        candidates.sort_by_cached_key(|candidate| {
+            let bits = (sign * candidate.key.value).to_bits().cast_signed();
+            (bits ^ ((bits >> 63) & i64::MAX), candidate.row)
+        });
     }
 
     /// Rows that have needed big integers so far.

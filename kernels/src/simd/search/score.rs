@@ -13,6 +13,7 @@ use super::{Search, count, fetch, wide};
 use crate::exact::{Candidate, Refiner};
 use crate::platform::isa::Level;
 use crate::simd::lanes::{DEPTH, ROWS, transposed};
+use crate::simd::stream::prefetch;
 use crate::types::{Metric, Neighbor};
 
 /// Rows worth a task of their own.
@@ -56,13 +57,18 @@ impl WithSimd for Score<'_> {
         wide::widen(self.query, &mut query);
         let (mut room, mut probe) = (Vec::new(), None);
         let mut candidates = Vec::with_capacity(self.rows.len());
+        let mut following = self.rows.chunks(ROWS).skip(1);
         for rows in self.rows.chunks(ROWS) {
+            let mut next: [&[u8]; ROWS] = [&[]; ROWS];
+            for (next, &row) in next.iter_mut().zip(following.next().unwrap_or_default()) {
+                *next = corpus.stored(row as usize);
+            }
             let values = fetch::rows(level, corpus, rows.iter().map(|&row| row as usize), &mut room);
             // Unused lanes repeat the last row.
             let lanes = std::array::from_fn(|lane| values[lane.min(values.len() - 1)]);
             let [sums, squares] = match spec.metric {
-                Metric::L2 => ordered_sums::<S, true>(simd, level, &query, &lanes),
-                Metric::Dot | Metric::Cosine => ordered_sums::<S, false>(simd, level, &query, &lanes),
+                Metric::L2 => ordered_sums::<S, true>(simd, level, &query, &lanes, &next),
+                Metric::Dot | Metric::Cosine => ordered_sums::<S, false>(simd, level, &query, &lanes, &next),
             };
             for (lane, &row) in rows.iter().enumerate() {
                 let mut candidate = self.refiner.scored(row, sums[lane], squares[lane]);
@@ -83,12 +89,15 @@ impl WithSimd for Score<'_> {
 
 /// The two sums that [`Refiner::scored`] takes, for each row. Products of two f32 are exact in f64, so fusing them with
 /// the addition changes no bit. Zeros after the last dimension change none either, because no sum is ever −0.
+///
+/// The rows lie anywhere in memory, so the stored bytes of the `next` ones are prefetched meanwhile.
 #[inline(always)]
 fn ordered_sums<S: Simd, const IS_L2: bool>(
     simd: S,
     level: Level,
     query: &[f64],
     rows: &[&[f32]; ROWS],
+    next: &[&[u8]; ROWS],
 ) -> [[f64; ROWS]; 2] {
     let dim = rows[0].len();
     let mut rests = [[0.0; DEPTH]; ROWS];
@@ -101,6 +110,11 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
     let (mut sums, mut squares) = ([simd.splat_f64s(0.0); ROWS / 2], [simd.splat_f64s(0.0); ROWS / 2]);
     let mut widened = [[0.0; ROWS]; DEPTH];
     for (index, query) in query.as_chunks::<DEPTH>().0.iter().enumerate().take(dim.div_ceil(DEPTH)) {
+        for next in next {
+            if let Some(line) = next.get(index * size_of::<[f32; DEPTH]>()) {
+                prefetch(line, 0);
+            }
+        }
         let mut part = rests.each_ref();
         if index < dim / DEPTH {
             for lane in 0..ROWS {
