@@ -33,10 +33,16 @@ pub enum ExportError {
 
 /// A client for admin requests. All but [`initialize`](Self::initialize) and the snapshot requests go to the
 /// leader.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Admin {
     client: Client,
     token: String,
+}
+
+impl std::fmt::Debug for Admin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Admin").field("client", &self.client).finish_non_exhaustive()
+    }
 }
 
 impl Client {

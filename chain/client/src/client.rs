@@ -7,6 +7,7 @@ use http::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::credentials::Credentials;
 use crate::endpoint::{Endpoint, encoded, with_query};
 use crate::error::ClientError;
 use crate::exchange::{Answer, Exchange};
@@ -83,7 +84,7 @@ impl Client {
     /// Creates a client for the nodes at these endpoints. Connects on first use.
     ///
     /// # Errors
-    /// There is no endpoint, or one is not `http://host:port`.
+    /// There is no endpoint, or one is not `http://host:port` or `https://host:port`.
     pub fn new(endpoints: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self, ClientError> {
         Self::with_config(endpoints, ClientConfig::default())
     }
@@ -96,9 +97,21 @@ impl Client {
         endpoints: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
     ) -> Result<Self, ClientError> {
+        Self::with_credentials(endpoints, config, Credentials::default())
+    }
+
+    /// Like [`with_config`](Self::with_config), with a CA file or a token.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn with_credentials(
+        endpoints: impl IntoIterator<Item = impl AsRef<str>>,
+        config: ClientConfig,
+        credentials: Credentials,
+    ) -> Result<Self, ClientError> {
         let endpoints: Result<Vec<Endpoint>, _> =
             endpoints.into_iter().map(|endpoint| endpoint.as_ref().parse()).collect();
-        let exchange = Arc::new(Exchange::new(endpoints?, config)?);
+        let exchange = Arc::new(Exchange::new(endpoints?, config)?.with_credentials(credentials));
         Ok(Self { exchange, consistency: Consistency::default() })
     }
 

@@ -1,133 +1,147 @@
-//! HTTP/1.1 on one connection, one request at a time.
+//! One HTTP/1.1 connection of hyper's, one request at a time.
 //!
-//! The calling task does the I/O itself. A task per connection, with its channels, would cost as much as the
-//! system calls.
+//! The task that sends a request also polls the connection. That saves a task and its wake-ups for each
+//! request, and dropping a request closes its connection at once.
 
+use std::error::Error;
+use std::fmt;
 use std::future::poll_fn;
-use std::io::{self, ErrorKind};
-use std::mem::MaybeUninit;
-use std::net::SocketAddr;
+use std::io;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
+use std::task::{Context, Poll, Waker};
 
-use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
-use tokio::net::{TcpStream, lookup_host};
+use bytes::Bytes;
+use http::StatusCode;
+use http_body_util::Full;
+use hyper::body::{Body as _, Incoming};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use tokio::task::coop::unconstrained;
-use tokio::time::timeout;
 
-use crate::endpoint::Endpoint;
-use crate::framing::{Head, Rest};
+use crate::socket::Stream;
+use crate::wire::HEIGHT_HEADER;
 
-/// Bytes that are read at once.
-const READ_BYTES: usize = 32 << 10;
-/// Most bytes that may have arrived without making sense: of a head, or between two parts of a body.
-const MOST_UNREAD_BYTES: usize = 64 << 10;
+/// Limit of a response's header, and of the read buffer.
+const MAX_BUFFER_BYTES: usize = 128 << 10;
 
-/// A connection to a node. Whoever asks takes it, and gets it back only at the end of the answer: nobody can be given
-/// the answer to another's question.
-#[derive(Debug)]
+/// A connection to a node. A request takes it, and returns it only at the end of the response, so no caller can
+/// receive another's response.
 pub(crate) struct Connection {
-    stream: TcpStream,
-    unread: Vec<u8>,
+    sender: http1::SendRequest<Full<Bytes>>,
+    /// Does the I/O when it is polled. `None` once the connection has ended.
+    driver: Option<Box<Driver>>,
+}
+
+type Driver = http1::Connection<TokioIo<Box<dyn Stream>>, Full<Bytes>>;
+
+/// Why a request got no response.
+#[derive(Debug)]
+pub(crate) struct SendError {
+    /// If false, no byte of the request was written.
+    pub(crate) may_be_sent: bool,
+    pub(crate) reason: String,
 }
 
 impl Connection {
-    pub(crate) async fn open(endpoint: &Endpoint, within: Duration) -> io::Result<Self> {
-        let addresses: Vec<_> = lookup_host(endpoint.host_and_port()).await?.collect();
-        Self::to_any(&addresses, within).await
+    pub(crate) async fn over(stream: Box<dyn Stream>) -> io::Result<Self> {
+        let handshake = http1::Builder::new().max_buf_size(MAX_BUFFER_BYTES).handshake(TokioIo::new(stream));
+        let (sender, driver) = handshake.await.map_err(io::Error::other)?;
+        Ok(Self { sender, driver: Some(Box::new(driver)) })
     }
 
-    /// Tries the addresses of a host in turn, each for its share of the time: one of them may swallow what is sent to it.
-    pub(crate) async fn to_any(addresses: &[SocketAddr], within: Duration) -> io::Result<Self> {
-        let mut stream = Err(ErrorKind::AddrNotAvailable.into());
-        for address in addresses {
-            let connected = timeout(within / addresses.len() as u32, TcpStream::connect(address)).await;
-            stream = connected.unwrap_or_else(|late| Err(late.into()));
-            if stream.is_ok() {
-                break;
-            }
+    /// Whether it can take a request: as far as the runtime has seen, the node has neither closed it nor sent
+    /// anything since the last response.
+    pub(crate) fn is_idle(&mut self) -> bool {
+        let Some(driver) = &mut self.driver else { return false };
+        if pin!(unconstrained(&mut **driver)).poll(&mut Context::from_waker(Waker::noop())).is_ready() {
+            self.driver = None;
         }
-        let stream = stream?;
-        stream.set_nodelay(true)?;
-        Ok(Self { stream, unread: Vec::new() })
+        self.driver.is_some() && self.sender.is_ready()
     }
 
-    /// Whether the node has neither hung up nor said anything unasked, as far as the runtime has seen.
-    pub(crate) fn is_quiet(&mut self) -> bool {
-        let mut nobody = Context::from_waker(Waker::noop());
-        self.unread.is_empty() && pin!(unconstrained(self.receive())).poll(&mut nobody).is_pending()
-    }
-
-    /// Sends a request, and returns when its answer begins.
-    pub(crate) async fn ask(mut self, request: Vec<u8>) -> io::Result<Body> {
-        // A node that refuses a long body says why, and hangs up before all of it is sent.
-        let sent = self.stream.write_all(&request).await;
-        drop(request);
-        match self.head().await {
-            Ok(head) => Ok(Body { head, rest: head.body, connection: self }),
-            Err(error) => Err(sent.err().unwrap_or(error)),
-        }
-    }
-
-    async fn head(&mut self) -> io::Result<Head> {
-        while self.receive().await? {
-            while let Some((head, len)) = Head::parse(&self.unread)? {
-                self.unread.drain(..len);
-                if !head.status.is_informational() {
-                    return Ok(head);
+    /// Sends a request, and returns when the header of its response has arrived.
+    pub(crate) async fn send(mut self, request: http::Request<Full<Bytes>>) -> Result<Body, SendError> {
+        let mut response = pin!(self.sender.try_send_request(request));
+        let response =
+            drive(&mut self.driver, |cx| response.as_mut().poll(cx)).await.map_err(|mut failed| {
+                // hyper returns the request only if it has not begun to write it.
+                SendError {
+                    may_be_sent: failed.take_message().is_none(),
+                    reason: describe(&failed.into_error()),
                 }
-            }
-        }
-        Err(closed())
-    }
-
-    /// Waits for more bytes; `false` where the node has hung up.
-    async fn receive(&mut self) -> io::Result<bool> {
-        if self.unread.len() > MOST_UNREAD_BYTES {
-            return Err(io::Error::new(ErrorKind::InvalidData, "the response header is too large"));
-        }
-        poll_fn(|cx| {
-            // On the stack, which is in the caches as the buffers of a thousand connections would not be.
-            let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
-            let mut read = ReadBuf::uninit(&mut room);
-            ready!(Pin::new(&mut self.stream).poll_read(cx, &mut read))?;
-            self.unread.extend_from_slice(read.filled());
-            Poll::Ready(Ok(!read.filled().is_empty()))
-        })
-        .await
+            })?;
+        let height =
+            response.headers().get(HEIGHT_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let head = Head { status: response.status(), height };
+        Ok(Body { head, incoming: response.into_body(), connection: self })
     }
 }
 
-/// The body of an answer, as it comes.
+impl fmt::Debug for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connection").field("open", &self.driver.is_some()).finish()
+    }
+}
+
+/// Does the connection's I/O until `poll` is ready. Cancel-safe.
+async fn drive<T>(driver: &mut Option<Box<Driver>>, mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>) -> T {
+    poll_fn(|cx| {
+        // Without our waker, so that the driver does not wake the task that is already running.
+        if let Poll::Ready(value) = poll(&mut Context::from_waker(Waker::noop())) {
+            return Poll::Ready(value);
+        }
+        // hyper passes the driver's error on to the response or the body that is waiting.
+        if driver.as_mut().is_some_and(|driver| Pin::new(&mut **driver).poll(cx).is_ready()) {
+            *driver = None;
+        }
+        poll(cx)
+    })
+    .await
+}
+
+/// hyper's own messages omit their cause.
+fn describe(error: &hyper::Error) -> String {
+    match error.source() {
+        _ if error.is_parse() => format!("{error} (a node that uses TLS needs an https:// endpoint)"),
+        Some(cause) => format!("{error}: {cause}"),
+        None => error.to_string(),
+    }
+}
+
+/// What the client uses of a response's header.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Head {
+    pub(crate) status: StatusCode,
+    /// Height of the state that was read.
+    pub(crate) height: Option<u64>,
+}
+
+/// A response whose body is still arriving.
 #[derive(Debug)]
 pub(crate) struct Body {
     pub(crate) head: Head,
-    rest: Rest,
+    incoming: Incoming,
     connection: Connection,
 }
 
 impl Body {
-    /// Appends the next part; `false` at the end. Nothing is lost when this is dropped and called again.
+    /// Appends the next part, or returns `false` at the end. Cancel-safe.
     pub(crate) async fn read(&mut self, bytes: &mut Vec<u8>) -> io::Result<bool> {
-        let start = bytes.len();
-        while bytes.len() == start && self.rest != Rest::Nothing {
-            let used = self.rest.step(&self.connection.unread, bytes)?;
-            self.connection.unread.drain(..used);
-            if used == 0 && !self.connection.receive().await? {
-                return if self.rest == Rest::UntilClosed { Ok(false) } else { Err(closed()) };
+        let Self { incoming, connection, .. } = self;
+        while let Some(frame) =
+            drive(&mut connection.driver, |cx| Pin::new(&mut *incoming).poll_frame(cx)).await
+        {
+            let frame = frame.map_err(|error| io::Error::other(describe(&error)))?;
+            if let Some(data) = frame.data_ref().filter(|data| !data.is_empty()) {
+                bytes.extend_from_slice(data);
+                return Ok(true);
             }
         }
-        Ok(bytes.len() > start)
+        Ok(false)
     }
 
-    /// The connection, if it is fit for another request.
+    /// Returns the connection, if it can take another request.
     pub(crate) fn into_connection(mut self) -> Option<Connection> {
-        self.connection.unread.shrink_to_fit();
-        (self.head.stays_open && self.rest == Rest::Nothing).then_some(self.connection)
+        self.connection.is_idle().then_some(self.connection)
     }
-}
-
-fn closed() -> io::Error {
-    io::Error::new(ErrorKind::UnexpectedEof, "the connection closed before the response was complete")
 }

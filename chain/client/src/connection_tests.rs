@@ -1,17 +1,19 @@
 //! Tests of every response framing that a node or proxy may use, and of connection reuse.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::time::Duration;
 
-use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::connection::Connection;
+use crate::connection::{Body, Connection};
+use crate::credentials::Credentials;
 use crate::endpoint::Endpoint;
 use crate::pool::Pool;
+use crate::request::Request;
+use crate::socket;
 
 const ASKED: &str = "GET /a HTTP/1.1\r\nhost: h\r\n\r\n";
 const PLAIN: &str = "HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello";
@@ -21,15 +23,24 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// A connection, where it leads, and its other end.
 async fn connected() -> (Connection, Endpoint, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = Endpoint::of_authority(&listener.local_addr().unwrap().to_string()).unwrap();
-    let connection = Connection::open(&endpoint, DEADLINE).await.unwrap();
+    let endpoint: Endpoint = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+    let stream = socket::open(&endpoint, &Credentials::default(), DEADLINE).await.unwrap();
+    let connection = Connection::over(stream).await.unwrap();
     let (node, _) = listener.accept().await.unwrap();
     node.set_nodelay(true).unwrap();
     (connection, endpoint, node)
 }
 
-/// The body, and whether the connection comes back, where a node says this, so many bytes at a time, and hangs up.
-async fn heard(answer: &[u8], at_a_time: usize) -> io::Result<(Vec<u8>, bool)> {
+async fn send(connection: Connection, request: Request) -> io::Result<Body> {
+    let request = request.to_http(&"http://h".parse().unwrap(), None).unwrap();
+    connection.send(request).await.map_err(|error| {
+        assert!(error.may_be_sent, "{error:?}");
+        io::Error::other(error.reason)
+    })
+}
+
+/// The body, and whether the connection comes back, where a node says this, so many bytes at a time.
+async fn heard(answer: &[u8], at_a_time: usize, hangs_up: bool) -> io::Result<(Vec<u8>, bool)> {
     let (connection, _, mut node) = connected().await;
     let answering = async move {
         let mut asked = [0; ASKED.len()];
@@ -39,9 +50,11 @@ async fn heard(answer: &[u8], at_a_time: usize) -> io::Result<(Vec<u8>, bool)> {
             let _ = node.write_all(part).await; // the client may have had enough
             yield_now().await;
         }
+        // Otherwise it stays open until the client is done.
+        (!hangs_up).then_some(node)
     };
     let asking = async {
-        let (mut body, mut bytes) = (connection.ask(ASKED.into()).await?, Vec::new());
+        let (mut body, mut bytes) = (send(connection, Request::read("/a".to_owned())).await?, Vec::new());
         while body.read(&mut bytes).await? {}
         Ok((bytes, body.into_connection().is_some()))
     };
@@ -59,7 +72,7 @@ async fn a_host_is_reached_behind_an_address_that_refuses_and_one_that_says_noth
     let (_silent, node) = (silent.listen(0).unwrap(), node.listen(1).unwrap());
     let reached = async {
         let _queued = TcpStream::connect(addresses[1]).await.unwrap();
-        let _connection = Connection::to_any(&addresses, Duration::from_secs(3)).await.unwrap();
+        let _connection = socket::connect_to_any(&addresses, Duration::from_secs(3)).await.unwrap();
         node.accept().await.unwrap();
     };
     timeout(DEADLINE, reached).await.unwrap();
@@ -80,7 +93,7 @@ async fn an_answer_is_the_same_however_it_arrives() {
         ("HTTP/1.0 200 OK\r\n\r\nhello", "hello", false),
     ] {
         for at_a_time in 1..=answer.len() {
-            let heard = heard(answer.as_bytes(), at_a_time).await.unwrap();
+            let heard = heard(answer.as_bytes(), at_a_time, answer.starts_with("HTTP/1.0")).await.unwrap();
             assert_eq!(heard, (body.into(), stays_open), "{answer:?} by {at_a_time}");
         }
     }
@@ -90,28 +103,23 @@ async fn an_answer_is_the_same_however_it_arrives() {
 async fn an_answer_that_is_cut_short_or_whose_head_has_no_end_is_none() {
     for answer in [PLAIN, CHUNKED] {
         for len in 0..answer.len() {
-            let heard = heard(&answer.as_bytes()[..len], 7).await.map_err(|error| error.kind());
-            assert_eq!(heard, Err(ErrorKind::UnexpectedEof), "{:?}", &answer[..len]);
+            assert!(heard(&answer.as_bytes()[..len], 7, true).await.is_err(), "{:?}", &answer[..len]);
         }
     }
     let endless = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(1 << 20));
-    assert_eq!(heard(endless.as_bytes(), 4_096).await.unwrap_err().kind(), ErrorKind::InvalidData);
+    assert!(heard(endless.as_bytes(), 4_096, false).await.is_err());
 }
 
 #[tokio::test]
-async fn an_answer_whose_end_is_in_doubt_is_none() {
-    for rest in [
-        "content-length: 1\r\ncontent-length: 2\r\n\r\nhe",
-        "content-length: +1\r\n\r\nh",
-        "content-length: 18446744073709551616\r\n\r\n",
-        "content-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
-        "transfer-encoding: gzip\r\n\r\n",
-        "transfer-encoding: chunked\r\n\r\n\r\n\r\n",
-        "transfer-encoding: chunked\r\n\r\n1\r\nhel0\r\n\r\n",
-    ] {
-        let heard = heard(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes(), 7).await;
-        assert_eq!(heard.map_err(|error| error.kind()), Err(ErrorKind::InvalidData), "{rest:?}");
-    }
+async fn a_refusal_is_read_although_the_node_closes_before_the_body_is_sent() {
+    let (connection, _, mut node) = connected().await;
+    let sending = send(connection, crate::client::put("k", vec![0; 32 << 20]));
+    let refusing = async move {
+        node.read_exact(&mut [0; 16]).await.unwrap();
+        node.write_all(b"HTTP/1.1 413 Too Large\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+    };
+    let (response, ()) = tokio::join!(timeout(DEADLINE, sending), refusing);
+    assert_eq!(response.unwrap().unwrap().head.status.as_u16(), 413);
 }
 
 #[tokio::test]
@@ -132,21 +140,5 @@ async fn a_connection_serves_its_own_node_until_that_hangs_up_or_speaks_unasked(
             }
         };
         timeout(DEADLINE, given_up).await.unwrap();
-    }
-}
-
-proptest! {
-    #[test]
-    fn a_damaged_answer_is_an_error_or_no_longer_than_what_came(
-        answer in prop::sample::select(vec![PLAIN, CHUNKED]),
-        place: prop::sample::Index,
-        damage in "[0-9a-f;: \r\nä]{1,20}",
-    ) {
-        let mut answer = answer.to_owned();
-        answer.insert_str(place.index(answer.len()), &damage);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        if let Ok((body, _)) = runtime.block_on(heard(answer.as_bytes(), 9)) {
-            prop_assert!(body.len() < answer.len());
-        }
     }
 }

@@ -1,6 +1,7 @@
 //! Node endpoints and request URLs.
 
 use std::fmt::{self, Write};
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
 use http::uri::{Authority, Scheme, Uri};
@@ -8,31 +9,76 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::error::ClientError;
 
-/// A node's address, `http://host:port`.
+/// A node's address, `http://host:port` or `https://host:port`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint(Authority);
+pub struct Endpoint {
+    authority: Authority,
+    port: u16,
+    https: bool,
+    loopback: bool,
+}
 
 impl Endpoint {
-    /// The endpoint at `host:port`, as nodes name their leader.
-    pub(crate) fn of_authority(text: &str) -> Option<Self> {
-        text.parse().ok().map(Self)
+    /// Refuses whatever would be ignored or replaced by a default: a user name, or a port that is not from 1 to
+    /// 65535.
+    fn new(authority: Authority, https: bool) -> Option<Self> {
+        let host = authority.host();
+        let port = match authority.as_str().strip_prefix(host)? {
+            "" if https => 443,
+            "" => 80,
+            rest => {
+                let digits =
+                    rest.strip_prefix(':').filter(|digits| digits.bytes().all(|b| b.is_ascii_digit()))?;
+                digits.parse::<u16>().ok().filter(|&port| port != 0)?
+            }
+        };
+        let ip: Option<IpAddr> = match host.strip_prefix('[') {
+            // What follows `%` is the zone of a link-local address.
+            Some(rest) => Some(rest.strip_suffix(']')?.split('%').next()?.parse::<Ipv6Addr>().ok()?.into()),
+            None if host.is_empty() => return None,
+            None => host.parse().ok(),
+        };
+        let loopback =
+            ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.to_canonical().is_loopback());
+        Some(Self { authority, port, https, loopback })
     }
 
-    /// `host:port`, as a request names the node.
+    /// The endpoint of the leader that this node named, as `host:port` or as a URL. It never downgrades
+    /// `https://`.
+    pub(crate) fn redirected_to(&self, address: &str) -> Option<Self> {
+        match address.contains("://") {
+            true => address.parse::<Self>().ok().filter(|leader| leader.https || !self.https),
+            false => Self::new(address.parse().ok()?, self.https),
+        }
+    }
+
+    /// The value of the `host` header.
     pub(crate) fn authority(&self) -> &str {
-        let all = self.0.as_str();
-        all.rsplit_once('@').map_or(all, |(_user, rest)| rest)
+        self.authority.as_str()
     }
 
     /// What to connect to.
     pub(crate) fn host_and_port(&self) -> (&str, u16) {
-        (self.0.host().trim_matches(['[', ']']), self.0.port_u16().unwrap_or(80))
+        (self.authority.host().trim_matches(['[', ']']), self.port)
+    }
+
+    pub(crate) const fn is_https(&self) -> bool {
+        self.https
+    }
+
+    pub(crate) const fn is_loopback(&self) -> bool {
+        self.loopback
+    }
+
+    /// Whether a token may be sent to it.
+    pub(crate) const fn is_confidential(&self) -> bool {
+        self.https || self.loopback
     }
 }
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "http://{}", self.0)
+        write!(f, "{}://{}", if self.https { "https" } else { "http" }, self.authority)
     }
 }
 
@@ -40,13 +86,15 @@ impl FromStr for Endpoint {
     type Err = ClientError;
 
     fn from_str(text: &str) -> Result<Self, ClientError> {
-        let bad = || ClientError::BadEndpoint { endpoint: text.to_owned() };
-        let parts = text.parse::<Uri>().map_err(|_| bad())?.into_parts();
-        let bare = parts.path_and_query.is_none_or(|target| target == "/");
-        match (parts.scheme, parts.authority) {
-            (Some(scheme), Some(authority)) if scheme == Scheme::HTTP && bare => Ok(Self(authority)),
-            _ => Err(bad()),
-        }
+        let parse = || {
+            let parts = text.parse::<Uri>().ok()?.into_parts();
+            let (scheme, authority) = (parts.scheme?, parts.authority?);
+            // `Uri` drops a fragment.
+            let bare = parts.path_and_query.is_none_or(|target| target == "/") && !text.contains('#');
+            let https = scheme == Scheme::HTTPS;
+            Self::new(authority, https).filter(|_| bare && (https || scheme == Scheme::HTTP))
+        };
+        parse().ok_or_else(|| ClientError::BadEndpoint { endpoint: text.to_owned() })
     }
 }
 
@@ -89,16 +137,41 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_are_http_and_nothing_more() {
-        for (good, host, port) in [
-            ("http://127.0.0.1:8080", "127.0.0.1", 8080),
-            ("http://node.example/", "node.example", 80),
-            ("http://[::1]:1", "::1", 1),
+    fn an_endpoint_is_a_scheme_a_host_and_a_valid_port() {
+        for (good, host, port, confidential) in [
+            ("http://127.0.0.1:8080", "127.0.0.1", 8080, true),
+            ("http://LocalHost:65535", "LocalHost", 65535, true),
+            ("http://[::1]:1", "::1", 1, true),
+            ("http://node.example/", "node.example", 80, false),
+            ("http://127.0.0.1.example", "127.0.0.1.example", 80, false),
+            ("http://192.0.2.1:1", "192.0.2.1", 1, false),
+            ("https://node.example", "node.example", 443, true),
         ] {
-            assert_eq!(good.parse::<Endpoint>().unwrap().host_and_port(), (host, port));
+            let endpoint: Endpoint = good.parse().unwrap();
+            assert_eq!((endpoint.host_and_port(), endpoint.is_confidential()), ((host, port), confidential));
         }
-        for bad in ["", "127.0.0.1:8080", "https://a:1", "http://a:1/v1", "http://a:1/?x", "http://"] {
+        let urls =
+            ["", "127.0.0.1:8080", "ftp://a:1", "http://a:1/v1", "http://a:1/?x", "http://a:1#x", "http://"];
+        let authorities =
+            ["a:99999", "a:65536", "a:0", "a:", "a:80x", "a:+80", "a:-1", ":80", "u:p@a:1", "a@a:1", "[a]:1"];
+        let authorities =
+            authorities.iter().flat_map(|bad| [format!("http://{bad}"), format!("https://{bad}")]);
+        for bad in urls.map(String::from).into_iter().chain(authorities) {
             assert!(bad.parse::<Endpoint>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_redirect_never_downgrades_https() {
+        for (from, leader, expected) in [
+            ("https://a:1", "b:2", Some("https://b:2")),
+            ("https://a:1", "http://b:2", None),
+            ("http://a:1", "b:2", Some("http://b:2")),
+            ("http://a:1", "https://b:2", Some("https://b:2")),
+            ("http://a:1", "b:99999", None),
+        ] {
+            let found = from.parse::<Endpoint>().unwrap().redirected_to(leader);
+            assert_eq!(found.map(|found| found.to_string()).as_deref(), expected, "{from} to {leader}");
         }
     }
 

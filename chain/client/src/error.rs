@@ -7,8 +7,10 @@ use crate::wire::{BatchError, Kind, Problem, Refused};
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// An endpoint is not of the form `http://host:port`.
-    #[error("endpoint {endpoint:?}: expected http://host:port")]
+    /// An endpoint is not of the form `http://host:port` or `https://host:port`.
+    #[error(
+        "endpoint {endpoint:?}: expected http://host:port or https://host:port, with a port from 1 to 65535"
+    )]
     BadEndpoint {
         /// The address.
         endpoint: String,
@@ -82,6 +84,10 @@ pub enum AttemptError {
 }
 
 impl AttemptError {
+    pub(crate) fn is_tls_failure(&self) -> bool {
+        matches!(self, Self::NotConnected { reason, .. } if reason.starts_with(crate::tls::FAILURE))
+    }
+
     /// What it means for whoever wants the request done.
     pub(crate) const fn kind(&self) -> Kind {
         match self {
@@ -97,6 +103,13 @@ impl ClientError {
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown { .. })
+    }
+
+    /// Returns whether the request was not sent because there was no secure connection: a certificate was not
+    /// accepted, or a token would have been sent in the clear. Retries fail until the configuration changes.
+    #[must_use]
+    pub fn is_tls_failure(&self) -> bool {
+        matches!(self, Self::Unavailable { last } if last.is_tls_failure())
     }
 
     /// Returns the node's error, if it refused the request.

@@ -13,12 +13,14 @@ use http::StatusCode;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::client::ClientConfig;
-use crate::connection::{Body, Connection};
+use crate::connection::{Body, Connection, SendError};
+use crate::credentials::Credentials;
 use crate::endpoint::Endpoint;
 use crate::error::{AttemptError, ClientError};
 use crate::pool::Pool;
 use crate::request::Request;
 use crate::wire::{Kind, Problem, ProblemBody};
+use crate::{socket, tls};
 
 /// Most bytes of an answer. The largest that a node gives is a block of 1 MiB with its text escaped.
 const MAX_ANSWER_BYTES: usize = 16 << 20;
@@ -45,6 +47,7 @@ pub(crate) struct Answer {
 pub(crate) struct Exchange {
     pool: Pool,
     config: ClientConfig,
+    credentials: Credentials,
     endpoints: Vec<Endpoint>,
     /// The node that answered last, or that was named as the leader.
     preferred: Mutex<Endpoint>,
@@ -53,7 +56,21 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub(crate) fn new(endpoints: Vec<Endpoint>, config: ClientConfig) -> Result<Self, ClientError> {
         let preferred = Mutex::new(endpoints.first().ok_or(ClientError::NoEndpoint)?.clone());
-        Ok(Self { pool: Pool::default(), config, endpoints, preferred })
+        Ok(Self { pool: Pool::default(), config, credentials: Credentials::default(), endpoints, preferred })
+    }
+
+    pub(crate) fn with_credentials(self, credentials: Credentials) -> Self {
+        Self { credentials, ..self }
+    }
+
+    /// The bearer token of a request.
+    fn token<'a>(&'a self, request: &'a Request) -> Option<&'a str> {
+        request.token.as_deref().or(self.credentials.token())
+    }
+
+    /// Whether the request can go to this endpoint without exposing its token.
+    fn may_send(&self, request: &Request, endpoint: &Endpoint) -> bool {
+        endpoint.is_confidential() || self.token(request).is_none()
     }
 
     /// Sends a request until it has an outcome.
@@ -125,25 +142,35 @@ impl Exchange {
         request: &Request,
         deadline: Instant,
     ) -> Result<Body, AttemptError> {
-        let not_sent = |error: io::Error| AttemptError::NotConnected {
-            endpoint: endpoint.to_string(),
-            reason: error.to_string(),
-        };
+        let not_sent = |reason| AttemptError::NotConnected { endpoint: endpoint.to_string(), reason };
+        if !self.may_send(request, endpoint) {
+            let reason = "a token is sent in the clear only to a loopback address; use an https:// endpoint";
+            return Err(not_sent(format!("{}{reason}", tls::FAILURE)));
+        }
+        let message = request
+            .to_http(endpoint, self.token(request))
+            .map_err(|problem| AttemptError::Problem { endpoint: endpoint.to_string(), problem })?;
         let connection = match self.pool.take(endpoint) {
             Some(connection) => connection,
             None => {
                 let within =
                     self.config.attempt_timeout.min(deadline.saturating_duration_since(Instant::now()));
                 // Boxed: it is rare, and would be the largest part of every request's future.
-                let opened = Box::pin(timeout(within, Connection::open(endpoint, within))).await;
-                opened.unwrap_or_else(|late| Err(late.into())).map_err(not_sent)?
+                let opened = Box::pin(timeout(within, self.connect(endpoint, within))).await;
+                opened.unwrap_or_else(|late| Err(late.into())).map_err(|error| not_sent(error.to_string()))?
             }
         };
-        let bytes = request.to_bytes(endpoint).map_err(not_sent)?;
-        match timeout_at(deadline, connection.ask(bytes)).await {
-            Ok(response) => response.map_err(|error| broken(endpoint, error.to_string())),
+        match timeout_at(deadline, connection.send(message)).await {
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(SendError { may_be_sent: false, reason })) => Err(not_sent(reason)),
+            Ok(Err(SendError { reason, .. })) => Err(broken(endpoint, reason)),
             Err(_) => Err(broken(endpoint, "timed out waiting for the response".to_owned())),
         }
+    }
+
+    async fn connect(&self, endpoint: &Endpoint, within: Duration) -> io::Result<Connection> {
+        let stream = socket::open(endpoint, &self.credentials, within).await?;
+        Connection::over(stream).await
     }
 
     /// An answer with its whole body.
@@ -216,6 +243,8 @@ struct Attempts<'e> {
     led: bool,
     /// Nodes that could not read their data: others may.
     broken_nodes: usize,
+    /// Nodes to which no connection could be made since the last one that could.
+    unreached: Vec<Endpoint>,
     last: AttemptError,
     may_be_done: bool,
 }
@@ -237,6 +266,7 @@ impl<'e> Attempts<'e> {
             pause: FIRST_PAUSE,
             led: false,
             broken_nodes: 0,
+            unreached: Vec::new(),
             last: AttemptError::NotTried,
             may_be_done: false,
         }
@@ -281,11 +311,24 @@ impl<'e> Attempts<'e> {
         }
         self.may_be_done |= unknown && !self.request.is_read;
         // To the leader at once, but not from one leader to the next: two nodes may name each other.
-        let leader = leader_named(&error).filter(|_| !self.led);
-        // What a node said tells more than that another does not answer.
-        if !matches!((&self.last, &error), (AttemptError::Problem { .. }, AttemptError::NotConnected { .. }))
-        {
+        let leader = leader_named(&endpoint, &error)
+            .filter(|leader| !self.led && self.exchange.may_send(self.request, leader));
+        match &error {
+            AttemptError::NotConnected { .. } if self.unreached.contains(&endpoint) => {}
+            AttemptError::NotConnected { .. } => self.unreached.push(endpoint.clone()),
+            _ => self.unreached.clear(),
+        }
+        // A node's error or a TLS failure says more than that another node is down.
+        let is_down = matches!(error, AttemptError::NotConnected { .. }) && !error.is_tls_failure();
+        if !(is_down && (matches!(self.last, AttemptError::Problem { .. }) || self.last.is_tls_failure())) {
             self.last = error;
+        }
+        // Waiting does not fix a certificate. But one node's bad certificate must not hide the other nodes.
+        if self.last.is_tls_failure()
+            && self.exchange.endpoints.iter().all(|node| self.unreached.contains(node))
+        {
+            self.left = 0;
+            return Ok(());
         }
         if let Some(leader) = leader {
             (self.next, self.led) = (leader, true);
@@ -315,10 +358,17 @@ fn broken(endpoint: &Endpoint, reason: String) -> AttemptError {
 impl Answer {
     /// What an answer that is not 2xx says.
     fn problem(self, endpoint: &Endpoint) -> AttemptError {
-        match serde_json::from_slice::<ProblemBody>(&self.body) {
-            Ok(body) => AttemptError::Problem { endpoint: endpoint.to_string(), problem: body.error.problem },
-            Err(_) => self.unintelligible(endpoint),
-        }
+        let problem = match (serde_json::from_slice::<ProblemBody>(&self.body), self.status) {
+            (Ok(body), _) => body.error.problem,
+            // A proxy has refused the request, and would refuse it again.
+            (Err(_), StatusCode::UNAUTHORIZED) => Problem::Unauthorized,
+            (Err(_), StatusCode::FORBIDDEN) => Problem::InvalidRequest {
+                what: "authorization".to_owned(),
+                reason: format!("{endpoint} returned {}; check the access rules of the proxy", self.status),
+            },
+            (Err(_), _) => return self.unintelligible(endpoint),
+        };
+        AttemptError::Problem { endpoint: endpoint.to_string(), problem }
     }
 
     /// Says that no node of ours answers so.
@@ -330,91 +380,14 @@ impl Answer {
 }
 
 /// The leader that an attempt named.
-fn leader_named(error: &AttemptError) -> Option<Endpoint> {
+fn leader_named(asked: &Endpoint, error: &AttemptError) -> Option<Endpoint> {
     match error {
         AttemptError::Problem { problem: Problem::NotLeader { leader }, .. } => {
-            Endpoint::of_authority(&leader.http_address)
+            asked.redirected_to(&leader.http_address)
         }
         _ => None,
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn said(problem: Problem) -> AttemptError {
-        AttemptError::Problem { endpoint: "there".to_owned(), problem }
-    }
-
-    /// How a write in a session ends whose attempts come to this.
-    fn end(attempts: impl IntoIterator<Item = AttemptError>) -> ClientError {
-        let endpoint: Endpoint = "http://127.0.0.1:1".parse().unwrap();
-        let exchange = Exchange::new(vec![endpoint.clone()], ClientConfig::default()).unwrap();
-        let request =
-            Request { session: Some(("1".to_owned(), 1)), is_read: false, ..Request::read(String::new()) };
-        let mut tried = Attempts::new(&exchange, &request, endpoint.clone());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let failed = |error| runtime.block_on(tried.failed(endpoint.clone(), error)).err();
-        attempts.into_iter().find_map(failed).unwrap()
-    }
-
-    #[test]
-    fn who_only_looks_asks_each_node_once() {
-        let endpoints =
-            ["http://a:1", "http://b:1", "http://c:1"].map(|url| url.parse::<Endpoint>().unwrap());
-        let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();
-        let request = Request { once_per_node: true, ..Request::read(String::new()) };
-        let mut tried = Attempts::new(&exchange, &request, endpoints[1].clone());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        for place in [1, 2, 0] {
-            let (asked, _) = tried.next().unwrap();
-            assert_eq!(asked, endpoints[place]);
-            runtime.block_on(tried.failed(asked.clone(), broken(&asked, String::new()))).unwrap();
-        }
-        assert!(tried.next().is_none());
-        assert!(matches!(tried.give_up(), ClientError::Unavailable { .. }));
-
-        // The leader that was named last is one more than those in the list.
-        let mut tried = Attempts::new(&exchange, &request, "http://leader:1".parse().unwrap());
-        let asked = std::iter::from_fn(|| {
-            let (asked, _) = tried.next()?;
-            runtime.block_on(tried.failed(asked.clone(), broken(&asked, String::new()))).unwrap();
-            Some(asked)
-        });
-        assert_eq!(asked.skip(1).collect::<Vec<_>>(), endpoints);
-    }
-
-    #[test]
-    fn where_one_node_cannot_read_its_data_the_others_are_asked() {
-        let endpoints = ["http://a:1", "http://b:1"].map(|url| url.parse::<Endpoint>().unwrap());
-        let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();
-        let request = Request::read(String::new());
-        let mut tried = Attempts::new(&exchange, &request, endpoints[0].clone());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let broken = || said(Problem::NodeFailed { reason: "damaged".to_owned() });
-        runtime.block_on(tried.failed(endpoints[0].clone(), broken())).unwrap();
-        assert_eq!(tried.next().unwrap().0, endpoints[1]);
-        assert_eq!(exchange.preferred(), endpoints[1]);
-        let error = runtime.block_on(tried.failed(endpoints[1].clone(), broken())).unwrap_err();
-        assert!(matches!(error, ClientError::Refused(Problem::NodeFailed { .. })));
-    }
-
-    #[test]
-    fn a_refusal_after_an_attempt_without_an_answer_is_certain_only_as_the_verdict_on_it() {
-        for problem in [
-            Problem::SessionExpired,
-            Problem::SequenceTooOld { oldest: 2 },
-            Problem::NodeFailed { reason: String::new() },
-        ] {
-            assert_eq!(end([said(problem.clone())]).problem(), Some(&problem));
-            for lost in [said(Problem::UnknownOutcome), broken(&"http://h:1".parse().unwrap(), String::new())]
-            {
-                let ended = end([lost, said(Problem::NoLeader), said(problem.clone())]);
-                assert!(ended.is_unknown(), "{ended}");
-            }
-        }
-        let verdict = Problem::KeyAbsent { key: "k".to_owned() };
-        assert_eq!(end([said(Problem::UnknownOutcome), said(verdict.clone())]).problem(), Some(&verdict));
-    }
-}
+mod tests;

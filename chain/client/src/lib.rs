@@ -3,6 +3,7 @@
 //! Start with [`Client`]. It follows the leader, fails over to other nodes, and retries only when that is
 //! safe. Every request ends as applied, not applied, or unknown ([`ClientError::is_unknown`]). In a
 //! [`Session`], writes are applied exactly once. The JSON types are in [`wire`], which the node uses too.
+//! [`Credentials`] holds the CAs for `https://` endpoints and the bearer token.
 #![forbid(unsafe_code)]
 
 pub mod blocking;
@@ -14,18 +15,23 @@ mod client;
 mod connection;
 #[cfg(test)]
 mod connection_tests;
+mod credentials;
 mod endpoint;
 mod error;
 mod exchange;
-mod framing;
 mod pool;
 mod request;
 mod session;
+mod socket;
+mod tls;
+#[cfg(test)]
+mod tls_tests;
 mod watch;
 mod workspace;
 
 pub use admin::{Admin, ExportError};
 pub use client::{Client, ClientConfig, Consistency, Found};
+pub use credentials::{CaFileError, Credentials};
 pub use error::{AttemptError, ClientError};
 pub use session::Session;
 pub use watch::Watch;

@@ -31,7 +31,7 @@ impl Pool {
         loop {
             let last = all.iter().rposition(|idle| idle.endpoint == *endpoint)?;
             let mut connection = all.remove(last)?.connection;
-            if connection.is_quiet() {
+            if connection.is_idle() {
                 return Some(connection);
             }
         }

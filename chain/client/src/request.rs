@@ -1,14 +1,14 @@
-//! A request and its HTTP/1.1 encoding.
+//! A request to the API, and its form in HTTP.
 
-use std::io::{self, ErrorKind};
+use std::fmt::Display;
 
-use http::Method;
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST};
+use http::{HeaderValue, Method};
+use http_body_util::Full;
 
 use crate::endpoint::Endpoint;
-use crate::wire::{CLIENT_ID_HEADER, SEQUENCE_HEADER};
-
-/// Room for the head of a request, but for its target.
-const HEAD_BYTES: usize = 192;
+use crate::wire::{CLIENT_ID_HEADER, Problem, SEQUENCE_HEADER};
 
 /// What is asked.
 #[derive(Debug, Clone)]
@@ -20,7 +20,7 @@ pub(crate) struct Request {
     pub(crate) content_type: Option<&'static str>,
     /// Session and number of a write.
     pub(crate) session: Option<(String, u64)>,
-    /// The admin token.
+    /// The admin token. It replaces the client's own token.
     pub(crate) token: Option<String>,
     /// Whether it changes nothing.
     pub(crate) is_read: bool,
@@ -45,28 +45,34 @@ impl Request {
         }
     }
 
-    /// As it is sent to a node.
-    pub(crate) fn to_bytes(&self, to: &Endpoint) -> io::Result<Vec<u8>> {
-        let mut head = String::with_capacity(HEAD_BYTES + self.target.len() + self.body.len());
-        head.extend([self.method.as_str(), " ", &self.target, " HTTP/1.1\r\n"]);
-        let mut field = |name: &str, value: &str| head.extend([name, ": ", value, "\r\n"]);
-        field("host", to.authority());
+    /// Builds the HTTP request for one node. Fails if a caller's text cannot be part of one.
+    pub(crate) fn to_http(
+        &self,
+        to: &Endpoint,
+        token: Option<&str>,
+    ) -> Result<http::Request<Full<Bytes>>, Problem> {
+        let mut request = http::Request::new(Full::new(Bytes::copy_from_slice(&self.body)));
+        *request.method_mut() = self.method.clone();
+        *request.uri_mut() = self.target.parse::<http::Uri>().map_err(|error| invalid("the URL", error))?;
+        let headers = request.headers_mut();
+        headers.insert(HOST, header_value("the endpoint", to.authority())?);
+        // hyper omits it for an empty body, and some proxies then respond with 411.
         if matches!(self.method, Method::PUT | Method::POST) {
-            field("content-length", &self.body.len().to_string());
+            headers.insert(CONTENT_LENGTH, self.body.len().into());
         }
         if let Some(content_type) = self.content_type {
-            field("content-type", content_type);
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         }
         if let Some((client, sequence)) = &self.session {
-            field(CLIENT_ID_HEADER, one_line("the client id", client)?);
-            field(SEQUENCE_HEADER, &sequence.to_string());
+            headers.insert(CLIENT_ID_HEADER, header_value("the client id", client)?);
+            headers.insert(SEQUENCE_HEADER, (*sequence).into());
         }
-        if let Some(token) = &self.token {
-            field("authorization", &format!("Bearer {}", one_line("the admin token", token)?));
+        if let Some(token) = token {
+            let mut value = header_value("the token", &format!("Bearer {token}"))?;
+            value.set_sensitive(true);
+            headers.insert(AUTHORIZATION, value);
         }
-        let mut bytes = (head + "\r\n").into_bytes();
-        bytes.extend_from_slice(&self.body);
-        Ok(bytes)
+        Ok(request)
     }
 
     /// Whether doing it twice is doing it once.
@@ -75,12 +81,12 @@ impl Request {
     }
 }
 
-/// Somebody else's text, if it can be the value of a field.
-fn one_line<'t>(what: &str, text: &'t str) -> io::Result<&'t str> {
-    match text.bytes().any(|byte| byte.is_ascii_control()) {
-        true => Err(io::Error::new(ErrorKind::InvalidInput, format!("{what} has a control character"))),
-        false => Ok(text),
-    }
+fn header_value(what: &str, text: &str) -> Result<HeaderValue, Problem> {
+    HeaderValue::from_bytes(text.as_bytes()).map_err(|_| invalid(what, "it has a control character"))
+}
+
+fn invalid(what: &str, reason: impl Display) -> Problem {
+    Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() }
 }
 
 #[cfg(test)]
@@ -89,18 +95,22 @@ mod tests {
 
     #[test]
     fn neither_a_token_nor_a_session_can_begin_a_line_of_its_own() {
-        let text = |token: &str, client: &str| {
-            let (token, session) = (Some(token.to_owned()), Some((client.to_owned(), 7)));
-            let request = Request { token, session, ..crate::client::put("a b", b"value".to_vec()) };
-            request
-                .to_bytes(&"http://h:1".parse().unwrap())
-                .ok()
-                .map(|bytes| String::from_utf8(bytes).unwrap())
+        let build = |token: &str, client: &str| {
+            let session = Some((client.to_owned(), 7));
+            let request = Request { session, ..crate::client::put("a b", Vec::new()) };
+            request.to_http(&"http://h:1".parse().unwrap(), Some(token))
         };
-        let expected = "PUT /v1/kv/a%20b HTTP/1.1\r\nhost: h:1\r\ncontent-length: 5\r\n\
-                        content-type: application/octet-stream\r\nx-client-id: 3\r\nx-sequence: 7\r\n\
-                        authorization: Bearer t\r\n\r\nvalue";
-        assert_eq!(text("t", "3").unwrap(), expected);
-        assert_eq!([text("t\r\nx: y", "3"), text("t", "3\nx: y")], [None, None]);
+        let request = build("t", "3").unwrap();
+        assert_eq!(request.uri().path(), "/v1/kv/a%20b");
+        for (name, value) in [
+            ("host", "h:1"),
+            ("content-length", "0"),
+            ("x-client-id", "3"),
+            ("x-sequence", "7"),
+            ("authorization", "Bearer t"),
+        ] {
+            assert_eq!(request.headers()[name], value);
+        }
+        assert!(build("t\r\nx: y", "3").is_err() && build("t", "3\nx: y").is_err());
     }
 }

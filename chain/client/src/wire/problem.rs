@@ -38,8 +38,8 @@ pub enum Problem {
         /// The timeout in milliseconds.
         limit_ms: u64,
     },
-    /// The admin token is missing or wrong.
-    #[error("the admin token is missing or wrong")]
+    /// The bearer token is missing, wrong or revoked.
+    #[error("the token is missing, wrong or revoked")]
     Unauthorized,
     /// Admin requests are disabled, because the node has no admin token.
     #[error("admin requests are disabled: the node was started without TENSORCHAIN_ADMIN_TOKEN")]

@@ -1,0 +1,90 @@
+//! Tests of the choice of the next node and of when a request ends.
+
+use super::*;
+
+fn said(problem: Problem) -> AttemptError {
+    AttemptError::Problem { endpoint: "there".to_owned(), problem }
+}
+
+/// How a write in a session ends whose attempts come to this.
+fn end(attempts: impl IntoIterator<Item = AttemptError>) -> ClientError {
+    let endpoint: Endpoint = "http://127.0.0.1:1".parse().unwrap();
+    let exchange = Exchange::new(vec![endpoint.clone()], ClientConfig::default()).unwrap();
+    let request =
+        Request { session: Some(("1".to_owned(), 1)), is_read: false, ..Request::read(String::new()) };
+    let mut tried = Attempts::new(&exchange, &request, endpoint.clone());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let failed = |error| runtime.block_on(tried.failed(endpoint.clone(), error)).err();
+    attempts.into_iter().find_map(failed).unwrap()
+}
+
+#[test]
+fn who_only_looks_asks_each_node_once() {
+    let endpoints = ["http://a:1", "http://b:1", "http://c:1"].map(|url| url.parse::<Endpoint>().unwrap());
+    let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();
+    let request = Request { once_per_node: true, ..Request::read(String::new()) };
+    let mut tried = Attempts::new(&exchange, &request, endpoints[1].clone());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    for place in [1, 2, 0] {
+        let (asked, _) = tried.next().unwrap();
+        assert_eq!(asked, endpoints[place]);
+        runtime.block_on(tried.failed(asked.clone(), broken(&asked, String::new()))).unwrap();
+    }
+    assert!(tried.next().is_none());
+    assert!(matches!(tried.give_up(), ClientError::Unavailable { .. }));
+
+    // The leader that was named last is one more than those in the list.
+    let mut tried = Attempts::new(&exchange, &request, "http://leader:1".parse().unwrap());
+    let asked = std::iter::from_fn(|| {
+        let (asked, _) = tried.next()?;
+        runtime.block_on(tried.failed(asked.clone(), broken(&asked, String::new()))).unwrap();
+        Some(asked)
+    });
+    assert_eq!(asked.skip(1).collect::<Vec<_>>(), endpoints);
+}
+
+#[test]
+fn where_one_node_cannot_read_its_data_the_others_are_asked() {
+    let endpoints = ["http://a:1", "http://b:1"].map(|url| url.parse::<Endpoint>().unwrap());
+    let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();
+    let request = Request::read(String::new());
+    let mut tried = Attempts::new(&exchange, &request, endpoints[0].clone());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let broken = || said(Problem::NodeFailed { reason: "damaged".to_owned() });
+    runtime.block_on(tried.failed(endpoints[0].clone(), broken())).unwrap();
+    assert_eq!(tried.next().unwrap().0, endpoints[1]);
+    assert_eq!(exchange.preferred(), endpoints[1]);
+    let error = runtime.block_on(tried.failed(endpoints[1].clone(), broken())).unwrap_err();
+    assert!(matches!(error, ClientError::Refused(Problem::NodeFailed { .. })));
+}
+
+#[test]
+fn a_refusal_after_an_attempt_without_an_answer_is_certain_only_as_the_verdict_on_it() {
+    for problem in [
+        Problem::SessionExpired,
+        Problem::SequenceTooOld { oldest: 2 },
+        Problem::NodeFailed { reason: String::new() },
+    ] {
+        assert_eq!(end([said(problem.clone())]).problem(), Some(&problem));
+        for lost in [said(Problem::UnknownOutcome), broken(&"http://h:1".parse().unwrap(), String::new())] {
+            let ended = end([lost, said(Problem::NoLeader), said(problem.clone())]);
+            assert!(ended.is_unknown(), "{ended}");
+        }
+    }
+    let verdict = Problem::KeyAbsent { key: "k".to_owned() };
+    assert_eq!(end([said(Problem::UnknownOutcome), said(verdict.clone())]).problem(), Some(&verdict));
+}
+
+#[test]
+fn a_request_with_a_token_does_not_follow_a_redirect_to_a_clear_connection() {
+    let follower: Endpoint = "http://127.0.0.1:1".parse().unwrap();
+    let exchange = Exchange::new(vec![follower.clone()], ClientConfig::default()).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    for (token, next) in [(None, "http://leader.invalid:1"), (Some("t".to_owned()), "http://127.0.0.1:1")] {
+        let request = Request { token, ..Request::read(String::new()) };
+        let mut tried = Attempts::new(&exchange, &request, follower.clone());
+        let leader = crate::wire::Leader { node: "ab".into(), http_address: "leader.invalid:1".into() };
+        runtime.block_on(tried.failed(follower.clone(), said(Problem::NotLeader { leader }))).unwrap();
+        assert_eq!(tried.next().unwrap().0.to_string(), next);
+    }
+}
