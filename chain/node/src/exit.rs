@@ -13,7 +13,7 @@ use tensor_chain::log::{LogError, Poison};
 use tensor_chain::replicated::SnapshotError;
 use tensor_chain::{ChainError, Rejection, StoreError, TransactionFailure};
 use tensor_client::ClientError;
-use tensor_client::wire::Problem;
+use tensor_client::wire::{Problem, Refused};
 use tensor_cluster::ReplicaError;
 use tensor_datasets::fetch::FetchError;
 use tensor_datasets::files::{FileError, LoadError};
@@ -256,6 +256,7 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let exit = match &error {
             ClientError::BadEndpoint { .. } | ClientError::NoEndpoint => Exit::BadConfig,
+            _ if error.is_tls_failure() => Exit::BadConfig,
             ClientError::Unavailable { .. } => Exit::Unavailable,
             ClientError::Unknown { .. } => Exit::Timeout,
             ClientError::Refused(
@@ -266,7 +267,19 @@ impl From<ClientError> for Failure {
             ) => Exit::Unexpected,
             ClientError::Batch(_) | ClientError::Refused(_) | ClientError::Runtime(_) => Exit::Failed,
         };
-        Self::new(exit, error)
+        match error.refused() {
+            Some(refused @ Refused::Unauthenticated) => {
+                let remedy = "give a valid one with --token-file or TENSORCHAIN_TOKEN \
+                              (the nodes' admin token: TENSORCHAIN_ADMIN_TOKEN)";
+                Self::new(exit, format!("{refused}; {remedy}"))
+            }
+            Some(Refused::Forbidden { needs }) => {
+                let remedy =
+                    format!("an admin creates one with `tensorchain token create NAME --role {needs}`");
+                Self::new(exit, format!("the request needs a token with the role {needs}; {remedy}"))
+            }
+            _ => Self::new(exit, error),
+        }
     }
 }
 

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_client::blocking::Node;
 use tensor_client::{ClientConfig, ClientError};
 
 use super::cluster;
@@ -52,8 +51,8 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
     let began = Instant::now();
     for endpoint in &endpoints {
         let left = timeout.saturating_sub(began.elapsed());
-        let config = ClientConfig { attempt_timeout: ONCE, deadline: left };
-        let node = Node::new([endpoint], config)?;
+        let timeouts = ClientConfig { attempt_timeout: ONCE, deadline: left };
+        let node = config.connect_blocking(std::slice::from_ref(endpoint), timeouts)?;
         node.wait(node.client().ready(!args.no_leader)).map_err(|error| not_ready(args.wait, error))?;
     }
     Ok(output::answer(config.output, &Ready { ready: endpoints })?)
@@ -62,6 +61,7 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
 /// An unavailable node is a timeout with `--wait`, and plain unavailability without.
 fn not_ready(waited: bool, error: ClientError) -> Failure {
     match error {
+        error if error.is_tls_failure() => error.into(),
         ClientError::Unavailable { last } => {
             let exit = if waited { Exit::Timeout } else { Exit::Unavailable };
             Failure::new(exit, format!("not ready: {last}"))

@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::PathBuf;
 
 use tensor_client::blocking::Node;
-use tensor_client::{Client, ClientConfig};
+use tensor_client::{Client, ClientConfig, Credentials};
 
 use super::{Config, HIDDEN};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 
 /// How a command authenticates a cluster, and itself.
 #[derive(Clone, Default)]
@@ -40,7 +40,15 @@ impl Config {
     /// # Errors
     /// As [`connect`](Self::connect).
     pub fn connect_with(&self, endpoints: &[String], timeouts: ClientConfig) -> Result<Client, Failure> {
-        Ok(Client::with_config(endpoints, timeouts)?)
+        let mut credentials = Credentials::default();
+        if let Some(file) = &self.client.ca_file {
+            credentials =
+                credentials.with_ca_file(file).map_err(|error| Failure::new(Exit::BadConfig, error))?;
+        }
+        if let Some(token) = &self.client.token {
+            credentials = credentials.with_token(token.clone());
+        }
+        Ok(Client::with_credentials(endpoints, timeouts, credentials)?)
     }
 
     /// A blocking client for these endpoints.

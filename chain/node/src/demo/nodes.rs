@@ -27,11 +27,15 @@ use crate::progress::Progress;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Settings that the nodes have from this process, and variables that they must not have.
 const OF_DEVICE: [&str; 3] = ["device", "threads", "on_fallback"];
-const OF_A_PLACE: [&str; 4] = [
+const OF_A_PLACE: [&str; 8] = [
     "TENSORCHAIN_CONFIG",
     "TENSORCHAIN_ENDPOINT",
     "TENSORCHAIN_ADVERTISE_PEER",
     "TENSORCHAIN_ADVERTISE_HTTP",
+    "TENSORCHAIN_TLS_CERT",
+    "TENSORCHAIN_TLS_KEY",
+    "TENSORCHAIN_BEHIND_PROXY",
+    "TENSORCHAIN_ADMIN_TOKEN_FILE",
 ];
 /// Pause between two questions.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -87,6 +91,7 @@ pub fn run(config: &Config, nodes: usize, threshold: f64) -> Result<(), Failure>
     let nodes = start(config, &folder.0, nodes, &token, &is_interrupted)?;
     let endpoints: Vec<String> =
         nodes.iter().map(|node| format!("http://{}", node.said.http_address)).collect();
+    // Not `config.connect`: the user's token and CA belong to another cluster.
     let client = Client::new(&endpoints, ClientConfig::default())?;
     let fx = EcbFx::embedded()?;
     let (began, progress) = (Instant::now(), Progress::new(config, "chain", fx.dates().len()));
