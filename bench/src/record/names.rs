@@ -6,6 +6,12 @@ pub const KERNELS: &str = "tensor-kernels";
 pub const CHAIN: &str = "tensor-chain";
 /// The implementation name of our nodes.
 pub const CLUSTER: &str = "tensorchain";
+/// Single writes sent to the leader without TLS: the baseline of the two workloads below.
+pub(crate) const PATH_LEADER: &str = "cluster path leader";
+/// Single writes sent to a follower, which forwards them.
+pub(crate) const PATH_FOLLOWER: &str = "cluster path follower";
+/// Single writes sent to the leader with TLS and a token.
+pub(crate) const PATH_TLS: &str = "cluster path TLS";
 /// The workload under which the limits of the machine are recorded.
 pub const WORKLOAD: &str = "limits";
 /// The key in `params` that marks a peer as the baseline of its workload.

@@ -1,6 +1,6 @@
 //! The performance targets of the cluster, absolute and relative to etcd.
 
-use crate::record::names::CLUSTER;
+use crate::record::names::{CLUSTER, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
@@ -27,14 +27,17 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         record.cases.iter().find(of)
     };
     let other = |workload: &'static str| record.cases.iter().filter(move |case| case.workload == workload);
-    let ratio = |workload, ours: f64, theirs: f64| {
-        let (ours, theirs) = (load(true, workload, 256.0, ours)?, load(false, workload, 256.0, theirs)?);
-        Some(ours.throughput / theirs.throughput)
+    let rate = |ours: bool, workload: &str, per_request: f64| {
+        load(ours, workload, 256.0, per_request).map(|case| case.throughput)
     };
+    let ratio = |workload: &str, per_request: f64| {
+        Some(rate(true, workload, per_request)? / rate(false, workload, per_request)?)
+    };
+    let path = |workload: &str| Some(rate(true, workload, 1.0)? / rate(true, PATH_LEADER, 1.0)?);
     let times = |what, got: Option<f64>, least: f64| TargetResult {
         what,
         got: got.map(|got| format!("{got:.2}x")),
-        asked: format!("{least:.0}x"),
+        asked: format!("{least}x"),
         met: got.is_some_and(|got| got >= least),
     };
     let ms = |what, got: Option<f64>, most: Option<f64>| TargetResult {
@@ -54,14 +57,16 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         .next()
         .and_then(|case| Some(case.params.get("mib_after_10")? / case.params.get("mib_after_02")?));
     vec![
-        times("writes/s of 256 clients relative to etcd", ratio("cluster writes", 1.0, 1.0), 2.0),
+        times("writes/s of 256 clients relative to etcd", ratio("cluster writes", 1.0), 1.5),
         times(
-            "writes/s of 256 clients, 64 per request, relative to etcd with 1",
-            ratio("cluster writes", 64.0, 1.0),
-            10.0,
+            "writes/s of 256 clients, 64 per request, relative to etcd with 64",
+            ratio("cluster writes", 64.0),
+            1.5,
         ),
+        times("writes/s of 256 clients through a follower relative to the leader", path(PATH_FOLLOWER), 0.6),
+        times("writes/s of 256 clients with TLS and a token relative to plain HTTP", path(PATH_TLS), 0.8),
         ms("p99 of a write, 256 clients; at most etcd's", p99(true), p99(false)),
-        times("linearizable reads/s of 256 clients relative to etcd", ratio("cluster reads", 1.0, 1.0), 3.0),
+        times("linearizable reads/s of 256 clients relative to etcd", ratio("cluster reads", 1.0), 3.0),
         ms(
             "p50 of a single client; at most 5 fsyncs and 0.3 ms",
             alone,

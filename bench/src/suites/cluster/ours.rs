@@ -13,7 +13,7 @@ use serde::Deserialize;
 use tempfile::TempDir;
 use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Kind, Operation, Status};
-use tensor_client::{Admin, Client, ClientConfig};
+use tensor_client::{Admin, Client, ClientConfig, Credentials};
 
 use super::load::Connection;
 use super::process::Process;
@@ -40,6 +40,10 @@ pub(super) struct Nodes {
     // Before the folder, which goes only when nobody writes to it any more.
     nodes: Vec<Node>,
     folder: TempDir,
+    /// Set if the API uses TLS. Loads present these credentials.
+    secure: Option<Credentials>,
+    /// The client of the loads, if they are to use one node only.
+    entry: Option<Client>,
 }
 
 #[derive(Debug)]
@@ -60,7 +64,39 @@ struct Said {
 impl Nodes {
     /// Starts them and waits until all three vote.
     pub(super) async fn start(program: &Path) -> Result<Self, ClusterError> {
-        let mut nodes = Self { program: program.to_owned(), folder: disk_folder()?, nodes: Vec::new() };
+        Self::start_in(program, disk_folder()?, None).await
+    }
+
+    /// As [`start`](Self::start), with TLS on the API and a token with the write role.
+    pub(super) async fn start_secure(program: &Path) -> Result<Self, ClusterError> {
+        let folder = disk_folder()?;
+        output(command(program).args(["cert", "127.0.0.1", "--dir"]).arg(folder.path()))?;
+        let ca_file = folder.path().join("ca.pem");
+        let trust = Credentials::default().with_ca_file(&ca_file);
+        let trust = trust.map_err(|error| ClusterError::Peer(error.to_string()))?;
+        let mut nodes =
+            Self::start_in(program, folder, Some(trust.clone().with_token(TOKEN.to_owned()))).await?;
+        let mut create = command(program);
+        create.args([
+            "token",
+            "create",
+            "bench",
+            "--role",
+            "write",
+            "--endpoint",
+            &nodes.endpoints().join(","),
+        ]);
+        let secret = output(create.arg("--ca-file").arg(ca_file))?;
+        nodes.secure = Some(trust.with_token(secret.trim().to_owned()));
+        Ok(nodes)
+    }
+
+    async fn start_in(
+        program: &Path,
+        folder: TempDir,
+        secure: Option<Credentials>,
+    ) -> Result<Self, ClusterError> {
+        let mut nodes = Self { program: program.to_owned(), folder, nodes: Vec::new(), secure, entry: None };
         nodes.nodes.push(nodes.launch(0, "127.0.0.1:0", "127.0.0.1:0", None)?);
         nodes.admin()?.initialize().await?;
         for number in 1..3 {
@@ -85,17 +121,15 @@ impl Nodes {
         http: &str,
         ticket: Option<&str>,
     ) -> Result<Node, ClusterError> {
-        let mut command = Command::new(&self.program);
+        let mut command = command(&self.program);
         command.args(["node", "-q", "--output", "json", "--listen-peer", peer, "--listen-http", http]);
         command.arg("--data-dir").arg(self.folder.path().join(number.to_string()));
         command.args(ticket.iter().flat_map(|ticket| ["--join", ticket]));
-        // Nothing of the user's own settings: what is measured are the defaults.
-        for (name, _) in
-            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("TENSORCHAIN_"))
-        {
-            command.env_remove(name);
+        if self.secure.is_some() {
+            command.arg("--tls-cert").arg(self.folder.path().join("127.0.0.1.pem"));
+            command.arg("--tls-key").arg(self.folder.path().join("127.0.0.1.key"));
         }
-        command.env("TENSORCHAIN_ADMIN_TOKEN", TOKEN).stdout(Stdio::piped());
+        command.stdout(Stdio::piped());
         let mut process = Process::start(&mut command)?;
         let mut lines = BufReader::new(process.child().stdout.take().ok_or(ClusterError::Nobody)?);
         let mut text = String::new();
@@ -126,12 +160,24 @@ impl Nodes {
     }
 
     fn endpoints(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| format!("http://{}", node.said.http_address)).collect()
+        let scheme = if self.secure.is_some() { "https" } else { "http" };
+        self.nodes.iter().map(|node| format!("{scheme}://{}", node.said.http_address)).collect()
+    }
+
+    fn client_of(&self, node: usize, config: ClientConfig) -> Result<Client, ClusterError> {
+        let endpoint = self.endpoints().into_iter().nth(node).ok_or(ClusterError::Nobody)?;
+        Ok(Client::with_credentials([endpoint], config, self.secure.clone().unwrap_or_default())?)
+    }
+
+    /// Sends all later loads to this node. Returns their client.
+    pub(super) fn enter_through(&mut self, node: usize) -> Result<Client, ClusterError> {
+        let client = self.client_of(node, PATIENT)?;
+        Ok(self.entry.insert(client).clone())
     }
 
     /// A client of all nodes that have ever been started.
     pub(super) fn client(&self) -> Result<Client, ClusterError> {
-        Ok(Client::with_config(self.endpoints(), PATIENT)?)
+        Ok(Client::with_credentials(self.endpoints(), PATIENT, self.secure.clone().unwrap_or_default())?)
     }
 
     pub(super) fn admin(&self) -> Result<Admin, ClusterError> {
@@ -141,7 +187,7 @@ impl Nodes {
     /// What a node says of itself; nothing where it does not answer.
     pub(super) async fn status(&self, node: usize) -> Option<Status> {
         let config = ClientConfig { attempt_timeout: PAUSE * 100, deadline: PAUSE * 100 };
-        Client::with_config([self.endpoints().get(node)?], config).ok()?.status().await.ok()
+        self.client_of(node, config).ok()?.status().await.ok()
     }
 
     /// The node that leads, once all that answer agree on it.
@@ -179,8 +225,7 @@ impl Nodes {
     /// Has a node make a snapshot, and waits until it is there.
     pub(super) async fn make_snapshot(&self, node: usize) -> Result<(), ClusterError> {
         let folder = self.folder.path().join(node.to_string()).join("snapshot");
-        let endpoint = self.endpoints().into_iter().nth(node).ok_or(ClusterError::Nobody)?;
-        Client::new([endpoint])?.admin(TOKEN).snapshot().await?;
+        self.client_of(node, ClientConfig::default())?.admin(TOKEN).snapshot().await?;
         let began = Instant::now();
         let is_snapshot = |path: PathBuf| path.extension().is_some_and(|extension| extension == "state");
         while !std::fs::read_dir(&folder)?.flatten().any(|entry| is_snapshot(entry.path())) {
@@ -196,6 +241,28 @@ impl Nodes {
             pause(began, "a node to catch up").await?;
         }
         Ok(())
+    }
+}
+
+/// The program with the admin token and none of the user's settings: the defaults are what is measured.
+fn command(program: &Path) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("TENSORCHAIN_"))
+    {
+        command.env_remove(name);
+    }
+    command.env("TENSORCHAIN_ADMIN_TOKEN", TOKEN);
+    command
+}
+
+/// Runs a command to its end and returns its stdout.
+fn output(command: &mut Command) -> Result<String, ClusterError> {
+    let program = command.get_program().to_owned();
+    let output = command.output().map_err(|source| ClusterError::Start { program, source })?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(ClusterError::Peer(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
     }
 }
 
@@ -217,9 +284,16 @@ impl System for Nodes {
         self.nodes.iter().filter_map(|node| Some(node.process.as_ref()?.id())).collect()
     }
 
-    /// One client, which keeps a connection for each request that is under way; it follows the leader.
+    /// One client, which keeps a connection for each request in flight. By default it is the leader's.
     fn connections(&self, _clients: usize) -> BoxFuture<'_, Result<Vec<Arc<dyn Connection>>, ClusterError>> {
-        async { Ok(vec![Arc::new(self.client()?) as Arc<dyn Connection>]) }.boxed()
+        async {
+            let client = match &self.entry {
+                Some(client) => client.clone(),
+                None => self.client_of(self.leader().await?, PATIENT)?,
+            };
+            Ok(vec![Arc::new(client) as Arc<dyn Connection>])
+        }
+        .boxed()
     }
 
     fn keys_written_once(&self, prefix: String) -> BoxFuture<'_, Result<Vec<String>, ClusterError>> {

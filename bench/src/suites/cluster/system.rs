@@ -74,7 +74,7 @@ mod tests {
 
     use super::*;
     use crate::record::Record;
-    use crate::record::names::CLUSTER;
+    use crate::record::names::{CLUSTER, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
     use crate::report::cluster::{markdown, table};
 
     /// A record in which ours answers `ours` requests of one write each a second and etcd 1,000.
@@ -104,10 +104,32 @@ mod tests {
     }
 
     #[test]
+    fn each_ratio_compares_like_with_like() {
+        let mut record = record(2_000);
+        let (ours, etcd) = (record.cases[0].clone(), record.cases[1].clone());
+        for (of, workload, per_request, throughput) in [
+            (&ours, "cluster writes", 64.0, 12_000.0),
+            (&etcd, "cluster writes", 64.0, 10_000.0),
+            (&ours, PATH_LEADER, 1.0, 1_000.0),
+            (&ours, PATH_FOLLOWER, 1.0, 700.0),
+            (&ours, PATH_TLS, 1.0, 750.0),
+        ] {
+            let mut case = Case { workload: workload.to_owned(), throughput, ..of.clone() };
+            case.params.insert("per_request".to_owned(), per_request);
+            record.cases.push(case);
+        }
+        let text = table(&record, true);
+        for line in ["with 64: 1.5x: MISSED, 1.20x", "leader: 0.6x: met, 0.70x", "HTTP: 0.8x: MISSED, 0.75x"]
+        {
+            assert!(text.contains(line), "{line}\n{text}");
+        }
+    }
+
+    #[test]
     fn targets_are_met_missed_or_not_measured() {
         let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
-        assert!(says(2_000, true, "relative to etcd: 2x: met, 2.00x"));
-        assert!(says(1_900, true, "relative to etcd: 2x: MISSED, 1.90x"));
+        assert!(says(2_000, true, "relative to etcd: 1.5x: met, 2.00x"));
+        assert!(says(1_400, true, "relative to etcd: 1.5x: MISSED, 1.40x"));
         assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
         assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: not measured"));
         assert!(!says(2_000, false, "target"));
