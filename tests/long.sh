@@ -4,6 +4,7 @@
 set -euo pipefail
 source "$(dirname "$0")/../.ci/common"
 export HAVE_STRACE=1 TENSOR_CHAIN_TEST_SMALL_STORAGE=${TENSOR_CHAIN_TEST_SMALL_STORAGE-1}
+export SOAK_SECONDS=${SOAK_SECONDS:-1800}
 record=tests/long.md
 
 # The whole workspace and the same profile as .ci/run, so that nothing is built twice.
@@ -17,6 +18,7 @@ declare -A what=(
   [kills]="1,000 kills (kill -9) of real nodes under load"
   [pauses]="100 paused leaders"
   [partitions]="200 partitions"
+  [soak]="$SOAK_SECONDS s of mixed reads and writes on three nodes: memory, open files and threads stay flat"
   [syscalls]="a fault in each of the first 200 system calls of a single node"
   [faults]="200 faults in system calls of one node of three"
   [flips]="1,000 flipped bits in files of one node of three"
@@ -32,14 +34,15 @@ declare -A what=(
   [second-driver]="the GPU backend under a second driver"
   [fuzz]="each fuzz target of the decoders for a minute"
 )
-suites=(kills pauses partitions syscalls faults flips puts bytes power power-files divergence simulation properties guard
-  asan second-driver fuzz)
+suites=(kills pauses partitions soak syscalls faults flips puts bytes power power-files divergence simulation properties
+  guard asan second-driver fuzz)
 
 run() {
   case $1 in
     kills) CLUSTER_KILLS=1000 tests cluster kills:: ;;
     pauses) CLUSTER_PAUSES=100 tests cluster pause:: ;;
     partitions) CLUSTER_PARTITIONS=200 tests cluster partitions_lose ;;
+    soak) tests cluster --ignored soak:: ;;
     syscalls) CLUSTER_SYSCALLS=200 tests cluster disk::a_node_alone ;;
     faults) CLUSTER_FAULTS=200 tests cluster disk::a_fault ;;
     flips) CLUSTER_FLIPS=1000 tests cluster damage:: ;;

@@ -18,6 +18,7 @@ mod pause;
 mod process;
 mod proxy;
 mod service;
+mod soak;
 mod strace;
 
 use std::collections::BTreeSet;

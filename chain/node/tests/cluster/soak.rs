@@ -1,0 +1,140 @@
+//! Mixed reads and writes for a long time, during which each node's memory, open files and threads stay flat.
+
+use std::fs;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use tensor_client::text::Data;
+use tensor_client::wire::{Batch, Operation};
+use tensor_client::{Client, ClientConfig, Consistency};
+use tensor_tests::faults::dose;
+use tokio::task::JoinSet;
+
+use crate::process::Cluster;
+
+const CLIENTS: usize = 24;
+/// Keys of each client. The state stays the same size; only the history grows.
+const KEYS: u64 = 200;
+/// Rounds after which a client drops its connections, session and watch, and opens new ones.
+const ROUNDS_PER_VISIT: u64 = 100;
+const SAMPLES: u32 = 100;
+
+/// A resource of a process, and how much it may grow between the second and the last quarter of the run. The first
+/// quarter fills the caches.
+struct Resource {
+    name: &'static str,
+    used_by: fn(u32) -> u64,
+    limit: fn(u64) -> u64,
+}
+
+const RESOURCES: [Resource; 3] = [
+    Resource {
+        name: "KiB of memory",
+        used_by: |pid| status(pid, "RssAnon:"),
+        limit: |early| early + early / 4,
+    },
+    Resource { name: "open files", used_by: open_files, limit: |early| early + 16 },
+    Resource { name: "threads", used_by: |pid| status(pid, "Threads:"), limit: |early| early + 8 },
+];
+
+fn status(pid: u32, field: &str) -> u64 {
+    let text = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = text.lines().find_map(|line| line.strip_prefix(field)).unwrap();
+    line.split_whitespace().next().unwrap().parse().unwrap()
+}
+
+fn open_files(pid: u32) -> u64 {
+    fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count() as u64
+}
+
+#[test]
+#[ignore = "takes SOAK_SECONDS; run it with tests/long.sh soak"]
+#[expect(clippy::print_stderr, reason = "the measurements are the result")]
+fn memory_open_files_and_threads_stay_flat() {
+    let duration = Duration::from_secs(dose("SOAK_SECONDS", 1_800).into());
+    let cluster = Cluster::of_three();
+    let (endpoints, start) = (cluster.endpoints(), Instant::now());
+    let load = thread::spawn(move || load(&endpoints, start + duration));
+    let mut samples = Vec::new();
+    for sample in 0..SAMPLES {
+        let due = start + duration * sample / SAMPLES;
+        while Instant::now() < due && !load.is_finished() {
+            thread::park_timeout(due.saturating_duration_since(Instant::now()));
+        }
+        let of_node = |node: usize| RESOURCES.map(|resource| (resource.used_by)(cluster.nodes[node].pid()));
+        samples.push([0, 1, 2].map(of_node));
+    }
+    let rounds = load.join().unwrap();
+    cluster.await_same_state();
+    eprintln!("{rounds} rounds of a write and two reads in {duration:?}; medians of each quarter:");
+    let mut grown = Vec::new();
+    for node in 0..3 {
+        for (place, Resource { name, limit, .. }) in RESOURCES.iter().enumerate() {
+            let median = |quarter: &[[[u64; 3]; 3]]| {
+                let mut values: Vec<u64> = quarter.iter().map(|sample| sample[node][place]).collect();
+                values.sort_unstable();
+                values[values.len() / 2]
+            };
+            let quarters: Vec<u64> = samples.chunks(samples.len() / 4).map(median).collect();
+            let line = format!("node {node}, {name}: {quarters:?}, limit {}", limit(quarters[1]));
+            eprintln!("{line}");
+            grown.extend((quarters[3] > limit(quarters[1])).then_some(line));
+        }
+    }
+    assert!(grown.is_empty(), "not flat: {grown:#?}");
+}
+
+/// Runs the clients, a third of them through each node, and returns the number of their rounds.
+fn load(endpoints: &[String], end: Instant) -> u64 {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let mut clients = JoinSet::new();
+        for number in 0..CLIENTS {
+            clients.spawn(visits(endpoints[number % endpoints.len()].clone(), number, end));
+        }
+        clients.join_all().await.into_iter().sum()
+    })
+}
+
+/// One client. It alone writes its keys, so it knows what each read must return.
+async fn visits(endpoint: String, number: usize, end: Instant) -> u64 {
+    let config =
+        ClientConfig { attempt_timeout: Duration::from_secs(30), deadline: Duration::from_secs(120) };
+    let (prefix, mut round) = (format!("soak/{number:02}/"), 0);
+    while Instant::now() < end {
+        let client = Client::with_config([&endpoint], config).unwrap();
+        let session = client.session().await.unwrap();
+        let tip = client.get(&prefix).await.unwrap().height;
+        let mut watch = client.watch(tip);
+        assert_eq!(watch.next().await.unwrap().height, tip);
+        let last = round + ROUNDS_PER_VISIT;
+        while round < last && Instant::now() < end {
+            let (key, value) = (format!("{prefix}{:03}", round % KEYS), format!("{round:0256}"));
+            // 7 does not divide KEYS, so every key gets each kind of write.
+            let (receipt, expected) = match round % 7 {
+                0 => (session.delete(&key).await, None),
+                1 => {
+                    let ops = vec![Operation::Put { key: key.clone(), value: Data::Text(value.clone()) }];
+                    let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding: None };
+                    (session.commit(&batch).await, Some(value.into_bytes()))
+                }
+                _ => (session.put(&key, value.clone()).await, Some(value.into_bytes())),
+            };
+            let height = receipt.unwrap().height;
+            assert_eq!(client.get(&key).await.unwrap().value, expected, "{key}");
+            match round % 10 {
+                0 => assert_eq!(
+                    client.list(&prefix, None).await.unwrap().keys.contains(&key),
+                    expected.is_some()
+                ),
+                1 => assert_eq!(client.block(height).await.unwrap().height, height),
+                _ => {
+                    let then = client.get_with(&key, Some(height), Consistency::Linearizable).await.unwrap();
+                    assert_eq!(then.value, expected, "{key} at {height}");
+                }
+            }
+            round += 1;
+        }
+    }
+    round
+}
