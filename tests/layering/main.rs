@@ -165,10 +165,12 @@ fn what_every_node_must_agree_on_knows_no_float_clock_or_map_order() {
         "storage/tables/state.rs",
         "replicated/apply.rs",
         "replicated/checkpoint.rs",
+        "replicated/control.rs",
         "replicated/entry.rs",
         "replicated/finality.rs",
         "replicated/outcome.rs",
         "replicated/sessions.rs",
+        "replicated/tokens.rs",
     ]
     .map(|place| Path::new("chain/core/src").join(place));
     for place in &deterministic {

@@ -319,6 +319,14 @@ impl Client {
         self.json(&Request { once_per_node: true, ..Request::read("/status".to_owned()) }).await
     }
 
+    /// Returns the cluster version and the members' versions, from one node, chosen as by [`status`](Self::status).
+    ///
+    /// # Errors
+    /// No node responds, or it runs release 0.1.0, which answers [`Problem::NoSuchRoute`].
+    pub async fn versions(&self) -> Result<wire::Versions, ClientError> {
+        self.json(&Request { once_per_node: true, ..Request::read("/version".to_owned()) }).await
+    }
+
     /// Waits until a node is ready: until it knows a leader or, if `with_leader` is false, until it responds
     /// at all.
     ///

@@ -102,8 +102,9 @@ pub enum SubmitError {
     /// Unknown client id: it was never issued, or was evicted by newer sessions.
     #[error("the session has expired")]
     SessionExpired,
-    /// The sequence number is so far below the client's highest that its result is no longer cached.
-    #[error("the sequence number is too old: results are kept only from number {oldest} on")]
+    /// The sequence number is so far below the client's highest that its result is no longer cached, or
+    /// this is [`SEQUENCE_REUSED`](Self::SEQUENCE_REUSED).
+    #[error("{}", unusable_sequence(*oldest))]
     SequenceTooOld {
         /// The lowest sequence number that is still accepted.
         oldest: u64,
@@ -111,6 +112,21 @@ pub enum SubmitError {
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
+}
+
+impl SubmitError {
+    /// Nothing was applied: the session has used this sequence number for a different request.
+    ///
+    /// No number is too old while 0 is accepted, so this value is unambiguous. A variant of its own would break
+    /// callers that match exhaustively.
+    pub const SEQUENCE_REUSED: Self = Self::SequenceTooOld { oldest: 0 };
+}
+
+fn unusable_sequence(oldest: u64) -> String {
+    match oldest {
+        0 => "the session has already sent a different request with this sequence number".to_owned(),
+        _ => format!("the sequence number is too old: results are kept only from number {oldest} on"),
+    }
 }
 
 /// Why a linearizable read failed.
@@ -226,8 +242,8 @@ pub enum AdminError {
         /// The cause.
         reason: String,
     },
-    /// A join ticket could not be issued.
-    #[error("cannot issue a ticket: {reason}")]
+    /// A join ticket could not be issued, or the node is too old for the cluster version.
+    #[error("cannot add a node: {reason}")]
     TicketFailed {
         /// The cause.
         reason: String,

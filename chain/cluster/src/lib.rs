@@ -44,5 +44,6 @@ mod raft;
 pub use raft::simulation;
 pub use raft::{
     Cluster, ClusterWatch, LIBRARY_NOISE, LIBRARY_TARGET, Replica, ReplicaConfig, ReplicaError, RestoreError,
-    Restored, StatusWatch, Timing, check_export, restore,
+    Restored, StatusWatch, Timing, TokenError, VersionReport, check_export, migrate, restore,
 };
+pub use tensor_chain::replicated::NODE_VERSION;

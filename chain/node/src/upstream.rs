@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tensor_chain::{Height, NodeId, TensorChain};
+use tensor_cluster::VersionReport;
 use tensor_cluster::api::{
     AdminError, Committed, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write,
 };
@@ -36,6 +37,11 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Returns the node's counters and gauges.
     fn statistics(&self) -> ReplicaStatistics;
+
+    /// Returns the cluster version and asks the members for theirs. `None` if this is not a cluster node.
+    fn versions(&self) -> BoxFuture<'_, Option<VersionReport>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// Subscribes to the height of the tip.
     fn heights(&self) -> watch::Receiver<Height>;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
-use tensor_chain::replicated::{CheckpointVote, ReplicatedEntry, SnapshotHeader};
+use tensor_chain::replicated::{CheckpointVote, LogEntry, SnapshotHeader};
 use tensor_chain::state_tree::StateProof;
 use tensor_chain::{Block, BlockHeader, ChainParams, Changeset, GlobalCodebook, KeyProof, Transaction};
 use tensor_cluster::ticket::Ticket;
@@ -41,7 +41,7 @@ pub fn blocks(bytes: &[u8]) -> bool {
 pub fn changesets(bytes: &[u8]) -> bool {
     canonical::<Changeset>(bytes)
         | canonical::<Transaction>(bytes)
-        | canonical::<ReplicatedEntry>(bytes)
+        | canonical::<LogEntry>(bytes)
         | canonical::<CheckpointVote>(bytes)
 }
 

@@ -8,6 +8,7 @@ mod node;
 mod problem;
 mod refused;
 mod requests;
+mod version;
 
 pub use answers::{
     Begun, Block, BlockOperation, BlockSeen, Change, CodebookUsed, Drift, History, Keys, Near, Outcome,
@@ -17,6 +18,7 @@ pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Pee
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
+pub use version::{MemberVersion, Versions};
 
 /// Request header of a write: the session's client id.
 pub const CLIENT_ID_HEADER: &str = "x-client-id";

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tensor_chain::encoding::{Decode, DecodeError, Encode};
-use tensor_chain::replicated::ReplicatedEntry;
+use tensor_chain::replicated::{ControlEntry, LogEntry, ReplicatedEntry};
 
 /// An entry of the chain. Clones share it.
 #[derive(Debug, Clone)]
@@ -18,34 +18,35 @@ pub(super) struct Command(Arc<Parts>);
 #[derive(Debug)]
 struct Parts {
     bytes: Vec<u8>,
-    unapplied: Mutex<Option<Arc<ReplicatedEntry>>>,
+    unapplied: Mutex<Option<Arc<LogEntry>>>,
 }
 
 impl Command {
-    pub(super) fn new(entry: ReplicatedEntry) -> Self {
+    pub(super) fn new(entry: impl Into<LogEntry>) -> Self {
+        let entry: LogEntry = entry.into();
         Self::of(entry.to_bytes(), entry)
     }
 
-    fn of(bytes: Vec<u8>, entry: ReplicatedEntry) -> Self {
+    fn of(bytes: Vec<u8>, entry: LogEntry) -> Self {
         Self(Arc::new(Parts { bytes, unapplied: Mutex::new(Some(Arc::new(entry))) }))
     }
 
     /// The entry, until it is [taken](Self::take).
-    pub(super) fn unapplied(&self) -> Option<Arc<ReplicatedEntry>> {
+    pub(super) fn unapplied(&self) -> Option<Arc<LogEntry>> {
         self.lock().clone()
     }
 
     /// The entry, to be applied; decoded anew for whoever asks again.
-    pub(super) fn take(&self) -> Result<Arc<ReplicatedEntry>, DecodeError> {
+    pub(super) fn take(&self) -> Result<Arc<LogEntry>, DecodeError> {
         let kept = self.lock().take();
-        kept.map_or_else(|| ReplicatedEntry::from_bytes(&self.0.bytes).map(Arc::new), Ok)
+        kept.map_or_else(|| LogEntry::from_bytes(&self.0.bytes).map(Arc::new), Ok)
     }
 
     pub(super) fn len(&self) -> usize {
         self.0.bytes.len()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Arc<ReplicatedEntry>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<LogEntry>>> {
         self.0.unapplied.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -53,10 +54,19 @@ impl Command {
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.unapplied().as_deref() {
-            Some(ReplicatedEntry::Genesis { .. }) => f.write_str("genesis"),
-            Some(ReplicatedEntry::Session) => f.write_str("session"),
-            Some(ReplicatedEntry::Batch(batch)) => write!(f, "batch of {}", batch.writes().len()),
-            Some(ReplicatedEntry::Vote(vote)) => write!(f, "vote on {}", vote.checkpoint().height),
+            Some(LogEntry::Chain(ReplicatedEntry::Genesis { .. })) => f.write_str("genesis"),
+            Some(
+                LogEntry::Chain(ReplicatedEntry::Session) | LogEntry::Control(ControlEntry::Session { .. }),
+            ) => f.write_str("session"),
+            Some(LogEntry::Chain(ReplicatedEntry::Batch(batch))) => {
+                write!(f, "batch of {}", batch.writes().len())
+            }
+            Some(LogEntry::Chain(ReplicatedEntry::Vote(vote))) => {
+                write!(f, "vote on {}", vote.checkpoint().height)
+            }
+            Some(LogEntry::Control(ControlEntry::Version(version))) => write!(f, "version {version}"),
+            Some(LogEntry::Control(ControlEntry::Token(_))) => f.write_str("token change"),
+            Some(_) => write!(f, "{} bytes", self.len()),
             None => write!(f, "{} bytes, applied", self.len()),
         }
     }
@@ -80,7 +90,7 @@ impl<'de> Deserialize<'de> for Command {
             }
 
             fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Command, E> {
-                let entry = ReplicatedEntry::from_bytes(bytes).map_err(E::custom)?;
+                let entry = LogEntry::from_bytes(bytes).map_err(E::custom)?;
                 Ok(Command::of(bytes.to_vec(), entry))
             }
         }
@@ -96,8 +106,8 @@ mod tests {
     fn what_was_applied_is_let_go_and_can_still_be_sent_and_applied() {
         let command = Command::new(ReplicatedEntry::Session);
         let (in_log, sent) = (command.clone(), postcard::to_stdvec(&command).unwrap());
-        assert_eq!(Arc::into_inner(command.take().unwrap()), Some(ReplicatedEntry::Session));
+        assert_eq!(Arc::into_inner(command.take().unwrap()), Some(LogEntry::Chain(ReplicatedEntry::Session)));
         assert_eq!(postcard::to_stdvec(&in_log).unwrap(), sent);
-        assert_eq!(*in_log.take().unwrap(), ReplicatedEntry::Session);
+        assert_eq!(*in_log.take().unwrap(), LogEntry::Chain(ReplicatedEntry::Session));
     }
 }

@@ -33,7 +33,9 @@ pub const LIBRARY_NOISE: [&str; 2] = ["openraft::raft", "openraft::core::heartbe
 pub use config::{ReplicaConfig, Timing};
 pub use error::ReplicaError;
 pub use replica::Replica;
-pub use replica::restore::{RestoreError, Restored, check_export, restore};
+pub use replica::restore::{RestoreError, Restored, check_export, migrate, restore};
 #[cfg(feature = "simulation")]
 pub use replica::simulation;
+pub use replica::tokens::TokenError;
+pub use replica::version::VersionReport;
 pub use replica::watch::{Cluster, ClusterWatch, StatusWatch};

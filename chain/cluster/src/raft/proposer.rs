@@ -17,19 +17,19 @@ use std::time::Duration;
 
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
+use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tensor_chain::Changeset;
-use tensor_chain::replicated::{EntryOutcome, ReplicatedChain, ReplicatedEntry, WriteOutcome};
+use tensor_chain::replicated::{EntryOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, WriteOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::{Committed, Peer, SubmitError, Write};
 use crate::raft::command::Command;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::{TypeConfig, peer};
+use crate::raft::types::{Answer, TypeConfig, peer};
 
 /// Maximum entries in flight: enough to apply one while the next is being written.
 pub(super) const ENTRIES_IN_FLIGHT: usize = 3;
@@ -347,6 +347,20 @@ pub(super) async fn run(
     }
 }
 
+/// Proposes an entry that is not a batch, and waits until it is applied on this node.
+pub(super) async fn propose_entry(
+    raft: &Raft<TypeConfig, StateMachine>,
+    entry: LogEntry,
+    within: Duration,
+) -> Result<Answer, SubmitError> {
+    match timeout(within, raft.client_write(Command::new(entry))).await {
+        Ok(Ok(response)) => Ok(response.data),
+        Ok(Err(RaftError::APIError(error))) => Err(submit_error(error)),
+        Ok(Err(RaftError::Fatal(_))) => Err(SubmitError::Stopped),
+        Err(_) => Err(SubmitError::Unknown),
+    }
+}
+
 /// Who leads instead of this node.
 fn other_leader(raft: &Raft<TypeConfig, StateMachine>) -> Option<Peer> {
     let metrics = raft.metrics();
@@ -375,6 +389,7 @@ fn outcome(outcome: WriteOutcome) -> Outcome {
         }
         WriteOutcome::Rejected(rejection) => Err(SubmitError::Rejected(rejection)),
         WriteOutcome::SessionExpired => Err(SubmitError::SessionExpired),
+        // Also turns one `SEQUENCE_REUSED` into the other.
         WriteOutcome::SequenceTooOld { oldest } => Err(SubmitError::SequenceTooOld { oldest }),
         // A new leader whose clock is behind stamped it before it had applied everything: nothing was changed.
         WriteOutcome::BadStamp => Err(SubmitError::Retry),

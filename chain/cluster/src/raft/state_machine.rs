@@ -13,8 +13,9 @@ use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
 use tensor_chain::replicated::{
-    Electorate, EntryOutcome, MembershipChange, ReplicatedChain, ReplicatedEntry,
+    Electorate, LogEntry, MembershipChange, ReplicatedChain, ReplicatedEntry, Tokens,
 };
+use tokio::sync::watch;
 
 use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
@@ -37,12 +38,13 @@ pub(super) struct StateMachine {
     durable: Durable,
     counters: Arc<Counters>,
     failure: FirstFailure,
+    tokens: watch::Sender<Arc<Tokens>>,
     /// Last: whoever stops the replica waits for this one, which may be writing a snapshot, as for those that have the log.
     _in_use: Arc<()>,
 }
 
 impl StateMachine {
-    pub(super) const fn new(
+    pub(super) fn new(
         chain: Arc<ReplicatedChain>,
         snapshots: Arc<Snapshots>,
         durable: Durable,
@@ -50,28 +52,46 @@ impl StateMachine {
         failure: FirstFailure,
         in_use: Arc<()>,
     ) -> Self {
-        Self { chain, snapshots, durable, counters, failure, _in_use: in_use }
+        let tokens = watch::Sender::new(chain.tokens());
+        Self { chain, snapshots, durable, counters, failure, tokens, _in_use: in_use }
+    }
+
+    pub(super) fn watch_tokens(&self) -> watch::Receiver<Arc<Tokens>> {
+        self.tokens.subscribe()
+    }
+
+    fn publish_tokens(&self) {
+        let now = self.chain.tokens();
+        self.tokens.send_if_modified(|tokens| std::mem::replace(tokens, Arc::clone(&now)) != now);
     }
 
     fn snapshot_failed(&self, error: io::Error) -> io::Error {
         self.failure.keep(ReplicaError::Snapshot(error))
     }
 
-    fn apply_entry(&self, entry: Entry) -> io::Result<Option<EntryOutcome>> {
+    fn apply_entry(&self, entry: Entry) -> io::Result<Answer> {
         let began = Instant::now();
         let position = position(&entry.log_id);
         let applied = match entry.payload {
-            Payload::Blank => self.chain.advance(position, None).map(|()| None),
-            Payload::Normal(command) => {
-                let entry = command.take().map_err(io::Error::other)?;
-                if let ReplicatedEntry::Batch(batch) = &*entry {
-                    self.counters.batch_writes.count(batch.writes().len() as u64);
+            Payload::Blank => self.chain.advance(position, None).map(|()| Answer::default()),
+            Payload::Normal(command) => match &*command.take().map_err(io::Error::other)? {
+                LogEntry::Chain(entry) => {
+                    if let ReplicatedEntry::Batch(batch) = entry {
+                        self.counters.batch_writes.count(batch.writes().len() as u64);
+                    }
+                    let applied = self.chain.apply(position, entry);
+                    applied.map(|outcome| Answer { outcome: Some(outcome), control: None })
                 }
-                self.chain.apply(position, &entry).map(Some)
-            }
+                LogEntry::Control(entry) => {
+                    let applied = self.chain.apply_control(position, entry);
+                    self.publish_tokens();
+                    applied.map(|outcome| Answer { outcome: None, control: Some(outcome) })
+                }
+                other => return Err(io::Error::other(format!("cannot apply the entry {other:?}"))),
+            },
             Payload::Membership(membership) => {
                 let change = membership_change(Membership::new(Some(entry.log_id), membership))?;
-                self.chain.advance(position, Some(change)).map(|()| None)
+                self.chain.advance(position, Some(change)).map(|()| Answer::default())
             }
         };
         self.counters.apply.took(began.elapsed());
@@ -118,8 +138,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.durable.reach(entry.log_id.index(), &self.failure).await?;
             let machine = self.clone();
             // The thread that drives this answers heartbeats, too, and the index may have to wait for its disk.
-            let outcome = blocking(move || machine.apply_entry(entry)).await??;
-            let answer = Answer { outcome };
+            let answer = blocking(move || machine.apply_entry(entry)).await??;
             if let Some(responder) = responder {
                 responder.send(answer);
             }
@@ -138,6 +157,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn install_snapshot(&mut self, _meta: &SnapshotMeta, snapshot: SnapshotFiles) -> io::Result<()> {
         let (chain, snapshots) = (Arc::clone(&self.chain), Arc::clone(&self.snapshots));
         let installed = blocking(move || snapshots.install(&chain, snapshot)).await?;
+        self.publish_tokens();
         installed.map_err(|error| self.snapshot_failed(error))
     }
 

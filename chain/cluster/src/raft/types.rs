@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
-use tensor_chain::replicated::{EntryOutcome, LogPosition};
+use tensor_chain::replicated::{ControlOutcome, EntryOutcome, LogPosition};
 
 use crate::api::Peer;
 use crate::raft::command::Command;
@@ -89,11 +89,13 @@ impl From<&Peer> for Addresses {
 pub(super) struct Answer {
     #[serde(skip)]
     pub(super) outcome: Option<EntryOutcome>,
+    #[serde(skip)]
+    pub(super) control: Option<ControlOutcome>,
 }
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.outcome)
+        write!(f, "{self:?}")
     }
 }
 

@@ -5,3 +5,4 @@ mod common;
 mod finality;
 mod over_tls;
 mod replicas;
+mod versions;

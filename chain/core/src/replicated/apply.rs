@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
 use super::outcome::{Remembered, WriteOutcome};
-use super::sessions::{Admission, Sessions};
+use super::sessions::{Admission, RequestDigest, Sessions, request_digest};
+use super::version::REQUEST_DIGESTS;
 use crate::apply::{self, Applied, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
@@ -28,6 +29,7 @@ pub(super) fn apply_batch(
     ledger: &Ledger,
     position: LogPosition,
     batch: &ReplicatedBatch,
+    version: u32,
 ) -> Result<Vec<WriteOutcome>, ChainError> {
     let mut head = ledger.writable_head()?;
     let (store, rules, stamp) = (ledger.store(), ledger.rules(), batch.stamp());
@@ -36,7 +38,7 @@ pub(super) fn apply_batch(
         return Ok(vec![WriteOutcome::BadStamp; batch.writes().len()]);
     }
     let mut sessions = Sessions::new(store.index(), position.index);
-    let Admitted { fresh, mut outcomes, repeats } = admit(ledger, batch, &mut sessions)?;
+    let Admitted { fresh, mut outcomes, repeats } = admit(ledger, batch, version, &mut sessions)?;
 
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
     let mut validated = apply::validate(rules, &head, store.state()?, changesets)?;
@@ -70,7 +72,7 @@ pub(super) fn apply_batch(
             Err(rejection) => (WriteOutcome::Rejected(rejection.clone()), Remembered::Rejected(rejection)),
         };
         if let Some(request) = write.session {
-            sessions.remember(request, remembered);
+            sessions.remember(request, digest(write, version), remembered);
         }
         outcomes[row] = Some(outcome);
     }
@@ -89,6 +91,11 @@ pub(super) fn apply_batch(
     Ok(outcomes.into_iter().flatten().collect())
 }
 
+/// `None` while the cluster may have members that do not compare requests: all must reach the same verdicts.
+fn digest(write: &Write, version: u32) -> Option<RequestDigest> {
+    (version >= REQUEST_DIGESTS).then(|| request_digest(&write.changeset))
+}
+
 /// What is to be validated, and what is answered without. Every row of the batch is in one of the three.
 struct Admitted<'b> {
     /// Rows to be validated, ascending.
@@ -102,6 +109,7 @@ struct Admitted<'b> {
 fn admit<'b>(
     ledger: &Ledger,
     batch: &'b ReplicatedBatch,
+    version: u32,
     sessions: &mut Sessions<'_>,
 ) -> Result<Admitted<'b>, ChainError> {
     let rows = batch.writes().len();
@@ -115,16 +123,20 @@ fn admit<'b>(
             continue;
         };
         if let Some(&first) = asked.get(&request) {
-            admitted.repeats.push((row, first));
+            match digest(write, version) == digest(&batch.writes()[first], version) {
+                true => admitted.repeats.push((row, first)),
+                false => admitted.outcomes[row] = Some(WriteOutcome::SEQUENCE_REUSED),
+            }
             continue;
         }
-        let outcome = match sessions.admit(request)? {
+        let outcome = match sessions.admit(request, digest(write, version))? {
             Admission::Fresh => {
                 asked.insert(request, row);
                 admitted.fresh.push((row, write));
                 continue;
             }
             Admission::Known(remembered) => recall(ledger, remembered, &mut told)?,
+            Admission::Reused => WriteOutcome::SEQUENCE_REUSED,
             Admission::Expired => WriteOutcome::SessionExpired,
             Admission::TooOld { oldest } => WriteOutcome::SequenceTooOld { oldest },
         };

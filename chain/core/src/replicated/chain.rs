@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::apply::{APPLIED, applied_op, apply_batch};
 use super::checkpoint::{Checkpoint, CheckpointVote};
+use super::control::Control;
 use super::entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
 use super::finality::{Electorate, Finality, MAX_CHECKPOINTS};
 use super::outcome::{EntryOutcome, WriteOutcome};
@@ -45,6 +46,8 @@ pub struct ReplicatedChain {
     config: ChainConfig,
     /// As the index has it.
     finality: Mutex<Finality>,
+    /// As the index has it.
+    control: Mutex<Control>,
 }
 
 impl ReplicatedChain {
@@ -62,7 +65,8 @@ impl ReplicatedChain {
         let record = chain.store().index().get(Space::Meta, FINALITY)?;
         let finality = record.map(|bytes| Finality::from_bytes(&bytes)).transpose();
         let finality = finality.map_err(StoreError::Finality)?.unwrap_or_default();
-        Ok(Self { chain, config, finality: Mutex::new(finality) })
+        let control = Mutex::new(Control::load(chain.store().index())?);
+        Ok(Self { chain, config, finality: Mutex::new(finality), control })
     }
 
     /// The chain, for reads. It rejects direct writes.
@@ -145,7 +149,9 @@ impl ReplicatedChain {
             }
             ReplicatedEntry::Vote(vote) => self.count(position, vote).map(|()| EntryOutcome::Vote),
             ReplicatedEntry::Batch(batch) => match self.chain.ledger() {
-                Ok(ledger) => apply_batch(ledger, position, batch).map(EntryOutcome::Writes),
+                Ok(ledger) => {
+                    apply_batch(ledger, position, batch, self.cluster_version()).map(EntryOutcome::Writes)
+                }
                 Err(_) => {
                     self.advance(position, None)?;
                     Ok(EntryOutcome::Writes(vec![WriteOutcome::BadStamp; batch.writes().len()]))
@@ -222,6 +228,10 @@ impl ReplicatedChain {
         self.chain.store().write(ops)?;
         *self.lock_finality() = finality;
         Ok(())
+    }
+
+    pub(super) fn control(&self) -> MutexGuard<'_, Control> {
+        self.control.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_finality(&self) -> MutexGuard<'_, Finality> {

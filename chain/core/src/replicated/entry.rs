@@ -57,7 +57,7 @@ impl PartialEq for ReplicatedBatch {
 
 impl Eq for ReplicatedBatch {}
 
-/// One entry of the replicated log.
+/// A log entry of cluster version 1. [`LogEntry`](super::LogEntry) also covers later versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicatedEntry {
     /// Creates the genesis block. Ignored if the chain already has one.
@@ -67,7 +67,7 @@ pub enum ReplicatedEntry {
         /// The proposer's identity, timestamp and signature.
         stamp: Stamp,
     },
-    /// Opens a client session and issues its id.
+    /// Opens a client session, with the entry's log index as its id.
     Session,
     /// A batch of writes.
     Batch(ReplicatedBatch),

@@ -35,7 +35,8 @@ pub enum WriteOutcome {
     Rejected(Rejection),
     /// The client id was never issued, or its session was evicted.
     SessionExpired,
-    /// The sequence number is so old that its outcome, if there was one, is no longer cached.
+    /// The sequence number cannot be used: it is so old that its outcome, if there was one, is no longer cached, or
+    /// this is [`SEQUENCE_REUSED`](Self::SEQUENCE_REUSED).
     SequenceTooOld {
         /// The lowest sequence number that is still accepted.
         oldest: u64,
@@ -43,6 +44,14 @@ pub enum WriteOutcome {
     /// The whole batch was ignored: its signature is invalid, its timestamp is earlier than the tip's, or the chain has
     /// no genesis block.
     BadStamp,
+}
+
+impl WriteOutcome {
+    /// The write was not applied, because its session used the same sequence number for a different request.
+    ///
+    /// No number is too old while 0 is accepted, so this value is unambiguous. A variant of its own would break
+    /// callers that match exhaustively.
+    pub const SEQUENCE_REUSED: Self = Self::SequenceTooOld { oldest: 0 };
 }
 
 /// The outcome of a request, as it is kept.

@@ -9,7 +9,7 @@
 //! c client               index of an entry of late that it used, its highest sequence number
 //! u that index, client   the same the other way round, for finding the most silent one
 //! r client, slot         sequence number and outcome of the newest request whose number, modulo
-//!                        [`REMEMBERED_PER_SESSION`], is the slot
+//!                        [`REMEMBERED_PER_SESSION`], is the slot; from cluster version 2 on, also its digest
 //! ```
 
 use std::collections::BTreeMap;
@@ -17,6 +17,7 @@ use std::ops::ControlFlow;
 
 use super::entry::SessionRequest;
 use super::outcome::Remembered;
+use crate::model::changeset::Changeset;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexError, IndexOp, Space};
@@ -31,11 +32,32 @@ const USE_NOTED_EVERY: u64 = 1_024;
 /// Number of outcomes cached per client.
 pub const REMEMBERED_PER_SESSION: u64 = 1_024;
 
+/// Ids from an offset lie between this and its double: above every log index, and exact as JSON numbers.
+const FIRST_OFFSET_ID: u64 = 1 << 52;
+
+/// The first half of a changeset's digest. It tells a retry from a different request with the same number.
+pub(super) type RequestDigest = [u8; 16];
+
+/// The begin height of a lone operation is left out. A node sets it when it evaluates a condition such as `If-Match`,
+/// so it differs between the attempts of one request.
+pub(super) fn request_digest(changeset: &Changeset) -> RequestDigest {
+    let is_bare = changeset.reads().is_empty() && changeset.supplied_delta().is_none();
+    let digest = match changeset.transactions() {
+        // Cannot fail: without its begin height the changeset is smaller.
+        [lone] if is_bare && changeset.begin_height().is_some() => {
+            Changeset::single(lone.clone()).map_or_else(|_| changeset.digest(), |single| single.digest())
+        }
+        _ => changeset.digest(),
+    };
+    std::array::from_fn(|place| digest[place])
+}
+
 /// Whether a request may be applied.
 #[derive(Debug, PartialEq)]
 pub(super) enum Admission {
     Fresh,
     Known(Remembered),
+    Reused,
     Expired,
     TooOld { oldest: u64 },
 }
@@ -45,7 +67,7 @@ pub(super) struct Sessions<'i> {
     index: &'i dyn Index,
     log_index: u64,
     clients: BTreeMap<u64, Client>,
-    outcomes: BTreeMap<SessionRequest, Remembered>,
+    outcomes: BTreeMap<SessionRequest, (Remembered, Option<RequestDigest>)>,
 }
 
 /// A client before the entry and after it.
@@ -66,8 +88,13 @@ impl<'i> Sessions<'i> {
         Self { index, log_index, clients: BTreeMap::new(), outcomes: BTreeMap::new() }
     }
 
-    /// Whether a request may be applied. One that may be counts as asked from here on.
-    pub(super) fn admit(&mut self, request: SessionRequest) -> Result<Admission, StoreError> {
+    /// Whether a request may be applied. One that may be counts as asked from here on. An outcome that was
+    /// remembered without a digest answers every request with its number.
+    pub(super) fn admit(
+        &mut self,
+        request: SessionRequest,
+        digest: Option<RequestDigest>,
+    ) -> Result<Admission, StoreError> {
         let SessionRequest { client, sequence } = request;
         if !self.clients.contains_key(&client) {
             let Some(before) = known(self.index, client)? else { return Ok(Admission::Expired) };
@@ -82,17 +109,23 @@ impl<'i> Sessions<'i> {
         }
         // Of what lies above all that was asked before nothing can be remembered.
         if Some(sequence) <= before.highest
-            && let Some(remembered) = remembered(self.index, request)?
+            && let Some((remembered, first)) = remembered(self.index, request)?
         {
-            return Ok(Admission::Known(remembered));
+            let is_retry = first.is_none() || first == digest;
+            return Ok(if is_retry { Admission::Known(remembered) } else { Admission::Reused });
         }
         *highest = (*highest).max(Some(sequence));
         Ok(Admission::Fresh)
     }
 
     /// Remembers the outcome of a request that was admitted.
-    pub(super) fn remember(&mut self, request: SessionRequest, outcome: Remembered) {
-        self.outcomes.insert(request, outcome);
+    pub(super) fn remember(
+        &mut self,
+        request: SessionRequest,
+        digest: Option<RequestDigest>,
+        outcome: Remembered,
+    ) {
+        self.outcomes.insert(request, (outcome, digest));
     }
 
     /// What the index has to write.
@@ -108,21 +141,39 @@ impl<'i> Sessions<'i> {
             ops.push(record(client, now));
         }
         // Ascending by sequence number: of a slot the newest is written last.
-        for (request, outcome) in self.outcomes {
+        for (request, (outcome, digest)) in self.outcomes {
             let mut row = Writer::new();
             row.u64(request.sequence);
             outcome.encode(&mut row);
+            if let Some(digest) = digest {
+                row.raw(&digest);
+            }
             ops.push(IndexOp::put(Space::Sessions, slot_key(request), row.into_bytes()));
         }
         ops
     }
 }
 
-/// Issues a client number, the index of the entry that asks for it: none is issued twice. Where there are too many
-/// clients, the most silent ones are forgotten.
+/// Opens a session as cluster version 1 does: its id is the index of the entry.
 pub(super) fn open(index: &dyn Index, log_index: u64) -> Result<Vec<IndexOp>, StoreError> {
+    open_as(index, log_index, log_index)
+}
+
+/// The id for a number, or the next one that no session has.
+pub(super) fn unused_id(index: &dyn Index, mut number: u64) -> Result<u64, StoreError> {
+    loop {
+        let client = FIRST_OFFSET_ID + number % FIRST_OFFSET_ID;
+        if known(index, client)?.is_none() {
+            return Ok(client);
+        }
+        number = client + 1;
+    }
+}
+
+/// Opens a session with an unused id. If there are too many sessions, those idle for longest are evicted.
+pub(super) fn open_as(index: &dyn Index, id: u64, log_index: u64) -> Result<Vec<IndexOp>, StoreError> {
     let new = Known { last_used: log_index, highest: None };
-    let mut ops = vec![record(log_index, new), used(log_index, new)];
+    let mut ops = vec![record(id, new), used(id, new)];
     let mut count = match index.get(Space::Sessions, COUNT)? {
         Some(bytes) => decode(&bytes, |reader| reader.u64())?,
         None => 0,
@@ -149,10 +200,16 @@ fn oldest(highest: Option<u64>) -> u64 {
 }
 
 /// What a client was answered, if its slot does not hold the answer to another request.
-fn remembered(index: &dyn Index, request: SessionRequest) -> Result<Option<Remembered>, StoreError> {
+fn remembered(
+    index: &dyn Index,
+    request: SessionRequest,
+) -> Result<Option<(Remembered, Option<RequestDigest>)>, StoreError> {
     let Some(bytes) = index.get(Space::Sessions, &slot_key(request))? else { return Ok(None) };
-    let (sequence, outcome) = decode(&bytes, |reader| Ok((reader.u64()?, Remembered::decode(reader)?)))?;
-    Ok((sequence == request.sequence).then_some(outcome))
+    decode(&bytes, |reader| {
+        let (sequence, outcome) = (reader.u64()?, Remembered::decode(reader)?);
+        let digest = if reader.remaining() > 0 { Some(reader.array()?) } else { None };
+        Ok((sequence == request.sequence).then_some((outcome, digest)))
+    })
 }
 
 fn known(index: &dyn Index, client: u64) -> Result<Option<Known>, StoreError> {
@@ -238,9 +295,9 @@ mod tests {
     fn ask(index: &MemoryIndex, log_index: u64, client: u64, sequence: u64) -> Admission {
         let request = SessionRequest { client, sequence };
         let mut sessions = Sessions::new(index, log_index);
-        let admission = sessions.admit(request).unwrap();
+        let admission = sessions.admit(request, None).unwrap();
         if admission == Admission::Fresh {
-            sessions.remember(request, Remembered::Committed { height: Height(sequence), log_index });
+            sessions.remember(request, None, Remembered::Committed { height: Height(sequence), log_index });
         }
         index.write(sessions.into_ops()).unwrap();
         admission
@@ -283,9 +340,10 @@ mod tests {
         let mut sessions = Sessions::new(&index, 2);
         for sequence in [1, 5_121] {
             let request = SessionRequest { client: CLIENT, sequence };
-            assert_eq!(sessions.admit(request).unwrap(), Admission::Fresh);
+            assert_eq!(sessions.admit(request, None).unwrap(), Admission::Fresh);
             sessions.remember(
                 request,
+                None,
                 Remembered::Rejected(crate::model::rejection::Rejection::DetailsForgotten),
             );
         }

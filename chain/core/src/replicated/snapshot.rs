@@ -8,6 +8,9 @@
 //! digest   SHA-256 of all before it
 //! ```
 //!
+//! The header has format 4. From cluster version 2 on it is prefixed with format 5 and that version, so that a program
+//! refuses a snapshot whose rows it would not understand.
+//!
 //! Blocks are not copied. They are immutable, so the snapshot records only the length of the block log, and installing
 //! it replays the missing blocks. An installation can be interrupted at any point and restarted.
 
@@ -21,8 +24,10 @@ use sha2::{Digest, Sha256};
 
 use super::apply::applied_op;
 use super::chain::{MEMBERSHIP, ReplicatedChain};
+use super::control::Control;
 use super::entry::LogPosition;
 use super::finality::Finality;
+use super::version::{self, FIRST_VERSION};
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::model::block::Block;
@@ -34,6 +39,7 @@ use crate::storage::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
 use crate::storage::tables::blocks;
 
 const FORMAT: u16 = 4;
+const VERSIONED_FORMAT: u16 = 5;
 /// Length of the digest that ends a snapshot and identifies it.
 pub const SNAPSHOT_DIGEST_BYTES: usize = 32;
 /// Most bytes of a header, a key or a value.
@@ -119,8 +125,19 @@ impl SnapshotHeader {
     ///
     /// # Errors
     /// The header is invalid, or reading fails.
-    pub fn read(mut snapshot: impl Read) -> Result<Self, SnapshotError> {
-        Ok(Self::from_bytes(&read_part(&mut snapshot)?)?)
+    pub fn read(snapshot: impl Read) -> Result<Self, SnapshotError> {
+        Ok(Self::read_with_version(snapshot)?.0)
+    }
+
+    fn read_with_version(mut snapshot: impl Read) -> Result<(Self, u32), SnapshotError> {
+        let part = read_part(&mut snapshot)?;
+        let Some(rest) = part.strip_prefix(&VERSIONED_FORMAT.to_le_bytes()) else {
+            return Ok((Self::from_bytes(&part)?, FIRST_VERSION));
+        };
+        let mut reader = Reader::new(rest);
+        let (version, header) = (version::decode(&mut reader)?, Self::decode(&mut reader)?);
+        reader.finish()?;
+        Ok((header, version))
     }
 
     /// Reads exactly one snapshot, verifies its digest, and returns its header.
@@ -138,6 +155,7 @@ impl SnapshotHeader {
 /// A point-in-time snapshot that has not been written out yet.
 pub struct SnapshotDraft {
     header: SnapshotHeader,
+    version: u32,
     rows: Entries,
     /// Keeps the index open for as long as there are rows to read.
     _chain: Arc<TensorChain>,
@@ -156,7 +174,13 @@ impl SnapshotDraft {
     /// The chain cannot be read, or writing fails.
     pub fn write(self, out: impl Write) -> Result<(), SnapshotError> {
         let mut out = Digesting { inner: out, digest: Sha256::new() };
-        write_part(&mut out, &self.header.to_bytes())?;
+        let mut header = Writer::new();
+        if self.version > FIRST_VERSION {
+            header.u16(VERSIONED_FORMAT);
+            header.u32(self.version);
+        }
+        self.header.encode(&mut header);
+        write_part(&mut out, header.as_bytes())?;
         for row in self.rows {
             let (key, value) = row?;
             write_part(&mut out, &key)?;
@@ -193,7 +217,7 @@ impl ReplicatedChain {
         let header =
             SnapshotHeader { position, membership, finality: self.finality(), tip: tip.transpose()? };
         let rows = store.index().entries(Space::Sessions)?;
-        Ok(SnapshotDraft { header, rows, _chain: Arc::clone(self.chain()) })
+        Ok(SnapshotDraft { header, version: self.cluster_version(), rows, _chain: Arc::clone(self.chain()) })
     }
 
     /// Prepares `dir` to receive the blocks that accompany a snapshot, and returns the offset at which the transfer
@@ -256,12 +280,13 @@ impl ReplicatedChain {
         blocks: Option<&Path>,
     ) -> Result<SnapshotHeader, SnapshotError> {
         let mut snapshot = Digesting { inner: snapshot, digest: Sha256::new() };
-        let header = SnapshotHeader::read(&mut snapshot)?;
+        let (header, version) = SnapshotHeader::read_with_version(&mut snapshot)?;
         if let Some(tip) = header.tip {
             self.compare_with(&header)?;
             self.replay_to(tip, blocks)?;
         }
         let store = self.chain().store();
+        store.raise_format(version)?;
         store.clear_space(Space::Sessions)?;
         let mut ops = Vec::new();
         read_rows(snapshot, |key, value| {
@@ -274,8 +299,26 @@ impl ReplicatedChain {
         ops.push(IndexOp::put(Space::Meta, MEMBERSHIP.to_vec(), header.membership.clone()));
         ops.extend(header.position.map(applied_op));
         self.write_finality(header.finality.clone(), ops)?;
+        let control = Control::load(store.index())?;
+        *self.control() = control;
         self.sync()?;
         Ok(header)
+    }
+
+    /// Replays the block log in `dir` into this chain, which must have no blocks, and returns the tip. Every block is
+    /// checked as in [`install_snapshot`](Self::install_snapshot). `dir` is only read; a torn tail is left out.
+    ///
+    /// # Errors
+    /// The log is missing, empty or corrupt, or a block fails a check.
+    pub fn import_blocks(&self, dir: &Path) -> Result<SnapshotTip, SnapshotError> {
+        let (log, mut last) = (LogReader::open_read_only(dir)?, None);
+        for frame in log.frames() {
+            last = Some(frame?);
+        }
+        let last = last.ok_or(ChainError::NotInitialized)?;
+        let tip = SnapshotTip { height: last.height, hash: blocks::decode(&last)?.hash(), log_len: last.end };
+        self.replay_to(tip, Some(dir))?;
+        Ok(tip)
     }
 
     /// Whether what is final already is what is here, as far as the chain goes: a chain that is another one must not

@@ -19,8 +19,9 @@ use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 
 /// Name of the file that marks a directory as a chain's data directory and gives its format.
 pub const FORMAT_FILE: &str = "FORMAT";
-/// Its content.
-const FORMAT: &str = "tensor-chain data directory, format 1\n";
+/// The highest format that this program opens. A directory starts at format 1, and on a cluster node it follows the
+/// cluster version.
+pub(crate) const NEWEST_FORMAT: u32 = 2;
 const INDEX: &str = "index";
 
 /// An open data directory. It is locked against all other opens, from any process including this one, until dropped.
@@ -94,6 +95,17 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), lock })
     }
 
+    /// Raises the format in `FORMAT`, durably. A higher one stays.
+    pub(crate) fn raise_format(&self, format: u32) -> Result<(), DirError> {
+        let fail = |source| DirError::Io { dir: self.path.clone(), source };
+        let file = self.path.join(FORMAT_FILE);
+        let content = fs::read(&file).map_err(|error| fail(error.into()))?;
+        match known_format(&content) {
+            Some(current) if current >= format => Ok(()),
+            _ => atomic_write(&file, format_line(format).as_bytes()).map_err(fail),
+        }
+    }
+
     /// Path of the directory, which is also where the block log is.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -148,18 +160,27 @@ fn lock(path: &Path) -> Result<File, DirError> {
     }
 }
 
+fn format_line(format: u32) -> String {
+    format!("tensor-chain data directory, format {format}\n")
+}
+
+/// The format that the content of `FORMAT` names, if this program knows it.
+fn known_format(content: &[u8]) -> Option<u32> {
+    (1..=NEWEST_FORMAT).find(|&format| content == format_line(format).as_bytes())
+}
+
 /// Reads `FORMAT`, or writes it where there is none.
 fn check_format(path: &Path) -> Result<(), DirError> {
     let fail = |source| DirError::Io { dir: path.to_owned(), source };
     let file = path.join(FORMAT_FILE);
     match fs::read(&file) {
-        Ok(content) if content == FORMAT.as_bytes() => Ok(()),
+        Ok(content) if known_format(&content).is_some() => Ok(()),
         Ok(content) => {
             let got = String::from_utf8_lossy(&content).chars().take(80).collect();
             Err(DirError::UnknownFormat { dir: path.to_owned(), got })
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            atomic_write(&file, FORMAT.as_bytes()).map_err(fail)
+            atomic_write(&file, format_line(1).as_bytes()).map_err(fail)
         }
         Err(error) => Err(fail(error.into())),
     }

@@ -3,6 +3,7 @@
 
 mod blocks;
 mod common;
+mod control;
 mod deltas;
 mod examples_chain;
 mod examples_codebook;

@@ -16,20 +16,20 @@ use tensor_chain::{
 /// Heights that are voted on.
 const EVERY: NonZeroU64 = NonZeroU64::new(5).unwrap();
 
-fn node(number: u8) -> ReplicatedChain {
+pub fn node(number: u8) -> ReplicatedChain {
     let store = TensorStore::replicated(Identity::from_bytes(&[number; 32]));
     ReplicatedChain::open(store, ChainConfig::default()).unwrap()
 }
 
-fn node_in(dir: &Path) -> ReplicatedChain {
+pub fn node_in(dir: &Path) -> ReplicatedChain {
     ReplicatedChain::open(TensorStore::open_replicated(dir).unwrap(), ChainConfig::default()).unwrap()
 }
 
-const fn at(index: u64) -> LogPosition {
+pub const fn at(index: u64) -> LogPosition {
     LogPosition { term: 1, index }
 }
 
-fn put(key: &str, value: &str) -> Transaction {
+pub fn put(key: &str, value: &str) -> Transaction {
     Transaction::Put { key: key.to_owned(), data: value.into() }
 }
 
@@ -37,16 +37,16 @@ fn swap(key: &str, expected: &str, new: &str) -> Transaction {
     Transaction::CompareAndSwap { key: key.to_owned(), expected: Some(expected.into()), new: new.into() }
 }
 
-fn write(transaction: Transaction, session: Option<(u64, u64)>) -> Write {
+pub fn write(transaction: Transaction, session: Option<(u64, u64)>) -> Write {
     let session = session.map(|(client, sequence)| SessionRequest { client, sequence });
     Write { changeset: Changeset::single(transaction).unwrap(), session }
 }
 
-fn batch(leader: &ReplicatedChain, writes: Vec<Write>) -> ReplicatedEntry {
+pub fn batch(leader: &ReplicatedChain, writes: Vec<Write>) -> ReplicatedEntry {
     ReplicatedEntry::Batch(leader.propose(writes, 0).unwrap().unwrap())
 }
 
-fn outcomes(node: &ReplicatedChain, index: u64, entry: &ReplicatedEntry) -> Vec<WriteOutcome> {
+pub fn outcomes(node: &ReplicatedChain, index: u64, entry: &ReplicatedEntry) -> Vec<WriteOutcome> {
     match node.apply(at(index), entry).unwrap() {
         EntryOutcome::Writes(outcomes) => outcomes,
         other => panic!("{other:?}"),
@@ -54,7 +54,7 @@ fn outcomes(node: &ReplicatedChain, index: u64, entry: &ReplicatedEntry) -> Vec<
 }
 
 /// A leader whose chain has begun, and the log so far.
-fn leader() -> (ReplicatedChain, Vec<ReplicatedEntry>) {
+pub fn leader() -> (ReplicatedChain, Vec<ReplicatedEntry>) {
     let leader = node(1);
     let genesis = leader.genesis_entry().unwrap();
     assert_eq!(leader.apply(at(1), &genesis).unwrap(), EntryOutcome::Begun);
@@ -87,7 +87,7 @@ fn replay(node: &ReplicatedChain, log: &[ReplicatedEntry]) {
     }
 }
 
-fn snapshot(of: &ReplicatedChain) -> (SnapshotHeader, Vec<u8>) {
+pub fn snapshot(of: &ReplicatedChain) -> (SnapshotHeader, Vec<u8>) {
     let draft = of.snapshot().unwrap();
     let (header, mut bytes) = (draft.header().clone(), Vec::new());
     draft.write(&mut bytes).unwrap();

@@ -12,8 +12,8 @@ use tensor_datasets::Name;
 pub use self::released::{Cli, Command};
 use crate::commands::{
     BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs, DumpArgs,
-    FileCommand, GetArgs, HistoryArgs, ListArgs, ProveArgs, PutArgs, ReadyArgs, RunNodeArgs, SimilarArgs,
-    SnapshotAction, VerifyArgs, VerifyProofArgs,
+    FileCommand, GetArgs, HistoryArgs, ListArgs, MigrateArgs, ProveArgs, PutArgs, ReadyArgs, RunNodeArgs,
+    SimilarArgs, SnapshotAction, VerifyArgs, VerifyProofArgs,
 };
 pub use crate::config::GlobalArgs;
 use crate::config::{ApiArgs, Config, ConnectionArgs};
@@ -90,6 +90,12 @@ pub enum AnyCommand {
     /// Save a snapshot of a cluster to a file, or start a new cluster from one.
     #[command(subcommand)]
     Snapshot(SnapshotAction),
+    /// Create the first node of a NEW cluster from a directory's chain.
+    ///
+    /// Copies every block into --data-dir, which must be empty or not exist, and verifies it. The cluster keeps the
+    /// chain's values, history and block hashes, and the node gets a new key. The source is only read. Start the node
+    /// with the same addresses, then add others with `cluster ticket`.
+    Migrate(MigrateArgs),
     /// Write a value. Creates the chain if needed.
     Put(PutArgs),
     /// Print the value of a key. Adds a newline only on a terminal.

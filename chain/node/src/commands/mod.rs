@@ -14,6 +14,7 @@ mod get;
 mod history;
 mod json_input;
 mod man;
+mod migrate;
 mod node;
 mod prove;
 mod read;
@@ -31,6 +32,7 @@ pub use demo::DemoArgs;
 pub use files::FileCommand;
 pub use get::GetArgs;
 pub use history::HistoryArgs;
+pub use migrate::MigrateArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
 pub use prove::{ProveArgs, VerifyProofArgs};
 pub use read::ListArgs;
@@ -64,6 +66,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Cluster(command) => cluster::run(config, command),
         AnyCommand::Ready(args) => ready::run(config, &args),
         AnyCommand::Snapshot(command) => snapshot::run(config, command),
+        AnyCommand::Migrate(args) => migrate::run(config, args),
         AnyCommand::Put(args) => write::put(config, args),
         AnyCommand::Get(args) => get::run(config, args),
         AnyCommand::Delete(args) => write::delete(config, args),

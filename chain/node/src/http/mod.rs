@@ -22,6 +22,7 @@ mod request;
 mod routes;
 mod search;
 mod service;
+mod version;
 mod watch;
 mod write_timeout;
 

@@ -16,6 +16,7 @@ use super::{admin, batch, export, health, kv, search, watch};
     paths(
         health::live, health::ready, health::health, health::metrics, health::status, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
+        super::version::version,
         search::proof, search::history, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
         admin::snapshot, export::export,

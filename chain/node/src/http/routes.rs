@@ -25,6 +25,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/health", get(health::health)),
         ("/metrics", get(health::metrics)),
         ("/status", get(health::status)),
+        ("/version", get(super::version::version)),
         ("/leader", get(health::leader)),
         ("/openapi.json", get(openapi::serve)),
         ("/v1/kv", get(kv::list)),

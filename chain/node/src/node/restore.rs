@@ -1,13 +1,15 @@
-//! Restores a snapshot into a new data directory, atomically.
+//! Creates a new cluster's first data directory, atomically, from a snapshot or an embedded chain.
 
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::{settle_dir, sync_dir};
 use tensor_chain::dir::{DataDir, FORMAT_FILE};
-use tensor_chain::{ChainConfig, ChainId, StoreError};
+use tensor_chain::replicated::SnapshotError;
+use tensor_chain::{ChainConfig, ChainId, StoreError, VerifyDepth, VerifyReport, verify_dir_with};
 use tensor_cluster::api::Peer;
 use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
@@ -28,25 +30,58 @@ pub async fn restore(
     kernels: Kernels,
     (peer_address, http_address): (String, String),
 ) -> Result<(Restored, ChainId), Failure> {
-    let failed = |error: io::Error| Failure::new(Exit::Failed, format!("{}: {error}", dir.display()));
-    if let Some(name) = something_in(dir).map_err(failed)? {
-        // Perhaps what a restoration left that was killed.
-        let name = name.to_string_lossy();
-        return Err(failed(io::Error::other(format!(
-            "is not empty (found {name:?}): restore into a new or empty directory"
-        ))));
-    }
-    let building = Building::of(dir).map_err(failed)?;
+    let building = begin(dir, "restore")?;
     let chain = ChainConfig { kernels: Some(kernels), ..ChainConfig::new("tensorchain") };
     let at = |node| Peer { node, peer_address, http_address };
     let restored = tensor_cluster::restore(snapshot, &building.path, chain, at)
         .await
         .map_err(|error| of_snapshot(snapshot, error))?;
+    Ok((restored, finish(building, dir)?))
+}
+
+/// Like [`restore`], from the embedded chain in `source`, which is only read. Also returns the verification of the copy.
+pub(crate) async fn migrate(
+    source: &Path,
+    dir: &Path,
+    kernels: Kernels,
+    (peer_address, http_address): (String, String),
+) -> Result<(Restored, ChainId, VerifyReport), Failure> {
+    let building = begin(dir, "migrate")?;
+    let chain = ChainConfig { kernels: Some(kernels.clone()), ..ChainConfig::new("tensorchain") };
+    let at = |node| Peer { node, peer_address, http_address };
+    let migrated =
+        tensor_cluster::migrate(source, &building.path, chain, at).await.map_err(|error| match error {
+            RestoreError::Snapshot(SnapshotError::Chain(error)) | RestoreError::Chain(error) => error.into(),
+            error => of_snapshot(source, error),
+        })?;
+    // The replay has checked verdicts and state roots. This reads back what it wrote, from the genesis block on.
+    let report = verify_dir_with(&building.path, VerifyDepth::Links, kernels)?;
+    Ok((migrated, finish(building, dir)?, report))
+}
+
+fn in_dir(dir: &Path, error: impl Display) -> Failure {
+    Failure::new(Exit::Failed, format!("{}: {error}", dir.display()))
+}
+
+fn begin(dir: &Path, verb: &str) -> Result<Building, Failure> {
+    if let Some(name) = something_in(dir).map_err(|error| in_dir(dir, error))? {
+        // Perhaps left by an earlier attempt that was killed.
+        let name = name.to_string_lossy();
+        return Err(in_dir(
+            dir,
+            format!("is not empty (found {name:?}): {verb} into a new or empty directory"),
+        ));
+    }
+    Building::of(dir).map_err(|error| in_dir(dir, error))
+}
+
+/// Draws the cluster id and moves the directory into place.
+fn finish(building: Building, dir: &Path) -> Result<ChainId, Failure> {
     let data_dir = DataDir::open(&building.path).map_err(StoreError::from)?;
     let (cluster, _) = cluster_id::of(&data_dir, None)?;
     drop(data_dir);
-    building.move_to(dir).map_err(failed)?;
-    Ok((restored, cluster))
+    building.move_to(dir).map_err(|error| in_dir(dir, error))?;
+    Ok(cluster)
 }
 
 /// What is there besides what every new volume has.

@@ -82,6 +82,10 @@ impl Upstream for ReplicaUpstream {
         self.replica.statistics()
     }
 
+    fn versions(&self) -> BoxFuture<'_, Option<tensor_cluster::VersionReport>> {
+        Box::pin(async { Some(self.replica.versions().await) })
+    }
+
     fn heights(&self) -> watch::Receiver<Height> {
         self.heights.subscribe()
     }

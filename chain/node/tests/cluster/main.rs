@@ -11,6 +11,7 @@ mod handover;
 mod history;
 mod kills;
 mod load;
+mod new_clusters;
 mod newcomers;
 mod operations;
 mod partitions;

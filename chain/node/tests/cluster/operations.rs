@@ -11,7 +11,7 @@ use tensor_client::wire::Receipt;
 use super::process::{Cluster, Node, await_that, client, tensorchain};
 
 /// A port that is free at the moment: a restored node has to listen where its cluster was told.
-fn free_port() -> String {
+pub fn free_port() -> String {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
@@ -21,7 +21,7 @@ fn get(http: &str, path: &str) -> String {
 }
 
 /// The body of the answer to a request with more headers than those that it needs.
-fn ask(http: &str, method: &str, path: &str, headers: &str, body: &str) -> String {
+pub fn ask(http: &str, method: &str, path: &str, headers: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(http).unwrap();
     let length = body.len();
     write!(stream, "{method} {path} HTTP/1.1\r\nhost: {http}\r\nconnection: close\r\n{headers}").unwrap();
@@ -130,7 +130,7 @@ fn a_new_cluster_goes_on_where_a_snapshot_was_taken() {
     // The old cluster's sessions go on: what was written in one is answered as then, and not applied again.
     for (n, receipt) in receipts.iter().enumerate().skip(20) {
         let headers = format!("x-client-id: {}\r\nx-sequence: {}\r\n", session.id(), n + 1);
-        let again = ask(&http, "PUT", &format!("/v1/kv/key-{n}"), &headers, "another value");
+        let again = ask(&http, "PUT", &format!("/v1/kv/key-{n}"), &headers, &format!("value-{n}"));
         assert_eq!(serde_json::from_str::<Receipt>(&again).unwrap(), *receipt);
         assert_eq!(value(&format!("key-{n}")), Some(format!("value-{n}")));
     }

@@ -22,7 +22,7 @@ use raft_log::Callback;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use tensor_chain::atomic_io::settle_dir;
-use tensor_chain::replicated::ReplicatedChain;
+use tensor_chain::replicated::{LogEntry, ReplicatedChain};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -150,7 +150,9 @@ impl LogStore {
             tokio::task::yield_now().await;
             if let Some(chain) = &store.chain {
                 for entry in commands.iter().filter_map(Command::unapplied) {
-                    chain.check_early(&entry);
+                    if let LogEntry::Chain(entry) = &*entry {
+                        chain.check_early(entry);
+                    }
                     // There may be thousands, and heartbeats are to be answered meanwhile.
                     tokio::task::yield_now().await;
                 }

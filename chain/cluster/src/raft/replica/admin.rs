@@ -89,6 +89,8 @@ impl Replica {
         if seen.membership_config.membership().nodes().count() >= MAX_MEMBERS {
             return Err(AdminError::TooManyMembers { limit: MAX_MEMBERS });
         }
+        self.check_leads()?;
+        let _version_fixed = self.inner.versions.admit(peer).await?;
         self.change(seen, ChangeMembers::AddNodes([(peer.node.into(), peer.into())].into()), true).await
     }
 
@@ -121,6 +123,10 @@ impl Replica {
         let since_change = self.voters_changed().map(|at| at.elapsed());
         let seen = self.seen();
         membership_checks::check_promotion(&seen, node, since_change, self.peer_timeout(), force)?;
+        // The learner may not have been running when it was added.
+        if let Some(learner) = self.status().members.into_iter().find(|member| member.peer.node == node) {
+            drop(self.inner.versions.admit(&learner.peer).await?);
+        }
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([node.into()]));
         self.change_voters(&seen, change, true).await
     }

@@ -11,8 +11,10 @@ pub(super) mod restore;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod statistics;
+pub(super) mod tokens;
 #[cfg(test)]
 mod transfer_tests;
+pub(super) mod version;
 pub(super) mod watch;
 
 use std::collections::BTreeSet;
@@ -25,9 +27,11 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{Fatal, RaftError};
+use openraft::errors::Fatal;
 use openraft::{Raft, ServerState};
-use tensor_chain::replicated::{EntryOutcome, ReplicatedChain, ReplicatedEntry};
+use tensor_chain::replicated::{
+    ControlEntry, ControlOutcome, EntryOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, Tokens,
+};
 use tensor_chain::{ChainError, NodeId, StoreError, TensorChain, TensorStore};
 use tokio::task::JoinSet;
 
@@ -40,10 +44,11 @@ use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::disk_guard::DiskGuard;
 use crate::raft::log::store::{Hold, LogFigures, LogStore};
-use crate::raft::proposer::{self, Queue, submit_error};
+use crate::raft::proposer::{self, Queue, propose_entry};
 use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::peer_service::Service;
+use crate::raft::replica::version::{VersionService, Versions};
 use crate::raft::rpc::messages::{Request, Response};
 use crate::raft::rpc::network::{self, Network};
 use crate::raft::runtime::blocking::blocking;
@@ -76,6 +81,10 @@ struct Inner {
     snapshots: Arc<Snapshots>,
     link: Arc<dyn PeerLink>,
     services: Arc<Services>,
+    versions: Arc<Versions>,
+    tokens: tokio::sync::watch::Receiver<Arc<Tokens>>,
+    /// See [`ControlEntry::Session`].
+    session_offset: u64,
     log: Hold,
     queue: Queue,
     reads: Coalescer<Result<u64, ReadError>>,
@@ -111,6 +120,7 @@ impl Replica {
 
     async fn open(config: ReplicaConfig, link: Arc<dyn PeerLink>) -> Result<Self, ReplicaError> {
         let raft_config = config.raft().map_err(ReplicaError::Config)?;
+        let session_offset = session_offset(&config)?;
         let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
         let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
         let open = move || -> Result<_, ReplicaError> {
@@ -148,6 +158,7 @@ impl Replica {
             failure.clone(),
             log.in_use(),
         );
+        let tokens = machine.watch_tokens();
         let raft = Raft::new(node.into(), raft_config, network, log, machine)
             .await
             .map_err(|error: Fatal<_>| failure.at_the_start(&error))?;
@@ -155,7 +166,11 @@ impl Replica {
         let mut tasks = JoinSet::new();
         let proposing = proposer::run(end, raft.clone(), Arc::clone(&chain));
         tasks.spawn(stop_on_panic("proposer", proposing, raft.clone()));
-        let beginning = begin_chain(raft.clone(), Arc::clone(&chain));
+        let services = Arc::<Services>::default();
+        services.register(ServiceId::Version, Arc::new(VersionService));
+        let versions = Arc::new(Versions::new(&raft, &chain, &link, &confirmations, &config));
+        tasks.spawn(stop_on_panic("cluster_version", Arc::clone(&versions).run(), raft.clone()));
+        let beginning = begin_chain(raft.clone(), Arc::clone(&chain), Arc::clone(&versions));
         tasks.spawn(stop_on_panic("begin_chain", beginning, raft.clone()));
         let signer = CheckpointSigner {
             raft: raft.clone(),
@@ -193,7 +208,10 @@ impl Replica {
                 chain,
                 snapshots,
                 link,
-                services: Arc::default(),
+                services,
+                versions,
+                tokens,
+                session_offset,
                 log: hold,
                 queue,
                 reads: Coalescer::default(),
@@ -287,15 +305,25 @@ impl Replica {
     /// As [`submit`](Self::submit).
     pub async fn open_session(&self) -> Result<u64, SubmitError> {
         self.check_room()?;
-        let asked = self.inner.raft.client_write(Command::new(ReplicatedEntry::Session));
-        match tokio::time::timeout(self.inner.config.write_timeout, asked).await {
-            Ok(Ok(response)) => match response.data.outcome {
-                Some(EntryOutcome::Session { client }) => Ok(client),
-                _ => Err(SubmitError::Unknown),
-            },
-            Ok(Err(RaftError::APIError(error))) => Err(submit_error(error)),
-            Ok(Err(RaftError::Fatal(_))) => Err(SubmitError::Stopped),
-            Err(_) => Err(SubmitError::Unknown),
+        if !self.inner.chain.has_begun() {
+            let status = self.status();
+            if !status.leads() {
+                return Err(SubmitError::NotLeader { leader: status.leader });
+            }
+            // A new cluster gets its version before its first session.
+            self.inner.versions.raise().await?;
+        }
+        let session = ControlEntry::Session { offset: self.inner.session_offset };
+        let entry = match self.cluster_version() >= session.since() {
+            true => LogEntry::Control(session),
+            false => LogEntry::Chain(ReplicatedEntry::Session),
+        };
+        let answer = propose_entry(self.raft(), entry, self.write_timeout()).await?;
+        match (answer.control, answer.outcome) {
+            (Some(ControlOutcome::Session { client }), _) | (_, Some(EntryOutcome::Session { client })) => {
+                Ok(client)
+            }
+            _ => Err(SubmitError::Unknown),
         }
     }
 
@@ -508,12 +536,34 @@ fn open_store(config: &ReplicaConfig) -> Result<TensorStore, StoreError> {
     TensorStore::open_replicated(&config.dir)
 }
 
-/// Whoever leads a cluster whose chain has not begun begins it.
-async fn begin_chain(raft: Raft<TypeConfig, StateMachine>, chain: Arc<ReplicatedChain>) {
+/// Random, except in a simulation, which must be a function of its seed.
+fn session_offset(config: &ReplicaConfig) -> Result<u64, ReplicaError> {
+    #[cfg(feature = "simulation")]
+    if config.simulated.is_some() {
+        return Ok(0);
+    }
+    let failed = |error| format!("cannot start in {}: no random numbers: {error}", config.dir.display());
+    getrandom::u64().map_err(|error| ReplicaError::Raft(failed(error)))
+}
+
+/// The leader of a new cluster sets the cluster version and then creates the genesis block.
+async fn begin_chain(
+    raft: Raft<TypeConfig, StateMachine>,
+    chain: Arc<ReplicatedChain>,
+    versions: Arc<Versions>,
+) {
     let mut metrics = raft.metrics();
     while !chain.has_begun() {
         let leads = metrics.borrow_and_update().state == ServerState::Leader;
         if leads {
+            match versions.raise().await {
+                Ok(()) => {}
+                Err(SubmitError::Stopped) => return,
+                Err(_) => {
+                    tokio::time::sleep(BEGIN_PAUSE).await;
+                    continue;
+                }
+            }
             match chain.genesis_entry() {
                 // Where this fails, another leader begins it, or this one later. Asking is a change by itself: without
                 // the pause a leader that is not ready would be asked all the time.

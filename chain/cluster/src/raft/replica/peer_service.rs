@@ -9,7 +9,7 @@ use futures_util::stream::{BoxStream, StreamExt};
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use tensor_chain::NodeId;
-use tensor_chain::replicated::{ReplicatedChain, ReplicatedEntry};
+use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
 use tracing::Instrument;
 
 use crate::link::PeerService;
@@ -44,8 +44,8 @@ fn speaks_for_itself(from: NodeId, vote: &Vote) -> bool {
 }
 
 /// Whether an entry is a vote on a checkpoint and of this node. All else that is proposed comes from clients.
-fn is_vote_of(from: NodeId, entry: &ReplicatedEntry) -> bool {
-    matches!(entry, ReplicatedEntry::Vote(vote) if vote.claimed_signer() == Some(from))
+fn is_vote_of(from: NodeId, entry: &LogEntry) -> bool {
+    matches!(entry, LogEntry::Chain(ReplicatedEntry::Vote(vote)) if vote.claimed_signer() == Some(from))
 }
 
 /// What a frame asks, if a node in this one's term can be asked that.

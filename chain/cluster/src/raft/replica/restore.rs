@@ -1,8 +1,9 @@
-//! Restores a new cluster from an export of an old one.
+//! Creates the first node of a new cluster, from an export of an old one or from an embedded chain.
 //!
 //! An export is a snapshot's state followed by its blocks. Restoring verifies the state's digest and replays
 //! every block, checking its hash, link, signature, verdicts and state root. The new Raft log continues after
-//! the old cluster's index, so sessions stay valid and no client id is issued twice.
+//! the old cluster's index, so sessions stay valid. The new cluster has this program's cluster version, whose
+//! session ids do not repeat when a log index does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -13,7 +14,9 @@ use std::sync::Arc;
 use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::replicated::{ReplicatedChain, SnapshotError, SnapshotHeader};
+use tensor_chain::replicated::{
+    ControlEntry, LogPosition, NODE_VERSION, ReplicatedChain, SnapshotError, SnapshotHeader,
+};
 use tensor_chain::{ChainConfig, ChainError, Height, NodeId, TensorStore};
 
 use crate::api::Peer;
@@ -102,8 +105,36 @@ pub async fn restore(
     at: impl FnOnce(NodeId) -> Peer + Send + 'static,
 ) -> Result<Restored, RestoreError> {
     let (from, into) = (file.to_owned(), dir.to_owned());
-    let rebuild = move || rebuild(&from, &into, chain, at);
-    let (restored, vote) = tokio::task::spawn_blocking(rebuild).await.map_err(io::Error::other)??;
+    create(dir, move || rebuild(&from, &into, chain, at)).await
+}
+
+/// Copies the embedded chain in `source` into an empty directory, as the only voter of a new cluster that continues
+/// it. Every block is replayed and checked, and `source` is only read. Otherwise as [`restore`].
+///
+/// # Errors
+/// The source has no chain or fails verification, or the directory cannot be written.
+pub async fn migrate(
+    source: &Path,
+    dir: &Path,
+    chain: ChainConfig,
+    at: impl FnOnce(NodeId) -> Peer + Send + 'static,
+) -> Result<Restored, RestoreError> {
+    let (from, into) = (source.to_owned(), dir.to_owned());
+    let import = move || {
+        let chain = open(&into, chain)?;
+        let tip = chain.import_blocks(&from)?;
+        // The log starts purged up to here, so joining nodes get the blocks with a snapshot.
+        found_cluster(&chain, &into, LogPosition { term: 1, index: 1 }, tip.height, at)
+    };
+    create(dir, import).await
+}
+
+/// Builds the chain on a blocking thread, then the Raft log.
+async fn create(
+    dir: &Path,
+    build: impl FnOnce() -> Result<(Restored, Vote), RestoreError> + Send + 'static,
+) -> Result<Restored, RestoreError> {
+    let (restored, vote) = tokio::task::spawn_blocking(build).await.map_err(io::Error::other)??;
     let mut log = LogStore::open(&dir.join("raft"), Arc::default(), FirstFailure::default())?;
     log.save_vote(&vote).await?;
     let hold = log.hold();
@@ -112,7 +143,10 @@ pub async fn restore(
     Ok(restored)
 }
 
-/// Chain, membership and snapshot; the vote is still to be written.
+fn open(dir: &Path, config: ChainConfig) -> Result<ReplicatedChain, ChainError> {
+    ReplicatedChain::open(TensorStore::open_replicated(dir)?, config)
+}
+
 fn rebuild(
     file: &Path,
     dir: &Path,
@@ -121,9 +155,7 @@ fn rebuild(
 ) -> Result<(Restored, Vote), RestoreError> {
     let header = check_export(file)?;
     let (position, tip) = header.position.zip(header.tip).ok_or(RestoreError::NoChain)?;
-    let store = TensorStore::open_replicated(dir).map_err(ChainError::from)?;
-    let node = store.identity().map_err(ChainError::from)?.node_id();
-    let chain = ReplicatedChain::open(store, chain)?;
+    let chain = open(dir, chain)?;
 
     let received = dir.join(RECEIVED);
     fs::create_dir(&received)?;
@@ -132,7 +164,18 @@ fn rebuild(
     io::copy(&mut input, &mut File::create(received.join(LOG_FILE_NAME))?)?;
     chain.install_snapshot(BufReader::new(File::open(file)?), Some(&received))?;
     fs::remove_dir_all(&received)?;
+    found_cluster(&chain, dir, position, tip.height, at)
+}
 
+/// Writes the membership, the cluster version and a snapshot. The vote is still to be written.
+fn found_cluster(
+    chain: &ReplicatedChain,
+    dir: &Path,
+    position: LogPosition,
+    height: Height,
+    at: impl FnOnce(NodeId) -> Peer,
+) -> Result<(Restored, Vote), RestoreError> {
+    let node = chain.chain().store().identity().map_err(ChainError::from)?.node_id();
     let me = RaftNode::from(node);
     let members = openraft::Membership::new(
         vec![BTreeSet::from([me])],
@@ -140,11 +183,12 @@ fn rebuild(
     );
     let members = Membership::new(Some(log_id(position)), members.map_err(io::Error::other)?);
     chain.advance(position, Some(membership_change(members)?))?;
+    chain.apply_control(position, &ControlEntry::Version(NODE_VERSION))?;
     chain.sync()?;
-    Snapshots::open(dir, &chain)?.draft(&chain)?.finish()?;
+    Snapshots::open(dir, chain)?.draft(chain)?.finish()?;
     chain.close()?;
 
     let leader_id = <TypeConfig as openraft::RaftTypeConfig>::LeaderId::new(position.term, me);
-    let restored = Restored { node, height: tip.height, log_index: position.index };
+    let restored = Restored { node, height, log_index: position.index };
     Ok((restored, Vote { leader_id, committed: false }))
 }

@@ -146,6 +146,11 @@ impl TensorStore {
         self.dir.as_ref().map_or(Ok(()), |dir| quarantine::mark(dir, divergence))
     }
 
+    /// Keeps programs out of the directory that do not know this format. Call it before writing state that needs it.
+    pub(crate) fn raise_format(&self, format: u32) -> Result<(), StoreError> {
+        Ok(self.dir.as_ref().map_or(Ok(()), |dir| dir.raise_format(format))?)
+    }
+
     pub(crate) fn index(&self) -> &dyn Index {
         &*self.index
     }

@@ -1,0 +1,236 @@
+//! The log entries added after version 1, and the state that they change. None of them creates a block.
+//!
+//! The state lies beside the sessions in the index, so every snapshot carries it:
+//!
+//! ```text
+//! v   the cluster version; absent at version 1
+//! t   the tokens; absent until the first is created
+//! ```
+
+use std::sync::Arc;
+
+use super::apply::applied_op;
+use super::chain::ReplicatedChain;
+use super::entry::{LogPosition, ReplicatedEntry};
+use super::sessions;
+use super::tokens::{TokenChange, TokenRecord, TokenRefusal, Tokens};
+use super::version::{self, FIRST_VERSION};
+use crate::error::ChainError;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::storage::error::StoreError;
+use crate::storage::index::{Index, IndexOp, Space};
+
+const VERSION_KEY: &[u8] = b"v";
+const TOKENS_KEY: &[u8] = b"t";
+
+/// Any entry of the replicated log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "nearly all entries are of the large variant")]
+pub enum LogEntry {
+    /// An entry that every version supports.
+    Chain(ReplicatedEntry),
+    /// An entry that may be proposed only if every member supports [its version](ControlEntry::since).
+    Control(ControlEntry),
+}
+
+/// A log entry that version 1 cannot decode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ControlEntry {
+    /// Raises the cluster version. It never falls.
+    Version(u32),
+    /// Opens a client session. Its id is at least 2^52 and below 2^53.
+    Session {
+        /// Added to the entry's log index to form the id. A node draws it at random when it starts, so a cluster that
+        /// was restored and uses a log index again does not issue the same id.
+        offset: u64,
+    },
+    /// Creates or revokes a token.
+    Token(TokenChange),
+}
+
+/// The outcome of applying a [`ControlEntry`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ControlOutcome {
+    /// The entry took effect, or had done so before.
+    Done,
+    /// A client session was opened.
+    Session {
+        /// The new client id.
+        client: u64,
+    },
+    /// The tokens are unchanged.
+    TokenRefused(TokenRefusal),
+    /// The entry was ignored because the cluster version is below [`ControlEntry::since`].
+    ClusterTooOld,
+}
+
+impl ControlEntry {
+    /// The cluster version from which this entry takes effect.
+    #[must_use]
+    pub const fn since(&self) -> u32 {
+        match self {
+            Self::Version(_) => FIRST_VERSION,
+            Self::Session { .. } | Self::Token(_) => 2,
+        }
+    }
+}
+
+/// The state that control entries change, cached in memory.
+#[derive(Debug)]
+pub(super) struct Control {
+    pub(super) version: u32,
+    pub(super) tokens: Arc<Tokens>,
+}
+
+impl Control {
+    pub(super) fn load(index: &dyn Index) -> Result<Self, StoreError> {
+        let version = index.get(Space::Sessions, VERSION_KEY)?;
+        let version = version.map_or(Ok(FIRST_VERSION), |row| version::decode(&mut Reader::new(&row)));
+        let tokens = index.get(Space::Sessions, TOKENS_KEY)?;
+        let tokens = tokens.map_or_else(|| Ok(Tokens::default()), |row| Tokens::from_row(&row));
+        Ok(Self {
+            version: version.map_err(StoreError::Session)?,
+            tokens: Arc::new(tokens.map_err(StoreError::Session)?),
+        })
+    }
+}
+
+impl ReplicatedChain {
+    /// The cluster version after the entries applied so far.
+    #[must_use]
+    pub fn cluster_version(&self) -> u32 {
+        self.control().version
+    }
+
+    /// The tokens after the entries applied so far.
+    #[must_use]
+    pub fn tokens(&self) -> Arc<Tokens> {
+        Arc::clone(&self.control().tokens)
+    }
+
+    /// Applies a control entry. A refusal is part of the outcome, not an error.
+    ///
+    /// # Errors
+    /// As [`apply`](Self::apply); also if the entry names a version that this program does not support.
+    pub fn apply_control(
+        &self,
+        position: LogPosition,
+        entry: &ControlEntry,
+    ) -> Result<ControlOutcome, ChainError> {
+        let (store, current) = (self.chain().store(), self.cluster_version());
+        let unchanged = |outcome| self.advance(position, None).map(|()| outcome);
+        let put = |key: &[u8], row| {
+            store.write(vec![IndexOp::put(Space::Sessions, key.to_vec(), row), applied_op(position)])
+        };
+        match entry {
+            _ if entry.since() > current => unchanged(ControlOutcome::ClusterTooOld),
+            &ControlEntry::Version(raised) if raised <= current => unchanged(ControlOutcome::Done),
+            &ControlEntry::Version(raised) => {
+                store.raise_format(version::check(raised).map_err(StoreError::Session)?)?;
+                put(VERSION_KEY, raised.to_le_bytes().to_vec())?;
+                self.control().version = raised;
+                tracing::info!(version = raised, "raised the cluster version");
+                Ok(ControlOutcome::Done)
+            }
+            &ControlEntry::Session { offset } => {
+                let client = sessions::unused_id(store.index(), offset.wrapping_add(position.index))?;
+                let mut ops = sessions::open_as(store.index(), client, position.index)?;
+                ops.push(applied_op(position));
+                store.write(ops)?;
+                Ok(ControlOutcome::Session { client })
+            }
+            ControlEntry::Token(change) => match self.tokens().changed(change) {
+                Ok(tokens) => {
+                    put(TOKENS_KEY, tokens.to_row())?;
+                    // After a crash a node may serve requests before it learns that this entry was committed. It must
+                    // not accept a revoked token meanwhile.
+                    self.sync()?;
+                    self.control().tokens = Arc::new(tokens);
+                    Ok(ControlOutcome::Done)
+                }
+                Err(refusal) => unchanged(ControlOutcome::TokenRefused(refusal)),
+            },
+        }
+    }
+}
+
+impl From<ReplicatedEntry> for LogEntry {
+    fn from(entry: ReplicatedEntry) -> Self {
+        Self::Chain(entry)
+    }
+}
+
+impl From<ControlEntry> for LogEntry {
+    fn from(entry: ControlEntry) -> Self {
+        Self::Control(entry)
+    }
+}
+
+// The tags continue those of `ReplicatedEntry`.
+const VERSION: u8 = 4;
+const SESSION: u8 = 5;
+const CREATE_TOKEN: u8 = 6;
+const REVOKE_TOKEN: u8 = 7;
+
+impl Encode for ControlEntry {
+    fn encode(&self, writer: &mut Writer) {
+        match self {
+            Self::Version(version) => {
+                writer.u8(VERSION);
+                writer.u32(*version);
+            }
+            Self::Session { offset } => {
+                writer.u8(SESSION);
+                writer.u64(*offset);
+            }
+            Self::Token(TokenChange::Create(record)) => {
+                writer.u8(CREATE_TOKEN);
+                record.encode(writer);
+            }
+            Self::Token(TokenChange::Revoke { name }) => {
+                writer.u8(REVOKE_TOKEN);
+                writer.str(name);
+            }
+        }
+    }
+}
+
+impl Decode for ControlEntry {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(match reader.u8()? {
+            VERSION => Self::Version(version::decode(reader)?),
+            SESSION => Self::Session { offset: reader.u64()? },
+            CREATE_TOKEN => Self::Token(TokenChange::Create(TokenRecord::decode(reader)?)),
+            REVOKE_TOKEN => Self::Token(TokenChange::Revoke { name: reader.str()?.to_owned() }),
+            got => return Err(DecodeError::UnknownTag { what: "entry", got }),
+        })
+    }
+}
+
+impl Encode for LogEntry {
+    fn encode(&self, writer: &mut Writer) {
+        match self {
+            Self::Chain(entry) => entry.encode(writer),
+            Self::Control(entry) => entry.encode(writer),
+        }
+    }
+
+    fn size_hint(&self) -> usize {
+        match self {
+            Self::Chain(entry) => entry.size_hint(),
+            Self::Control(_) => 0,
+        }
+    }
+}
+
+impl Decode for LogEntry {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        match reader.clone().u8()? {
+            ..VERSION => ReplicatedEntry::decode(reader).map(Self::Chain),
+            _ => ControlEntry::decode(reader).map(Self::Control),
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! The cluster version: the newest set of log entries and rules that every member supports.
+//!
+//! It is replicated state, raised by a log entry, so all nodes change their rules at the same log index. To add a
+//! version, raise [`NODE_VERSION`] and the data directory's format, name a constant here, and test for it wherever a
+//! verdict changes. A new kind of entry names its version in [`ControlEntry::since`](super::ControlEntry::since).
+
+use crate::primitives::encoding::{DecodeError, Reader};
+use crate::storage::dir::NEWEST_FORMAT;
+
+/// The highest cluster version that this program supports.
+pub const NODE_VERSION: u32 = 2;
+/// The version of release 0.1.0, and of every cluster until an entry raises it.
+pub const FIRST_VERSION: u32 = 1;
+/// From this version on, a session remembers a digest of each request.
+pub(super) const REQUEST_DIGESTS: u32 = 2;
+
+// A node's directory has its cluster version as its format, which keeps older programs out.
+const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION);
+
+/// Accepts a version that a cluster can be raised to. The first is never written.
+pub(super) const fn check(version: u32) -> Result<u32, DecodeError> {
+    if version > NODE_VERSION {
+        Err(DecodeError::Invalid { what: "cluster version: it needs a newer release of this program" })
+    } else if version <= FIRST_VERSION {
+        Err(DecodeError::Invalid { what: "cluster version" })
+    } else {
+        Ok(version)
+    }
+}
+
+pub(super) fn decode(reader: &mut Reader<'_>) -> Result<u32, DecodeError> {
+    check(reader.u32()?)
+}
