@@ -26,7 +26,6 @@ const TOKENS_KEY: &[u8] = b"t";
 /// Any entry of the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(clippy::large_enum_variant, reason = "nearly all entries are of the large variant")]
 pub enum LogEntry {
     /// An entry that every version supports.
     Chain(ReplicatedEntry),

@@ -5,8 +5,9 @@ use std::fs;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::{
     AccessRole, ControlEntry, ControlOutcome, LogEntry, NODE_VERSION, ReplicatedChain, ReplicatedEntry,
-    SnapshotHeader, TokenChange, TokenRecord, WriteOutcome,
+    SessionRequest, SnapshotHeader, TokenChange, TokenRecord, Write, WriteOutcome,
 };
+use tensor_chain::{Changeset, Height};
 
 use crate::replicated::{at, batch, leader, node, node_in, outcomes, put, snapshot, write};
 
@@ -51,6 +52,22 @@ fn a_reused_sequence_number_is_refused_from_version_2_on() {
     let stored = ["a", "b", "c", "d", "e"].map(|key| node.chain().get(key).unwrap().is_some());
     assert_eq!(stored, [true, false, false, true, false]);
     node.chain().verify_full().unwrap();
+}
+
+#[test]
+fn a_conditional_write_is_a_retry_whatever_height_the_node_evaluated_it_at() {
+    let (node, _) = leader();
+    node.apply(at(2), &ReplicatedEntry::Session).unwrap();
+    control(&node, 3, &ControlEntry::Version(2));
+    let attempt = |index, begin, value| {
+        let changeset = Changeset::new(Some(Height(begin)), [].into(), vec![put("k", value)], None).unwrap();
+        let session = Some(SessionRequest { client: 2, sequence: 1 });
+        outcomes(&node, index, &batch(&node, vec![Write { changeset, session }]))
+    };
+    let first = attempt(4, 0, "x");
+    assert!(matches!(first[0], WriteOutcome::Committed { .. }), "{first:?}");
+    assert_eq!(attempt(5, u64::MAX, "x"), first);
+    assert_eq!(attempt(6, 0, "y"), [WriteOutcome::SEQUENCE_REUSED]);
 }
 
 #[test]
