@@ -1,6 +1,7 @@
 //! Request, response and error types of a replica. They are plain data, so the HTTP API and the transport do
 //! not depend on openraft.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::Read;
 use std::net::SocketAddr;
@@ -10,6 +11,7 @@ use tensor_chain::replicated::Checkpoint;
 pub use tensor_chain::replicated::{SessionRequest, Write};
 use tensor_chain::{BlockHash, Height, NodeId, Rejection, StateRoot};
 
+use crate::Timing;
 use crate::histogram::Distribution;
 
 /// A cluster node and its addresses. The node id is the hash of its public key, so the id alone authenticates
@@ -374,6 +376,29 @@ impl ReplicaStatistics {
     #[must_use]
     pub fn leads_alone(&self, timeout: Duration) -> bool {
         !self.followers.is_empty() && self.quorum_acked.is_none_or(|acked| acked > timeout)
+    }
+}
+
+/// What a replica has found out about slow links and lost log entries.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Diagnosis {
+    /// This node's timing, which [limits the round trip](Timing::max_round_trip).
+    pub timing: Timing,
+    /// Round trip to each other voter that has answered the last three probes: the shortest of up to five.
+    pub round_trips: BTreeMap<NodeId, Duration>,
+    /// Whether this node lacks log entries that it acknowledged, as when its directory was replaced by an
+    /// earlier copy. It receives no new entries from the current leader and should be replaced.
+    pub log_reverted: bool,
+    /// The members whose logs have reverted. Empty unless this node is the leader.
+    pub reverted_members: BTreeSet<NodeId>,
+}
+
+impl Diagnosis {
+    /// Returns the voter with the longest round trip.
+    #[must_use]
+    pub fn farthest(&self) -> Option<(NodeId, Duration)> {
+        self.round_trips.iter().map(|(node, time)| (*node, *time)).max_by_key(|(_, time)| *time)
     }
 }
 

@@ -38,8 +38,11 @@ pub mod multiplexer;
 pub mod ticket;
 pub mod transport;
 
+mod fuzz;
 mod raft;
 
+#[doc(hidden)]
+pub use fuzz::fuzz_peer_decoders;
 #[cfg(feature = "simulation")]
 pub use raft::simulation;
 pub use raft::{

@@ -39,6 +39,8 @@ pub enum ServiceId {
     Forward = 2,
     /// Requests of the program that embeds the replica.
     Node = 3,
+    /// A member that has moved announces its new addresses.
+    Address = 4,
 }
 
 /// The services of one node, by number.

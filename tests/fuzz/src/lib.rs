@@ -1,6 +1,7 @@
 //! What each fuzz target checks. Every function must return, for any bytes, without a panic and within the
 //! memory limit of `tests/fuzz.sh`. It returns whether a decoder accepted the bytes.
 
+mod peer_seeds;
 pub mod seeds;
 
 use std::path::PathBuf;
@@ -64,6 +65,11 @@ pub fn tickets(bytes: &[u8]) -> bool {
 pub fn frames(bytes: &[u8]) -> bool {
     let (folder, _) = file(LOG_FILE_NAME, bytes);
     LogReader::open_read_only(folder.path()).is_ok_and(|log| log.frames().all(|frame| frame.is_ok()))
+}
+
+/// Frames and hellos between nodes, and the Raft messages in them.
+pub fn peers(bytes: &[u8]) -> bool {
+    tensor_cluster::fuzz_peer_decoders(bytes)
 }
 
 /// What decodes must encode to the same bytes, because hashes and signatures cover the encoding.

@@ -88,5 +88,6 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
         ("snapshots", super::snapshots, vec![snapshot, header]),
         ("tickets", super::tickets, vec![ticket.encode()?.into_bytes(), ticket.to_bytes()]),
         ("frames", super::frames, vec![log]),
+        ("peers", super::peers, super::peer_seeds::all(&batch.to_bytes())),
     ])
 }

@@ -13,6 +13,8 @@ use crate::raft::runtime::hooks::{Planted, Simulated};
 
 /// How long a node may take to install a snapshot: it applies every block that it does not have.
 pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The longest round trip that the timeouts of the transport and of reads allow.
+const MAX_ROUND_TRIP_MS: u64 = 500;
 const CHECKPOINT_EVERY: NonZeroU64 = NonZeroU64::new(1_000).unwrap();
 
 /// Settings of a replica.
@@ -36,8 +38,9 @@ pub struct ReplicaConfig {
     pub checkpoint_every: NonZeroU64,
     /// Disk usage, in percent, at which writes are refused. Default 95.
     pub disk_limit_percent: u8,
-    /// Health-check interval: how often a node samples its fsync latency and log size, and a leader considers
-    /// a leadership transfer. A log counts as slow if a sync takes at least half this interval. Default 1 s.
+    /// Health-check interval: how often a node samples its fsync latency, log size and round trips, and a
+    /// leader considers a leadership transfer.
+    /// A log counts as slow if a sync takes at least half this interval. Default 1 s.
     pub look_every: Duration,
     /// Timeout of a write, after which its outcome is reported as unknown. Default 10 s.
     pub write_timeout: Duration,
@@ -80,7 +83,9 @@ impl ReplicaConfig {
             cluster_name: "tensor-chain".to_owned(),
             election_timeout_min: election_min_ms,
             election_timeout_max: election_max_ms,
-            heartbeat_interval: heartbeat_ms,
+            // Used as the timeout of a heartbeat; `tasks/heartbeats.rs` keeps the interval.
+            heartbeat_interval: heartbeat_ms.max(2 * self.timing.max_round_trip_ms()),
+            enable_heartbeat: false,
             install_snapshot_timeout: INSTALL_TIMEOUT.as_millis() as u64, // an hour
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.keep_entries,
@@ -109,17 +114,36 @@ pub struct Timing {
 }
 
 impl Default for Timing {
-    /// Election timeout 250 to 500 ms, heartbeat every 50 ms.
+    /// Election timeout 250 to 500 ms, heartbeat every 50 ms. For round trips up to 100 ms.
     fn default() -> Self {
         Self { election_min_ms: 250, election_max_ms: 500, heartbeat_ms: 50 }
     }
 }
 
 impl Timing {
-    /// For a local network: election timeout 150 to 300 ms, heartbeat every 50 ms.
+    /// For a local network: election timeout 150 to 300 ms, heartbeat every 50 ms. For round trips up to
+    /// 60 ms.
     #[must_use]
     pub const fn lan() -> Self {
         Self { election_min_ms: 150, election_max_ms: 300, heartbeat_ms: 50 }
+    }
+
+    /// Returns the longest round trip between nodes that this timing supports: two fifths of the minimum
+    /// election timeout, and at most 500 ms. A heartbeat times out after twice that, which leaves a follower
+    /// time to sync its log.
+    #[must_use]
+    pub fn max_round_trip(&self) -> Duration {
+        Duration::from_millis(self.max_round_trip_ms())
+    }
+
+    fn max_round_trip_ms(&self) -> u64 {
+        (self.election_min_ms / 5 * 2).min(MAX_ROUND_TRIP_MS)
+    }
+
+    /// Returns the presets with their names, from the fastest failover to the longest round trip.
+    #[must_use]
+    pub fn presets() -> Vec<(&'static str, Self)> {
+        vec![("lan", Self::lan()), ("default", Self::default()), ("wan", Self::wan())]
     }
 
     /// Time without a response after which a peer counts as unreachable.
@@ -127,7 +151,8 @@ impl Timing {
         Duration::from_millis(self.election_max_ms.saturating_mul(2))
     }
 
-    /// For a wide-area network: election timeout 1,500 to 3,000 ms, heartbeat every 500 ms.
+    /// For a wide-area network: election timeout 1,500 to 3,000 ms, heartbeat every 500 ms. For round trips
+    /// up to 500 ms.
     #[must_use]
     pub const fn wan() -> Self {
         Self { election_min_ms: 1_500, election_max_ms: 3_000, heartbeat_ms: 500 }

@@ -39,3 +39,4 @@ pub use replica::simulation;
 pub use replica::tokens::TokenError;
 pub use replica::version::VersionReport;
 pub use replica::watch::{Cluster, ClusterWatch, StatusWatch};
+pub(crate) use rpc::fuzz::fuzz_messages;

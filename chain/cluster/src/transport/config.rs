@@ -3,7 +3,8 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Timeouts and limits of the transport. The defaults suit a local network.
+/// Timeouts and limits of the transport. The defaults allow round trips of 500 ms, the most that
+/// any [`Timing`](crate::Timing) supports: connecting takes one round trip, and the handshake two more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransportConfig {
     /// Timeout for establishing a TCP connection.

@@ -35,6 +35,9 @@ const LONGEST_BYTES: usize = HEADER_BYTES + INFLATED_BYTES + MAX_MESSAGE_BYTES;
 pub(super) struct Binding(u64);
 
 impl Binding {
+    /// For the fuzzer, which could not guess a digest.
+    pub(super) const ZERO: Self = Self(0);
+
     /// Of frames in `cluster` from one node to another.
     pub(super) fn new(cluster: ChainId, from: NodeId, to: NodeId) -> Self {
         let digest = BINDING.hash(&[cluster.as_bytes(), from.as_bytes(), to.as_bytes()]);

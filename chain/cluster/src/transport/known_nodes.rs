@@ -4,7 +4,7 @@
 //! that is removed loses its connections.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tensor_chain::NodeId;
 use tokio::sync::{Notify, watch};
@@ -16,8 +16,16 @@ pub struct KnownNodes(Arc<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     nodes: watch::Sender<BTreeSet<NodeId>>,
-    addresses: Mutex<BTreeMap<NodeId, String>>,
+    addresses: Mutex<Addresses>,
     turned_away: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Addresses {
+    /// As the membership has them.
+    registered: BTreeMap<NodeId, String>,
+    /// Of nodes that have moved since.
+    redirected: BTreeMap<NodeId, String>,
 }
 
 impl KnownNodes {
@@ -37,11 +45,25 @@ impl KnownNodes {
     /// Sets the addresses at which nodes are dialled. They override the addresses in requests, which may be
     /// stale because openraft keeps the ones it started with.
     pub fn locate(&self, addresses: impl IntoIterator<Item = (NodeId, String)>) {
-        *self.0.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses.into_iter().collect();
+        let new: BTreeMap<_, _> = addresses.into_iter().collect();
+        let mut addresses = self.addresses();
+        let old = std::mem::take(&mut addresses.registered);
+        addresses.redirected.retain(|node, _| old.get(node).is_none_or(|old| new.get(node) == Some(old)));
+        addresses.registered = new;
+    }
+
+    /// Dials a node that has moved at `address`, until [`locate`](Self::locate) changes that node's address.
+    pub fn redirect(&self, node: NodeId, address: String) {
+        self.addresses().redirected.insert(node, address);
     }
 
     pub(super) fn address(&self, node: NodeId) -> Option<String> {
-        self.0.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
+        let addresses = self.addresses();
+        addresses.redirected.get(&node).or(addresses.registered.get(&node)).cloned()
+    }
+
+    fn addresses(&self) -> MutexGuard<'_, Addresses> {
+        self.0.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether the node may connect.
@@ -83,6 +105,16 @@ mod tests {
     use std::pin::pin;
 
     use super::*;
+
+    #[test]
+    fn a_redirection_lasts_until_the_registered_address_changes() {
+        let (known, node) = (KnownNodes::default(), NodeId([1; 32]));
+        known.redirect(node, "new:1".to_owned());
+        for (registered, dialled) in [("old:1", "new:1"), ("old:1", "new:1"), ("later:1", "later:1")] {
+            known.locate([(node, registered.to_owned())]);
+            assert_eq!(known.address(node).as_deref(), Some(dialled));
+        }
+    }
 
     #[tokio::test]
     async fn a_node_departs_after_it_was_known() {

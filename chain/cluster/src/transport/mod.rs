@@ -14,6 +14,7 @@ mod connection;
 mod context;
 mod dialling;
 mod frame;
+pub(crate) mod fuzz;
 mod hello;
 mod known_nodes;
 mod listening;

@@ -3,6 +3,9 @@
 
 mod common;
 mod finality;
+mod fuzz_seeds;
 mod over_tls;
 mod replicas;
+mod reversion;
+mod slow_links;
 mod versions;

@@ -11,10 +11,10 @@ use openraft::raft::Precondition;
 use tensor_chain::NodeId;
 use tokio::time::Instant;
 
-use crate::api::{AdminError, Export, Peer, Role, SubmitError};
+use crate::api::{AdminError, Export, Member, Peer, Role, SubmitError};
 use crate::raft::proposer::submit_error;
-use crate::raft::replica::Replica;
 use crate::raft::replica::membership_checks::{self, MAX_VOTERS};
+use crate::raft::replica::{Replica, members_of};
 use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig};
 
 /// How long a snapshot may take.
@@ -64,6 +64,30 @@ impl Replica {
         if seen.membership_config.membership().get_node(&peer.node.into()).is_none() {
             return self.add(&seen, &peer).await;
         }
+        self.update_addresses(peer).await
+    }
+
+    /// Returns the members according to this node's log. Unlike the status, it is complete right after
+    /// [`start`](Self::start).
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn members(&self) -> Result<Vec<Member>, AdminError> {
+        let members =
+            self.raft().with_raft_state(|state| members_of(state.membership_state.effective().membership()));
+        members.await.map_err(|_| AdminError::Stopped)
+    }
+
+    /// Changes the addresses of a member, and never adds one. Returns when the change is committed.
+    ///
+    /// # Errors
+    /// See [`AdminError`]; [`NodeNotFound`](AdminError::NodeNotFound) for a node that is not a member.
+    pub async fn update_addresses(&self, peer: Peer) -> Result<(), AdminError> {
+        let (seen, node) = (self.seen(), peer.node);
+        seen.membership_config
+            .membership()
+            .get_node(&node.into())
+            .ok_or(AdminError::NodeNotFound { node })?;
         check_addresses(&peer)?;
         let nodes = [(peer.node.into(), (&peer).into())];
         self.change(&seen, ChangeMembers::SetNodes(nodes.into()), true).await

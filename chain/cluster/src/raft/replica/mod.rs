@@ -4,6 +4,8 @@ mod admin;
 #[cfg(test)]
 mod admin_tests;
 #[cfg(test)]
+mod append_tests;
+#[cfg(test)]
 mod conformance_tests;
 mod membership_checks;
 mod peer_service;
@@ -51,13 +53,16 @@ use crate::raft::replica::peer_service::Service;
 use crate::raft::replica::version::{VersionService, Versions};
 use crate::raft::rpc::messages::{Request, Response};
 use crate::raft::rpc::network::{self, Network};
+use crate::raft::rpc::reversion::{LostEntry, RevertedFollowers};
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::tasks::checkpoints::CheckpointSigner;
 use crate::raft::tasks::health_monitor::HealthMonitor;
+use crate::raft::tasks::heartbeats::send_heartbeats;
 use crate::raft::tasks::leader_changes::count_leaders;
 use crate::raft::tasks::leader_transfer::LeaderTransfer;
+use crate::raft::tasks::round_trips::RoundTrips;
 use crate::raft::tasks::snapshot_trigger::snapshot_after;
 use crate::raft::types::{Addresses, LogId, Metrics, RaftNode, TypeConfig, peer};
 
@@ -91,6 +96,9 @@ struct Inner {
     confirmations: Arc<Confirmations>,
     counters: Arc<Counters>,
     monitor: Arc<HealthMonitor>,
+    round_trips: Arc<RoundTrips>,
+    reverted: Arc<RevertedFollowers>,
+    lost: Arc<LostEntry>,
     /// When this node, leading, changed the voters last.
     voters_changed: Mutex<Option<tokio::time::Instant>>,
     disk: Arc<DiskGuard>,
@@ -144,11 +152,13 @@ impl Replica {
         let peer_timeout = config.timing.peer_timeout();
         let (hold, durable) = (log.hold(), log.durable());
         let confirmations = Arc::new(Confirmations::new(peer_timeout));
+        let reverted = Arc::<RevertedFollowers>::default();
         let network = Network {
             link: Arc::clone(&link),
             node: node.into(),
             peer_timeout,
             confirmations: Arc::clone(&confirmations),
+            reverted: Arc::clone(&reverted),
         };
         let machine = StateMachine::new(
             Arc::clone(&chain),
@@ -162,6 +172,7 @@ impl Replica {
         let raft = Raft::new(node.into(), raft_config, network, log, machine)
             .await
             .map_err(|error: Fatal<_>| failure.at_the_start(&error))?;
+        reverted.attach(&raft);
         let (queue, end) = Queue::new();
         let mut tasks = JoinSet::new();
         let proposing = proposer::run(end, raft.clone(), Arc::clone(&chain));
@@ -180,6 +191,12 @@ impl Replica {
             deadline: config.write_timeout,
         };
         tasks.spawn(stop_on_panic("checkpoint_signer", signer.run(), raft.clone()));
+        let heartbeats =
+            send_heartbeats(raft.clone(), Duration::from_millis(config.timing.heartbeat_ms.max(1)));
+        tasks.spawn(stop_on_panic("heartbeats", heartbeats, raft.clone()));
+        let round_trips = Arc::<RoundTrips>::default();
+        let probes = Arc::clone(&round_trips).measure(raft.clone(), Arc::clone(&link), config.look_every);
+        tasks.spawn(stop_on_panic("round_trips", probes, raft.clone()));
         tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node));
         let noting = hold.clone().flush_commit_index(config.look_every);
         tasks.spawn(stop_on_panic("flush_commit_index", noting, raft.clone()));
@@ -218,6 +235,9 @@ impl Replica {
                 confirmations,
                 counters,
                 monitor,
+                round_trips,
+                reverted,
+                lost: Arc::default(),
                 voters_changed: Mutex::default(),
                 disk,
                 failure,
@@ -237,6 +257,7 @@ impl Replica {
             monitor: Arc::clone(monitor),
             counters: Arc::clone(counters),
             confirmations: Arc::clone(confirmations),
+            lost: Arc::clone(&self.inner.lost),
             deadline: config.write_timeout,
         });
         Arc::new(Multiplexer::new(raft, &self.inner.services))

@@ -1,5 +1,6 @@
 //! Serves inbound requests from other nodes.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,9 +14,11 @@ use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
 use tracing::Instrument;
 
 use crate::link::PeerService;
+use crate::raft::config::INSTALL_TIMEOUT;
 use crate::raft::counters::Counters;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
+use crate::raft::rpc::reversion::LostEntry;
 use crate::raft::rpc::validation::is_snapshot;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
@@ -34,6 +37,7 @@ pub(super) struct Service {
     pub(super) monitor: Arc<HealthMonitor>,
     pub(super) counters: Arc<Counters>,
     pub(super) confirmations: Arc<Confirmations>,
+    pub(super) lost: Arc<LostEntry>,
     /// How long an entry may take that is proposed for another node.
     pub(super) deadline: Duration,
 }
@@ -64,6 +68,11 @@ impl Service {
         match request {
             Request::Append(request) if speaks_for_itself(from, &request.vote) => {
                 self.raft.append_entries(request).await.ok().map(Response::Append)
+            }
+            Request::Vote(request) | Request::PreVote(request)
+                if !self.lost.allows_vote(request.last_log_id) =>
+            {
+                None
             }
             Request::Vote(request) if speaks_for_itself(from, &request.vote) => {
                 self.raft.vote(request).await.ok().map(Response::Vote)
@@ -135,7 +144,15 @@ impl Service {
                 return None;
             }
         };
+        let last = snapshot.meta.last_log_id;
         let answer = self.raft.install_full_snapshot(vote, snapshot).await.ok()?;
+        if answer.vote == vote {
+            // openraft skips a snapshot that is not above its commit index, even if an earlier copy is still
+            // being installed. The leader takes the response to mean that the entries are on this disk.
+            let mut applied = self.raft.watch_apply_progress();
+            let installed = applied.wait_until(|applied| *applied >= last);
+            tokio::time::timeout(INSTALL_TIMEOUT, installed).await.ok()?.ok()?;
+        }
         Some(Response::Install { vote: answer.vote })
     }
 }
@@ -156,12 +173,15 @@ impl PeerService for Service {
         let (raft, counters) = (self.raft.clone(), Arc::clone(&self.counters));
         // Of what the library does with them it has spans of its own.
         let span = tracing::debug_span!("follow", %from);
+        let has_entries = Arc::new(AtomicBool::new(false));
+        let saw_entries = Arc::clone(&has_entries);
         let appends = requests
             .map(move |frame| match span.in_scope(|| question(&raft, from, &frame)) {
                 Some(Request::Append(request)) if speaks_for_itself(from, &request.vote) => {
                     if raft.metrics().borrow_watched().current_leader == Some(RaftNode::from(from)) {
                         counters.hear_leader();
                     }
+                    saw_entries.fetch_or(!request.entries.is_empty(), Ordering::SeqCst);
                     Some(request)
                 }
                 _ => None,
@@ -169,8 +189,13 @@ impl PeerService for Service {
             .take_while(|request| std::future::ready(request.is_some()))
             .filter_map(std::future::ready);
         let answers = self.raft.stream_append(appends.boxed());
+        let (raft, lost) = (self.raft.clone(), Arc::clone(&self.lost));
         answers
-            .map(|answer| encode(&Response::Streamed(answer.ok()?)).ok())
+            .map(move |answer| {
+                let answer = answer.ok()?;
+                lost.observe(&raft, &answer, !has_entries.load(Ordering::SeqCst));
+                encode(&Response::Streamed(answer)).ok()
+            })
             .take_while(|frame| std::future::ready(frame.is_some()))
             .filter_map(std::future::ready)
             .boxed()

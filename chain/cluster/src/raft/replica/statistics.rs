@@ -8,13 +8,25 @@ use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tensor_chain::NodeId;
 
-use crate::api::{Follower, ReplicaStatistics};
+use crate::api::{Diagnosis, Follower, ReplicaStatistics};
 use crate::raft::log::store::LogFigures;
 use crate::raft::replica::Replica;
 use crate::raft::replica::membership_checks::lag;
 use crate::raft::types::{Metrics, RaftNode};
 
 impl Replica {
+    /// Returns the measured round trips, and whose log has lost entries that it acknowledged.
+    #[must_use]
+    pub fn diagnosis(&self) -> Diagnosis {
+        let inner = &self.inner;
+        Diagnosis {
+            timing: inner.config.timing,
+            round_trips: inner.round_trips.current(),
+            log_reverted: inner.lost.exists(),
+            reverted_members: inner.reverted.current(&self.raft().metrics().borrow_watched()),
+        }
+    }
+
     /// Returns this replica's counters since it started, and its current gauges.
     #[must_use]
     pub fn statistics(&self) -> ReplicaStatistics {

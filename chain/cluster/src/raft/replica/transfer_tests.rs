@@ -107,7 +107,13 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let (node, peer_timeout) = (RaftNode::from(SENDER), Duration::from_secs(60));
     let target = RaftNode([2; 32]);
     let confirmations = Arc::new(Confirmations::new(peer_timeout));
-    let mut network = Network { link: Arc::<Breaking>::clone(&link), node, peer_timeout, confirmations };
+    let mut network = Network {
+        link: Arc::<Breaking>::clone(&link),
+        node,
+        peer_timeout,
+        confirmations,
+        reverted: Arc::default(),
+    };
     let mut connection = network.new_client(target, &Addresses::default()).await;
     let mut send = async || {
         let snapshot = describe(own.current().unwrap().unwrap()).unwrap();

@@ -23,6 +23,7 @@ use crate::raft::config::INSTALL_TIMEOUT;
 use crate::raft::read::read_index::{Confirmations, Sent};
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::piggyback::piggybacked;
+use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::files::{Part, SnapshotFiles};
 use crate::raft::state_machine::ChainSnapshot;
@@ -44,6 +45,7 @@ pub(in crate::raft) struct Network {
     /// How long to wait for a follower's response.
     pub(in crate::raft) peer_timeout: Duration,
     pub(in crate::raft) confirmations: Arc<Confirmations>,
+    pub(in crate::raft) reverted: Arc<RevertedFollowers>,
 }
 
 /// The way to one peer.
@@ -98,6 +100,8 @@ pub(in crate::raft) enum AskError {
     Encoding,
     #[error("the response is invalid or does not match the request")]
     Answer,
+    #[error("the node has lost log entries that it acknowledged")]
+    Reverted,
 }
 
 impl Connection {
@@ -107,7 +111,8 @@ impl Connection {
         request: Request,
         option: &RPCOption,
     ) -> Result<Response, RpcError> {
-        let deadline = option.soft_ttl();
+        // A vote needs a round trip and a sync, so it gets all the time that openraft allows.
+        let deadline = option.hard_ttl();
         let answer = ask(&*self.network.link, &self.peer, Channel::Urgent, &request, deadline).await;
         answer.map_err(|error| self.error(action, deadline, &error))
     }
@@ -115,7 +120,9 @@ impl Connection {
     fn error(&self, action: RPCTypes, timeout: Duration, error: &AskError) -> RpcError {
         match error {
             AskError::Timeout => self.timeout(action, timeout).into(),
-            AskError::Link(LinkError::Unreachable { .. }) => Unreachable::new(error).into(),
+            AskError::Link(LinkError::Unreachable { .. }) | AskError::Reverted => {
+                Unreachable::new(error).into()
+            }
             _ => NetworkError::new(error).into(),
         }
     }
@@ -202,7 +209,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let frames = piggybacked(input)
                 .map(move |request| {
                     let request = Request::Append(request);
-                    let frame = encode(&request).ok()?;
+                    // Followers of the first release would accept a commit of a later term.
+                    let frame = encode(&request).ok().filter(|_| request.is_sound(request.term()))?;
                     owing.lock().push_back(confirmations.sending(request.term()));
                     Some(frame)
                 })
@@ -228,6 +236,11 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 let (mut answers, pending, span) = state?;
                 let answer = next_answer(&mut answers, &pending, peer_timeout).instrument(span.clone());
                 let result = match answer.await? {
+                    Ok((sent, Response::Streamed(result)))
+                        if connection.network.reverted.detect(connection.target, sent.term, &result) =>
+                    {
+                        Err(connection.error(RPCTypes::AppendEntries, peer_timeout, &AskError::Reverted))
+                    }
                     Ok((sent, Response::Streamed(result))) => {
                         if matches!(result, Ok(_) | Err(StreamAppendError::Conflict(_))) {
                             connection.network.confirmations.followed(connection.target, sent);

@@ -37,7 +37,10 @@ pub(in crate::raft) fn is_snapshot(meta: &SnapshotMeta, vote: &Vote) -> bool {
 /// Whether the entries follow each other and the one before them, in terms that never fall and that the leader has come to.
 fn is_append(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
-    if !are_log_ids(prev_log_id.iter().chain(leader_commit)) {
+    // A deposed leader's replication task can read the commit index of its successor (openraft before 0.10.2).
+    // With the old vote, that would commit entries which the successor has replaced.
+    let is_known = |id: &LogId| is_log_id(id) && position(id).term <= vote.leader_id.term;
+    if !prev_log_id.iter().chain(leader_commit).all(is_known) {
         return false;
     }
     let mut before = prev_log_id.as_ref().map(position);
@@ -150,7 +153,7 @@ mod tests {
             append(1, None, &[], None),
             append(1, None, &[(0, 0), (1, 1)], None),
             append(7, Some(id(3, 9)), &[(3, 10), (5, 11), (7, 12)], Some(id(3, 9))),
-            append(1 << 32, Some(id(1, MOST - 1)), &[(1, MOST)], Some(id(MOST, MOST))),
+            append(1 << 32, Some(id(1, MOST - 1)), &[(1, MOST)], Some(id(1 << 32, MOST))),
         ] {
             assert!(request.is_sound(0));
         }
@@ -169,6 +172,15 @@ mod tests {
             append(7, Some(id(1, MOST)), &[(1, MOST + 1)], None),
         ] {
             assert!(!request.is_sound(7));
+        }
+    }
+
+    #[test]
+    fn no_log_id_is_of_a_later_term_than_the_vote() {
+        for (term, sound) in [(7, true), (8, false)] {
+            assert_eq!(append(7, Some(id(7, 4)), &[], Some(id(term, 4))).is_sound(7), sound);
+            assert_eq!(append(7, Some(id(7, 4)), &[(7, 5)], Some(id(term, 5))).is_sound(7), sound);
+            assert_eq!(append(7, Some(id(term, 4)), &[], None).is_sound(7), sound);
         }
     }
 

@@ -1,7 +1,9 @@
-//! Background loops: checkpoints, health checks, leadership transfer and the snapshot trigger.
+//! Background loops: heartbeats, checkpoints, health checks, leadership transfer and the snapshot trigger.
 
 pub(super) mod checkpoints;
 pub(super) mod health_monitor;
+pub(super) mod heartbeats;
 pub(super) mod leader_changes;
 pub(super) mod leader_transfer;
+pub(super) mod round_trips;
 pub(super) mod snapshot_trigger;

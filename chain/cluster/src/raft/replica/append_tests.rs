@@ -1,0 +1,148 @@
+//! Tests of what a follower accepts and acknowledges: commit indices, snapshots, and votes after log reversion.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, VoteRequest};
+use tempfile::TempDir;
+use tensor_chain::replicated::LogPosition;
+use tensor_chain::{BlockHash, ChainConfig, NodeId};
+use tokio::time::timeout;
+
+use crate::api::Peer;
+use crate::memory_link::MemoryNetwork;
+use crate::raft::config::ReplicaConfig;
+use crate::raft::replica::Replica;
+use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
+use crate::raft::snapshot::files::{Part, SnapshotFiles};
+use crate::raft::types::{Entry, LogId, Payload, Vote, log_id};
+
+const LEADER: NodeId = NodeId([1; 32]);
+/// How long a response that must not come is waited for.
+const SILENCE: Duration = Duration::from_millis(400);
+
+/// A replica outside any cluster. The test speaks for its leader.
+async fn replica() -> (Replica, TempDir) {
+    let dir = tempfile::tempdir().unwrap();
+    let link = Arc::new(MemoryNetwork::default().link(NodeId::default()));
+    (Replica::start(ReplicaConfig::new(dir.path(), ChainConfig::default()), link).await.unwrap(), dir)
+}
+
+fn id(term: u64, index: u64) -> LogId {
+    log_id(LogPosition { term, index })
+}
+
+fn vote(term: u64) -> Vote {
+    Vote::new_committed(term, LEADER.into())
+}
+
+async fn call(to: &Replica, request: Request) -> Option<Response> {
+    decode(&to.service().call(LEADER, encode(&request).unwrap()).await?)
+}
+
+/// Sends blank entries on a stream of their own.
+async fn append(
+    to: &Replica,
+    term: u64,
+    prev_log_id: Option<LogId>,
+    entries: &[LogId],
+    leader_commit: Option<LogId>,
+) -> Option<Response> {
+    let entries = entries.iter().map(|&log_id| Entry { log_id, payload: Payload::Blank }).collect();
+    let request = AppendEntriesRequest { vote: vote(term), prev_log_id, entries, leader_commit };
+    let frame = encode(&Request::Append(request)).unwrap();
+    decode(&to.service().stream(LEADER, stream::iter([frame]).boxed()).next().await?)
+}
+
+fn is_accepted(response: Option<Response>) -> bool {
+    matches!(response, Some(Response::Streamed(Ok(_))))
+}
+
+fn is_conflict(response: Option<Response>) -> bool {
+    matches!(response, Some(Response::Streamed(Err(StreamAppendError::Conflict(_)))))
+}
+
+#[tokio::test]
+async fn a_commit_of_a_later_term_commits_nothing() {
+    let (follower, _dir) = replica().await;
+    assert!(is_accepted(append(&follower, 1, None, &[id(1, 0), id(1, 1)], None).await));
+    // The leader of term 2 may have replaced entry 1.
+    assert!(append(&follower, 1, Some(id(1, 1)), &[], Some(id(2, 1))).await.is_none());
+    let committed = follower.raft().with_raft_state(|state| state.local_committed().copied());
+    assert_eq!(committed.await.unwrap(), None);
+    assert!(is_accepted(append(&follower, 1, Some(id(1, 1)), &[], Some(id(1, 1))).await));
+    follower.shutdown().await.unwrap();
+}
+
+async fn send_snapshot(to: &Replica, files: &SnapshotFiles) {
+    let Some(Response::Offer(held)) = call(to, Request::Offer { digest: files.digest().unwrap() }).await
+    else {
+        panic!("the offer was refused")
+    };
+    for (part, offset) in [(Part::State, held.state), (Part::Blocks, held.blocks)] {
+        let bytes = ChunkBytes(files.chunk(part, offset).unwrap());
+        assert!(call(to, Request::Chunk { part, offset, bytes }).await.is_some());
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_is_acknowledged_only_when_its_state_is_there() {
+    let (source, _dir) = replica().await;
+    let me = Peer { node: source.node(), peer_address: "a:1".to_owned(), http_address: "a:2".to_owned() };
+    source.initialize(vec![me]).await.unwrap();
+    source.watch().until(|status| status.tip_hash != BlockHash::default()).await.unwrap();
+    source.export().await.unwrap();
+    let snapshot = source.raft().get_snapshot().await.unwrap().unwrap();
+    let (last, term) = (snapshot.meta.last_log_id.unwrap(), source.status().term);
+
+    // openraft skips a snapshot that is not above the commit index. Either an earlier copy of the snapshot or
+    // entries can have raised that index.
+    for repeated in [true, false] {
+        let (follower, _dir) = replica().await;
+        let (resume, paused) = tokio::sync::oneshot::channel::<()>();
+        let pause = follower.raft().external_state_machine_request(move |_| {
+            Box::pin(async move { paused.await.unwrap_or_default() })
+        });
+        pause.await.unwrap();
+        if repeated {
+            send_snapshot(&follower, &snapshot.snapshot).await;
+            let first = call(&follower, Request::Install { vote: vote(term) });
+            assert!(timeout(SILENCE, first).await.is_err());
+        } else {
+            let entries: Vec<_> = (0..=last.index()).map(|index| id(term, index)).collect();
+            assert!(is_accepted(append(&follower, term, None, &entries, Some(last)).await));
+        }
+        send_snapshot(&follower, &snapshot.snapshot).await;
+        let mut install = pin!(call(&follower, Request::Install { vote: vote(term) }));
+        assert!(timeout(SILENCE, &mut install).await.is_err(), "repeated: {repeated}");
+        resume.send(()).unwrap();
+        assert!(matches!(install.await, Some(Response::Install { .. })), "repeated: {repeated}");
+        follower.shutdown().await.unwrap();
+    }
+    source.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_node_that_lost_entries_votes_for_no_shorter_log_until_it_has_them_again() {
+    let (follower, _dir) = replica().await;
+    let considers = async |last| {
+        let request = VoteRequest::new(Vote::new(2, LEADER.into()), Some(last));
+        call(&follower, Request::PreVote(request)).await.is_some()
+    };
+    assert!(is_accepted(append(&follower, 1, None, &[id(1, 0)], None).await));
+    // A new leader's search for the end of the log is no reversion.
+    assert!(is_conflict(append(&follower, 1, Some(id(1, 2)), &[id(1, 3)], None).await));
+    assert!(!follower.diagnosis().log_reverted && considers(id(1, 1)).await);
+
+    assert!(is_conflict(append(&follower, 1, Some(id(1, 2)), &[], None).await));
+    assert!(follower.diagnosis().log_reverted);
+    assert!(!considers(id(1, 1)).await && considers(id(1, 2)).await);
+
+    assert!(is_accepted(append(&follower, 1, Some(id(1, 0)), &[id(1, 1)], None).await));
+    assert!(follower.diagnosis().log_reverted);
+    assert!(is_accepted(append(&follower, 1, Some(id(1, 1)), &[id(1, 2)], None).await));
+    assert!(!follower.diagnosis().log_reverted);
+    follower.shutdown().await.unwrap();
+}
