@@ -31,6 +31,15 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations: { summary: "member {{ $labels.peer }} has not responded to the leader for {{ $value }} s" }
+      - alert: TensorchainLogReverted
+        expr: tensorchain_raft_log_reverted == 1
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has lost log entries that it acknowledged; replace the node" }
+      - alert: TensorchainRoundTripTooLong
+        expr: max without (peer) (tensorchain_raft_round_trip_seconds) > 1.1 * tensorchain_raft_round_trip_limit_seconds
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} measures a round trip of {{ $value }} s, more than its timing allows" }
       - alert: TensorchainMemberLags
         expr: tensorchain_raft_follower_lag_entries > 10000
         for: 5m

@@ -8,7 +8,8 @@ use futures_util::future::BoxFuture;
 use tensor_chain::{Height, NodeId, TensorChain};
 use tensor_cluster::VersionReport;
 use tensor_cluster::api::{
-    AdminError, Committed, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write,
+    AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
+    Write,
 };
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
@@ -41,6 +42,11 @@ pub trait Upstream: Send + Sync + 'static {
     /// Returns the cluster version and asks the members for theirs. `None` if this is not a cluster node.
     fn versions(&self) -> BoxFuture<'_, Option<VersionReport>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// Returns the round trips to other nodes, and whose log has reverted. The default reports nothing.
+    fn diagnosis(&self) -> Diagnosis {
+        Diagnosis::default()
     }
 
     /// Subscribes to the height of the tip.

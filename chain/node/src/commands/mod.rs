@@ -19,6 +19,7 @@ mod node;
 mod prove;
 mod read;
 mod ready;
+mod relocation;
 mod search;
 mod snapshot;
 mod source;

@@ -10,6 +10,7 @@ use tensor_cluster::ticket::Ticket;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
+use super::relocation::{self, RelocationArgs};
 use crate::config::{ApiArgs, Config, NodeConfig};
 use crate::device;
 use crate::exit::{Exit, Failure};
@@ -21,7 +22,7 @@ const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(20);
 /// How long work that nobody waits for any more may hold up the end of the process.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Arguments of `node`. Each but `--join` can also be set in the environment or the configuration file.
+/// Arguments of `node`. The addresses and API settings can also come from the environment or the configuration file.
 #[derive(Debug, Args)]
 #[non_exhaustive]
 pub struct RunNodeArgs {
@@ -31,11 +32,13 @@ pub struct RunNodeArgs {
     /// How the API is protected. [`Program::config`](crate::cli::Program::config) puts these into [`Config::api`].
     #[command(flatten)]
     pub api: ApiArgs,
+    #[command(flatten)]
+    relocation: RelocationArgs,
 }
 
 impl From<NodeArgs> for RunNodeArgs {
     fn from(node: NodeArgs) -> Self {
-        Self { node, api: ApiArgs::default() }
+        Self { node, api: ApiArgs::default(), relocation: RelocationArgs::default() }
     }
 }
 
@@ -100,7 +103,10 @@ impl fmt::Display for Listening {
 }
 
 pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
-    let args = args.node;
+    if args.relocation.show_id {
+        return relocation::show_id(config);
+    }
+    let (args, moved) = (args.node, args.relocation);
     let ticket = |text: &str| Ticket::decode(text).map_err(|error| Failure::new(Exit::Usage, error));
     let kernels = device::open(config)?;
     let measuring = device::measure_in_background(&kernels);
@@ -133,7 +139,7 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(network_threads()).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
-    let ended = runtime.block_on(serve(config, options));
+    let ended = runtime.block_on(serve(config, options, moved));
     if let Some(measuring) = measuring {
         // A measurement that panicked has measured nothing.
         let _ = measuring.join();
@@ -149,18 +155,22 @@ fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |processors| processors.get().div_ceil(2))
 }
 
-async fn serve(config: &Config, options: NodeOptions) -> Result<(), Failure> {
+async fn serve(config: &Config, options: NodeOptions, moved: RelocationArgs) -> Result<(), Failure> {
     let failed = |error| Failure::new(Exit::Failed, format!("cannot install the signal handlers: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
     // It may have the whole chain to apply again, on a thread of its own, and can be cut short at any moment.
     let runtime = tokio::runtime::Handle::current();
     let starting = tokio::task::spawn_blocking(move || runtime.block_on(Node::start(options)));
-    let node = tokio::select! {
+    let mut node = tokio::select! {
         started = starting => started.map_err(|error| Failure::new(Exit::Failed, error.to_string()))??,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
+    if let Err(failure) = node.relocate(&moved.peers, moved.update_address).await {
+        node.shutdown().await?;
+        return Err(failure);
+    }
     let me = node.me();
     output::answer(
         config.output,

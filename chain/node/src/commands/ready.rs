@@ -5,11 +5,14 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_client::{ClientConfig, ClientError};
+use tensor_client::blocking::Node;
+use tensor_client::wire::Problem;
+use tensor_client::{AttemptError, ClientConfig, ClientError};
 
 use super::cluster;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::http::LOG_REVERTED_CHECK;
 use crate::output;
 
 /// Timeout of one request.
@@ -53,19 +56,29 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
         let left = timeout.saturating_sub(began.elapsed());
         let timeouts = ClientConfig { attempt_timeout: ONCE, deadline: left };
         let node = config.connect_blocking(std::slice::from_ref(endpoint), timeouts)?;
-        node.wait(node.client().ready(!args.no_leader)).map_err(|error| not_ready(args.wait, error))?;
+        node.wait(node.client().ready(!args.no_leader))
+            .map_err(|error| not_ready(&node, args.wait, error))?;
     }
     Ok(output::answer(config.output, &Ready { ready: endpoints })?)
 }
 
 /// An unavailable node is a timeout with `--wait`, and plain unavailability without.
-fn not_ready(waited: bool, error: ClientError) -> Failure {
+fn not_ready(node: &Node, waited: bool, error: ClientError) -> Failure {
     match error {
         error if error.is_tls_failure() => error.into(),
         ClientError::Unavailable { last } => {
             let exit = if waited { Exit::Timeout } else { Exit::Unavailable };
-            Failure::new(exit, format!("not ready: {last}"))
+            let why = reverted_log(node, &last).unwrap_or_else(|| last.to_string());
+            Failure::new(exit, format!("not ready: {why}"))
         }
         error => error.into(),
     }
+}
+
+/// A node whose log has reverted answers like one without a leader. Its health check has the cause and the remedy.
+fn reverted_log(node: &Node, last: &AttemptError) -> Option<String> {
+    let AttemptError::Problem { endpoint, problem: Problem::NoLeader } = last else { return None };
+    let checks = node.wait(node.client().status()).ok()?.health.checks;
+    let check = checks.into_iter().find(|check| check.name == LOG_REVERTED_CHECK && check.value > 0.0)?;
+    Some(format!("{endpoint}: {}", check.what))
 }

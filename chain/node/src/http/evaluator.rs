@@ -5,10 +5,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tensor_client::wire::{Band, Check, Health};
-use tensor_cluster::api::{ReplicaStatistics, ReplicaStatus};
+use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus};
 use tensor_cluster::histogram::Distribution;
 use tensor_kernels::Fallback;
 
+use super::advice;
 use super::health::is_led;
 use super::metrics::Fallbacks;
 
@@ -21,6 +22,9 @@ const MEMORY: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Measure {
     QuorumMissing,
+    LogReverted,
+    MembersReverted,
+    RoundTrip,
     ReplicationQueueDepth,
     QuorumAcked,
     MembersSilent,
@@ -37,10 +41,15 @@ enum Measure {
 
 /// Name of the value that says whether a node is without a leader that a quorum hears.
 pub(crate) const QUORUM_MISSING: &str = "quorum_missing";
+/// Name of the check that says whether a node has lost log entries that it acknowledged.
+pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 
 /// In order of importance.
-const MEASURES: [Measure; 13] = [
+const MEASURES: [Measure; 16] = [
     Measure::QuorumMissing,
+    Measure::LogReverted,
+    Measure::MembersReverted,
+    Measure::RoundTrip,
     Measure::DiskUsed,
     Measure::ReplicationQueueDepth,
     Measure::QuorumAcked,
@@ -60,6 +69,7 @@ const MEASURES: [Measure; 13] = [
 pub(super) struct Seen<'s> {
     pub(super) status: &'s ReplicaStatus,
     pub(super) statistics: &'s ReplicaStatistics,
+    pub(super) diagnosis: &'s Diagnosis,
     /// Seconds that commits took lately.
     pub(super) commits: Distribution,
     /// Seconds that changes of the log took lately to reach the disk.
@@ -73,6 +83,9 @@ impl Measure {
     const fn name(self) -> &'static str {
         match self {
             Self::QuorumMissing => QUORUM_MISSING,
+            Self::LogReverted => LOG_REVERTED_CHECK,
+            Self::MembersReverted => "members_reverted",
+            Self::RoundTrip => "round_trip_ratio",
             Self::ReplicationQueueDepth => "replication_queue_depth",
             Self::QuorumAcked => "quorum_acked_seconds",
             Self::MembersSilent => "members_silent",
@@ -91,6 +104,9 @@ impl Measure {
     const fn says(self) -> &'static str {
         match self {
             Self::QuorumMissing => "no leader is known, or it is out of contact",
+            Self::LogReverted => "1 if this node has lost log entries that it acknowledged",
+            Self::MembersReverted => "members that have lost log entries which they acknowledged",
+            Self::RoundTrip => "longest round trip to a voter, as a fraction of what the timing allows",
             Self::ReplicationQueueDepth => "committed entries not yet applied on this node",
             Self::QuorumAcked => "seconds since a quorum acknowledged this leader",
             Self::MembersSilent => "members that have not responded to the leader for 5 s",
@@ -106,14 +122,26 @@ impl Measure {
         }
     }
 
+    /// The description with the findings and their remedy, where there are any.
+    fn advice(self, diagnosis: &Diagnosis) -> Option<String> {
+        match self {
+            Self::LogReverted => diagnosis.log_reverted.then(|| advice::LOG_REVERTED.to_owned()),
+            Self::MembersReverted => advice::reverted_members(diagnosis),
+            Self::RoundTrip => advice::round_trip(diagnosis),
+            _ => None,
+        }
+    }
+
     /// Where the bands begin, unless the configuration says otherwise.
     const fn bounds(self) -> Bounds {
         let (warning, critical) = match self {
-            Self::QuorumMissing => (1.0, 1.0),
+            Self::QuorumMissing | Self::LogReverted => (1.0, 1.0),
+            // The measurement includes the time that both nodes take to process the probe.
+            Self::RoundTrip => (1.1, f64::INFINITY),
             Self::ReplicationQueueDepth => (1_000.0, 100_000.0),
             // Before the quorum counts as missing, which is critical.
             Self::QuorumAcked => (3.0, f64::INFINITY),
-            Self::MembersSilent | Self::KernelFaults => (1.0, f64::INFINITY),
+            Self::MembersSilent | Self::MembersReverted | Self::KernelFaults => (1.0, f64::INFINITY),
             Self::FollowerLag => (10_000.0, f64::INFINITY),
             Self::CommitP99 => (1.0, 10.0),
             Self::LogSyncP99 => (0.5, 5.0),
@@ -133,6 +161,9 @@ impl Measure {
         let behind = |from: Option<u64>, to: Option<u64>| to.unwrap_or(0).saturating_sub(from.unwrap_or(0));
         match self {
             Self::QuorumMissing => Some(f64::from(u8::from(!is_led(status, statistics)))),
+            Self::LogReverted => Some(f64::from(u8::from(seen.diagnosis.log_reverted))),
+            Self::MembersReverted => Some(seen.diagnosis.reverted_members.len() as f64),
+            Self::RoundTrip => advice::round_trip_ratio(seen.diagnosis),
             Self::ReplicationQueueDepth => Some(behind(status.applied, status.committed) as f64),
             // A cluster of one asks nobody.
             Self::QuorumAcked if followers.is_empty() => None,
@@ -231,7 +262,7 @@ impl HealthLimits {
             let value = measure.value(seen)?;
             Some(Check {
                 name: measure.name().to_owned(),
-                what: measure.says().to_owned(),
+                what: measure.advice(seen.diagnosis).unwrap_or_else(|| measure.says().to_owned()),
                 value,
                 band: bounds.band(value),
                 warning: Some(bounds.warning).filter(|bound| bound.is_finite()),
@@ -273,8 +304,11 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 13] = [
+        let table: [(Measure, &[(f64, Band)]); 16] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::MembersReverted, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
+            (Measure::RoundTrip, &[(1.09, Healthy), (1.1, Warning), (9.0, Warning)]),
             (Measure::DiskUsed, &[(0.89, Healthy), (0.9, Warning), (1.0, Critical)]),
             (
                 Measure::ReplicationQueueDepth,
@@ -302,8 +336,8 @@ mod tests {
     #[test]
     fn bounds_are_read_and_wrong_ones_are_named() {
         let limits: HealthLimits = "members_silent=2:3, wal_size_bytes=never:never".parse().unwrap();
-        assert_eq!(limits.0[4], Bounds { warning: 2.0, critical: 3.0 });
-        assert_eq!(limits.0[10], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
+        assert_eq!(limits.0[7], Bounds { warning: 2.0, critical: 3.0 });
+        assert_eq!(limits.0[13], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
         assert_eq!(limits.0[0], Measure::QuorumMissing.bounds());
         assert_eq!("".parse(), Ok(HealthLimits::default()));
         for (wrong, says) in [

@@ -13,6 +13,7 @@ use tensor_chain::replicated::Checkpoint;
 use tensor_client::wire::{self, Band, Leader, Problem};
 use tensor_cluster::api::{Peer, ReplicaStatistics, ReplicaStatus, Role};
 
+use super::advice::LOG_REVERTED;
 use super::metrics::role_name;
 use super::refusal::Refusal;
 use super::request::Params;
@@ -39,14 +40,23 @@ pub(super) struct ReadyParams {
 /// Readiness probe: whether clients should be sent to this node.
 #[utoipa::path(get, path = "/readyz", params(ReadyParams), responses(
     (status = 200, description = "Ready", body = str),
-    (status = 503, description = "No leader is known, or it has lost its quorum", body = wire::ProblemBody),
+    (status = 503, description = "No leader is known, it has lost its quorum, or this node's log has reverted", body = wire::ProblemBody),
 ))]
 pub(super) async fn ready(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadyParams>,
-) -> Result<&'static str, Refusal> {
+) -> Response {
+    if service.upstream.diagnosis().log_reverted {
+        // The node cannot follow its leader, and this code makes clients try another one.
+        let mut body = wire::ProblemBody::from(Problem::NoLeader);
+        LOG_REVERTED.clone_into(&mut body.error.message);
+        return (StatusCode::SERVICE_UNAVAILABLE, Answer(body)).into_response();
+    }
     let is_led = is_led(&service.upstream.status(), &service.upstream.statistics());
-    if is_led || params.noleader.is_some() { Ok("ready\n") } else { Err(Problem::NoLeader.into()) }
+    match is_led || params.noleader.is_some() {
+        true => "ready\n".into_response(),
+        false => Refusal::from(Problem::NoLeader).into_response(),
+    }
 }
 
 /// How long a leader may go without a quorum that confirms it, and another node without hearing the leader: much longer
@@ -81,7 +91,7 @@ pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
 #[utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str)))]
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Response, Refusal> {
     let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
-    let text = service.metrics.text(status, statistics, service.fallbacks());
+    let text = service.metrics.text(status, statistics, service.upstream.diagnosis(), service.fallbacks());
     let text = text.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
     Ok(([(CONTENT_TYPE, OPEN_METRICS)], text).into_response())
 }

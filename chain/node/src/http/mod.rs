@@ -7,6 +7,7 @@
 pub mod server;
 
 mod admin;
+mod advice;
 mod batch;
 mod body;
 mod config;
@@ -29,5 +30,5 @@ mod write_timeout;
 pub use crate::upstream;
 pub use config::{HttpConfig, Token};
 pub use evaluator::HealthLimits;
-pub(crate) use evaluator::{QUORUM_MISSING, SILENT};
+pub(crate) use evaluator::{LOG_REVERTED_CHECK, QUORUM_MISSING, SILENT};
 pub use openapi::document;

@@ -5,6 +5,7 @@
 //! cluster's chain.
 
 use std::io::ErrorKind;
+use std::path::Path;
 
 use tensor_chain::atomic_io::atomic_write;
 use tensor_chain::dir::DataDir;
@@ -67,6 +68,22 @@ pub(super) fn of(dir: &DataDir, joins: Option<ChainId>) -> Result<(ChainId, Iden
     }
 }
 
+/// The cluster id and node id of a directory. Takes no lock and writes nothing.
+pub(crate) fn stored_ids(dir: &Path) -> Result<(ChainId, NodeId), Failure> {
+    let path = dir.join(FILE);
+    let bytes = std::fs::read(&path).map_err(|error| {
+        let message = match error.kind() {
+            ErrorKind::NotFound => format!("{} is not the data directory of a cluster node", dir.display()),
+            _ => format!("{}: {error}", path.display()),
+        };
+        Failure::new(Exit::Failed, message)
+    })?;
+    str::from_utf8(&bytes).ok().and_then(parse).ok_or_else(|| {
+        let message = format!("{}: damaged: cannot read the cluster id and node id", path.display());
+        Failure::new(Exit::Corruption, message)
+    })
+}
+
 fn parse(text: &str) -> Option<(ChainId, NodeId)> {
     let mut lines = text.lines();
     let (cluster, node) = (lines.next()?.parse().ok()?, lines.next()?.parse().ok()?);
@@ -83,7 +100,6 @@ fn content(cluster: ChainId, node: NodeId) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
 
     fn open(dir: &Path, joins: Option<ChainId>) -> Result<(ChainId, NodeId), Exit> {
         let dir = DataDir::open(dir).unwrap();

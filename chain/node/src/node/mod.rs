@@ -4,6 +4,7 @@
 mod cluster_id;
 mod membership;
 mod open_files;
+pub(crate) mod relocation;
 pub mod restore;
 pub mod service_manager;
 mod supervisor;
@@ -34,10 +35,11 @@ use crate::exit::{Exit, Failure};
 use crate::http::server::{BindError, Server};
 use crate::http::{HealthLimits, HttpConfig, Token};
 use crate::logging;
+pub(crate) use cluster_id::stored_ids;
 use supervisor::Supervisor;
 use upstream::ReplicaUpstream;
 
-/// Timeout of the leadership transfer at shutdown.
+/// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Settings of a node.
@@ -76,6 +78,7 @@ pub struct Node {
     cluster: ChainId,
     replica: Replica,
     transport: Transport,
+    known: KnownNodes,
     stop_http: watch::Sender<bool>,
     tasks: Supervisor,
 }
@@ -150,9 +153,10 @@ impl Node {
         };
         let replica = Replica::start(config, Arc::new(transport.clone())).await?;
         let mut tasks = Supervisor::new();
-        let watching = replica.clone();
+        relocation::serve(&replica, &known);
+        let (watching, allowlist) = (replica.clone(), known.clone());
         tasks.run("membership", move || {
-            membership::follow(watching.clone(), known.clone()).map(Ok::<_, Infallible>)
+            membership::follow(watching.clone(), allowlist.clone()).map(Ok::<_, Infallible>)
         });
         let reporting = replica.clone();
         tasks.run("silence", move || membership::report_silence(reporting.clone()).map(Ok::<_, Infallible>));
@@ -179,7 +183,7 @@ impl Node {
             let (asking, me) = (replica.clone(), me.clone());
             tasks.run("join", move || membership::join(asking.watch(), me.clone(), ticket.clone()));
         }
-        Ok(Self { me, cluster, replica, transport, stop_http, tasks })
+        Ok(Self { me, cluster, replica, transport, known, stop_http, tasks })
     }
 
     /// Returns this node's id and advertised addresses.
@@ -218,14 +222,16 @@ impl Node {
             return;
         }
         let votes = |node| status.members.iter().any(|member| member.voter && member.peer.node == node);
-        let answers = |last: Option<Duration>| last.is_some_and(|last| last < TRANSFER_TIMEOUT);
+        let round_trip = self.replica.diagnosis().farthest().map_or(Duration::ZERO, |(_, time)| time);
+        let limit = TRANSFER_TIMEOUT + 2 * round_trip;
+        let answers = |last: Option<Duration>| last.is_some_and(|last| last < limit);
         let followers = self.replica.statistics().followers;
         let heirs = followers.into_iter().filter(|heir| votes(heir.node) && answers(heir.last_contact));
         let Some(heir) = heirs.min_by_key(|heir| heir.lag) else { return };
         if self.replica.transfer_leader(heir.node).await.is_ok() {
             let mut status = self.replica.watch();
             // If nobody has taken over by then, the others elect one.
-            let _ = timeout(TRANSFER_TIMEOUT, status.until(|status| status.role != Role::Leader)).await;
+            let _ = timeout(limit, status.until(|status| status.role != Role::Leader)).await;
         }
     }
 

@@ -8,7 +8,8 @@ use futures_util::future::BoxFuture;
 use tensor_chain::{ChainId, Height, TensorChain};
 use tensor_cluster::Replica;
 use tensor_cluster::api::{
-    AdminError, Committed, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError, Write,
+    AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
+    Write,
 };
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
@@ -84,6 +85,10 @@ impl Upstream for ReplicaUpstream {
 
     fn versions(&self) -> BoxFuture<'_, Option<tensor_cluster::VersionReport>> {
         Box::pin(async { Some(self.replica.versions().await) })
+    }
+
+    fn diagnosis(&self) -> Diagnosis {
+        self.replica.diagnosis()
     }
 
     fn heights(&self) -> watch::Receiver<Height> {

@@ -18,6 +18,7 @@ mod partitions;
 mod pause;
 mod process;
 mod proxy;
+mod relocation;
 mod service;
 mod soak;
 mod strace;

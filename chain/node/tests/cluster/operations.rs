@@ -16,7 +16,7 @@ pub fn free_port() -> String {
 }
 
 /// The body of an answer.
-fn get(http: &str, path: &str) -> String {
+pub fn get(http: &str, path: &str) -> String {
     ask(http, "GET", path, "", "")
 }
 
@@ -58,6 +58,7 @@ fn dashboard_and_alerts_name_only_metrics_that_a_leader_shows() {
     await_that("the leader has heard of its followers and written a snapshot", || {
         shown = get(http, "/metrics");
         shown.matches("tensorchain_raft_last_contact_seconds{").count() == 2
+            && shown.contains("\ntensorchain_raft_round_trip_seconds{")
             && shown.contains("\ntensorchain_snapshot_age_seconds ")
     });
     let samples: Vec<_> = shown.lines().filter(|line| !line.starts_with('#')).collect();

@@ -204,11 +204,20 @@ impl Cluster {
 
     /// Starts a node again, by way of another program, and returns when it listens or has ended.
     pub fn try_start(&mut self, node: usize, through: &[String]) -> Result<(), Ended> {
+        self.restart(node, through, &[])
+    }
+
+    /// Starts a node again with more flags, and returns when it listens or has ended.
+    pub fn start_with(&mut self, node: usize, flags: &[String]) -> Result<(), Ended> {
+        self.restart(node, &[], flags)
+    }
+
+    fn restart(&mut self, node: usize, through: &[String], flags: &[String]) -> Result<(), Ended> {
         let Node { dir, id, peer, http, .. } = &self.nodes[node];
         let mut command = through_program(self.command(dir, peer, http), through);
         let advertised = self.network.advertised(node);
         command.args(advertised.iter().flat_map(|address| ["--advertise-peer", address]));
-        let mut again = Node::launch(&mut command, dir, &self.log_of(node))?;
+        let mut again = Node::launch(command.args(flags), dir, &self.log_of(node))?;
         assert_eq!((&again.id, &again.http), (id, http));
         again.peer.clone_from(peer);
         self.network.is_run_by(node, again.pid());

@@ -21,7 +21,7 @@ use prometheus_client::metrics::histogram::{self, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 use tensor_chain::{ConflictCause, Rejection};
-use tensor_cluster::api::{ReplicaStatistics, ReplicaStatus, Role, SubmitError};
+use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, SubmitError};
 use tensor_cluster::histogram::{Distribution, Histogram};
 use tensor_kernels::Fallback;
 use tokio::time::Instant;
@@ -167,11 +167,18 @@ impl Metrics {
         &self,
         status: ReplicaStatus,
         statistics: ReplicaStatistics,
+        diagnosis: Diagnosis,
         fallbacks: Fallbacks,
     ) -> Result<String, std::fmt::Error> {
         let mut asked = Registry::with_prefix("tensorchain");
         let commits = self.commits();
-        asked.register_collector(Box::new(replica::Replica { status, statistics, commits, fallbacks }));
+        asked.register_collector(Box::new(replica::Replica {
+            status,
+            statistics,
+            diagnosis,
+            commits,
+            fallbacks,
+        }));
         let mut process = Registry::default();
         process.register_collector(Box::new(process::Process::read()));
         let mut text = String::new();

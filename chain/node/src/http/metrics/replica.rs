@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
-use tensor_cluster::api::{ReplicaStatistics, ReplicaStatus, Role};
+use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role};
 use tensor_cluster::histogram::Distribution;
 
 use super::collected::Writer;
@@ -38,6 +38,7 @@ struct FallbackLabels {
 pub(super) struct Replica {
     pub(super) status: ReplicaStatus,
     pub(super) statistics: ReplicaStatistics,
+    pub(super) diagnosis: Diagnosis,
     pub(super) commits: Distribution,
     pub(super) fallbacks: Fallbacks,
 }
@@ -46,6 +47,7 @@ impl Collector for Replica {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
         let mut out = Writer(encoder);
         self.raft(&mut out)?;
+        self.diagnosis(&mut out)?;
         self.writes(&mut out)?;
         self.storage(&mut out)?;
         let reasons = self.fallbacks.iter().filter_map(|((op, reason), count)| {
@@ -105,6 +107,31 @@ impl Replica {
                 "Leader only: time since each member last responded, or else since the election",
             ),
             statistics.followers.iter().map(|follower| (peer(follower), silent(follower))),
+        )
+    }
+
+    fn diagnosis(&self, out: &mut Writer<'_>) -> Result<(), Error> {
+        let Diagnosis { timing, round_trips, log_reverted, reverted_members, .. } = &self.diagnosis;
+        out.gauges(
+            ("raft_round_trip_seconds", "Shortest recent round trip to each other voter that responds"),
+            round_trips
+                .iter()
+                .map(|(node, time)| (PeerLabels { peer: node.to_string() }, time.as_secs_f64())),
+        )?;
+        out.gauge(
+            ("raft_round_trip_limit_seconds", "Longest round trip that this node's timing supports"),
+            timing.max_round_trip().as_secs_f64(),
+        )?;
+        out.gauge(
+            ("raft_log_reverted", "1 if this node has lost log entries that it acknowledged"),
+            u64::from(*log_reverted),
+        )?;
+        out.gauge(
+            (
+                "raft_members_reverted",
+                "Leader only: members that have lost log entries which they acknowledged",
+            ),
+            reverted_members.len(),
         )
     }
 
