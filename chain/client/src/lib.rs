@@ -12,6 +12,7 @@ pub mod wire;
 
 mod admin;
 mod client;
+mod cluster;
 mod connection;
 #[cfg(test)]
 mod connection_tests;

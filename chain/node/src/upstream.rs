@@ -11,6 +11,7 @@ use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write,
 };
+use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
 
@@ -29,6 +30,11 @@ pub trait Upstream: Send + Sync + 'static {
     /// Waits until reads of [`chain`](Self::chain) see everything that was committed before this call, and
     /// returns the index of the last log entry applied.
     fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
+
+    /// Returns the means to reach other nodes. Without it, requests that need the leader are redirected.
+    fn forwarder(&self) -> Option<&Forwarder> {
+        None
+    }
 
     /// Returns the chain, as far as this node has applied it.
     fn chain(&self) -> Arc<TensorChain>;

@@ -4,6 +4,7 @@
 //! A value is sent as raw bytes when it is the whole body, and as [`Data`](crate::text::Data) inside JSON.
 
 mod answers;
+mod cluster;
 mod node;
 mod problem;
 mod refused;
@@ -14,6 +15,7 @@ pub use answers::{
     Begun, Block, BlockOperation, BlockSeen, Change, CodebookUsed, Drift, History, Keys, Near, Outcome,
     Outcomes, Proof, Receipt, Session, Similar,
 };
+pub use cluster::{ClusterView, MemberView};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};

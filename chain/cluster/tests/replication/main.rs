@@ -3,6 +3,7 @@
 
 mod common;
 mod finality;
+mod forwarding;
 mod fuzz_seeds;
 mod over_tls;
 mod replicas;

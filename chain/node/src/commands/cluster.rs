@@ -100,7 +100,7 @@ fn member(config: &Config, node: &Node, id: String) -> Result<String, Failure> {
         return Ok(id);
     }
     seen(config)?; // says so where nobody answers
-    let members = node.wait(cluster_status::known_members(endpoints(config)));
+    let members = node.wait(cluster_status::known_members(config));
     let mut named = members.into_iter().map(|member| member.node).filter(|node| node.starts_with(&id));
     match (named.next(), named.next()) {
         (Some(node), None) => Ok(node),

@@ -1,18 +1,21 @@
-//! `cluster status`: queries the given endpoints and the members that they list. Prints a report even if no node
-//! responds.
+//! `cluster status`: reports the members as the cluster sees them, through any one endpoint. Prints a report
+//! even if no node responds.
 
 use std::fmt;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::Serialize;
-use tensor_client::blocking::Node;
-use tensor_client::{Client, ClientConfig, ClientError, wire};
+use tensor_client::{ClientConfig, ClientError, wire};
 
 use super::cluster::{STATUS_TIMEOUT, endpoints};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::http::QUORUM_MISSING;
 use crate::output;
+
+/// Timeout of the cluster's view: a node may wait for the leader, and then for the members.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// How a cluster is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -98,8 +101,14 @@ impl Said {
 #[derive(Serialize)]
 struct ClusterStatus {
     health: Health,
+    /// The node that asked the members; `None` if this command had to.
+    reported_by: Option<String>,
+    from_leader: bool,
     members: Vec<MemberStatus>,
     endpoints: Vec<EndpointStatus>,
+    /// The scheme of the members' URLs.
+    #[serde(skip)]
+    scheme: &'static str,
 }
 
 #[derive(Serialize)]
@@ -121,18 +130,20 @@ struct EndpointStatus {
 impl EndpointStatus {
     /// Whether a member says that it listens there.
     fn is_of(&self, http_address: &str) -> bool {
-        self.endpoint.trim_end_matches('/') == url(http_address)
+        self.endpoint
+            .trim_end_matches('/')
+            .split_once("://")
+            .is_some_and(|(_, address)| address == http_address)
     }
-}
-
-fn url(http_address: &str) -> String {
-    format!("http://{http_address}")
 }
 
 impl fmt::Display for ClusterStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "cluster {}", self.health)?;
         self.write_members(f)?;
+        if let Some(node) = self.reported_by.as_ref().filter(|_| !self.from_leader) {
+            writeln!(f, "no leader reported: this is the view of node {node:.12}")?;
+        }
         for EndpointStatus { endpoint, said } in self.endpoints_besides() {
             write!(f, "{endpoint}: ")?;
             match said {
@@ -168,10 +179,13 @@ impl ClusterStatus {
         self.members.iter().any(|member| member.node == node)
     }
 
-    /// The endpoints that are not the address of a member.
+    /// The endpoints that the table of members does not cover: other addresses, and members that respond to the
+    /// cluster but not to this command.
     fn endpoints_besides(&self) -> impl Iterator<Item = &EndpointStatus> {
         let is_known = |endpoint: &EndpointStatus| {
-            self.members.iter().any(|member| endpoint.is_of(&member.http_address))
+            let is_shown =
+                |member: &MemberStatus| endpoint.said.status().is_some() || member.said.status().is_none();
+            self.members.iter().any(|member| endpoint.is_of(&member.http_address) && is_shown(member))
         };
         self.endpoints.iter().filter(move |endpoint| !is_known(endpoint))
     }
@@ -186,13 +200,14 @@ impl ClusterStatus {
             "{:<12}  {:<8}  {:<9}  {:>5}  {:>9}  {:>9}  {:>9}  {:<12}  clients",
             "node", "member", "role", "term", "applied", "height", "final", "state"
         )?;
+        let scheme = self.scheme;
         for MemberStatus { node, http_address, voter, said } in &self.members {
             let kind = if *voter { "voter" } else { "learner" };
             write!(f, "{:.12}  {kind:<8}  ", node)?;
             match said {
                 Said::Status(status) => writeln!(
                     f,
-                    "{:<9}  {:>5}  {:>9}  {:>9}  {:>9}  {:.12}  http://{http_address}",
+                    "{:<9}  {:>5}  {:>9}  {:>9}  {:>9}  {:.12}  {scheme}://{http_address}",
                     status.role,
                     status.term,
                     status.applied.unwrap_or(0),
@@ -200,7 +215,7 @@ impl ClusterStatus {
                     status.finalized.as_ref().map_or(0, |finalized| finalized.height),
                     status.state_hash,
                 )?,
-                Said::Error(error) => writeln!(f, "http://{http_address}: {error}")?,
+                Said::Error(error) => writeln!(f, "{scheme}://{http_address}: {error}")?,
             }
         }
         for MemberStatus { node, said, .. } in &self.members {
@@ -214,9 +229,8 @@ impl ClusterStatus {
 }
 
 pub(super) fn run(config: &Config) -> Result<(), Failure> {
-    let named = endpoints(config);
-    let node = Node::new(&named, ClientConfig::default())?;
-    let found = node.wait(look(named));
+    let node = config.connect_blocking(&endpoints(config), ClientConfig::default())?;
+    let found = node.wait(look(config));
     output::answer(config.output, &found)?;
     match found.health.exit() {
         Exit::Ok => Ok(()),
@@ -224,40 +238,66 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
     }
 }
 
-/// Asks the endpoints, then the members that they know of.
-async fn look(named: Vec<String>) -> ClusterStatus {
-    let endpoints = ask_endpoints(named).await;
-    let members = join_all(members(&endpoints).iter().map(|member| ask_member(member, &endpoints))).await;
-    ClusterStatus { health: Health::of(&members), members, endpoints }
+/// Asks the endpoints for their own status, and the best informed one for the cluster's.
+async fn look(config: &Config) -> ClusterStatus {
+    let endpoints = ask_endpoints(config).await;
+    let (mut reported_by, mut from_leader, mut views, mut scheme) = (None, false, Vec::new(), "http");
+    if let Some((endpoint, status)) = best_informed(&endpoints) {
+        scheme = if endpoint.starts_with("https://") { "https" } else { "http" };
+        match ask_view(config, endpoint).await {
+            Some(view) => {
+                (reported_by, from_leader, views) = (Some(view.reported_by), view.from_leader, view.members);
+            }
+            None => {
+                let listed = status.members.iter().cloned();
+                views = listed.map(|m| wire::MemberView::new(m.node, m.http_address, m.voter)).collect();
+            }
+        }
+    }
+    let members = join_all(views.into_iter().map(|view| member(config, view, scheme, &endpoints))).await;
+    ClusterStatus { health: Health::of(&members), reported_by, from_leader, members, endpoints, scheme }
 }
 
-async fn ask_endpoints(named: Vec<String>) -> Vec<EndpointStatus> {
+async fn ask_endpoints(config: &Config) -> Vec<EndpointStatus> {
     let ask_endpoint = async |endpoint: String| {
-        let said = ask(&endpoint).await;
+        let said = ask(config, &endpoint).await;
         EndpointStatus { endpoint, said }
     };
-    join_all(named.into_iter().map(ask_endpoint)).await
+    join_all(endpoints(config).into_iter().map(ask_endpoint)).await
 }
 
 /// The members that the endpoints know of; none where nobody answers.
-pub(super) async fn known_members(named: Vec<String>) -> Vec<wire::Member> {
-    members(&ask_endpoints(named).await).to_vec()
+pub(super) async fn known_members(config: &Config) -> Vec<wire::Member> {
+    let endpoints = ask_endpoints(config).await;
+    best_informed(&endpoints).map(|(_, status)| status.members.clone()).unwrap_or_default()
 }
 
-/// The members, as the node lists them that is likeliest to know: one with a leader, and of several the one that has
-/// applied most. One that was removed or cut off may list others.
-fn members(endpoints: &[EndpointStatus]) -> &[wire::Member] {
-    let said = endpoints.iter().filter_map(|endpoint| endpoint.said.status());
-    let members = said.filter(|status| !status.members.is_empty());
-    let best = members.max_by_key(|status| (status.leader.is_some(), status.applied));
-    best.map(|status| status.members.as_slice()).unwrap_or_default()
+/// The member that hears a leader and has applied most. One that was removed or cut off may list other members.
+fn best_informed(endpoints: &[EndpointStatus]) -> Option<(&str, &wire::Status)> {
+    let said = endpoints.iter().filter_map(|asked| Some((asked.endpoint.as_str(), asked.said.status()?)));
+    let members = said.filter(|(_, status)| !status.members.is_empty());
+    members.max_by_key(|(_, status)| (is_led(status), status.term, status.applied))
 }
 
-async fn ask_member(member: &wire::Member, endpoints: &[EndpointStatus]) -> MemberStatus {
-    let wire::Member { node, http_address, voter, .. } = member.clone();
-    let said = match endpoints.iter().find(|endpoint| endpoint.is_of(&http_address)) {
-        Some(asked) => asked.said.clone(),
-        None => ask(&url(&http_address)).await,
+/// `None` if the node has an older version, or has stopped responding.
+async fn ask_view(config: &Config, endpoint: &str) -> Option<wire::ClusterView> {
+    let timeouts = ClientConfig { attempt_timeout: VIEW_TIMEOUT, deadline: VIEW_TIMEOUT };
+    config.connect_with(&[endpoint.to_owned()], timeouts).ok()?.cluster().await.ok()
+}
+
+/// A member of an older version reports to no other node, so it is asked directly.
+async fn member(
+    config: &Config,
+    view: wire::MemberView,
+    scheme: &str,
+    endpoints: &[EndpointStatus],
+) -> MemberStatus {
+    let wire::MemberView { node, http_address, voter, status, error, .. } = view;
+    let said = match (status, error, endpoints.iter().find(|endpoint| endpoint.is_of(&http_address))) {
+        (Some(status), ..) => Said::Status(Box::new(status)),
+        (None, Some(error), _) => Said::Error(error),
+        (None, None, Some(asked)) => asked.said.clone(),
+        (None, None, None) => ask(config, &format!("{scheme}://{http_address}")).await,
     };
     let said = match said {
         Said::Status(status) if status.node != node => {
@@ -268,10 +308,13 @@ async fn ask_member(member: &wire::Member, endpoints: &[EndpointStatus]) -> Memb
     MemberStatus { node, http_address, voter, said }
 }
 
-async fn ask(endpoint: &str) -> Said {
+async fn ask(config: &Config, endpoint: &str) -> Said {
     let timeouts = ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline: STATUS_TIMEOUT };
-    let asked = async { Client::with_config([endpoint], timeouts)?.status().await };
-    match asked.await {
+    let client = match config.connect_with(&[endpoint.to_owned()], timeouts) {
+        Ok(client) => client,
+        Err(failure) => return Said::Error(failure.message().unwrap_or_default().to_owned()),
+    };
+    match client.status().await {
         Ok(status) => Said::Status(Box::new(status)),
         Err(ClientError::Unavailable { last }) => Said::Error(last.to_string()),
         Err(error) => Said::Error(error.to_string()),

@@ -12,6 +12,7 @@ mod demo;
 mod files;
 mod get;
 mod history;
+mod join;
 mod json_input;
 mod man;
 mod migrate;

@@ -2,14 +2,15 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_cluster::ticket::Ticket;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
+use super::join;
 use super::relocation::{self, RelocationArgs};
 use crate::config::{ApiArgs, Config, NodeConfig};
 use crate::device;
@@ -29,6 +30,9 @@ pub struct RunNodeArgs {
     /// Its addresses, and the cluster to join.
     #[command(flatten)]
     pub node: NodeArgs,
+    /// Read the join ticket from this file; or set TENSORCHAIN_JOIN.
+    #[arg(long, value_name = "FILE", conflicts_with = "join")]
+    pub join_file: Option<PathBuf>,
     /// How the API is protected. [`Program::config`](crate::cli::Program::config) puts these into [`Config::api`].
     #[command(flatten)]
     pub api: ApiArgs,
@@ -38,7 +42,7 @@ pub struct RunNodeArgs {
 
 impl From<NodeArgs> for RunNodeArgs {
     fn from(node: NodeArgs) -> Self {
-        Self { node, api: ApiArgs::default(), relocation: RelocationArgs::default() }
+        Self { node, join_file: None, api: ApiArgs::default(), relocation: RelocationArgs::default() }
     }
 }
 
@@ -106,11 +110,10 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     if args.relocation.show_id {
         return relocation::show_id(config);
     }
+    let join = join::ticket(args.node.join.as_deref(), args.join_file.as_deref())?;
     let (args, moved) = (args.node, args.relocation);
-    let ticket = |text: &str| Ticket::decode(text).map_err(|error| Failure::new(Exit::Usage, error));
     let kernels = device::open(config)?;
     let measuring = device::measure_in_background(&kernels);
-    let join = args.join.as_deref().map(ticket).transpose()?;
     let NodeConfig {
         listen_peer,
         listen_http,
@@ -161,7 +164,9 @@ async fn serve(config: &Config, options: NodeOptions, moved: RelocationArgs) -> 
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
     // It may have the whole chain to apply again, on a thread of its own, and can be cut short at any moment.
     let runtime = tokio::runtime::Handle::current();
-    let starting = tokio::task::spawn_blocking(move || runtime.block_on(Node::start(options)));
+    let join_client = options.join.as_ref().map(|ticket| join::client(config, ticket)).transpose()?;
+    let starting =
+        tokio::task::spawn_blocking(move || runtime.block_on(Node::start_joining(options, join_client)));
     let mut node = tokio::select! {
         started = starting => started.map_err(|error| Failure::new(Exit::Failed, error.to_string()))??,
         _ = terminate.recv() => return Ok(()),

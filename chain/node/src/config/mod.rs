@@ -39,9 +39,9 @@ const HIDDEN: &str = "(set)";
 const MAX_THREADS: usize = 1_024;
 /// What flags are called as the origin of a setting.
 const COMMAND_LINE: &str = "command line";
-/// Variables with the prefix that are not settings: the file to read; what libraries read themselves, the level of the
+/// Variables with the prefix that are not settings: the file to read; the join ticket; what libraries read themselves, the level of the
 /// kernels and the cache; and what is for tests, a GPU in software.
-const NOT_SETTINGS: [&str; 4] = ["CONFIG", "ISA", "CACHE", "ALLOW_SOFTWARE_GPU"];
+const NOT_SETTINGS: [&str; 5] = ["CONFIG", "JOIN", "ISA", "CACHE", "ALLOW_SOFTWARE_GPU"];
 /// What Kubernetes puts into every container beside a service named `tensorchain`: how these variables begin.
 const OF_A_SERVICE: [&str; 2] = ["PORT", "SERVICE_"];
 

@@ -55,7 +55,7 @@ impl<T: DeserializeOwned> FromRequest<Arc<Service>> for Json<T> {
 }
 
 /// The body of a request, all of it.
-async fn receive(request: Request, service: &Service, limit: usize) -> Result<Vec<u8>, Refusal> {
+pub(super) async fn receive(request: Request, service: &Service, limit: usize) -> Result<Vec<u8>, Refusal> {
     let too_large = || Refusal(Problem::TooLarge { what: "body".to_owned(), limit: limit as u64 });
     let declared = request.headers().get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     if declared.is_some_and(|length: u64| length > limit as u64) {

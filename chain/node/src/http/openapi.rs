@@ -7,7 +7,7 @@ use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::{Modify, OpenApi};
 
 use super::refusal::Refusal;
-use super::{admin, batch, export, health, kv, search, watch};
+use super::{admin, batch, cluster, export, health, kv, search, watch};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -19,7 +19,7 @@ use super::{admin, batch, export, health, kv, search, watch};
         super::version::version,
         search::proof, search::history, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
-        admin::snapshot, export::export,
+        admin::snapshot, export::export, cluster::view,
     )
 )]
 struct Api;

@@ -21,6 +21,10 @@ impl<E: AsProblem> From<E> for Refusal {
 #[derive(Debug, Clone)]
 struct LeaderAddress(String);
 
+/// Marks a response that says that nothing was done, because only a leader can do it.
+#[derive(Debug, Clone)]
+pub(super) struct NeedsLeader;
+
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         if let Some(refused) = Refused::from_problem(&self.0) {
@@ -36,7 +40,11 @@ impl IntoResponse for Refusal {
             self.0,
             Problem::Busy | Problem::DiskFull { .. } | Problem::NoLeader | Problem::NoQuorum
         );
+        let needs_leader = matches!(self.0, Problem::NotLeader { .. } | Problem::NoLeader);
         let mut response = (status, axum::Json(ProblemBody::from(self.0))).into_response();
+        if needs_leader {
+            response.extensions_mut().insert(NeedsLeader);
+        }
         if let Some(leader) = leader {
             response.extensions_mut().insert(leader);
         }
@@ -47,8 +55,8 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// Sends the client on to the leader, where the answer says that it should go there: 307 keeps method and body, so
-/// that `curl --location` simply works. Without an address that a header can hold the answer stays 421.
+/// Redirects the client to a leader that does not accept forwarded requests. 307 keeps method and body, so that
+/// `curl --location` works. Without an address that a header can hold, the status stays 421.
 pub(super) fn redirect(mut response: Response, target: &str) -> Response {
     let Some(LeaderAddress(address)) = response.extensions_mut().remove() else { return response };
     if let Ok(location) = HeaderValue::try_from(format!("http://{address}{target}")) {

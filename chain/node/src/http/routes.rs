@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use axum::body::Body;
 use axum::http::{Method, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use hyper::body::Incoming;
 use matchit::Match;
 use tensor_client::wire::Problem;
-use tower_service::Service as _;
 use tracing::Instrument;
 
 use super::refusal::{self, Refusal};
 use super::request::Segment;
 use super::service::Service;
-use super::{admin, batch, export, health, kv, openapi, outgoing, request, search, watch};
+use super::{admin, batch, cluster, export, forward, health, kv, openapi, outgoing, request, search, watch};
 
 /// Addresses and their handlers.
 pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
@@ -28,6 +28,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/version", get(super::version::version)),
         ("/leader", get(health::leader)),
         ("/openapi.json", get(openapi::serve)),
+        ("/v1/cluster", get(cluster::view)),
         ("/v1/kv", get(kv::list)),
         ("/v1/kv/{key}", get(kv::get).put(kv::put).delete(kv::delete)),
         ("/v1/kv/{key}/cas", post(kv::cas)),
@@ -71,7 +72,16 @@ impl Router {
         Self { service, routes }
     }
 
-    pub(super) async fn answer(&self, mut request: Request<Incoming>) -> Response {
+    pub(super) const fn service(&self) -> &Arc<Service> {
+        &self.service
+    }
+
+    pub(super) fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response> {
+        self.route(request.map(Body::new))
+    }
+
+    /// Serves a request of a client, or one that another node has forwarded.
+    pub(super) async fn route(&self, mut request: Request<Body>) -> Response {
         let Self { service, routes } = self;
         let (method, began) = (request.method().clone(), Instant::now());
         // A copy: the address itself would keep the connection's buffer from being used again.
@@ -83,10 +93,7 @@ impl Router {
         request.extensions_mut().insert(segment.unwrap_or_default());
         let span = tracing::debug_span!("http", %method, path);
         let response = match request::check_host(&request, service.config.advertised.as_deref()) {
-            Ok(()) => {
-                let answering = handler.clone().call(request);
-                answering.instrument(span).await.into_response()
-            }
+            Ok(()) => forward::call(service, handler, request).instrument(span).await,
             Err(refusal) => refusal.into_response(),
         };
         let response = match method {

@@ -96,6 +96,7 @@ impl Server {
         let service = Arc::new(Service::new(upstream, config, stop.clone()));
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
+        super::peers::serve(&router);
         let mut samples = interval(SAMPLE_INTERVAL);
         loop {
             tokio::select! {

@@ -52,8 +52,8 @@ pub(super) struct ReadPoint {
 impl Service {
     pub(super) fn new(upstream: Arc<dyn Upstream>, config: HttpConfig, stop: watch::Receiver<bool>) -> Self {
         Self {
+            metrics: Metrics::new(&config).with_forwarder(upstream.forwarder()),
             upstream,
-            metrics: Metrics::new(&config),
             stop,
             started: Instant::now(),
             recent_commits: SlidingWindow::new(),

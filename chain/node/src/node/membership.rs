@@ -86,23 +86,28 @@ async fn report_forever(replica: &Replica) {
     }
 }
 
-/// Asks the nodes that a ticket names to let this one in, until one has or this node is a member already.
+/// Presents the ticket until this node is a member. Any member forwards it to the leader.
 ///
 /// # Errors
 /// Why they do not let it in.
-pub(super) async fn join(mut status: StatusWatch, me: Peer, ticket: Ticket) -> Result<(), String> {
+pub(super) async fn join(
+    mut status: StatusWatch,
+    me: Peer,
+    ticket: Ticket,
+    client: Option<Client>,
+) -> Result<(), String> {
     let node = me.node;
     let member = status.until(move |status| status.members.iter().any(|member| member.peer.node == node));
     tokio::select! {
         _ = member => Ok(()),
-        asked = ask(&me, &ticket) => asked,
+        asked = ask(&me, &ticket, client) => asked,
     }
 }
 
-async fn ask(me: &Peer, ticket: &Ticket) -> Result<(), String> {
+async fn ask(me: &Peer, ticket: &Ticket, client: Option<Client>) -> Result<(), String> {
     let endpoints: Vec<_> = ticket.peers.iter().map(|peer| format!("http://{}", peer.http_address)).collect();
     let text = ticket.encode().map_err(|error| error.to_string())?;
-    let client = Client::new(endpoints).map_err(|error| error.to_string())?;
+    let client = client.map_or_else(|| Client::new(endpoints), Ok).map_err(|error| error.to_string())?;
     let Peer { node, peer_address, http_address } = me.clone();
     let peer = wire::Peer { node: node.to_string(), peer_address, http_address };
     loop {

@@ -22,7 +22,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use tensor_chain::dir::{DataDir, holds_chain};
 use tensor_chain::{ChainConfig, ChainId, Identity, NodeId, StoreError};
+use tensor_client::Client;
 use tensor_cluster::api::{Peer, Role};
+use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
@@ -89,6 +91,14 @@ impl Node {
     /// # Errors
     /// A storage or configuration failure with its exit code, or an address is in use.
     pub async fn start(options: NodeOptions) -> Result<Self, Failure> {
+        Self::start_joining(options, None).await
+    }
+
+    /// `join_client` presents the ticket. Without one, its members are asked over plain HTTP.
+    pub(crate) async fn start_joining(
+        options: NodeOptions,
+        join_client: Option<Client>,
+    ) -> Result<Self, Failure> {
         let NodeOptions {
             data_dir,
             listen_peer,
@@ -160,10 +170,12 @@ impl Node {
         });
         let reporting = replica.clone();
         tasks.run("silence", move || membership::report_silence(reporting.clone()).map(Ok::<_, Infallible>));
+        // Before peers connect: they take a node without it for an older version.
+        let forwarder = Forwarder::new(replica.clone());
         transport.listen(listener, replica.service()).map_err(|error| Failure::new(Exit::Failed, error))?;
 
         let (stop_http, stop) = watch::channel(false);
-        let upstream = Arc::new(ReplicaUpstream::new(replica.clone(), me.clone(), cluster));
+        let upstream = Arc::new(ReplicaUpstream::new(forwarder, me.clone(), cluster));
         let shown = Arc::clone(&upstream);
         tasks.run("heights", move || upstream::show_heights(Arc::clone(&shown)).map(Ok::<_, Infallible>));
         let mut bound = Some(http);
@@ -181,7 +193,9 @@ impl Node {
         });
         if let Some(ticket) = join {
             let (asking, me) = (replica.clone(), me.clone());
-            tasks.run("join", move || membership::join(asking.watch(), me.clone(), ticket.clone()));
+            tasks.run("join", move || {
+                membership::join(asking.watch(), me.clone(), ticket.clone(), join_client.clone())
+            });
         }
         Ok(Self { me, cluster, replica, transport, known, stop_http, tasks })
     }

@@ -11,8 +11,10 @@ use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write,
 };
+use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::tickets::Tickets;
 use crate::upstream::{AdminRequest, Upstream};
@@ -21,6 +23,7 @@ use crate::upstream::{AdminRequest, Upstream};
 #[derive(Debug)]
 pub(super) struct ReplicaUpstream {
     replica: Replica,
+    forwarder: Forwarder,
     me: Peer,
     cluster: ChainId,
     heights: watch::Sender<Height>,
@@ -28,9 +31,10 @@ pub(super) struct ReplicaUpstream {
 }
 
 impl ReplicaUpstream {
-    pub(super) fn new(replica: Replica, me: Peer, cluster: ChainId) -> Self {
+    pub(super) fn new(forwarder: Forwarder, me: Peer, cluster: ChainId) -> Self {
+        let replica = forwarder.replica().clone();
         let heights = watch::Sender::new(replica.chain().height());
-        Self { replica, me, cluster, heights, tickets: Tickets::default() }
+        Self { replica, forwarder, me, cluster, heights, tickets: Tickets::default() }
     }
 
     /// The status, if this node leads.
@@ -56,19 +60,35 @@ pub(super) async fn show_heights(upstream: Arc<ReplicaUpstream>) {
 
 impl Upstream for ReplicaUpstream {
     fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>> {
-        Box::pin(self.replica.submit(write))
+        Box::pin(self.forwarder.submit(write))
     }
 
     fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>> {
-        Box::pin(self.replica.submit_many(writes))
+        Box::pin(self.forwarder.submit_many(writes))
     }
 
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>> {
-        Box::pin(self.replica.open_session())
+        Box::pin(self.forwarder.open_session())
     }
 
     fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
-        Box::pin(self.replica.read_barrier())
+        Box::pin(async {
+            let began = Instant::now();
+            loop {
+                match self.replica.read_barrier().await {
+                    // A redirect would name a leader that this node cannot reach, most likely a dead one.
+                    Err(ReadError::NotLeader { .. }) => {}
+                    result => return result,
+                }
+                if !self.forwarder.wait_for_leader(began).await {
+                    return Err(ReadError::NotLeader { leader: None });
+                }
+            }
+        })
+    }
+
+    fn forwarder(&self) -> Option<&Forwarder> {
+        Some(&self.forwarder)
     }
 
     fn chain(&self) -> Arc<TensorChain> {

@@ -7,6 +7,7 @@ mod bad_input;
 mod compatibility;
 mod damage;
 mod disk;
+mod forwarding;
 mod handover;
 mod history;
 mod kills;

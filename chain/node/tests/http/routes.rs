@@ -255,7 +255,7 @@ fn every_read_is_linearizable_unless_asked_otherwise_and_says_what_it_saw() {
 }
 
 #[test]
-fn a_node_that_does_not_lead_says_who_does() {
+fn a_node_that_cannot_forward_redirects_to_the_leader() {
     let node = Node::start();
     node.solo.set_mood(Mood::Follows(peer("127.0.0.1:9")));
     for answer in [node.put("/v1/kv/a%20b", b"v"), node.get("/v1/kv/a%20b")] {

@@ -10,6 +10,7 @@ mod conformance_tests;
 mod membership_checks;
 mod peer_service;
 pub(super) mod restore;
+mod route;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod statistics;
@@ -468,12 +469,14 @@ impl Replica {
             tracing::error!(%error, "the Raft task panicked");
         }
         self.inner.tasks.lock().await.shutdown().await;
-        self.inner.services.clear();
         if tokio::time::timeout(RELEASE_TIMEOUT, self.inner.log.released()).await.is_err() {
             tracing::warn!("the Raft log is still open: its directory stays locked until this process ends");
         }
         let chain = Arc::clone(&self.inner.chain);
-        blocking(move || chain.close()).await.unwrap_or(Ok(()))
+        let closed = blocking(move || chain.close()).await.unwrap_or(Ok(()));
+        // Last: a peer takes a node without its services for an older version.
+        self.inner.services.clear();
+        closed
     }
 
     pub(super) fn raft(&self) -> &Raft<TypeConfig, StateMachine> {
@@ -524,7 +527,7 @@ impl Replica {
         &self.inner.config
     }
 
-    pub(super) fn write_timeout(&self) -> Duration {
+    pub(crate) fn write_timeout(&self) -> Duration {
         self.inner.config.write_timeout
     }
 }

@@ -5,6 +5,7 @@
 //! replica and process values are collected at scrape time.
 
 mod collected;
+mod forwarding;
 mod process;
 mod replica;
 
@@ -53,6 +54,8 @@ pub(super) struct Metrics {
     pub(super) connections: Gauge,
     /// Connections that were one too many.
     pub(super) connections_refused: Counter,
+    /// Admin requests and joins sent to the leader.
+    pub(super) forwarded_admin: Counter,
     requests: Family<RequestLabels, Counter>,
     durations: Family<RouteLabels, histogram::Histogram, fn() -> histogram::Histogram>,
     commits: Histogram,
@@ -77,6 +80,7 @@ impl Metrics {
         let metrics = Self {
             connections: Gauge::default(),
             connections_refused: Counter::default(),
+            forwarded_admin: Counter::default(),
             requests: Family::default(),
             durations: Family::new_with_constructor(seconds),
             commits: Histogram::of_durations(),

@@ -158,7 +158,7 @@ fn assert_contents(addresses: &Addresses, expected: &Value) {
     }
 }
 
-/// Sends the released session's last write again. `None` if this node is not a ready leader.
+/// Sends the released session's last write again. `None` while there is no leader.
 fn repeat_last_write(addresses: &Addresses, session: &Value) -> Option<Value> {
     let [key, value, client] = ["key", "value", "client_id"].map(|field| text(&session[field]));
     let request = format!(
@@ -171,8 +171,8 @@ fn repeat_last_write(addresses: &Addresses, session: &Value) -> Option<Value> {
     stream.write_all(request.as_bytes()).unwrap();
     stream.read_to_string(&mut response).unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    let is_leader = !matches!(head.split(' ').nth(1), Some("307" | "503"));
-    is_leader.then(|| serde_json::from_str(body).unwrap())
+    let has_leader = head.split(' ').nth(1) != Some("503");
+    has_leader.then(|| serde_json::from_str(body).unwrap())
 }
 
 /// Runs nodes on these directories, checks their contents, writes once more, and verifies what they leave on disk.

@@ -1,0 +1,300 @@
+//! Writes through any node: a follower or learner forwards them to the leader over the peer link.
+//!
+//! ```text
+//! Forwarder::submit ─► batcher ─► link (Channel::Bulk) ─► service ─► the leader's Replica::submit
+//! ```
+//!
+//! The leader applies a forwarded request itself or refuses it, so there is never a second hop. A request is
+//! sent again only if it was certainly not appended. Otherwise its outcome is unknown.
+
+mod batcher;
+mod messages;
+mod service;
+
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+use self::batcher::{Batcher, Job, Undelivered};
+use self::messages::{FULL_FRAME_BYTES, Outcome, Request, Response, cost};
+use self::service::Service;
+use crate::Replica;
+use crate::api::{Committed, Peer, SubmitError, Write};
+use crate::multiplexer::ServiceId;
+
+/// How long a request waits for a leader. It covers an election with the default timing, and is well below a
+/// client's timeout for one attempt, so that the client learns that nothing was applied.
+pub const LEADER_WAIT: Duration = Duration::from_millis(2_500);
+/// Pause between attempts to reach a leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Bytes of requests that may wait for a leader or for its response. Further ones are refused as busy.
+const QUEUE_BYTES: usize = 64 << 20;
+
+const NO_LEADER: SubmitError = SubmitError::NotLeader { leader: None };
+
+/// Where a write must go.
+pub(crate) enum Route {
+    /// To this node's replica: it leads, or it will say why it takes no writes.
+    Local,
+    /// To the leader of this term.
+    Leader(u64, Peer),
+    /// No leader is known at the moment.
+    Unknown,
+}
+
+/// Counters of a [`Forwarder`] since it started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct ForwardStatistics {
+    /// Writes sent to a leader. One that is sent again counts again.
+    pub writes: u64,
+    /// Requests to open a session sent to a leader.
+    pub sessions: u64,
+    /// Calls that carried them.
+    pub calls: u64,
+    /// Calls without a response. Their requests have an unknown outcome.
+    pub lost_calls: u64,
+    /// Bytes of the requests that are waiting for a leader or for its response.
+    pub queued_bytes: u64,
+}
+
+#[derive(Default)]
+struct Counters {
+    writes: AtomicU64,
+    sessions: AtomicU64,
+    calls: AtomicU64,
+    lost_calls: AtomicU64,
+}
+
+/// Accepts writes on any member. Every node of the cluster needs one, since it also serves the writes that
+/// others forward. Clones share it.
+#[derive(Clone)]
+pub struct Forwarder(Arc<Inner>);
+
+struct Inner {
+    replica: Replica,
+    /// The batcher for the latest leader, with that leader's term.
+    batcher: Mutex<Option<(u64, Peer, Batcher)>>,
+    room: Arc<Semaphore>,
+    outage: Mutex<Option<Outage>>,
+    counters: Arc<Counters>,
+}
+
+/// A period in which requests keep failing to reach a leader.
+#[derive(Clone, Copy)]
+struct Outage {
+    term: u64,
+    first: Instant,
+    last: Instant,
+}
+
+/// One request across its attempts.
+struct Attempts {
+    began: Instant,
+    bytes: usize,
+    /// Its share of [`QUEUE_BYTES`]. A write that the local leader takes at once needs none.
+    room: Option<Arc<OwnedSemaphorePermit>>,
+}
+
+impl Attempts {
+    fn of(bytes: usize) -> Self {
+        Self { began: Instant::now(), bytes, room: None }
+    }
+
+    fn room(&mut self, room: &Arc<Semaphore>) -> Result<Arc<OwnedSemaphorePermit>, SubmitError> {
+        if self.room.is_none() {
+            let bytes = self.bytes.min(QUEUE_BYTES) as u32; // 64 MiB fits
+            self.room = Arc::clone(room).try_acquire_many_owned(bytes).ok().map(Arc::new);
+        }
+        self.room.clone().ok_or(SubmitError::Busy)
+    }
+}
+
+impl fmt::Debug for Forwarder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Forwarder").field("replica", &self.0.replica).finish_non_exhaustive()
+    }
+}
+
+impl Forwarder {
+    /// Creates the forwarder of a replica. It serves other nodes until its last clone is dropped.
+    #[must_use]
+    pub fn new(replica: Replica) -> Self {
+        let inner = Arc::new(Inner {
+            replica,
+            batcher: Mutex::default(),
+            room: Arc::new(Semaphore::new(QUEUE_BYTES)),
+            outage: Mutex::default(),
+            counters: Arc::default(),
+        });
+        inner.replica.register(ServiceId::Forward, Arc::new(Service(Arc::downgrade(&inner))));
+        Self(inner)
+    }
+
+    /// Returns the replica.
+    #[must_use]
+    pub fn replica(&self) -> &Replica {
+        &self.0.replica
+    }
+
+    /// Like [`Replica::submit`], on any member. On `Ok` the write is durable on a majority and applied on the
+    /// leader. Call [`Replica::read_barrier`] before reading it on this node.
+    ///
+    /// # Errors
+    /// [`NotLeader`](SubmitError::NotLeader) without a leader if none took the write within [`LEADER_WAIT`].
+    /// It names the leader only if that node does not accept forwarded writes.
+    pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
+        self.submit_many(vec![write]).await.pop().unwrap_or(Err(SubmitError::Unknown))
+    }
+
+    /// Like [`Replica::submit_many`], on any member. The errors are those of [`submit`](Self::submit).
+    pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
+        let mut attempts = Attempts::of(writes.iter().map(cost).sum());
+        let mut outcomes: Vec<Outcome> = Vec::with_capacity(writes.len());
+        while outcomes.len() < writes.len() {
+            let mut results = self.try_writes(&writes[outcomes.len()..], &mut attempts).await;
+            // No write is applied after one that has no verdict, so the rest can be retried in order.
+            let failed = results.split_off(results.iter().take_while(|result| has_verdict(result)).count());
+            outcomes.append(&mut results);
+            let Some(Err(error)) = failed.first() else { continue };
+            if let Err(error) = self.pause_for_retry(error.clone(), &mut attempts).await {
+                outcomes.resize(writes.len(), Err(error));
+            }
+        }
+        outcomes
+    }
+
+    /// Like [`Replica::open_session`], on any member.
+    ///
+    /// # Errors
+    /// As [`submit`](Self::submit).
+    pub async fn open_session(&self) -> Result<u64, SubmitError> {
+        let mut attempts = Attempts::of(Request::Session.cost());
+        loop {
+            let result = match self.0.replica.route() {
+                Route::Local => self.0.replica.open_session().await.map_err(without_leader),
+                Route::Unknown => Err(NO_LEADER),
+                Route::Leader(term, leader) => {
+                    match self.forward(term, leader, Request::Session, &mut attempts).await {
+                        Ok(Response::Session(result)) => result,
+                        Ok(Response::Writes(_)) => Err(SubmitError::Unknown),
+                        Err(error) => Err(error),
+                    }
+                }
+            };
+            match result {
+                Ok(client) => return Ok(client),
+                Err(error) => self.pause_for_retry(error, &mut attempts).await?,
+            }
+        }
+    }
+
+    /// Pauses before another attempt of a request that began at `began` and has reached no leader. Returns
+    /// false at once if the request should fail instead: after [`LEADER_WAIT`], or if other requests have been
+    /// failing for that long. A node that is cut off thus sends its clients elsewhere without delay.
+    pub async fn wait_for_leader(&self, began: Instant) -> bool {
+        let (now, term) = (Instant::now(), self.0.replica.term());
+        let first = {
+            let mut outage = self.0.outage.lock().unwrap_or_else(PoisonError::into_inner);
+            let ongoing = outage.filter(|outage| outage.term == term && now - outage.last < LEADER_WAIT);
+            let first = ongoing.map_or(now, |outage| outage.first);
+            *outage = Some(Outage { term, first, last: now });
+            first
+        };
+        let is_worth_it = self.0.replica.has_members() && now - first.min(began) < LEADER_WAIT;
+        if is_worth_it {
+            sleep(RETRY_PAUSE).await;
+        }
+        is_worth_it
+    }
+
+    /// Returns the counters.
+    #[must_use]
+    pub fn statistics(&self) -> ForwardStatistics {
+        let Counters { writes, sessions, calls, lost_calls } = &*self.0.counters;
+        let [writes, sessions, calls, lost_calls] =
+            [writes, sessions, calls, lost_calls].map(|counter| counter.load(Ordering::Relaxed));
+        let queued_bytes = (QUEUE_BYTES - self.0.room.available_permits()) as u64;
+        ForwardStatistics { writes, sessions, calls, lost_calls, queued_bytes }
+    }
+
+    /// Makes one attempt and returns the results of a non-empty prefix of the writes.
+    async fn try_writes(&self, writes: &[Write], attempts: &mut Attempts) -> Vec<Outcome> {
+        let (term, leader) = match self.0.replica.route() {
+            Route::Local => {
+                let results = self.0.replica.submit_many(writes.to_vec()).await;
+                return results.into_iter().map(|result| result.map_err(without_leader)).collect();
+            }
+            Route::Unknown => return vec![Err(NO_LEADER)],
+            Route::Leader(term, leader) => (term, leader),
+        };
+        let mut bytes = 0;
+        let fits = |write: &&Write| {
+            let has_room = bytes < FULL_FRAME_BYTES;
+            bytes += cost(write);
+            has_room
+        };
+        let part: Vec<Write> = writes.iter().take_while(fits).cloned().collect();
+        let count = part.len();
+        match self.forward(term, leader, Request::Writes(part), attempts).await {
+            Ok(Response::Writes(results)) if results.len() == count => results,
+            Ok(_) => vec![Err(SubmitError::Unknown)],
+            Err(error) => vec![Err(error)],
+        }
+    }
+
+    async fn forward(
+        &self,
+        term: u64,
+        leader: Peer,
+        request: Request,
+        attempts: &mut Attempts,
+    ) -> Result<Response, SubmitError> {
+        let (reply, response) = oneshot::channel();
+        let job = Job { request, reply, queued: Instant::now(), _room: attempts.room(&self.0.room)? };
+        self.enqueue(term, &leader, job);
+        match timeout(self.0.replica.write_timeout(), response).await {
+            Ok(Ok(Ok(response))) => Ok(response),
+            Ok(Ok(Err(Undelivered::NotSent))) => Err(NO_LEADER),
+            Ok(Ok(Err(Undelivered::Unsupported))) => Err(SubmitError::NotLeader { leader: Some(leader) }),
+            _ => Err(SubmitError::Unknown),
+        }
+    }
+
+    /// Each leader gets a batcher of its own, so that calls stuck at a former leader hold up nothing.
+    fn enqueue(&self, term: u64, leader: &Peer, job: Job) {
+        let mut current = self.0.batcher.lock().unwrap_or_else(PoisonError::into_inner);
+        current.take_if(|(its_term, its_leader, _)| *its_term != term || its_leader != leader);
+        let (_, _, batcher) = current.get_or_insert_with(|| {
+            let Inner { replica, counters, .. } = &*self.0;
+            let link = replica.link(ServiceId::Forward);
+            let batcher = Batcher::start(link, leader.clone(), replica.write_timeout(), Arc::clone(counters));
+            (term, leader.clone(), batcher)
+        });
+        batcher.push(job);
+    }
+
+    /// Returns `Ok` when the request is to be sent again, or else the error to report.
+    async fn pause_for_retry(&self, error: SubmitError, attempts: &mut Attempts) -> Result<(), SubmitError> {
+        if !matches!(error, SubmitError::Retry | SubmitError::NotLeader { leader: None }) {
+            return Err(error);
+        }
+        attempts.room(&self.0.room)?;
+        if self.wait_for_leader(attempts.began).await { Ok(()) } else { Err(NO_LEADER) }
+    }
+}
+
+/// Whether the write was decided in log order.
+fn has_verdict(outcome: &Outcome) -> bool {
+    use SubmitError::{Rejected, SequenceTooOld, SessionExpired};
+    matches!(outcome, Ok(_) | Err(Rejected(_) | SequenceTooOld { .. } | SessionExpired))
+}
+
+/// A leader that was replaced names its successor. The forwarder goes there itself.
+fn without_leader(error: SubmitError) -> SubmitError {
+    if matches!(error, SubmitError::NotLeader { .. }) { NO_LEADER } else { error }
+}

@@ -1,0 +1,29 @@
+//! Who leads, for the forwarder. It asks for every write, so this copies less than the full status.
+
+use openraft::async_runtime::watch::WatchReceiver;
+
+use crate::forward::Route;
+use crate::raft::replica::Replica;
+use crate::raft::types::peer;
+
+impl Replica {
+    pub(crate) fn route(&self) -> Route {
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics.running_state.is_err() || metrics.current_leader == Some(metrics.id) {
+            return Route::Local;
+        }
+        let members = metrics.membership_config.membership();
+        let leader = metrics.current_leader.and_then(|node| Some(peer(node, members.get_node(&node)?)));
+        leader.map_or(Route::Unknown, |leader| Route::Leader(metrics.current_term, leader))
+    }
+
+    pub(crate) fn term(&self) -> u64 {
+        self.raft().metrics().borrow_watched().current_term
+    }
+
+    /// False until the node has initialized or joined a cluster.
+    pub(crate) fn has_members(&self) -> bool {
+        self.raft().metrics().borrow_watched().membership_config.membership().nodes().next().is_some()
+    }
+}
