@@ -81,6 +81,7 @@ pub use model::operation::{
 pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};
 pub use primitives::identity::{Identity, PublicIdentity};
 pub use primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
+pub use query::dir_watch::DirWatch;
 pub use query::drift::{BlockDrift, Drift};
 pub use query::proof::{KeyProof, KeyProofError};
 pub use query::similar::{SimilarBlock, SimilarTransaction};

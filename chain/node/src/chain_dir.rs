@@ -1,24 +1,76 @@
 //! Opens, creates and closes the chain in the data directory.
 
 use std::num::NonZeroU32;
+use std::path::Path;
+use std::time::Duration;
 
-use tensor_chain::dir::holds_chain;
+use rustix::fs::{Access, access};
+use tensor_chain::dir::{DataDir, DirError, holds_chain};
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{ChainConfig, ChainError, TensorChain, TensorStore};
+use tensor_chain::{ChainConfig, StoreError, TensorChain, TensorStore};
 use tensor_kernels::Kernels;
 
 use crate::config::Config;
-use crate::device;
 use crate::exit::{Exit, Failure};
+use crate::{device, notice};
 
-/// Opens the chain, and makes it where there is none: then with vectors of `dim` components, if that is given.
+/// How long a command waits for the lock before it says so. Waiting behind a few other commands is not worth a line.
+const QUIET_WAIT: Duration = Duration::from_secs(1);
+
+/// Opens the chain, or creates it with vectors of `dim` components. Waits for the directory's lock.
 ///
 /// # Errors
 /// Exit codes of storage, configuration and device.
 pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<TensorChain, Failure> {
     let kernels = device::open(config)?;
-    let store = TensorStore::open(&config.data_dir).map_err(ChainError::from)?;
-    chain_in(store, kernels, dim)
+    chain_in(TensorStore::open_locked(lock(config)?)?, kernels, dim)
+}
+
+/// Opens an existing chain. Waits for the directory's lock.
+///
+/// # Errors
+/// As [`open_or_create`]; exit 1 if there is no chain.
+pub fn open(config: &Config) -> Result<TensorChain, Failure> {
+    let dir = &config.data_dir;
+    if holds_chain(dir) {
+        let kernels = device::open(config)?;
+        // Fails if blocks are lost.
+        let store = TensorStore::open_locked(lock(config)?)?;
+        if dir.join(LOG_FILE_NAME).exists() {
+            return chain_in(store, kernels, None);
+        }
+    }
+    Err(no_chain(dir))
+}
+
+/// Opens an existing chain for a command that only reads. Nothing is written to a read-only directory.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
+    let dir = &config.data_dir;
+    if !holds_chain(dir) || !is_read_only(dir) {
+        return open(config);
+    }
+    notice::detail(config, format_args!("{} is read-only: building an index in memory", dir.display()));
+    let kernels = device::open(config)?;
+    chain_in(TensorStore::open_read_only(dir)?, kernels, None)
+}
+
+/// Closes a chain cleanly, so that the next open also detects damage to the last block.
+///
+/// # Errors
+/// Exit codes of storage.
+pub fn close(chain: TensorChain) -> Result<(), Failure> {
+    Ok(chain.close()?)
+}
+
+pub(crate) fn no_chain(dir: &Path) -> Failure {
+    let message = format!(
+        "no chain in {}: create one with `tensorchain put`, or choose another directory with --data-dir",
+        dir.display()
+    );
+    Failure::new(Exit::Failed, message)
 }
 
 fn chain_in(store: TensorStore, kernels: Kernels, dim: Option<NonZeroU32>) -> Result<TensorChain, Failure> {
@@ -29,31 +81,42 @@ fn chain_in(store: TensorStore, kernels: Kernels, dim: Option<NonZeroU32>) -> Re
     Ok(chain)
 }
 
-/// Opens the chain, which has to be there: reading must not make an empty one.
-///
-/// # Errors
-/// As [`open_or_create`]; exit 1 where there is no chain.
-pub fn open(config: &Config) -> Result<TensorChain, Failure> {
-    let dir = &config.data_dir;
-    if holds_chain(dir) {
-        let kernels = device::open(config)?;
-        // Fails where blocks are lost.
-        let store = TensorStore::open(dir).map_err(ChainError::from)?;
-        if dir.join(LOG_FILE_NAME).exists() {
-            return chain_in(store, kernels, None);
+/// Locks the data directory, waiting up to the configured timeout.
+pub(crate) fn lock(config: &Config) -> Result<DataDir, Failure> {
+    let (dir, timeout) = (&config.data_dir, config.lock_timeout);
+    let locked = match DataDir::open_timeout(dir, timeout.min(QUIET_WAIT)) {
+        Err(DirError::Locked { .. }) if timeout > QUIET_WAIT => {
+            let dir_name = dir.display();
+            notice::info(
+                config,
+                format_args!(
+                    "waiting up to {timeout:?} for the lock on {dir_name}; if a node runs there, use --endpoint"
+                ),
+            );
+            DataDir::open_timeout(dir, timeout - QUIET_WAIT)
         }
-    }
-    let message = format!(
-        "no chain in {}: create one with `tensorchain put`, or choose another directory with --data-dir",
-        dir.display()
-    );
-    Err(Failure::new(Exit::Failed, message))
+        locked => locked,
+    };
+    locked.map_err(|error| match error {
+        DirError::Locked { .. } => {
+            let message = format!(
+                "{} is in use: still locked by another process after {timeout:?}; nothing was changed. \
+                 Raise --lock-timeout-ms, or use --endpoint if a node runs there",
+                dir.display()
+            );
+            Failure::new(Exit::Failed, message)
+        }
+        error => StoreError::from(error).into(),
+    })
 }
 
-/// Closes a chain cleanly, so that the next open finds any damage to the last block as well.
-///
-/// # Errors
-/// Exit codes of storage.
-pub fn close(chain: TensorChain) -> Result<(), Failure> {
-    Ok(chain.close()?)
+/// Whether opening the chain could not write what it needs to. The mode is checked too, so that even root leaves
+/// a directory alone that was made read-only.
+fn is_read_only(dir: &Path) -> bool {
+    let refuses = |path: &Path| {
+        path.metadata().is_ok_and(|metadata| {
+            metadata.permissions().readonly() || access(path, Access::WRITE_OK).is_err()
+        })
+    };
+    refuses(dir) || ["LOCK", LOG_FILE_NAME, "index"].iter().any(|name| refuses(&dir.join(name)))
 }

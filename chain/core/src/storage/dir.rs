@@ -13,6 +13,8 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, settle_dir, sweep_orphans};
 use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
@@ -78,6 +80,15 @@ impl DataDir {
     /// # Errors
     /// The directory is locked, has an unknown format or holds unrelated files, or an I/O error occurs.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, DirError> {
+        Self::open_timeout(path, Duration::ZERO)
+    }
+
+    /// Like [`open`](Self::open), but waits up to `timeout` for the lock. After a timeout, one idle thread remains
+    /// until the lock's holder releases it.
+    ///
+    /// # Errors
+    /// Same as [`open`](Self::open).
+    pub fn open_timeout(path: impl AsRef<Path>, timeout: Duration) -> Result<Self, DirError> {
         let path = path.as_ref();
         let fail = |source| DirError::Io { dir: path.to_owned(), source };
         settle_dir(path).map_err(fail)?;
@@ -86,8 +97,10 @@ impl DataDir {
         if is_used && !path.join(FORMAT_FILE).exists() {
             return Err(DirError::Foreign { dir: path.to_owned() }); // and is left as it was
         }
-        let lock = lock(path)?;
-        check_format(path)?;
+        let lock = lock(path, timeout)?;
+        if !has_format(path)? {
+            atomic_write(path.join(FORMAT_FILE), format_line(1).as_bytes()).map_err(fail)?;
+        }
         let removed = sweep_orphans(path).map_err(fail)?;
         if removed > 0 {
             tracing::warn!(dir = %path.display(), removed, "removed temporary files left by a crash");
@@ -143,7 +156,17 @@ pub fn holds_chain(path: impl AsRef<Path>) -> bool {
     [LOG_FILE_NAME, MARKER_FILE_NAME, INDEX].iter().any(|name| path.as_ref().join(name).exists())
 }
 
-fn lock(path: &Path) -> Result<File, DirError> {
+/// Refuses a directory in another format, without writing or locking.
+pub(crate) fn check_readable(path: &Path) -> Result<(), DirError> {
+    has_format(path).map(|_| ())
+}
+
+/// Whether a directory belongs to a cluster's node.
+pub(crate) fn is_replicated(path: &Path) -> bool {
+    path.join(synced::FILE_NAME).exists()
+}
+
+fn lock(path: &Path, timeout: Duration) -> Result<File, DirError> {
     let fail = |error: io::Error| DirError::Io { dir: path.to_owned(), source: error.into() };
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path.join("LOCK"));
     let file = file.map_err(|error| match error.kind() {
@@ -153,11 +176,13 @@ fn lock(path: &Path) -> Result<File, DirError> {
         )),
         _ => fail(error),
     })?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(DirError::Locked { dir: path.to_owned() }),
-        Err(TryLockError::Error(error)) => Err(fail(error)),
-    }
+    let locked = match file.try_lock() {
+        Ok(()) => Some(file),
+        Err(TryLockError::WouldBlock) if timeout.is_zero() => None,
+        Err(TryLockError::WouldBlock) => wait_for_lock(file, timeout).map_err(fail)?,
+        Err(TryLockError::Error(error)) => return Err(fail(error)),
+    };
+    locked.ok_or_else(|| DirError::Locked { dir: path.to_owned() })
 }
 
 fn format_line(format: u32) -> String {
@@ -169,19 +194,26 @@ fn known_format(content: &[u8]) -> Option<u32> {
     (1..=NEWEST_FORMAT).find(|&format| content == format_line(format).as_bytes())
 }
 
-/// Reads `FORMAT`, or writes it where there is none.
-fn check_format(path: &Path) -> Result<(), DirError> {
+/// `flock` has no timeout, so another thread blocks in it. Polling instead would starve behind busy writers.
+fn wait_for_lock(file: File, timeout: Duration) -> io::Result<Option<File>> {
+    let (sender, receiver) = mpsc::channel();
+    std::thread::Builder::new().name("dir-lock".to_owned()).spawn(move || {
+        // If nobody waits any more, dropping the file releases the lock.
+        let _ = sender.send(file.lock().map(|()| file));
+    })?;
+    receiver.recv_timeout(timeout).ok().transpose()
+}
+
+/// Whether there is a `FORMAT` file. One with another format is an error.
+fn has_format(path: &Path) -> Result<bool, DirError> {
     let fail = |source| DirError::Io { dir: path.to_owned(), source };
-    let file = path.join(FORMAT_FILE);
-    match fs::read(&file) {
-        Ok(content) if known_format(&content).is_some() => Ok(()),
+    match fs::read(path.join(FORMAT_FILE)) {
+        Ok(content) if known_format(&content).is_some() => Ok(true),
         Ok(content) => {
             let got = String::from_utf8_lossy(&content).chars().take(80).collect();
             Err(DirError::UnknownFormat { dir: path.to_owned(), got })
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            atomic_write(&file, format_line(1).as_bytes()).map_err(fail)
-        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(fail(error.into())),
     }
 }
@@ -209,6 +241,16 @@ mod tests {
         assert!(matches!(DataDir::open(&path), Err(DirError::Locked { .. })));
         drop(dir);
         DataDir::open(&path).unwrap();
+    }
+
+    #[test]
+    fn a_wait_for_the_lock_times_out_and_leaves_the_lock_free() {
+        let dir = tempfile::tempdir().unwrap();
+        let held = DataDir::open(dir.path()).unwrap();
+        let late = DataDir::open_timeout(dir.path(), Duration::from_millis(10));
+        assert!(matches!(late, Err(DirError::Locked { .. })));
+        drop(held);
+        DataDir::open_timeout(dir.path(), Duration::from_secs(60)).unwrap();
     }
 
     #[test]

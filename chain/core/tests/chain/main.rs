@@ -11,6 +11,7 @@ mod examples_conflicts;
 mod examples_embedding;
 mod group_commit;
 mod queries;
+mod read_only;
 mod reopen;
 mod replicated;
 mod transactions;

@@ -13,7 +13,7 @@ pub use self::released::{Cli, Command};
 use crate::commands::{
     BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs, DumpArgs,
     FileCommand, GetArgs, HistoryArgs, ListArgs, MigrateArgs, ProveArgs, PutArgs, ReadyArgs, RunNodeArgs,
-    SimilarArgs, SnapshotAction, VerifyArgs, VerifyProofArgs,
+    SimilarArgs, SnapshotAction, TxArgs, VerifyArgs, VerifyProofArgs, WatchArgs, tx,
 };
 pub use crate::config::GlobalArgs;
 use crate::config::{ApiArgs, Config, ConnectionArgs};
@@ -106,6 +106,21 @@ pub enum AnyCommand {
     ///
     /// Without --expected the key must not exist, and the chain is created if needed.
     Cas(CasArgs),
+    /// Apply several writes atomically, if all conditions hold.
+    ///
+    /// Either all writes are committed in one block, or none is. Exits with 8 if a condition or a compare fails. Creates
+    /// the chain if needed.
+    #[command(after_help = tx::HELP)]
+    Tx(TxArgs),
+    /// Print changes as they are committed.
+    ///
+    /// Prints one line per operation or, with --output json, one JSON object per block. On a cluster it reconnects and
+    /// fails over without losing or repeating a block. On a directory it takes no lock, so writers never wait for it.
+    #[command(after_help = "Examples:
+  tensorchain watch --prefix config/ --values
+  tensorchain watch --from 1 --output json --endpoint http://127.0.0.1:8001
+  tensorchain watch --prefix jobs/ --count 1")]
+    Watch(WatchArgs),
     /// List keys.
     List(ListArgs),
     /// List every change of a key.

@@ -35,7 +35,7 @@ pub struct BackupArgs {
 
 pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
     let BackupArgs { to } = args;
-    let chain = chain_dir::open(config)?;
+    let chain = chain_dir::open_for_reading(config)?;
     // Who can read the copy can read the chain.
     let usual = umask(Mode::RWXG | Mode::RWXO);
     let copied = chain.backup(&to);

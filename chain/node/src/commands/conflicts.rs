@@ -93,7 +93,7 @@ fn row(kernels: &Kernels, deltas: &[DeltaVector], window: usize, setting: Settin
 
 /// The deltas that the callers of the chain in the data directory supplied, in order.
 fn deltas(config: &Config) -> Result<Vec<DeltaVector>, Failure> {
-    let chain = crate::chain_dir::open(config)?;
+    let chain = crate::chain_dir::open_for_reading(config)?;
     let mut deltas = Vec::new();
     for block in chain.iter() {
         deltas.extend(block?.changesets.iter().filter_map(Changeset::supplied_delta).cloned());

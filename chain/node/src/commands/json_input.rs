@@ -9,7 +9,11 @@ use tensor_kernels::{KernelError, SparseVec};
 
 /// Reads a text file in UTF-8 or UTF-16. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16.
 pub(super) fn read_text(path: &Path) -> io::Result<String> {
-    let bytes = std::fs::read(path)?;
+    decode_text(std::fs::read(path)?)
+}
+
+/// Decodes the content of a text file, as [`read_text`] does.
+pub(super) fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
     let utf16 = |unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
         (units, []) => char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect(),
         _ => None,

@@ -24,7 +24,10 @@ mod relocation;
 mod search;
 mod snapshot;
 mod source;
+mod target;
+pub(crate) mod tx;
 mod verify;
+mod watch;
 mod write;
 
 pub use backup::BackupArgs;
@@ -41,19 +44,25 @@ pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use search::{DriftArgs, SimilarArgs};
 pub use snapshot::SnapshotAction;
+pub use tx::TxArgs;
 pub use verify::{DumpArgs, VerifyArgs};
+pub use watch::WatchArgs;
 pub use write::{CasArgs, DeleteArgs, PutArgs};
 
 pub use crate::cli::released::{ClusterCommand, SnapshotCommand};
 use crate::cli::{AnyCommand, Command, ConfigCommand, DataCommand};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::notice;
 
 /// Runs any command of the program.
 ///
 /// # Errors
 /// The failure, with its exit code.
 pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
+    for warning in config.warnings().iter().chain(&target::check(&command, config)?) {
+        notice::warning(config, warning);
+    }
     refuse_other_source(&command, config)?;
     if config.data_dir.starts_with("~") {
         let dir = config.data_dir.display();
@@ -73,6 +82,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Get(args) => get::run(config, args),
         AnyCommand::Delete(args) => write::delete(config, args),
         AnyCommand::Cas(args) => write::cas(config, args),
+        AnyCommand::Tx(args) => tx::run(config, args),
+        AnyCommand::Watch(args) => watch::run(config, &args),
         AnyCommand::List(args) => read::list(config, args),
         AnyCommand::History(args) => history::run(config, args),
         AnyCommand::Prove(args) => prove::prove(config, args),

@@ -23,7 +23,7 @@ impl Source {
     pub(super) fn open(config: &Config) -> Result<Self, Failure> {
         match cluster(config)? {
             Some(node) => Ok(Self::Cluster(node)),
-            None => chain_dir::open(config).map(Self::Dir),
+            None => chain_dir::open_for_reading(config).map(Self::Dir),
         }
     }
 

@@ -2,20 +2,18 @@
 
 mod connect;
 mod flags;
+mod layers;
+mod secret;
+mod variables;
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use figment::error::{Actual, Kind};
-use figment::providers::{Env, Format as _, Serialized, Toml};
-use figment::value::{Dict, Map, Value};
-use figment::{Figment, Metadata, Profile, Provider};
+use figment::Figment;
+use figment::providers::{Env, Serialized};
 use serde::{Deserialize, Serialize};
 use tensor_chain::dir::holds_chain;
 use tensor_cluster::Timing;
@@ -23,6 +21,8 @@ use tensor_kernels::{ISA_ENV, Threads};
 
 pub use self::connect::ClientSettings;
 pub use self::flags::{ApiArgs, ConnectionArgs, GlobalArgs};
+use self::layers::{AsWritten, Named, check_keys, defaults, in_words, origin, read_file};
+use self::secret::secret;
 use crate::exit::{Exit, Failure};
 use crate::home;
 use crate::http::{HealthLimits, Token};
@@ -31,19 +31,14 @@ use crate::http::{HealthLimits, Token};
 const PREFIX: &str = "TENSORCHAIN_";
 /// The settings whose values are shown nowhere.
 const SECRETS: [&str; 2] = ["admin_token", "token"];
-/// The longest token that is read from a file.
-const MAX_SECRET_BYTES: u64 = 4_096;
 /// What is shown of a secret.
 const HIDDEN: &str = "(set)";
 /// Most worker threads: more than any machine has processors for; starting millions would never end.
 const MAX_THREADS: usize = 1_024;
 /// What flags are called as the origin of a setting.
 const COMMAND_LINE: &str = "command line";
-/// Variables with the prefix that are not settings: the file to read; the join ticket; what libraries read themselves, the level of the
-/// kernels and the cache; and what is for tests, a GPU in software.
+/// Variables with the prefix that are read elsewhere and are not settings.
 const NOT_SETTINGS: [&str; 5] = ["CONFIG", "JOIN", "ISA", "CACHE", "ALLOW_SOFTWARE_GPU"];
-/// What Kubernetes puts into every container beside a service named `tensorchain`: how these variables begin.
-const OF_A_SERVICE: [&str; 2] = ["PORT", "SERVICE_"];
 
 /// The compute device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,6 +160,7 @@ pub struct Config {
     /// How long to wait for the lock on the data directory.
     pub lock_timeout: Duration,
     settings: Vec<Setting>,
+    warnings: Vec<String>,
 }
 
 /// How a node protects its API.
@@ -244,7 +240,7 @@ impl Config {
     /// Reads and checks all settings.
     ///
     /// # Errors
-    /// Exit 10 naming the key: a file that cannot be read, an unknown key, a value out of range.
+    /// Exit 10 naming the key: a file that cannot be read, an unknown key in it, a value out of range.
     pub fn load(args: &GlobalArgs) -> Result<Self, Failure> {
         Self::load_with(args, &ConnectionArgs::default(), &ApiArgs::default())
     }
@@ -262,15 +258,9 @@ impl Config {
         if let Some(path) = &file {
             figment = figment.merge(read_file(&home::expand(path)?).map_err(bad)?);
         }
-        let is_setting = |key: &figment::value::UncasedStr| {
-            let of_a_service =
-                OF_A_SERVICE.iter().any(|start| key.as_str().to_uppercase().starts_with(start));
-            !of_a_service && !NOT_SETTINGS.iter().any(|name| key == *name)
-        };
-        let variables = Env::prefixed(PREFIX).filter(is_setting);
         let defaults = defaults().map_err(bad)?;
         let figment = figment
-            .merge(AsWritten { variables, defaults: &defaults })
+            .merge(AsWritten { variables: Env::prefixed(PREFIX), defaults: &defaults })
             .merge(Named(COMMAND_LINE, Serialized::defaults(args)))
             .merge(Named(COMMAND_LINE, Serialized::defaults(connection)))
             .merge(Named(COMMAND_LINE, Serialized::defaults(api)));
@@ -375,6 +365,7 @@ impl Config {
             },
             verbosity: i16::from(args.verbose) - i16::from(args.quiet),
             settings,
+            warnings: variables::warnings(&defaults),
         })
     }
 
@@ -383,135 +374,27 @@ impl Config {
     pub fn settings(&self) -> &[Setting] {
         &self.settings
     }
+
+    /// Problems that do not stop a command, such as unknown environment variables.
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// Whether a setting was given on the command line.
+    pub(crate) fn is_flag(&self, key: &str) -> bool {
+        self.settings.iter().any(|setting| setting.key == key && setting.origin == COMMAND_LINE)
+    }
+
+    /// Whether a setting was given nowhere.
+    pub(crate) fn is_default(&self, key: &str) -> bool {
+        self.settings.iter().any(|setting| setting.key == key && setting.origin == "default")
+    }
 }
 
 /// A path that may be unset, with `~` expanded.
 fn optional_path(path: &Path) -> Result<Option<PathBuf>, Failure> {
     (!path.as_os_str().is_empty()).then(|| home::expand(path)).transpose()
-}
-
-/// The secret that the setting `key` holds, or the file that `key_file` names. If both are set, the usual precedence
-/// decides.
-fn secret(
-    key: &str,
-    value: &str,
-    file: &Path,
-    origin: &dyn Fn(&str) -> String,
-) -> Result<Option<String>, Failure> {
-    let bad = |message: String| Failure::new(Exit::BadConfig, message);
-    let value = (!value.is_empty()).then(|| value.to_owned());
-    let Some(file) = optional_path(file)? else { return Ok(value) };
-    let (of_value, of_file) = (origin(key), origin(&format!("{key}_file")));
-    let rank = |from: &str| (from == COMMAND_LINE, from.starts_with("environment "));
-    if value.is_some() && rank(&of_value) > rank(&of_file) {
-        return Ok(value);
-    }
-    if value.is_some() && rank(&of_value) == rank(&of_file) {
-        return Err(bad(format!(
-            "{key} (from {of_value}) and {key}_file (from {of_file}) are both set: keep one"
-        )));
-    }
-    let failed = |why: &str| bad(format!("{key}_file {} (from {of_file}): {why}", file.display()));
-    let mut text = String::new();
-    let read = File::open(&file).and_then(|file| file.take(MAX_SECRET_BYTES + 1).read_to_string(&mut text));
-    let bytes = read.map_err(|error| failed(&error.to_string()))?;
-    match text.trim() {
-        _ if bytes as u64 > MAX_SECRET_BYTES => Err(failed(&format!("longer than {MAX_SECRET_BYTES} bytes"))),
-        "" => Err(failed("the file is empty")),
-        token if token.contains(char::is_control) => Err(failed("expected a token on a single line")),
-        token => Ok(Some(token.to_owned())),
-    }
-}
-
-/// A provider under a name of ours, so that `config show --origin` speaks of flags, not of types.
-struct Named<P>(&'static str, P);
-
-impl<P: Provider> Provider for Named<P> {
-    fn metadata(&self) -> Metadata {
-        Metadata::named(self.0)
-    }
-
-    fn data(&self) -> Result<Map<Profile, Dict>, figment::Error> {
-        self.1.data()
-    }
-}
-
-/// Environment variables as they were written: only what is a number by default is read as one. Figment itself would
-/// take a directory named `2024` for a number and a token of digits for another.
-struct AsWritten<'d> {
-    variables: Env,
-    defaults: &'d BTreeMap<String, Value>,
-}
-
-impl Provider for AsWritten<'_> {
-    fn metadata(&self) -> Metadata {
-        self.variables.metadata()
-    }
-
-    fn data(&self) -> Result<Map<Profile, Dict>, figment::Error> {
-        let value = |key: &str, text: String| match (self.defaults.get(key), text.parse::<u64>()) {
-            (Some(Value::Num(..)), Ok(number)) => Value::from(number),
-            (Some(Value::Bool(..)), _) if matches!(text.as_str(), "true" | "1") => Value::from(true),
-            (Some(Value::Bool(..)), _) if matches!(text.as_str(), "false" | "0") => Value::from(false),
-            _ => Value::from(text),
-        };
-        let dict = self.variables.iter().map(|(key, text)| (key.to_string(), value(key.as_str(), text)));
-        Ok(Profile::Default.collect(dict.collect()))
-    }
-}
-
-/// Every key with its default.
-fn defaults() -> Result<BTreeMap<String, Value>, String> {
-    Figment::from(Serialized::defaults(Raw::default())).extract().map_err(in_words)
-}
-
-/// What is wrong, without a secret: neither its value nor a line of the file, which may hold one.
-fn in_words(error: figment::Error) -> String {
-    let words = error.into_iter().map(|mut error| {
-        let secret = error.path.iter().any(|key| SECRETS.contains(&key.as_str()));
-        match &mut error.kind {
-            Kind::InvalidType(found, _) | Kind::InvalidValue(found, _) if secret => {
-                *found = Actual::Other("a value that is not shown".to_owned());
-            }
-            Kind::Message(message) => *message = without_excerpt(message),
-            _ => {}
-        }
-        error.to_string()
-    });
-    format!("configuration: {}", words.collect::<Vec<_>>().join("; "))
-}
-
-/// A syntax error without the lines that quote the file: `1 | key = value` and the mark below it.
-fn without_excerpt(message: &str) -> String {
-    let quotes =
-        |line: &&str| line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit()).starts_with('|');
-    let lines = message.lines().filter(|line| !quotes(line));
-    lines.collect::<Vec<_>>().join(": ")
-}
-
-/// The file, which must exist: a path that was asked for is never passed over.
-fn read_file(path: &Path) -> Result<figment::providers::Data<Toml>, String> {
-    std::fs::metadata(path).map_err(|error| format!("configuration file {}: {error}", path.display()))?;
-    Ok(Toml::file_exact(path))
-}
-
-/// Refuses keys that do not exist and names the nearest that does.
-fn check_keys(figment: &Figment, known: &BTreeMap<String, Value>) -> Result<(), String> {
-    let found: BTreeMap<String, Value> = figment.extract().map_err(in_words)?;
-    let Some(key) = found.keys().find(|key| !known.contains_key(*key)) else { return Ok(()) };
-    let likeness = |other: &str| strsim::jaro_winkler(key, other);
-    let nearest = known.keys().max_by(|a, b| likeness(a).total_cmp(&likeness(b)).then_with(|| b.cmp(a)));
-    let hint = nearest.map_or(String::new(), |nearest| format!("; did you mean {nearest:?}?"));
-    Err(format!("unknown configuration key {key:?} (from {}){hint}", origin(figment, key)))
-}
-
-fn origin(figment: &Figment, key: &str) -> String {
-    let Some(metadata) = figment.find_metadata(key) else { return "unknown".to_owned() };
-    match (&metadata.source, metadata.name.contains("environment")) {
-        (_, true) => format!("environment {PREFIX}{}", key.to_uppercase()),
-        (Some(source), false) => source.to_string(),
-        (None, false) => metadata.name.to_string(),
-    }
 }
 
 fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {

@@ -64,7 +64,7 @@ impl Ledger {
         let data_dir = config.data_dir_given.then(|| config.data_dir.clone());
         let progress = Progress::new(config, "chain", fx.dates().len());
         if data_dir.as_deref().is_some_and(holds_chain) {
-            let found = Self { chain: chain_dir::open(config)?, data_dir, origin: Origin::Found };
+            let found = Self { chain: chain_dir::open_for_reading(config)?, data_dir, origin: Origin::Found };
             found.compare(fx, threshold, &progress)?;
             return Ok(found);
         }

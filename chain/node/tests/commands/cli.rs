@@ -72,10 +72,49 @@ fn environment_variables_are_taken_as_they_are_written() {
 }
 
 #[test]
-fn what_kubernetes_says_of_a_service_of_this_name_is_no_setting() {
-    let service = [("TENSORCHAIN_PORT", "tcp://10.0.0.1:80"), ("TENSORCHAIN_SERVICE_HOST", "10.0.0.1")];
-    let (code, _, stderr) = config_show(&[service[0], service[1], ("TENSORCHAIN_PORT_80_TCP", "x")], None);
-    assert_eq!((code, stderr.as_str()), (0, ""));
+fn the_variables_of_a_kubernetes_service_are_ignored_without_a_warning() {
+    let services = [
+        ("TENSORCHAIN_PORT", "tcp://10.0.0.1:80"),
+        ("TENSORCHAIN_PORT_80_TCP_ADDR", "10.0.0.1"),
+        ("TENSORCHAIN_SERVICE_HOST", "10.0.0.1"),
+        ("TENSORCHAIN_SERVICE_PORT_HTTP", "80"),
+        // Services named tensorchain-peer and tensorchain-0.
+        ("TENSORCHAIN_PEER_PORT", "tcp://10.0.0.2:7080"),
+        ("TENSORCHAIN_PEER_PORT_7080_TCP", "tcp://10.0.0.2:7080"),
+        ("TENSORCHAIN_0_SERVICE_HOST", "10.0.0.3"),
+    ];
+    assert_eq!(config_show(&services, None), (0, config_show(&[], None).1, String::new()));
+}
+
+#[test]
+fn an_unknown_variable_is_a_warning_without_its_value() {
+    let variables = [("TENSORCHAIN_TOKN", "secret"), ("TENSORCHAIN_PORT", "8080"), ("TENSORCHAIN_A.B", "1")];
+    let (code, _, stderr) = config_show(&variables, None);
+    assert!(code == 0 && stderr.lines().count() == 3 && !stderr.contains("secret"), "{stderr}");
+    assert!(stderr.contains("TENSORCHAIN_TOKN; did you mean TENSORCHAIN_TOKEN?"), "{stderr}");
+}
+
+#[test]
+fn a_token_comes_from_a_variable_or_a_file_and_is_never_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("token");
+    let file = ("TENSORCHAIN_TOKEN_FILE", path.to_str().unwrap());
+    let (code, shown, stderr) = config_show(&[("TENSORCHAIN_TOKEN", "s3cret")], None);
+    assert!(
+        code == 0 && shown.contains("\ntoken              (set)\n") && !shown.contains("s3cret"),
+        "{stderr}"
+    );
+    let long = "s3cret".repeat(1_000);
+    for (content, cause) in [("\n", "empty"), ("s3cret\nmore", "single line"), (long.as_str(), "longer than")]
+    {
+        std::fs::write(&path, content).unwrap();
+        let (code, _, stderr) = config_show(&[file], None);
+        assert!(code == 10 && stderr.contains(cause) && !stderr.contains("s3cret"), "{stderr}");
+    }
+    std::fs::write(&path, "s3cret\r\n").unwrap();
+    assert_eq!(config_show(&[file], Some("token = \"other\"")).0, 0);
+    let (code, _, stderr) = config_show(&[file, ("TENSORCHAIN_TOKEN", "other")], None);
+    assert!(code == 10 && stderr.contains("both set"), "{stderr}");
 }
 
 /// A file that names a directory must not write into the cluster that the environment names.

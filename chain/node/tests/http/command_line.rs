@@ -59,6 +59,15 @@ fn a_cluster_answers_as_a_directory_does() {
         &["drift", "--output", "json"],
         &["drift", "--from", "9", "--to", "3"],
         &["drift", "--from", "99"],
+        &["tx", "absent", "t/a", "put", "t/a", "1", "create", "t/b", "2"],
+        &["tx", "expect", "t/a", "9", "put", "t/c", "3"],
+        &["tx", "put", "t/c", "3", "cas", "t/b", "9", "3"],
+        &["tx", "--begin-height", "1", "read", "t/a", "put", "t/c", "3"],
+        &["tx", "expect", "t/a", "1", "delete", "t/b", "put", "u", "4"],
+        &["list", "t/"],
+        &["watch", "--from", "0", "--prefix", "t/", "--count", "2", "--values"],
+        &["watch", "--from", "2", "--count", "3"],
+        &["watch", "--from", "99"],
     ] {
         let on_dir = run(dir.path(), &[args, &["--data-dir", "data"]].concat());
         let on_node = run(dir.path(), &[args, &["--endpoint", &url]].concat());
@@ -72,6 +81,25 @@ fn a_cluster_answers_as_a_directory_does() {
     std::fs::write(dir.path().join("proof.json"), proof).unwrap();
     let (code, proven, _) = run(dir.path(), &["verify-proof", "proof.json"]);
     assert!(code == 0 && proven.contains("\"other/é\" = x, written in block 2"), "{proven}");
+}
+
+/// Each transaction requires that the other has not happened, and they write different keys.
+#[test]
+fn the_conditions_of_concurrent_transactions_exclude_each_other() {
+    let node = Node::start();
+    let (dir, url) = (tempfile::tempdir().unwrap(), node.url());
+    for round in 0..5 {
+        let (a, b) = (format!("a{round}"), format!("b{round}"));
+        let tx = |other: &str, own: &str| {
+            run(dir.path(), &["tx", "absent", other, "put", own, "1", "--endpoint", &url]).0
+        };
+        let mut codes = std::thread::scope(|scope| {
+            let first = scope.spawn(|| tx(&a, &b));
+            [tx(&b, &a), first.join().unwrap()]
+        });
+        codes.sort_unstable();
+        assert_eq!(codes, [0, 8]);
+    }
 }
 
 #[test]

@@ -7,10 +7,10 @@ use std::sync::{Arc, OnceLock};
 use super::behind_log::{BehindLog, Log};
 use super::{Source, TensorStore};
 use crate::primitives::identity::Identity;
-use crate::storage::dir::{DataDir, holds_chain};
+use crate::storage::dir::{DataDir, check_readable, holds_chain, is_replicated};
 use crate::storage::error::StoreError;
 use crate::storage::index::{BufferedIndex, DiskIndex, Index, IndexError, MemoryIndex};
-use crate::storage::log::{BlockLog, FileLog, LOG_FILE_NAME, LogError, synced};
+use crate::storage::log::{BlockLog, FileLog, LOG_FILE_NAME, LogError, ReadOnlyLog, synced};
 use crate::storage::quarantine;
 use crate::storage::tables::tip;
 
@@ -23,7 +23,30 @@ impl TensorStore {
     /// The directory is locked or holds unrelated files; the log is corrupt or lacks blocks that the index or the
     /// clean-shutdown marker records; or an I/O error occurs.
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
-        Self::open_in(DataDir::open(dir)?, false)
+        Self::open_locked(DataDir::open(dir)?)
+    }
+
+    /// Like [`open`](Self::open), in a directory that the caller has locked, for example with
+    /// [`DataDir::open_timeout`].
+    ///
+    /// # Errors
+    /// Same as [`open`](Self::open).
+    pub fn open_locked(dir: DataDir) -> Result<Self, StoreError> {
+        Self::open_in(dir, false)
+    }
+
+    /// Opens the store in `dir` as it is now, without locking or writing anything. The index is built in memory by
+    /// replaying the log, which takes time and memory in proportion to the chain. Commits fail. The directory's key is
+    /// not read, so the store has a random identity.
+    ///
+    /// # Errors
+    /// The directory has an unknown format, the log is missing or corrupt, or an I/O error occurs.
+    pub fn open_read_only(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
+        let dir = dir.as_ref();
+        check_readable(dir)?;
+        let log: Box<dyn BlockLog> = Box::new(ReadOnlyLog::open(dir)?);
+        let source = if is_replicated(dir) { Source::StoppedNode } else { Source::Commits };
+        Ok(Self { log: Log::new(OnceLock::from(log)), source, ..Self::new() })
     }
 
     /// Like [`open`](Self::open), for a cluster node. From then on the directory accepts writes only from the cluster.

@@ -171,24 +171,28 @@ impl FileLog {
         if torn.is_some() {
             medium.set_len(end).map_err(fail)?;
         }
-        let marker = reader.marker().copied();
-        if marker.is_none() {
+        if reader.marker().is_none() {
             // A process that was killed may have left blocks that are read as if they were on disk.
             medium.sync_all().map_err(|source| LogError::Fsync { file: path.clone(), source })?;
         }
-        let log = Self {
-            medium: Box::new(medium),
+        Ok((Self::over(medium, dir, &reader, end, frames.next_height()), torn))
+    }
+
+    /// The log in `file`, whose blocks `reader` has verified up to the offset `end`.
+    pub(super) fn over(file: File, dir: &Path, reader: &LogReader, end: u64, next_height: Height) -> Self {
+        let marker = reader.marker().copied();
+        Self {
+            medium: Box::new(file),
             dir: dir.to_owned(),
+            path: reader.path().to_owned(),
             params: reader.params().to_vec(),
             start: reader.start(),
             synced_always: reader.is_synced_always(),
             end: AtomicU64::new(end),
-            blocks: AtomicU64::new(frames.next_height().0),
+            blocks: AtomicU64::new(next_height.0),
             writer: Mutex::new(WriterState { poison: None, marker, frame: Vec::new() }),
             synced_to: Mutex::default(),
-            path,
-        };
-        Ok((log, torn))
+        }
     }
 
     /// The clean-shutdown marker, if the log was closed and nothing has been appended since.

@@ -12,6 +12,7 @@ mod file;
 mod frame;
 mod marker;
 mod memory;
+mod read_only;
 mod reader;
 pub(crate) mod synced;
 
@@ -24,6 +25,7 @@ pub use frame::{MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES};
 pub use marker::CleanMarker;
 pub(crate) use marker::FILE_NAME as MARKER_FILE_NAME;
 pub use memory::MemoryLog;
+pub(crate) use read_only::ReadOnlyLog;
 pub use reader::{FILE_NAME as LOG_FILE_NAME, Frames, LogReader, Tail};
 
 use crate::primitives::ids::{BlockHash, Height};

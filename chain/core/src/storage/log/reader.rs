@@ -68,6 +68,8 @@ impl LogReader {
             _ => LogError::io(&path, error),
         })?;
         let end = file.metadata().map_err(|error| LogError::io(&path, error))?.len();
+        // A concurrent writer removes the marker before it appends. If the marker has changed, it says nothing of `end`.
+        let marker = if marker.is_some() && CleanMarker::read(dir)? == marker { marker } else { None };
         let params = read_params(&file, &path)?;
         let start = (FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64;
         Ok(Self { file, path, params, start, end, marker, synced })
@@ -94,6 +96,35 @@ impl LogReader {
     #[must_use]
     pub const fn start(&self) -> u64 {
         self.start
+    }
+
+    /// Length of the file when it was opened.
+    pub(crate) const fn end(&self) -> u64 {
+        self.end
+    }
+
+    pub(super) const fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// Waits until the blocks are on disk: a concurrent writer's last block can be read before it is synced. This is
+    /// not needed after a clean shutdown, or for a cluster's blocks, which a quorum has stored.
+    pub(crate) fn sync(&self) -> Result<(), LogError> {
+        if self.marker.is_some() || !self.is_synced_always() {
+            return Ok(());
+        }
+        match self.file.sync_data() {
+            // Read-only file systems have nothing to sync, and some say so with an error.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::InvalidInput
+                ) =>
+            {
+                Ok(())
+            }
+            synced => synced.map_err(|source| LogError::Fsync { file: self.path.clone(), source }),
+        }
     }
 
     /// Path of the log file.

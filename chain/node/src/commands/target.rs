@@ -1,0 +1,137 @@
+//! Makes sure that `--data-dir` and `--endpoint` are never silently ignored.
+//!
+//! Only flags count: a configuration file or an environment is shared by many commands, each of which takes what it needs.
+
+use super::SnapshotAction;
+use crate::cli::AnyCommand;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+
+/// What a command acts on.
+enum Target {
+    /// A directory or a cluster, as the settings say.
+    Either,
+    /// A running cluster. Holds the advice for a user who named a directory.
+    Cluster(&'static str),
+    /// A node's directory. Holds the advice for a user who named a cluster.
+    Directory(&'static str),
+    /// Neither. Holds the reason.
+    Neither(&'static str),
+}
+
+fn target(command: &AnyCommand) -> Target {
+    match command {
+        AnyCommand::Snapshot(SnapshotAction::Save { .. }) => {
+            Target::Cluster("to copy the chain in a directory, use `tensorchain backup`")
+        }
+        AnyCommand::Cluster(_) | AnyCommand::Ready(_) => {
+            Target::Cluster("a directory does not say where its node listens")
+        }
+        AnyCommand::Node(_) => {
+            Target::Directory("choose its address with --listen-http, and its cluster with --join")
+        }
+        AnyCommand::Snapshot(SnapshotAction::Restore { .. }) | AnyCommand::Migrate(_) => {
+            Target::Directory("it creates a new cluster there and cannot change a running one")
+        }
+        AnyCommand::Verify(args) if args.dir.is_some() => {
+            Target::Neither("the directory is given as an argument")
+        }
+        AnyCommand::Dump(args) if args.dir.is_some() => {
+            Target::Neither("the directory is given as an argument")
+        }
+        AnyCommand::File(_)
+        | AnyCommand::VerifyProof(_)
+        | AnyCommand::Data(_)
+        | AnyCommand::Caps
+        | AnyCommand::Completions { .. }
+        | AnyCommand::Man { .. } => Target::Neither("this command uses no chain"),
+        _ => Target::Either,
+    }
+}
+
+/// Refuses a flag if ignoring it would act on another chain than the user meant. If ignoring it is harmless, returns a
+/// warning instead, because scripts often pass the same flags to every command.
+pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<String>, Failure> {
+    let (names_dir, names_cluster) = (config.is_flag("data_dir"), config.is_flag("endpoint"));
+    let refuse = |message: String| Err(Failure::new(Exit::Usage, message));
+    // The parser sees this only if both are on the same side of the command's name.
+    if names_dir && names_cluster {
+        return refuse("--data-dir cannot be used with --endpoint".to_owned());
+    }
+    match target(command) {
+        Target::Cluster(advice) if names_dir => refuse(format!(
+            "this command needs a running node: use --endpoint instead of --data-dir; {advice}"
+        )),
+        Target::Cluster(_)
+            if config.data_dir_given && config.endpoints.is_empty() && config.is_default("listen_http") =>
+        {
+            let address = config.node.listen_http;
+            Ok(Some(format!("ignoring data_dir: using the node at {address}; choose one with --endpoint")))
+        }
+        Target::Directory(advice) if names_cluster => {
+            refuse(format!("this command works on --data-dir and does not accept --endpoint; {advice}"))
+        }
+        Target::Neither(reason) if names_dir => Ok(Some(format!("ignoring --data-dir: {reason}"))),
+        Target::Neither(reason) if names_cluster => Ok(Some(format!("ignoring --endpoint: {reason}"))),
+        _ => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::Program;
+
+    /// Checks a command line without running it.
+    fn checked(line: &str) -> Result<Option<String>, Failure> {
+        let program = Program::try_parse_from(["tensorchain"].into_iter().chain(line.split(' '))).unwrap();
+        check(&program.command, &program.config().unwrap())
+    }
+
+    #[test]
+    fn a_flag_that_names_another_chain_is_refused() {
+        for (line, advice) in [
+            ("snapshot save file --data-dir d", "tensorchain backup"),
+            ("--data-dir d snapshot save file", "use --endpoint"),
+            ("cluster status --data-dir d", "use --endpoint"),
+            ("cluster remove 12ab --data-dir d", "use --endpoint"),
+            ("ready --data-dir d", "use --endpoint"),
+            ("node --endpoint http://node.invalid", "--join"),
+            ("snapshot restore file --endpoint http://node.invalid", "new cluster"),
+            ("--data-dir d put k v --endpoint http://node.invalid", "cannot be used with"),
+        ] {
+            let failure = checked(line).unwrap_err();
+            assert_eq!(failure.exit(), Exit::Usage, "{line}");
+            assert!(failure.message().unwrap().contains(advice), "{line}: {failure:?}");
+        }
+    }
+
+    #[test]
+    fn a_flag_without_effect_is_a_warning() {
+        for command in ["verify dir", "dump dir", "verify-proof file", "search file.npy", "data list", "caps"]
+        {
+            for (flag, value) in [("--data-dir", "d"), ("--endpoint", "http://node.invalid")] {
+                let warning = checked(&format!("{command} {flag} {value}")).unwrap().unwrap();
+                assert!(warning.starts_with(&format!("ignoring {flag}: ")), "{command}: {warning}");
+            }
+        }
+        for line in
+            ["verify --data-dir d", "node --data-dir d", "snapshot save f --endpoint http://node.invalid"]
+        {
+            assert_eq!(checked(line).unwrap(), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_shared_configuration_file_warns_only_if_it_names_no_address() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("node.toml");
+        let line = format!("snapshot save f --config {}", file.display());
+        std::fs::write(&file, "data_dir = \"d\"").unwrap();
+        assert!(checked(&line).unwrap().unwrap().starts_with("ignoring data_dir"));
+        std::fs::write(&file, "data_dir = \"d\"\nlisten_http = \"127.0.0.1:8001\"").unwrap();
+        assert_eq!(checked(&line).unwrap(), None);
+    }
+}
