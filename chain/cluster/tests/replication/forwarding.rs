@@ -116,6 +116,7 @@ async fn an_error_says_whether_the_write_may_have_been_applied() {
     assert!(began.elapsed() >= LEADER_WAIT);
     assert_eq!(outcomes[0], Err(SubmitError::NotLeader { leader: None }));
     assert_eq!(outcomes[139], Err(SubmitError::Busy));
+    assert_eq!(node.open_session().await, Err(SubmitError::NotLeader { leader: None }));
     assert!(!node.wait_for_leader(Instant::now().into()).await, "later requests fail at once");
 
     cluster.network.heal();
