@@ -35,8 +35,8 @@ pub enum ExportError {
 /// leader.
 #[derive(Clone)]
 pub struct Admin {
-    client: Client,
-    token: String,
+    pub(crate) client: Client,
+    pub(crate) token: String,
 }
 
 impl std::fmt::Debug for Admin {
@@ -157,7 +157,7 @@ impl Admin {
         self.client.done(&self.request(what, body)).await
     }
 
-    fn request(&self, what: &str, body: &serde_json::Value) -> Request {
+    pub(crate) fn request(&self, what: &str, body: &serde_json::Value) -> Request {
         Request { token: Some(self.token.clone()), ..json_body(format!("/v1/admin/{what}"), body) }
     }
 }

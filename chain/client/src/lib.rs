@@ -27,6 +27,7 @@ mod socket;
 mod tls;
 #[cfg(test)]
 mod tls_tests;
+mod tokens;
 mod watch;
 mod workspace;
 

@@ -24,6 +24,7 @@ pub mod node;
 mod notice;
 pub mod output;
 pub mod progress;
+mod token_store;
 pub mod upstream;
 
 pub use demo::report;

@@ -15,6 +15,8 @@ use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
 
+pub use crate::token_store::TokenStore;
+
 /// The ledger that serves reads and writes.
 pub trait Upstream: Send + Sync + 'static {
     /// Commits a write. `Ok` means that it is durable.
@@ -33,6 +35,11 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Returns the means to reach other nodes. Without it, requests that need the leader are redirected.
     fn forwarder(&self) -> Option<&Forwarder> {
+        None
+    }
+
+    /// Returns the cluster's access tokens. Without them, only the configured admin token is known.
+    fn token_store(&self) -> Option<&dyn TokenStore> {
         None
     }
 

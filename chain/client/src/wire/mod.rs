@@ -9,6 +9,7 @@ mod node;
 mod problem;
 mod refused;
 mod requests;
+mod tokens;
 mod version;
 
 pub use answers::{
@@ -20,6 +21,7 @@ pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Pee
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
+pub use tokens::{CreatedToken, TokenInfo, TokenList};
 pub use version::{MemberVersion, Versions};
 
 /// Request header of a write: the session's client id.

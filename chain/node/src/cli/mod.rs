@@ -90,6 +90,11 @@ pub enum AnyCommand {
     /// Save a snapshot of a cluster to a file, or start a new cluster from one.
     #[command(subcommand)]
     Snapshot(SnapshotAction),
+    /// Create, list and revoke a cluster's access tokens.
+    #[command(subcommand)]
+    Token(crate::commands::TokenAction),
+    /// Create TLS certificates for nodes, and a CA if there is none.
+    Cert(crate::commands::CertArgs),
     /// Create the first node of a NEW cluster from a directory's chain.
     ///
     /// Copies every block into --data-dir, which must be empty or not exist, and verifies it. The cluster keeps the

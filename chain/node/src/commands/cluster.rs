@@ -11,6 +11,7 @@ use tensor_client::{Admin, ClientConfig, ClientError, wire};
 use super::cluster_status;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::http::Token;
 use crate::output;
 
 /// Timeout of a status request.
@@ -80,8 +81,9 @@ pub(super) fn endpoints(config: &Config) -> Vec<String> {
 
 /// The same client, allowed to change the cluster.
 pub(super) fn admin(config: &Config, node: &Node) -> Result<Admin, Failure> {
-    let missing = || Failure::new(Exit::Usage, "this needs the admin token: set TENSORCHAIN_ADMIN_TOKEN");
-    Ok(node.client().admin(config.node.admin_token.as_ref().ok_or_else(missing)?.reveal()))
+    let missing = "this needs the admin token: set TENSORCHAIN_ADMIN_TOKEN, or pass one with the admin role in --token-file";
+    let token = config.node.admin_token.as_ref().map(Token::reveal).or(config.client.token.as_deref());
+    Ok(node.client().admin(token.ok_or_else(|| Failure::new(Exit::Usage, missing))?))
 }
 
 /// How the first node that answers sees the cluster.

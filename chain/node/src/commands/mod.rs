@@ -2,6 +2,7 @@
 
 mod backup;
 mod caps;
+mod cert;
 mod cluster;
 mod cluster_status;
 mod completions;
@@ -25,12 +26,14 @@ mod search;
 mod snapshot;
 mod source;
 mod target;
+mod token;
 pub(crate) mod tx;
 mod verify;
 mod watch;
 mod write;
 
 pub use backup::BackupArgs;
+pub use cert::CertArgs;
 pub use cluster::{ClusterAction, PeerArgs};
 pub use conflicts::ConflictsArgs;
 pub use demo::DemoArgs;
@@ -44,6 +47,7 @@ pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use search::{DriftArgs, SimilarArgs};
 pub use snapshot::SnapshotAction;
+pub use token::TokenAction;
 pub use tx::TxArgs;
 pub use verify::{DumpArgs, VerifyArgs};
 pub use watch::WatchArgs;
@@ -78,6 +82,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Ready(args) => ready::run(config, &args),
         AnyCommand::Snapshot(command) => snapshot::run(config, command),
         AnyCommand::Migrate(args) => migrate::run(config, args),
+        AnyCommand::Token(action) => token::run(config, action),
+        AnyCommand::Cert(args) => cert::run(config, args),
         AnyCommand::Put(args) => write::put(config, args),
         AnyCommand::Get(args) => get::run(config, args),
         AnyCommand::Delete(args) => write::delete(config, args),

@@ -12,9 +12,10 @@ use tokio::time::timeout;
 
 use super::join;
 use super::relocation::{self, RelocationArgs};
-use crate::config::{ApiArgs, Config, NodeConfig};
+use crate::config::{ApiArgs, ApiSettings, Config, NodeConfig};
 use crate::device;
 use crate::exit::{Exit, Failure};
+use crate::http::{Security, Tls};
 use crate::node::{Node, NodeOptions, service_manager};
 use crate::output;
 
@@ -63,13 +64,13 @@ pub struct AddressArgs {
     /// Listen address for Raft traffic [default: 127.0.0.1:7080].
     #[arg(long, value_name = "ADDRESS")]
     pub listen_peer: Option<SocketAddr>,
-    /// Listen address for the HTTP API; must be a loopback address [default: 127.0.0.1:8080].
+    /// Listen address for the HTTP API; beyond loopback it needs TLS and a token [default: 127.0.0.1:8080].
     #[arg(long, value_name = "ADDRESS")]
     pub listen_http: Option<SocketAddr>,
     /// The address that other nodes connect to [default: --listen-peer].
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise_peer: Option<String>,
-    /// The address that clients connect to, such as a tunnel or proxy [default: --listen-http].
+    /// The address that clients connect to, such as a host name or proxy [default: --listen-http].
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise_http: Option<String>,
 }
@@ -95,6 +96,7 @@ struct Listening {
     cluster: String,
     peer_address: String,
     http_address: String,
+    url: String,
 }
 
 impl fmt::Display for Listening {
@@ -102,7 +104,7 @@ impl fmt::Display for Listening {
         writeln!(f, "node      {}", self.node)?;
         writeln!(f, "cluster   {}", self.cluster)?;
         writeln!(f, "peers     {}", self.peer_address)?;
-        write!(f, "clients   http://{}", self.http_address)
+        write!(f, "clients   {}", self.url)
     }
 }
 
@@ -112,6 +114,7 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     }
     let join = join::ticket(args.node.join.as_deref(), args.join_file.as_deref())?;
     let (args, moved) = (args.node, args.relocation);
+    let security = security(&config.api)?;
     let kernels = device::open(config)?;
     let measuring = device::measure_in_background(&kernels);
     let NodeConfig {
@@ -142,7 +145,7 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(network_threads()).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
-    let ended = runtime.block_on(serve(config, options, moved));
+    let ended = runtime.block_on(serve(config, options, security, moved));
     if let Some(measuring) = measuring {
         // A measurement that panicked has measured nothing.
         let _ = measuring.join();
@@ -152,21 +155,39 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     ended
 }
 
+fn security(api: &ApiSettings) -> Result<Security, Failure> {
+    let tls = match (&api.tls_cert, &api.tls_key) {
+        (Some(cert), Some(key)) => {
+            Some(Tls::from_files(cert, key).map_err(|error| Failure::new(Exit::BadConfig, error))?)
+        }
+        (None, None) => None,
+        _ => return Err(Failure::new(Exit::BadConfig, "TLS needs both --tls-cert and --tls-key")),
+    };
+    Ok(Security { tls, behind_proxy: api.behind_proxy })
+}
+
 /// Threads for client and peer traffic: half the cores. More of them raise the cost of each message, and other threads
 /// apply entries, sync logs and run kernels.
 fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |processors| processors.get().div_ceil(2))
 }
 
-async fn serve(config: &Config, options: NodeOptions, moved: RelocationArgs) -> Result<(), Failure> {
+async fn serve(
+    config: &Config,
+    options: NodeOptions,
+    security: Security,
+    moved: RelocationArgs,
+) -> Result<(), Failure> {
+    let scheme = security.scheme();
     let failed = |error| Failure::new(Exit::Failed, format!("cannot install the signal handlers: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
     // It may have the whole chain to apply again, on a thread of its own, and can be cut short at any moment.
     let runtime = tokio::runtime::Handle::current();
     let join_client = options.join.as_ref().map(|ticket| join::client(config, ticket)).transpose()?;
-    let starting =
-        tokio::task::spawn_blocking(move || runtime.block_on(Node::start_joining(options, join_client)));
+    let starting = tokio::task::spawn_blocking(move || {
+        runtime.block_on(Node::start_joining(options, security, join_client))
+    });
     let mut node = tokio::select! {
         started = starting => started.map_err(|error| Failure::new(Exit::Failed, error.to_string()))??,
         _ = terminate.recv() => return Ok(()),
@@ -177,6 +198,7 @@ async fn serve(config: &Config, options: NodeOptions, moved: RelocationArgs) -> 
         return Err(failure);
     }
     let me = node.me();
+    let url = format!("{scheme}://{}", me.http_address);
     output::answer(
         config.output,
         &Listening {
@@ -184,9 +206,10 @@ async fn serve(config: &Config, options: NodeOptions, moved: RelocationArgs) -> 
             cluster: node.cluster().to_string(),
             peer_address: me.peer_address.clone(),
             http_address: me.http_address.clone(),
+            url: url.clone(),
         },
     )?;
-    service_manager::ready(&format!("clients at http://{}", me.http_address));
+    service_manager::ready(&format!("clients at {url}"));
     let ended = tokio::select! {
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),

@@ -24,7 +24,7 @@ fn target(command: &AnyCommand) -> Target {
         AnyCommand::Snapshot(SnapshotAction::Save { .. }) => {
             Target::Cluster("to copy the chain in a directory, use `tensorchain backup`")
         }
-        AnyCommand::Cluster(_) | AnyCommand::Ready(_) => {
+        AnyCommand::Cluster(_) | AnyCommand::Ready(_) | AnyCommand::Token(_) => {
             Target::Cluster("a directory does not say where its node listens")
         }
         AnyCommand::Node(_) => {
@@ -43,6 +43,7 @@ fn target(command: &AnyCommand) -> Target {
         | AnyCommand::VerifyProof(_)
         | AnyCommand::Data(_)
         | AnyCommand::Caps
+        | AnyCommand::Cert(_)
         | AnyCommand::Completions { .. }
         | AnyCommand::Man { .. } => Target::Neither("this command uses no chain"),
         _ => Target::Either,

@@ -8,6 +8,7 @@ use tensor_client::{Client, ClientConfig, Credentials};
 
 use super::{Config, HIDDEN};
 use crate::exit::{Exit, Failure};
+use crate::http::Token;
 
 /// How a command authenticates a cluster, and itself.
 #[derive(Clone, Default)]
@@ -45,8 +46,11 @@ impl Config {
             credentials =
                 credentials.with_ca_file(file).map_err(|error| Failure::new(Exit::BadConfig, error))?;
         }
-        if let Some(token) = &self.client.token {
-            credentials = credentials.with_token(token.clone());
+        // The admin token has every role, so an operator needs no second one.
+        if let Some(token) =
+            self.client.token.as_deref().or(self.node.admin_token.as_ref().map(Token::reveal))
+        {
+            credentials = credentials.with_token(token.to_owned());
         }
         Ok(Client::with_credentials(endpoints, timeouts, credentials)?)
     }

@@ -1,4 +1,4 @@
-//! The admin routes under `/v1/admin`, which need the admin token, and `/v1/join`.
+//! The admin routes under `/v1/admin`, which need the admin role, and `/v1/join`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,6 @@ use tensor_cluster::ticket::Ticket;
 
 use super::body::Json;
 use super::refusal::Refusal;
-use super::request::Admin;
 use super::service::Service;
 use crate::upstream::AdminRequest;
 
@@ -61,20 +60,16 @@ async fn administer(service: &Service, change: AdminRequest) -> Done {
 }
 
 /// Initializes a cluster with this node as its only member. Other nodes join with tickets.
-#[utoipa::path(post, path = "/v1/admin/initialize", security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
-pub(super) async fn initialize(State(service): State<Arc<Service>>, _: Admin) -> Done {
+#[utoipa::path(post, path = "/v1/admin/initialize",
+    responses((status = 204, description = "Done")))]
+pub(super) async fn initialize(State(service): State<Arc<Service>>) -> Done {
     administer(&service, AdminRequest::Initialize).await
 }
 
 /// Adds a learner, which receives the log but does not vote. Responds when the change is committed.
-#[utoipa::path(post, path = "/v1/admin/learners", request_body = PeerBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
-pub(super) async fn add_learner(
-    State(service): State<Arc<Service>>,
-    _: Admin,
-    Json(peer): Json<PeerBody>,
-) -> Done {
+#[utoipa::path(post, path = "/v1/admin/learners", request_body = PeerBody,
+    responses((status = 204, description = "Done")))]
+pub(super) async fn add_learner(State(service): State<Arc<Service>>, Json(peer): Json<PeerBody>) -> Done {
     administer(&service, AdminRequest::AddLearner(peer.peer()?)).await
 }
 
@@ -98,11 +93,10 @@ pub(super) struct JoinBody {
 
 /// Issues a join ticket for the first node that presents it before it expires. The issuing node must still be
 /// the leader then.
-#[utoipa::path(post, path = "/v1/admin/tickets", request_body = TicketBody, security(("admin" = [])),
-    responses((status = 200, description = "The ticket", body = wire::IssuedTicket), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
+#[utoipa::path(post, path = "/v1/admin/tickets", request_body = TicketBody,
+    responses((status = 200, description = "The ticket", body = wire::IssuedTicket)))]
 pub(super) async fn issue_ticket(
     State(service): State<Arc<Service>>,
-    _: Admin,
     Json(TicketBody { valid_for_s }): Json<TicketBody>,
 ) -> Result<axum::Json<wire::IssuedTicket>, Refusal> {
     let ticket = service.upstream.issue_ticket(Duration::from_secs(valid_for_s))?;
@@ -137,42 +131,39 @@ pub(super) struct PromoteBody {
 }
 
 /// Promotes a learner to voter. It must be reachable and fewer than 100 log entries behind.
-#[utoipa::path(post, path = "/v1/admin/promote", request_body = PromoteBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody),
+#[utoipa::path(post, path = "/v1/admin/promote", request_body = PromoteBody,
+    responses((status = 204, description = "Done"),
         (status = 409, description = "The learner lags, or another promotion check failed", body = wire::ProblemBody)))]
 pub(super) async fn promote(
     State(service): State<Arc<Service>>,
-    _: Admin,
     Json(PromoteBody { node, force }): Json<PromoteBody>,
 ) -> Done {
     administer(&service, AdminRequest::Promote { node: node_id(&node)?, force }).await
 }
 
 /// Removes a member.
-#[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
+#[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody,
+    responses((status = 204, description = "Done")))]
 pub(super) async fn remove(
     State(service): State<Arc<Service>>,
-    _: Admin,
     Json(NodeBody { node }): Json<NodeBody>,
 ) -> Done {
     administer(&service, AdminRequest::Remove(node_id(&node)?)).await
 }
 
 /// Transfers leadership to another voter.
-#[utoipa::path(post, path = "/v1/admin/transfer", request_body = NodeBody, security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
+#[utoipa::path(post, path = "/v1/admin/transfer", request_body = NodeBody,
+    responses((status = 204, description = "Done")))]
 pub(super) async fn transfer(
     State(service): State<Arc<Service>>,
-    _: Admin,
     Json(NodeBody { node }): Json<NodeBody>,
 ) -> Done {
     administer(&service, AdminRequest::TransferLeader(node_id(&node)?)).await
 }
 
 /// Triggers a snapshot on this node.
-#[utoipa::path(post, path = "/v1/admin/snapshot", security(("admin" = [])),
-    responses((status = 204, description = "Done"), (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody)))]
-pub(super) async fn snapshot(State(service): State<Arc<Service>>, _: Admin) -> Done {
+#[utoipa::path(post, path = "/v1/admin/snapshot",
+    responses((status = 204, description = "Done")))]
+pub(super) async fn snapshot(State(service): State<Arc<Service>>) -> Done {
     administer(&service, AdminRequest::Snapshot).await
 }

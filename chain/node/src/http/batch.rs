@@ -109,7 +109,7 @@ pub(super) async fn batches(
         Ok(())
     };
     let parsed: Vec<Result<(), Problem>> = (0..).zip(batches).map(&mut parse).collect();
-    let submitted = service.metrics.commit_many(service.upstream.submit_many(writes)).await;
+    let submitted = service.commit_many(writes).await?;
     let submitted: Vec<_> =
         submitted.into_iter().map(|outcome| outcome.map_err(AsProblem::problem)).collect();
     if let Some(problem) = answer_of_all(&submitted, session.is_some()) {

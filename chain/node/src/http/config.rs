@@ -12,7 +12,7 @@ use super::evaluator::HealthLimits;
 /// Settings of the HTTP API.
 #[derive(Debug, Clone)]
 pub struct HttpConfig {
-    /// Listen address. Must be a loopback address, because the API has neither TLS nor client authentication.
+    /// Listen address. Any but a loopback address needs TLS: see [`Security`](super::Security).
     /// Default 127.0.0.1:8080.
     pub listen: SocketAddr,
     /// An additional `host:port` that requests may name, such as that of a local proxy. Default: none.
@@ -22,7 +22,7 @@ pub struct HttpConfig {
     pub kernels: Option<Kernels>,
     /// Thresholds of the health checks.
     pub health: HealthLimits,
-    /// Token for admin requests. Without one they are refused.
+    /// A token with the admin role that this node accepts beside the cluster's replicated tokens.
     pub admin_token: Option<Token>,
     /// Maximum concurrent connections. Further ones get a 503 and are closed. Default 2,048.
     pub max_connections: usize,

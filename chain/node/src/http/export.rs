@@ -13,7 +13,7 @@ use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
 use tensor_cluster::api::Export;
 
 use super::refusal::Refusal;
-use super::request::{Admin, Consistency, Params};
+use super::request::{Consistency, Params};
 use super::service::Service;
 
 /// Bytes of a part.
@@ -29,13 +29,11 @@ pub(super) struct ExportParams {
 }
 
 /// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`.
-#[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), security(("admin" = [])), responses(
+#[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), responses(
     (status = 200, description = "The snapshot", body = [u8], content_type = "application/octet-stream"),
-    (status = 401, description = "The admin token is missing or wrong", body = wire::ProblemBody),
     (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
 pub(super) async fn export(
     State(service): State<Arc<Service>>,
-    _: Admin,
     Params(params): Params<ExportParams>,
 ) -> Result<Response, Refusal> {
     service.read_point(params.consistency).await?;

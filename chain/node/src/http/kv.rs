@@ -140,8 +140,7 @@ pub(super) async fn submit(
     Session(session): Session,
     changeset: Changeset,
 ) -> Result<Response, Refusal> {
-    let Committed { height, block_hash, log_index } =
-        service.metrics.commit(service.upstream.submit(Write { changeset, session })).await?;
+    let Committed { height, block_hash, log_index } = service.commit(Write { changeset, session }).await??;
     let headers = [(HEIGHT, height.0), (LOG_INDEX, log_index)];
     let receipt = wire::Receipt { height: height.0, hash: block_hash.to_string() };
     Ok((headers, axum::Json(receipt)).into_response())

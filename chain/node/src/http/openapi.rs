@@ -3,35 +3,27 @@
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use tensor_client::wire::Problem;
-use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
-use utoipa::{Modify, OpenApi};
+use utoipa::OpenApi;
 
+use super::auth::Roles;
 use super::refusal::Refusal;
 use super::{admin, batch, cluster, export, health, kv, search, watch};
 
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Tensor Chain", description = "A ledger whose transactions carry a delta vector beside their key writes."),
-    modifiers(&AdminToken),
+    modifiers(&Roles),
     paths(
         health::live, health::ready, health::health, health::metrics, health::status, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
         super::version::version,
         search::proof, search::history, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
+        super::tokens::create, super::tokens::list, super::tokens::revoke,
         admin::snapshot, export::export, cluster::view,
     )
 )]
 struct Api;
-
-struct AdminToken;
-
-impl Modify for AdminToken {
-    fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
-        let bearer = SecurityScheme::Http(HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build());
-        api.components.get_or_insert_default().add_security_scheme("admin", bearer);
-    }
-}
 
 /// Returns the OpenAPI document as JSON.
 ///

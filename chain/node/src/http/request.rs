@@ -1,4 +1,4 @@
-//! Extracts and validates a request's key, query string, session and token before its handler runs.
+//! Extracts and validates a request's key, query string and session before its handler runs.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequestParts, Query, Request};
 use axum::http::HeaderMap;
-use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::header::{HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use percent_encoding::percent_decode_str;
@@ -145,24 +145,6 @@ fn number(headers: &HeaderMap, name: &str) -> Result<Option<u64>, Refusal> {
     let digits = value.to_str().ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
     let number = digits.and_then(|digits| digits.parse().ok());
     number.map(Some).ok_or_else(|| invalid(name, "expected an unsigned 64-bit decimal number"))
-}
-
-/// Proof that the request showed the admin token.
-#[derive(Debug)]
-pub(super) struct Admin(());
-
-impl FromRequestParts<Arc<Service>> for Admin {
-    type Rejection = Refusal;
-
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Self, Refusal> {
-        let token = service.config.admin_token.as_ref().ok_or(Problem::AdminDisabled)?;
-        let shown = parts.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let shown = shown.and_then(|value| value.strip_prefix("Bearer "));
-        if !shown.is_some_and(|shown| token.is(shown)) {
-            return Err(Problem::Unauthorized.into());
-        }
-        Ok(Self(()))
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The route table, and the steps around every handler: metrics, timing and redirects to the leader.
+//! The route table, and the steps around every handler: access control, metrics, timing and redirects to the leader.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,12 +12,14 @@ use matchit::Match;
 use tensor_client::wire::Problem;
 use tracing::Instrument;
 
+use super::auth::guard;
 use super::refusal::{self, Refusal};
 use super::request::Segment;
 use super::service::Service;
-use super::{admin, batch, cluster, export, forward, health, kv, openapi, outgoing, request, search, watch};
+use super::tokens;
+use super::{admin, batch, cluster, export, forward, health, kv, openapi, outgoing, search, watch};
 
-/// Addresses and their handlers.
+/// Paths and their handlers. `auth::roles` states the role that each needs.
 pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
     vec![
         ("/livez", get(health::live)),
@@ -50,6 +52,8 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/admin/remove", post(admin::remove)),
         ("/v1/admin/transfer", post(admin::transfer)),
         ("/v1/admin/snapshot", get(export::export).post(admin::snapshot)),
+        ("/v1/admin/tokens", get(tokens::list).post(tokens::create)),
+        ("/v1/admin/tokens/revoke", post(tokens::revoke)),
     ]
 }
 
@@ -87,21 +91,22 @@ impl Router {
         // A copy: the address itself would keep the connection's buffer from being used again.
         let asked = request.uri().path_and_query().map_or("/", |target| target.as_str()).to_owned();
         let Ok(Match { value: (path, handler), params }) = routes.at(request.uri().path()) else {
-            return Refusal(Problem::NoSuchRoute).into_response();
+            return guard(service, None, request, |_| async {
+                Refusal(Problem::NoSuchRoute).into_response()
+            })
+            .await;
         };
         let segment = params.iter().next().map(|(_, text)| Segment::decoded(text));
         request.extensions_mut().insert(segment.unwrap_or_default());
         let span = tracing::debug_span!("http", %method, path);
-        let response = match request::check_host(&request, service.config.advertised.as_deref()) {
-            Ok(()) => forward::call(service, handler, request).instrument(span).await,
-            Err(refusal) => refusal.into_response(),
-        };
+        let handle = |request| forward::call(service, handler, request).instrument(span);
+        let response = guard(service, Some(*path), request, handle).await;
         let response = match method {
             // What has been done is said in any case.
             Method::GET => outgoing::hold(&service.outgoing_bytes, response),
             _ => response,
         };
-        let response = refusal::redirect(response, &asked);
+        let response = refusal::redirect(response, service.scheme, &asked);
         service.metrics.answered(path, &method, response.status(), began.elapsed());
         response
     }

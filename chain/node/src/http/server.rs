@@ -1,4 +1,4 @@
-//! The HTTP server: connection limit, timeouts and graceful shutdown.
+//! The HTTP server: TLS handshakes, connection limit, timeouts and graceful shutdown.
 //!
 //! axum's `serve` sets no timeouts, so a few idle sockets could occupy a node forever. Here hyper serves each
 //! connection with timeouts on the header (which covers idling), on the body, and on unread responses.
@@ -14,15 +14,19 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tensor_client::wire::{Problem, ProblemBody};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use super::config::HttpConfig;
 use super::routes::Router;
+use super::security::Security;
 use super::service::Service;
+use super::tls::Tls;
 use super::write_timeout::WriteTimeout;
 use crate::upstream::Upstream;
 
@@ -32,6 +36,10 @@ const MAX_HEADERS: usize = 100;
 const REFUSALS: usize = 64;
 /// How long a connection too many may take for its request and to hear that it is refused.
 const REFUSAL_DEADLINE: Duration = Duration::from_secs(1);
+/// Timeout of a TLS handshake, unless the header timeout is shorter.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first byte of every TLS connection: the record type of a handshake.
+const TLS_HANDSHAKE: u8 = 0x16;
 /// How often the sliding windows advance.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long to wait when the system has no socket to give: trying again at once would only burn a core.
@@ -40,8 +48,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Why the server could not listen.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// The address is not a loopback address. The API has neither TLS nor client authentication.
-    #[error("{address} is not a loopback address: HTTP without TLS is served on loopback only")]
+    /// The address is not a loopback address. Any other needs TLS.
+    #[error(
+        "{address} is not a loopback address, so the API needs TLS: set --tls-cert and --tls-key \
+         (`tensorchain cert` creates them), or --behind-proxy if a proxy terminates TLS"
+    )]
     NotLoopback {
         /// The address.
         address: SocketAddr,
@@ -62,22 +73,31 @@ pub struct Server {
     listener: TcpListener,
     address: SocketAddr,
     config: HttpConfig,
+    security: Security,
 }
 
 impl Server {
-    /// Binds the listen address.
+    /// Binds the listen address, for plain HTTP.
     ///
     /// # Errors
     /// The address is not a loopback address, or cannot be bound.
     pub async fn bind(config: HttpConfig) -> Result<Self, BindError> {
+        Self::bind_with(config, Security::default()).await
+    }
+
+    /// Binds the listen address. Beyond loopback, every request needs a token.
+    ///
+    /// # Errors
+    /// The address needs TLS and `security` has none, or it cannot be bound.
+    pub async fn bind_with(config: HttpConfig, security: Security) -> Result<Self, BindError> {
         let address = config.listen;
-        if !address.ip().is_loopback() {
+        if !security.allows(address) {
             return Err(BindError::NotLoopback { address });
         }
         let failed = |error| BindError::Io { address, error };
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, address, config })
+        Ok(Self { listener, address, config, security })
     }
 
     /// Returns the bound address, with the actual port if port 0 was requested.
@@ -89,11 +109,14 @@ impl Server {
     /// Serves until `stop` is set or its sender is dropped. Then stops accepting, lets requests in flight
     /// finish, and aborts those that remain at the shutdown deadline.
     pub async fn serve(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
-        let Self { listener, config, .. } = self;
+        let Self { listener, config, security, .. } = self;
+        let acceptor = security.tls.as_ref().map(Tls::acceptor);
+        // Dropping the set ends the task.
+        let _reloading: JoinSet<()> = security.tls.clone().map(Tls::keep_current).into_iter().collect();
         let shutdown_deadline = config.shutdown_deadline;
         let slots = Arc::new(Semaphore::new(config.max_connections));
         let refusals = Arc::new(Semaphore::new(REFUSALS));
-        let service = Arc::new(Service::new(upstream, config, stop.clone()));
+        let service = Arc::new(Service::new(upstream, config, &security, stop.clone()));
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
         super::peers::serve(&router);
@@ -105,12 +128,12 @@ impl Server {
                     Ok((stream, _)) => match Arc::clone(&slots).try_acquire_owned() {
                         Ok(permit) => {
                             let slot = ConnectionSlot::take(&service, permit);
-                            connections.spawn(serve_connection(stream, slot, Arc::clone(&router), stop.clone()));
+                            connections.spawn(accept(stream, acceptor.clone(), slot, Arc::clone(&router), stop.clone()));
                         }
                         Err(_) => {
                             service.metrics.connections_refused.inc();
                             if let Ok(permit) = Arc::clone(&refusals).try_acquire_owned() {
-                                connections.spawn(refuse(stream, permit));
+                                connections.spawn(refuse(stream, acceptor.clone(), permit));
                             }
                         }
                     },
@@ -161,8 +184,10 @@ impl Drop for ConnectionSlot {
     }
 }
 
-async fn serve_connection(
+/// Serves a connection. It holds its slot from before the handshake.
+async fn accept(
     stream: TcpStream,
+    acceptor: Option<TlsAcceptor>,
     slot: ConnectionSlot,
     router: Arc<Router>,
     mut stop: watch::Receiver<bool>,
@@ -170,13 +195,51 @@ async fn serve_connection(
     // Answers are small and waited for. Failing to set it only makes them later.
     let _ = stream.set_nodelay(true);
     let config = &slot.service.config;
+    let Some(acceptor) = acceptor else {
+        let stream = WriteTimeout::new(stream, config.write_deadline);
+        return serve_connection(stream, config, &router, stop).await;
+    };
+    let limit = HANDSHAKE_TIMEOUT.min(config.header_deadline);
+    let secured = tokio::select! {
+        secured = timeout(limit, handshake(stream, &acceptor, config.write_deadline)) => secured,
+        () = stopped(&mut stop) => return,
+    };
+    match secured {
+        Ok(Ok(stream)) => serve_connection(stream, config, &router, stop).await,
+        Ok(Err(error)) => tracing::debug!(%error, "a TLS handshake failed"),
+        Err(_) => tracing::debug!("a TLS handshake timed out"),
+    }
+}
+
+/// Completes the TLS handshake. A client that sends plain HTTP is told so in plain HTTP.
+async fn handshake(
+    stream: TcpStream,
+    acceptor: &TlsAcceptor,
+    write_timeout: Duration,
+) -> io::Result<TlsStream<WriteTimeout<TcpStream>>> {
+    let mut first = [0];
+    if stream.peek(&mut first).await? == 1 && first != [TLS_HANDSHAKE] {
+        let reason = "this port serves HTTPS: use https:// instead of http://".to_owned();
+        let problem = Problem::InvalidRequest { what: "scheme".to_owned(), reason };
+        respond_and_close(stream, "400 Bad Request", problem).await;
+        return Err(io::Error::other("the client does not speak TLS"));
+    }
+    acceptor.accept(WriteTimeout::new(stream, write_timeout)).await
+}
+
+async fn serve_connection(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    config: &HttpConfig,
+    router: &Router,
+    mut stop: watch::Receiver<bool>,
+) {
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
         .header_read_timeout(config.header_deadline)
         .max_headers(MAX_HEADERS)
         .max_header_size(config.max_header_bytes);
-    let io = TokioIo::new(WriteTimeout::new(stream, config.write_deadline));
+    let io = TokioIo::new(stream);
     let answers = service_fn(|request| router.answer(request).map(Ok::<_, Infallible>));
     let mut connection = std::pin::pin!(builder.serve_connection(io, answers));
     let served = tokio::select! {
@@ -191,12 +254,21 @@ async fn serve_connection(
     }
 }
 
-/// Says that this is a connection too many, and hangs up. The request is read before: a client that has not asked yet does
-/// not understand an answer, and one that is still sending does not hear it.
-async fn refuse(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
-    let body = serde_json::to_string(&ProblemBody::from(Problem::TooManyConnections)).unwrap_or_default();
+/// Tells a connection over the limit to retry later.
+async fn refuse(stream: TcpStream, acceptor: Option<TlsAcceptor>, _permit: OwnedSemaphorePermit) {
+    let (head, problem) = ("503 Service Unavailable\r\nretry-after: 1", Problem::TooManyConnections);
+    let Some(acceptor) = acceptor else { return respond_and_close(stream, head, problem).await };
+    if let Ok(Ok(stream)) = timeout(REFUSAL_DEADLINE, handshake(stream, &acceptor, REFUSAL_DEADLINE)).await {
+        respond_and_close(stream, head, problem).await;
+    }
+}
+
+/// Sends an error and closes the connection. `head` is the status and any further headers. The request is read first:
+/// a client that has not sent one does not expect a response, and one that is still sending misses it.
+async fn respond_and_close(mut stream: impl AsyncRead + AsyncWrite + Unpin, head: &str, problem: Problem) {
+    let body = serde_json::to_string(&ProblemBody::from(problem)).unwrap_or_default();
     let answer = format!(
-        "HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\nretry-after: 1\r\n\
+        "HTTP/1.1 {head}\r\nconnection: close\r\n\
          content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );

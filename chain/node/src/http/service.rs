@@ -16,12 +16,17 @@ use super::evaluator::{Seen, SlidingWindow};
 use super::metrics::{Fallbacks, Metrics};
 use super::refusal::Refusal;
 use super::request::Consistency;
+use super::security::Security;
 use crate::upstream::Upstream;
 
 /// The state of the router.
 pub(super) struct Service {
     pub(super) upstream: Arc<dyn Upstream>,
     pub(super) config: HttpConfig,
+    /// Whether other machines can reach the API, so that every request needs a token.
+    pub(super) is_exposed: bool,
+    /// The scheme of the URLs that clients use.
+    pub(super) scheme: &'static str,
     pub(super) metrics: Metrics,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) started: Instant,
@@ -50,10 +55,17 @@ pub(super) struct ReadPoint {
 }
 
 impl Service {
-    pub(super) fn new(upstream: Arc<dyn Upstream>, config: HttpConfig, stop: watch::Receiver<bool>) -> Self {
+    pub(super) fn new(
+        upstream: Arc<dyn Upstream>,
+        config: HttpConfig,
+        security: &Security,
+        stop: watch::Receiver<bool>,
+    ) -> Self {
         Self {
             metrics: Metrics::new(&config).with_forwarder(upstream.forwarder()),
             upstream,
+            is_exposed: security.is_exposed(config.listen),
+            scheme: security.scheme(),
             stop,
             started: Instant::now(),
             recent_commits: SlidingWindow::new(),

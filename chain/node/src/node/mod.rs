@@ -2,6 +2,7 @@
 //! shutdown.
 
 mod cluster_id;
+mod exposure;
 mod membership;
 mod open_files;
 pub(crate) mod relocation;
@@ -35,9 +36,10 @@ use tokio::time::timeout;
 
 use crate::exit::{Exit, Failure};
 use crate::http::server::{BindError, Server};
-use crate::http::{HealthLimits, HttpConfig, Token};
+use crate::http::{HealthLimits, HttpConfig, Security, Token};
 use crate::logging;
 pub(crate) use cluster_id::stored_ids;
+use exposure::Exposure;
 use supervisor::Supervisor;
 use upstream::ReplicaUpstream;
 
@@ -51,7 +53,7 @@ pub struct NodeOptions {
     pub data_dir: PathBuf,
     /// Listen address for other nodes.
     pub listen_peer: SocketAddr,
-    /// Listen address for clients. Must be a loopback address.
+    /// Listen address for clients. Any but a loopback address needs [`Node::start_with`].
     pub listen_http: SocketAddr,
     /// Address advertised to other nodes, if it differs from the listen address.
     pub advertise_peer: Option<String>,
@@ -61,7 +63,7 @@ pub struct NodeOptions {
     pub health: HealthLimits,
     /// Ticket of the cluster to join.
     pub join: Option<Ticket>,
-    /// Token for admin requests. Without one they are refused.
+    /// A token with the admin role that this node accepts beside the cluster's replicated tokens.
     pub admin_token: Option<Token>,
     /// Election timeout and heartbeat interval.
     pub timing: Timing,
@@ -86,19 +88,29 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens the data directory and starts listening.
+    /// Opens the data directory and starts listening, with the API as plain HTTP on loopback.
     ///
     /// # Errors
     /// A storage or configuration failure with its exit code, or an address is in use.
     pub async fn start(options: NodeOptions) -> Result<Self, Failure> {
-        Self::start_joining(options, None).await
+        Self::start_with(options, Security::default()).await
+    }
+
+    /// Opens the data directory and starts listening.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start), or other machines could reach the API and it lacks TLS or a token.
+    pub async fn start_with(options: NodeOptions, security: Security) -> Result<Self, Failure> {
+        Self::start_joining(options, security, None).await
     }
 
     /// `join_client` presents the ticket. Without one, its members are asked over plain HTTP.
     pub(crate) async fn start_joining(
         options: NodeOptions,
+        security: Security,
         join_client: Option<Client>,
     ) -> Result<Self, Failure> {
+        let exposure = Exposure::check(&options, &security)?;
         let NodeOptions {
             data_dir,
             listen_peer,
@@ -124,10 +136,8 @@ impl Node {
             max_connections: open_files::connections(defaults.max_connections),
             ..defaults
         };
-        let http = Server::bind(http_config.clone()).await.map_err(|error| {
-            let is_wrong = matches!(error, BindError::NotLoopback { .. });
-            Failure::new(if is_wrong { Exit::BadConfig } else { Exit::Failed }, error)
-        })?;
+        let http = Server::bind_with(http_config.clone(), security.clone()).await;
+        let http = http.map_err(|error| Failure::new(Exit::Failed, error))?;
         let listener =
             TcpListener::bind(listen_peer).await.map_err(|error| cannot_listen(listen_peer, &error))?;
         let bound = listener.local_addr().map_err(|error| cannot_listen(listen_peer, &error))?;
@@ -146,6 +156,10 @@ impl Node {
         }
         http_config.listen = http.address();
         logging::of_node(me.node);
+        if !security.behind_proxy && security.tls.as_ref().is_some_and(|tls| !tls.covers(&me.http_address)) {
+            let address = &me.http_address;
+            tracing::warn!(address, "the TLS certificate does not name the advertised address");
+        }
 
         let hosts: Vec<NodeId> = join.iter().flat_map(|ticket| &ticket.peers).map(|peer| peer.node).collect();
         let known = KnownNodes::new(hosts);
@@ -162,6 +176,11 @@ impl Node {
             ..ReplicaConfig::new(data_dir, chain)
         };
         let replica = Replica::start(config, Arc::new(transport.clone())).await?;
+        if let Err(refused) = exposure.check_tokens(&replica) {
+            replica.shutdown().await?;
+            transport.shutdown().await;
+            return Err(refused);
+        }
         let mut tasks = Supervisor::new();
         relocation::serve(&replica, &known);
         let (watching, allowlist) = (replica.clone(), known.clone());
@@ -180,12 +199,12 @@ impl Node {
         tasks.run("heights", move || upstream::show_heights(Arc::clone(&shown)).map(Ok::<_, Infallible>));
         let mut bound = Some(http);
         tasks.run("http", move || {
-            let (bound, config) = (bound.take(), http_config.clone());
+            let (bound, config, security) = (bound.take(), http_config.clone(), security.clone());
             let (upstream, stop) = (Arc::clone(&upstream), stop.clone());
             async move {
                 let server = match bound {
                     Some(server) => server,
-                    None => Server::bind(config).await?,
+                    None => Server::bind_with(config, security).await?,
                 };
                 server.serve(upstream, stop).await;
                 Ok::<_, BindError>(())

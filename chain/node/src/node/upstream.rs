@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::tickets::Tickets;
-use crate::upstream::{AdminRequest, Upstream};
+use crate::upstream::{AdminRequest, TokenStore, Upstream};
 
 /// The replica of this node.
 #[derive(Debug)]
@@ -89,6 +89,10 @@ impl Upstream for ReplicaUpstream {
 
     fn forwarder(&self) -> Option<&Forwarder> {
         Some(&self.forwarder)
+    }
+
+    fn token_store(&self) -> Option<&dyn TokenStore> {
+        Some(&self.replica)
     }
 
     fn chain(&self) -> Arc<TensorChain> {

@@ -23,6 +23,7 @@ mod relocation;
 mod service;
 mod soak;
 mod strace;
+mod tokens;
 
 use std::collections::BTreeSet;
 

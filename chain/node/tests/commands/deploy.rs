@@ -28,8 +28,13 @@ fn every_example_configuration_loads() {
     let files = ["embedded", "local-1", "local-2", "local-3", "machine"];
     let there = deploy().join("config").read_dir().unwrap().count();
     assert_eq!(files.len(), there, "each file has its line here");
+    let etc = tempfile::tempdir().unwrap();
+    std::fs::write(etc.path().join("admin.token"), "a token of some length").unwrap();
     let load = |name: &str| {
-        let file = deploy().join("config").join(format!("{name}.toml"));
+        let file = etc.path().join(format!("{name}.toml"));
+        let text =
+            read(&format!("config/{name}.toml")).replace("/etc/tensorchain", etc.path().to_str().unwrap());
+        std::fs::write(&file, text).unwrap();
         let cli = Cli::try_parse_from(["tensorchain", "node", "--config", file.to_str().unwrap()]).unwrap();
         Config::load(&cli.global).unwrap_or_else(|failure| panic!("{name}: {:?}", failure.message()))
     };
@@ -43,8 +48,9 @@ fn every_example_configuration_loads() {
         .collect();
     assert_eq!(local.len(), 9, "three nodes on one machine share nothing: {local:?}");
     let machine = &loaded[4].node;
-    assert!(machine.listen_http.ip().is_loopback() && !machine.listen_peer.ip().is_loopback());
-    assert!(machine.advertise_peer.is_some());
+    assert!(!machine.listen_http.ip().is_loopback() && !machine.listen_peer.ip().is_loopback());
+    assert!(machine.advertise_peer.is_some() && machine.advertise_http.is_some());
+    assert!(loaded[4].api.tls_cert.is_some() && machine.admin_token.is_some());
 }
 
 #[test]

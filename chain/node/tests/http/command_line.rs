@@ -10,7 +10,7 @@ use crate::client::nobody;
 use crate::solo::Mood;
 
 /// The exit code, stdout and stderr of one command.
-fn run(dir: &Path, args: &[&str]) -> (i32, String, String) {
+pub fn run(dir: &Path, args: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tensorchain"));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("TENSORCHAIN_")) {
         command.env_remove(name);

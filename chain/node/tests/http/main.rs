@@ -1,6 +1,7 @@
 //! The HTTP API over real sockets, with a cluster of one in memory behind it.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+mod access;
 mod client;
 mod command_line;
 mod limits;
@@ -8,6 +9,8 @@ mod moody;
 mod raw;
 mod routes;
 mod solo;
+mod tls;
+mod token_store;
 mod watch;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use tensor_node::http::server::Server;
-use tensor_node::http::{HttpConfig, Token};
+use tensor_node::http::{HttpConfig, Security, Token};
 use tokio::runtime::Runtime;
 use tokio::sync::watch::Sender;
 use tokio::task::JoinHandle;
@@ -39,14 +42,22 @@ impl Node {
     }
 
     fn with_config(config: HttpConfig) -> Self {
+        Self::secured(config, Security::default())
+    }
+
+    fn secured(config: HttpConfig, security: Security) -> Self {
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        Self::over(Solo::new(), HttpConfig { listen, admin_token: Token::new(TOKEN), ..config })
+        Self::serve(Solo::new(), HttpConfig { listen, admin_token: Token::new(TOKEN), ..config }, security)
     }
 
     fn over(solo: Arc<Solo>, config: HttpConfig) -> Self {
+        Self::serve(solo, config, Security::default())
+    }
+
+    fn serve(solo: Arc<Solo>, config: HttpConfig, security: Security) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        let server = runtime.block_on(Server::bind(config)).unwrap();
+        let server = runtime.block_on(Server::bind_with(config, security)).unwrap();
         let (stop, stopped) = tokio::sync::watch::channel(false);
         let address = server.address();
         let served = Some(runtime.spawn(server.serve(Arc::clone(&solo) as _, stopped)));

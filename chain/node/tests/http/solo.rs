@@ -16,8 +16,10 @@ use tensor_cluster::api::{
     AdminError, Committed, Export, Member, Peer, ReadError, ReplicaStatistics, ReplicaStatus, Role,
     SessionRequest, SubmitError, Write,
 };
-use tensor_node::http::upstream::{AdminRequest, Upstream};
+use tensor_node::http::upstream::{AdminRequest, TokenStore, Upstream};
 use tokio::sync::watch;
+
+use crate::token_store::MemoryTokens;
 
 /// What the upstream does with writes and linearizable reads.
 #[derive(Debug, Clone, Default)]
@@ -49,6 +51,7 @@ pub struct Solo {
     applied: AtomicU64,
     /// Writes that came here, repeated ones included.
     submissions: watch::Sender<u64>,
+    pub tokens: MemoryTokens,
     pub admin: Mutex<Vec<AdminRequest>>,
     /// Which node it is, and the members of its cluster.
     members: Mutex<(NodeId, Vec<Member>)>,
@@ -66,6 +69,7 @@ impl Solo {
             next_client: AtomicU64::new(1),
             applied: AtomicU64::new(0),
             submissions: watch::Sender::new(0),
+            tokens: MemoryTokens::default(),
             admin: Mutex::default(),
             members: Mutex::new((NodeId([7; 32]), vec![Member { peer: peer("127.0.0.1:2"), voter: true }])),
         })
@@ -176,12 +180,17 @@ impl Upstream for Solo {
     }
 
     fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+        self.tokens.catch_up();
         let outcome = match self.mood() {
             Mood::Follows(leader) => Err(ReadError::NotLeader { leader: Some(leader) }),
             Mood::Leaderless => Err(ReadError::NoQuorum),
             _ => Ok(self.applied.load(Ordering::SeqCst)),
         };
         ready(outcome).boxed()
+    }
+
+    fn token_store(&self) -> Option<&dyn TokenStore> {
+        Some(&self.tokens)
     }
 
     fn chain(&self) -> Arc<TensorChain> {

@@ -1,0 +1,192 @@
+//! Authentication and authorisation. Every request passes [`guard`], and every write passes `writes`.
+
+mod openapi;
+mod roles;
+mod streams;
+mod writes;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, HttpBody};
+use axum::http::header::{ALLOW, AUTHORIZATION, EXPECT, WWW_AUTHENTICATE};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use axum::response::{IntoResponse, Response};
+use http_body_util::BodyExt;
+use tensor_chain::replicated::AccessRole;
+use tensor_client::wire::{Problem, Refused};
+use tokio::time::timeout;
+
+pub(super) use self::openapi::Roles;
+use self::roles::Need;
+use super::refusal::Refusal;
+use super::request::check_host;
+use super::service::Service;
+use super::tokens::is_issued_form;
+
+/// How long the body of a refused request is read and discarded.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
+/// How much of it is read.
+const DISCARD_BYTES: usize = 4 << 20;
+/// The largest join request of a caller without a token, who must not use up the budget for request bodies.
+const JOIN_BYTES: u64 = 16 << 10;
+
+tokio::task_local! {
+    /// The role of the request that the current handler serves.
+    static ROLE: Option<AccessRole>;
+}
+
+/// Whether the current request has the admin role. False outside [`guard`].
+fn is_admin() -> bool {
+    ROLE.try_with(|role| *role == Some(AccessRole::Admin)).unwrap_or(false)
+}
+
+/// Calls `handle` if the request may use `route`, which is a path of the route table or `None` for an unknown one.
+pub(super) async fn guard<F: Future<Output = Response>>(
+    service: &Arc<Service>,
+    route: Option<&str>,
+    request: Request<Body>,
+    handle: impl FnOnce(Request<Body>) -> F,
+) -> Response {
+    // The Host check stops web pages from using an open node. A page has no token, so with tokens any name will do.
+    if !service.requires_token()
+        && let Err(refusal) = check_host(&request, service.config.advertised.as_deref())
+    {
+        return refusal.into_response();
+    }
+    let need = route.map_or(Need::Role(AccessRole::Read), |route| roles::need(route, request.method()));
+    let secret = bearer(request.headers());
+    let role = service.role(secret);
+    let (role, needed) = match need {
+        Need::Ticket
+            if role.is_none() && request.body().size_hint().upper().is_none_or(|len| len > JOIN_BYTES) =>
+        {
+            let too_large = Problem::TooLarge { what: "body".to_owned(), limit: JOIN_BYTES };
+            return after_body(request, Refusal(too_large).into_response()).await;
+        }
+        Need::Ticket => return ROLE.scope(role, handle(request)).await,
+        Need::Probe if role.is_some() => return handle(request).await,
+        Need::Probe => return status_only(handle(request).await),
+        Need::Role(needed) if role >= Some(needed) => (role, needed),
+        Need::Role(needed) => match service.current_role(secret).await {
+            Ok(role) if role >= Some(needed) => (role, needed),
+            Ok(role) => {
+                let denial = denial(service, role, needed, route, request.method());
+                return after_body(request, denial).await;
+            }
+            Err(refusal) => return after_body(request, refusal.into_response()).await,
+        },
+    };
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return ROLE.scope(role, handle(request)).await;
+    }
+    let grant = Grant { service: Arc::clone(service), secret: secret.map(str::to_owned), needed };
+    let response = ROLE.scope(role, handle(request)).await;
+    // A linearizable read has caught up with the leader meanwhile, and must respect a revocation that came with it.
+    if grant.holds() { streams::until_revoked(response, grant) } else { unauthenticated() }
+}
+
+/// What allowed a read, so that it can be checked again.
+struct Grant {
+    service: Arc<Service>,
+    secret: Option<String>,
+    needed: AccessRole,
+}
+
+impl Grant {
+    fn holds(&self) -> bool {
+        self.service.role(self.secret.as_deref()) >= Some(self.needed)
+    }
+}
+
+impl Service {
+    fn requires_token(&self) -> bool {
+        self.is_exposed || self.upstream.token_store().is_some_and(|tokens| tokens.required())
+    }
+
+    /// The role of a request with this secret. Where no token is required, anybody may read and write.
+    fn role(&self, secret: Option<&str>) -> Option<AccessRole> {
+        let of_token = secret.and_then(|secret| match &self.config.admin_token {
+            Some(admin) if admin.is(secret) => Some(AccessRole::Admin),
+            _ => self.upstream.token_store()?.role(secret),
+        });
+        of_token.or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
+    }
+
+    /// As [`role`](Self::role), but first catches up with the leader if the token may be too new for this node.
+    async fn current_role(&self, secret: Option<&str>) -> Result<Option<AccessRole>, Refusal> {
+        if let (Some(secret), Some(tokens)) = (secret, self.upstream.token_store())
+            && is_issued_form(secret)
+            && tokens.role(secret).is_none()
+        {
+            // Not the barrier's own error, which may name the leader to a stranger.
+            self.upstream.read_barrier().await.map_err(|_| Problem::NoQuorum)?;
+        }
+        Ok(self.role(secret))
+    }
+}
+
+fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, secret) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some(secret)
+}
+
+/// The response to a request whose role is too low.
+fn denial(
+    service: &Service,
+    role: Option<AccessRole>,
+    needed: AccessRole,
+    route: Option<&str>,
+    method: &Method,
+) -> Response {
+    if role.is_none() {
+        return unauthenticated();
+    }
+    let allowed = route.and_then(|route| roles::other_methods(route, method));
+    if let Some(allowed) = allowed {
+        return ([(ALLOW, allowed)], Refusal(Problem::MethodNotAllowed)).into_response();
+    }
+    match (service.requires_token(), &service.config.admin_token) {
+        (true, _) => forbidden(needed).into_response(),
+        (false, Some(_)) => unauthenticated(),
+        (false, None) => Refusal(Problem::AdminDisabled).into_response(),
+    }
+}
+
+fn unauthenticated() -> Response {
+    let challenge = [(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))];
+    (challenge, Refusal::from(Refused::Unauthenticated)).into_response()
+}
+
+fn forbidden(needed: AccessRole) -> Refusal {
+    Refused::Forbidden { needs: needed.to_string() }.into()
+}
+
+/// A probe's response for a caller without a token.
+fn status_only(response: Response) -> Response {
+    match response.status() {
+        // Whatever the cause: a constant body that clients can parse.
+        StatusCode::SERVICE_UNAVAILABLE => Refusal(Problem::NoLeader).into_response(),
+        _ => response,
+    }
+}
+
+/// Discards the body first. A client that is still sending would see a reset instead of the response, and could not
+/// know that its write was refused.
+async fn after_body(request: Request<Body>, response: Response) -> Response {
+    // Such a client has not started to send, and reading would invite it to.
+    if request.headers().contains_key(EXPECT) {
+        return response;
+    }
+    let mut body = request.into_body();
+    let discard = async {
+        let mut bytes = 0;
+        while bytes <= DISCARD_BYTES {
+            let Some(Ok(frame)) = body.frame().await else { break };
+            bytes += frame.data_ref().map_or(0, |data| data.len());
+        }
+    };
+    // A slow sender gets the response without the wait.
+    let _ = timeout(DISCARD_TIMEOUT, discard).await;
+    response
+}

@@ -1,0 +1,46 @@
+//! Adds each operation's role to the OpenAPI document.
+
+use axum::http::Method;
+use tensor_chain::replicated::AccessRole;
+use utoipa::Modify;
+use utoipa::openapi::OpenApi;
+use utoipa::openapi::path::Operation;
+use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
+
+use super::roles::{Need, need};
+
+/// One bearer scheme per role; an operation names the lowest that it accepts.
+pub(in crate::http) struct Roles;
+
+impl Modify for Roles {
+    fn modify(&self, api: &mut OpenApi) {
+        for role in [AccessRole::Read, AccessRole::Write, AccessRole::Admin] {
+            let bearer = HttpBuilder::new()
+                .scheme(HttpAuthScheme::Bearer)
+                .description(Some(format!("A token with at least the role {role}")));
+            let components = api.components.get_or_insert_default();
+            components.add_security_scheme(role.to_string(), SecurityScheme::Http(bearer.build()));
+        }
+        for (path, item) in &mut api.paths.paths {
+            for (method, operation) in [
+                (Method::GET, &mut item.get),
+                (Method::PUT, &mut item.put),
+                (Method::POST, &mut item.post),
+                (Method::DELETE, &mut item.delete),
+            ] {
+                if let (Some(operation), Need::Role(role)) = (operation, need(path, &method)) {
+                    require(operation, role);
+                }
+            }
+        }
+    }
+}
+
+fn require(operation: &mut Operation, role: AccessRole) {
+    let mut accepted = vec![SecurityRequirement::new(role.to_string(), Vec::<String>::new())];
+    if role < AccessRole::Admin {
+        // No token at all, on a node that requires none.
+        accepted.push(SecurityRequirement::default());
+    }
+    operation.security = Some(accepted);
+}
