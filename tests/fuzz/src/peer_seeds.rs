@@ -3,8 +3,8 @@
 /// Frames, a hello and Raft messages. `entry` is an encoded chain entry of less than 16 KiB.
 pub fn all(entry: &[u8]) -> Vec<Vec<u8>> {
     let node = [7; 32];
-    // Term 1, the node, and the flag "committed".
-    let vote = [&[1][..], &node, &[1]].concat();
+    // Term 1, the node as an option, and the flag "committed".
+    let vote = [&[1, 1][..], &node, &[1]].concat();
     let len = [entry.len() as u8 | 0x80, (entry.len() >> 7) as u8];
     // One set of one voter, then the addresses of one node.
     let membership = [&[1, 1][..], &node, &[1], &node, b"\x03a:1\x03a:2"].concat();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tensor_chain::{ChainConfig, ChainId, Identity};
+use tensor_chain::{ChainConfig, ChainId, Identity, TensorStore};
 use tensor_cluster::api::{Peer, SubmitError};
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
@@ -67,6 +67,7 @@ async fn cluster(round_trip: &RoundTrip) -> Vec<Node> {
     let (known, mut nodes, mut peers) = (KnownNodes::default(), Vec::new(), Vec::new());
     for _ in 0..3 {
         let dir = tempfile::tempdir().unwrap();
+        drop(TensorStore::open_replicated(dir.path()).unwrap());
         let identity = Arc::new(Identity::load_or_create(dir.path().join("identity.key")).unwrap());
         let transport = Transport::new(identity, ChainId([1; 32]), known.clone(), TransportConfig::default());
         let config = ReplicaConfig {
