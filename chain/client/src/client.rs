@@ -243,7 +243,8 @@ impl Client {
         Ok(outcomes.into_iter().map(outcome).collect())
     }
 
-    /// Lists one page of the keys that start with `prefix` and sort after `after`.
+    /// Lists one page of the keys that start with `prefix` and sort after `after`, in the latest state. For
+    /// further pages of the same state, see [`list_at`](Self::list_at) and [`list_all`](Self::list_all).
     ///
     /// # Errors
     /// No node responds before the deadline.
@@ -341,7 +342,7 @@ impl Client {
         &self.exchange
     }
 
-    async fn look_up<T: DeserializeOwned, const N: usize>(
+    pub(crate) async fn look_up<T: DeserializeOwned, const N: usize>(
         &self,
         path: &str,
         params: [(&str, Option<String>); N],

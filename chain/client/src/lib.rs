@@ -20,6 +20,7 @@ mod credentials;
 mod endpoint;
 mod error;
 mod exchange;
+mod past;
 mod pool;
 mod request;
 mod session;

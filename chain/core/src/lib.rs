@@ -85,6 +85,7 @@ pub use query::dir_watch::DirWatch;
 pub use query::drift::{BlockDrift, Drift};
 pub use query::proof::{KeyProof, KeyProofError};
 pub use query::similar::{SimilarBlock, SimilarTransaction};
+pub use query::time::{TimedChange, TimedHistoryPage};
 pub use query::{ChainIterator, HistoryPage, MAX_BLOCKS_PER_CALL, MAX_HISTORY_PER_CALL};
 pub use storage::error::StoreError;
 pub use storage::quarantine::Divergence;

@@ -1,6 +1,8 @@
 //! Read queries on a chain, returning the HTTP API's response types. The command line and the HTTP API share them,
 //! so both give the same results.
 
+use std::num::NonZeroUsize;
+
 use tensor_chain::encoding::Encode;
 use tensor_chain::{Block, ChainError, CommitReceipt, GlobalCodebook, Height, TensorChain, Transaction};
 use tensor_client::text::{Data, hex};
@@ -23,11 +25,24 @@ pub fn keys(
     after: Option<&str>,
     limit: usize,
 ) -> Result<wire::Keys, ChainError> {
-    let height = chain.height().0;
-    let mut keys = chain.list(prefix, after, limit.saturating_add(1))?;
+    keys_at(chain, prefix, after, limit, chain.height())
+}
+
+/// As [`keys`], in the state at a height.
+///
+/// # Errors
+/// A height above the tip; storage that cannot be read.
+pub fn keys_at(
+    chain: &TensorChain,
+    prefix: &str,
+    after: Option<&str>,
+    limit: usize,
+    height: Height,
+) -> Result<wire::Keys, ChainError> {
+    let mut keys = chain.list_at(prefix, after, limit.saturating_add(1), height)?;
     let more = keys.len() > limit;
     keys.truncate(limit);
-    Ok(wire::Keys { height, keys, more })
+    Ok(wire::Keys { height: height.0, keys, more })
 }
 
 /// A part of a key's history, from a height on.
@@ -35,13 +50,28 @@ pub fn keys(
 /// # Errors
 /// Storage that cannot be read.
 pub fn history(chain: &TensorChain, key: &str, from: Height) -> Result<wire::History, ChainError> {
-    let page = chain.history_page(key, from)?;
-    let changes = page.changes.iter().map(|(height, transaction)| {
-        let (operation, value) = OperationName::of(transaction);
-        Change { height: height.0, operation, value: value.map(Data::of) }
+    let wire::TimedHistory { key, changes, next } = timed_history(chain, key, from, None)?;
+    Ok(wire::History { key, changes: changes.into_iter().map(|timed| timed.change).collect(), next })
+}
+
+/// As [`history`], with times. The page ends with the block in which it reaches `limit` operations.
+///
+/// # Errors
+/// Storage that cannot be read.
+pub fn timed_history(
+    chain: &TensorChain,
+    key: &str,
+    from: Height,
+    limit: Option<NonZeroUsize>,
+) -> Result<wire::TimedHistory, ChainError> {
+    let page = chain.timed_history(key, from, limit.unwrap_or(NonZeroUsize::MAX))?;
+    let changes = page.changes.iter().map(|timed| {
+        let (operation, value) = OperationName::of(&timed.operation);
+        let change = Change { height: timed.height.0, operation, value: value.map(Data::of) };
+        wire::TimedChange { change, timestamp_ms: Some(timed.timestamp_ms) }
     });
     let next = page.next.map(|height| height.0);
-    Ok(wire::History { key: key.to_owned(), changes: changes.collect(), next })
+    Ok(wire::TimedHistory { key: key.to_owned(), changes: changes.collect(), next })
 }
 
 /// A proof of what the state at the tip says of a key.

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 pub mod answers;
+pub mod at;
 #[cfg(feature = "gpu")]
 pub mod calibration;
 pub mod chain_dir;

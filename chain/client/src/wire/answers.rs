@@ -68,7 +68,8 @@ pub struct Keys {
     pub height: u64,
     /// The keys.
     pub keys: Vec<String>,
-    /// True if there are more keys. To get them, repeat the request with `after` set to the last key.
+    /// True if there are more keys. To get them, repeat the request with `after` set to the last key and
+    /// `at` set to `height`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
 }

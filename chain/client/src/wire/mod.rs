@@ -6,6 +6,7 @@
 mod answers;
 mod cluster;
 mod node;
+mod past;
 mod problem;
 mod refused;
 mod requests;
@@ -18,6 +19,7 @@ pub use answers::{
 };
 pub use cluster::{ClusterView, MemberView};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
+pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};

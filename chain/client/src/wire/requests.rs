@@ -15,7 +15,7 @@ pub struct Batch {
     /// written since. If omitted, the batch does not depend on any earlier state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub begin_height: Option<u64>,
-    /// The read set: keys that the transaction read, in any order.
+    /// The read set: keys that the transaction read, in any order. Needs `begin_height`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reads: Vec<String>,
     /// The operations, in order.

@@ -3,6 +3,7 @@
 mod backup;
 pub(crate) mod block_builder;
 mod codebooks;
+mod large_swap;
 mod transition_check;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -137,6 +138,12 @@ impl TensorChain {
     /// # Errors
     /// Same as [`commit`](Self::commit), except that there are no conflicts.
     pub fn auto_commit(&self, transaction: Transaction) -> Result<CommitReceipt, ChainError> {
+        if let Transaction::CompareAndSwap { key, expected: Some(expected), new } = &transaction
+            && transaction.check().is_ok()
+            && !transaction.fits_a_block()
+        {
+            return self.swap_large(key, expected, new);
+        }
         self.submit(self.running()?, Changeset::single(transaction)?)
     }
 
@@ -176,7 +183,8 @@ impl TensorChain {
         self.auto_commit(Transaction::Update { key: key.into(), data: data.into() })
     }
 
-    /// Commits a [`Transaction::CompareAndSwap`].
+    /// Commits a [`Transaction::CompareAndSwap`]. If the two values do not fit a block together, the block records
+    /// it as a [`Transaction::Update`].
     ///
     /// # Errors
     /// The key does not have the expected value; the error reports the value found. Otherwise the same as

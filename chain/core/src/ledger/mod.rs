@@ -102,16 +102,25 @@ impl Ledger {
 
     /// The value a key had when the block at `height` had been written.
     pub(crate) fn value_at(&self, key: &str, height: Height) -> Result<Option<Value>, ChainError> {
+        Ok(self.written_at(key, height)?.map(|(_, value)| value))
+    }
+
+    /// As [`value_at`](Self::value_at), with the height of the block that wrote the value.
+    pub(crate) fn written_at(
+        &self,
+        key: &str,
+        height: Height,
+    ) -> Result<Option<(Height, Value)>, ChainError> {
         if height > self.tip().height {
             return Err(ChainError::BlockNotFound(height));
         }
         // The present value, if that has not been written since.
         let present = self.store.state()?.get_through(Some(&self.values), key)?;
         if let Some(entry) = present.filter(|entry| entry.place.height <= height) {
-            return Ok(Some(entry.value));
+            return Ok(Some((entry.place.height, entry.value)));
         }
         match history::last_at(self.store.index(), key, height)? {
-            Some(place) => Ok(Value::written_by(&self.operation(place)?)),
+            Some(place) => Ok(Value::written_by(&self.operation(place)?).map(|value| (place.height, value))),
             None => Ok(None),
         }
     }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tensor_kernels::DeltaVector;
 
+use crate::model::changeset::MAX_BLOCK_BYTES;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 /// Maximum key length in bytes of UTF-8.
@@ -120,6 +121,13 @@ impl Transaction {
             Self::Embed { .. } => "embed",
             Self::CompareAndSwap { .. } => "compare_and_swap",
         }
+    }
+
+    /// Whether a changeset of this operation alone is sure to fit a block. A compare-and-swap holds two values, so
+    /// it can pass [`check`](Self::check) and not fit.
+    #[must_use]
+    pub fn fits_a_block(&self) -> bool {
+        self.size_hint() + 16 <= MAX_BLOCK_BYTES // with the changeset's own fields
     }
 
     /// Checks all length limits. Transactions and decoders call this for every operation they receive.

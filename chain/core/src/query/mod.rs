@@ -2,9 +2,13 @@
 
 pub(crate) mod dir_watch;
 pub(crate) mod drift;
+mod list;
 pub(crate) mod proof;
 pub(crate) mod similar;
 mod state_similarity;
+pub(crate) mod time;
+
+use std::num::NonZeroUsize;
 
 use tensor_kernels::DeltaVector;
 
@@ -12,7 +16,6 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::block::Block;
-use crate::model::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::model::operation::Transaction;
 use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
@@ -102,6 +105,18 @@ impl TensorChain {
         Ok(self.ledger()?.value_at(key, height)?.map(|value| value.bytes))
     }
 
+    /// Like [`get_at`](Self::get_at), with the height of the block that wrote the value.
+    ///
+    /// # Errors
+    /// Same as [`get_at`](Self::get_at).
+    pub fn get_with_height(
+        &self,
+        key: &str,
+        height: Height,
+    ) -> Result<Option<(Height, Vec<u8>)>, ChainError> {
+        Ok(self.ledger()?.written_at(key, height)?.map(|(written, value)| (written, value.bytes)))
+    }
+
     /// Lists up to `limit` existing keys that start with `prefix` and sort after `after`, ascending.
     ///
     /// # Errors
@@ -128,27 +143,14 @@ impl TensorChain {
     }
 
     /// One page of a key's history, starting at the block `from`. A page holds whole blocks, and ends once it reaches
-    /// [`MAX_HISTORY_PER_CALL`] operations or [`MAX_BLOCK_BYTES`] of values.
+    /// [`MAX_HISTORY_PER_CALL`] operations or [`MAX_BLOCK_BYTES`](crate::MAX_BLOCK_BYTES) of values.
     ///
     /// # Errors
     /// Same as [`get`](Self::get).
     pub fn history_page(&self, key: &str, from: Height) -> Result<HistoryPage, ChainError> {
-        let ledger = self.ledger()?;
-        // A block may reach the limit alone; the place after it tells whether there is more.
-        let most = MAX_HISTORY_PER_CALL + MAX_BLOCK_TRANSACTIONS + 1;
-        let places = history::of_key_from(ledger.store().index(), key, from, most)?;
-        let (mut changes, mut bytes) = (Vec::new(), 0);
-        for in_block in places.chunk_by(|a, b| a.height == b.height) {
-            let Some(height) = in_block.first().map(|place| place.height) else { continue };
-            if changes.len() >= MAX_HISTORY_PER_CALL || bytes >= MAX_BLOCK_BYTES {
-                return Ok(HistoryPage { changes, next: Some(height) });
-            }
-            for operation in ledger.operations(height, in_block)? {
-                bytes += operation.written().map_or(0, |value| value.len());
-                changes.push((height, operation));
-            }
-        }
-        Ok(HistoryPage { changes, next: None })
+        let page = self.timed_history(key, from, NonZeroUsize::MAX)?;
+        let changes = page.changes.into_iter().map(|change| (change.height, change.operation));
+        Ok(HistoryPage { changes: changes.collect(), next: page.next })
     }
 }
 

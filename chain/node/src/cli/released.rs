@@ -176,11 +176,15 @@ impl From<Command> for AnyCommand {
             Command::Put { key, value, file, embedding } => {
                 Self::Put(PutArgs { key, value, file, embedding })
             }
-            Command::Get { key, at, freshness } => Self::Get(GetArgs { key, at, freshness }),
+            Command::Get { key, at, freshness } => {
+                Self::Get(GetArgs { key, at: at.map(crate::at::At::Height), freshness })
+            }
             Command::Delete { key } => Self::Delete(DeleteArgs { key }),
             Command::Cas { key, expected, new } => Self::Cas(CasArgs { key, expected, new }),
-            Command::List { prefix, freshness } => Self::List(ListArgs { prefix, freshness }),
-            Command::History { key, freshness } => Self::History(HistoryArgs { key, freshness }),
+            Command::List { prefix, freshness } => Self::List(ListArgs { prefix, at: None, freshness }),
+            Command::History { key, freshness } => {
+                Self::History(HistoryArgs { key, freshness, ..HistoryArgs::default() })
+            }
             Command::Prove { key } => Self::Prove(ProveArgs { key }),
             Command::VerifyProof { file, block_hash } => {
                 Self::VerifyProof(VerifyProofArgs { file, block_hash })

@@ -9,6 +9,7 @@ use tensor_client::Found;
 use tensor_client::text::Data;
 
 use super::source::Source;
+use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
@@ -33,9 +34,10 @@ impl fmt::Display for Value {
 pub struct GetArgs {
     /// The key.
     pub key: String,
-    /// Read the value as of this block [default: the latest].
-    #[arg(long, value_name = "HEIGHT")]
-    pub at: Option<u64>,
+    /// Read the value as of a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC [default:
+    /// the latest].
+    #[arg(long, value_name = "WHEN")]
+    pub at: Option<At>,
     /// Read consistency.
     #[command(flatten)]
     pub freshness: Freshness,
@@ -44,6 +46,7 @@ pub struct GetArgs {
 pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
     let GetArgs { key, at, freshness } = args;
     let source = Source::open(config)?;
+    let at = at.map(|at| source.height(at, freshness)).transpose()?;
     let Found { value, height } = match &source {
         Source::Dir(chain) => {
             let height = at.map_or(chain.height(), Height);

@@ -1,15 +1,20 @@
 //! `history`: the changes of a key.
 
+use std::fmt;
+use std::num::NonZeroUsize;
+
 use clap::Args;
+use serde::Serialize;
 use tensor_chain::Height;
-use tensor_client::wire;
+use tensor_client::wire::{Change, TimedChange, TimedHistory};
 
 use super::source::{Source, reader};
-use crate::answers;
+use crate::at::rfc3339;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::output;
+use crate::format::positive;
+use crate::{answers, notice, output};
 
 /// Arguments of `history`.
 #[derive(Debug, Default, Args)]
@@ -17,26 +22,61 @@ use crate::output;
 pub struct HistoryArgs {
     /// The key.
     pub key: String,
+    /// Start at this block.
+    #[arg(long, value_name = "HEIGHT", conflicts_with = "after")]
+    pub from: Option<u64>,
+    /// Start after this block.
+    #[arg(long, value_name = "HEIGHT")]
+    pub after: Option<u64>,
+    /// Stop after the block that holds the Nth change [default: list all].
+    #[arg(long, value_name = "N", value_parser = positive)]
+    pub limit: Option<NonZeroUsize>,
     /// Read consistency.
     #[command(flatten)]
     pub freshness: Freshness,
 }
 
+#[derive(Serialize)]
+#[serde(transparent)]
+struct Table(TimedHistory);
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for TimedChange { change: Change { height, operation, value }, timestamp_ms } in &self.0.changes {
+            let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
+            match value {
+                Some(value) => writeln!(f, "{height:>8}  {time}  {operation:<7} {value}")?,
+                None => writeln!(f, "{height:>8}  {time}  {operation}")?,
+            }
+        }
+        Ok(())
+    }
+}
+
 pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
-    let HistoryArgs { key, freshness } = args;
+    let HistoryArgs { key, from, after, limit, freshness } = args;
     let source = Source::open(config)?;
-    let page = |from| -> Result<wire::History, Failure> {
+    let page = |from, limit| -> Result<TimedHistory, Failure> {
         match &source {
-            Source::Dir(chain) => Ok(answers::history(chain, &key, Height(from))?),
-            Source::Cluster(node) => Ok(node.wait(reader(node, freshness).history(&key, from))?),
+            Source::Dir(chain) => Ok(answers::timed_history(chain, &key, Height(from), limit)?),
+            Source::Cluster(node) => Ok(node.wait(reader(node, freshness).timed_history(&key, from, limit))?),
         }
     };
-    let mut all = page(0)?;
+    let mut all = page(from.or(after.map(|after| after.saturating_add(1))).unwrap_or(0), limit)?;
     while let Some(from) = all.next {
-        let next = page(from)?;
+        let left = limit.map(|limit| NonZeroUsize::new(limit.get().saturating_sub(all.changes.len())));
+        if left == Some(None) {
+            break;
+        }
+        let next = page(from, left.flatten())?;
         all.changes.extend(next.changes);
         all.next = next.next;
     }
     source.close()?;
-    Ok(output::answer(config.output, &all)?)
+    let next = all.next;
+    output::answer(config.output, &Table(all))?;
+    if let Some(next) = next {
+        notice::info(config, format_args!("more changes follow: continue with --from {next}"));
+    }
+    Ok(())
 }

@@ -1,13 +1,13 @@
 //! `list`: the keys that have a value.
 
 use clap::Args;
-use tensor_chain::Transaction;
+use tensor_chain::{Height, Transaction};
 use tensor_client::text::Data;
-use tensor_client::wire::{self, OperationName};
-use tensor_client::{Client, ClientError};
+use tensor_client::wire::OperationName;
 
 use super::source::{Source, reader};
 use crate::answers;
+use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::Failure;
@@ -20,31 +20,27 @@ pub struct ListArgs {
     /// List only keys with this prefix.
     #[arg(default_value = "")]
     pub prefix: String,
+    /// List the keys as of a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC [default:
+    /// the latest].
+    #[arg(long, value_name = "WHEN")]
+    pub at: Option<At>,
     /// Read consistency.
     #[command(flatten)]
     pub freshness: Freshness,
 }
 
 pub(super) fn list(config: &Config, args: ListArgs) -> Result<(), Failure> {
-    let ListArgs { prefix, freshness } = args;
+    let ListArgs { prefix, at, freshness } = args;
     let source = Source::open(config)?;
+    let at = at.map(|at| source.height(at, freshness)).transpose()?;
     let keys = match &source {
-        Source::Dir(chain) => answers::keys(chain, &prefix, None, usize::MAX)?,
-        Source::Cluster(node) => node.wait(all_keys(&reader(node, freshness), &prefix))?,
+        Source::Dir(chain) => {
+            answers::keys_at(chain, &prefix, None, usize::MAX, at.map_or(chain.height(), Height))?
+        }
+        Source::Cluster(node) => node.wait(reader(node, freshness).list_all(&prefix, at))?,
     };
     source.close()?;
     Ok(output::answer(config.output, &keys)?)
-}
-
-/// All pages of a list. Keys written meanwhile may be among them or not.
-async fn all_keys(client: &Client, prefix: &str) -> Result<wire::Keys, ClientError> {
-    let mut all = client.list(prefix, None).await?;
-    while all.more {
-        let page = client.list(prefix, all.keys.last().map(String::as_str)).await?;
-        all.keys.extend(page.keys);
-        (all.height, all.more) = (page.height, page.more);
-    }
-    Ok(all)
 }
 
 /// An operation in a line.

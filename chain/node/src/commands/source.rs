@@ -4,6 +4,7 @@ use tensor_chain::TensorChain;
 use tensor_client::Client;
 use tensor_client::blocking::Node;
 
+use crate::at::At;
 use crate::chain_dir;
 use crate::cli::Freshness;
 use crate::config::Config;
@@ -25,6 +26,17 @@ impl Source {
             Some(node) => Ok(Self::Cluster(node)),
             None => chain_dir::open_for_reading(config).map(Self::Dir),
         }
+    }
+
+    /// The height that `at` names: see [`At::height`].
+    pub(super) fn height(&self, at: At, freshness: Freshness) -> Result<u64, Failure> {
+        Ok(match (self, at) {
+            (Self::Dir(chain), at) => at.height(chain)?.0,
+            (Self::Cluster(_), At::Height(height)) => height,
+            (Self::Cluster(node), At::Time(unix_ms)) => {
+                node.wait(reader(node, freshness).height_at_time(unix_ms))?.unwrap_or(0)
+            }
+        })
     }
 
     /// Ends its use.

@@ -7,7 +7,7 @@ use axum::Json as Answer;
 use axum::extract::State;
 use axum::response::Response;
 use serde::Deserialize;
-use tensor_chain::MAX_BLOCK_TRANSACTIONS;
+use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use tensor_client::text::Data;
 use tensor_client::wire::{self, Kind, Problem};
 use tensor_cluster::api::{Committed, SessionRequest, Write};
@@ -70,7 +70,15 @@ pub(super) async fn batch(
     session: Session,
     Json(batch): Json<wire::Batch>,
 ) -> Result<Response, Refusal> {
-    kv::submit(&service, session, batch.into_changeset()?).await
+    kv::commit(&service, session, changeset(batch)?).await.map(kv::receipt)
+}
+
+fn changeset(batch: wire::Batch) -> Result<Changeset, Problem> {
+    if batch.begin_height.is_none() && !batch.reads.is_empty() {
+        let reason = "needs begin_height, the height at which the keys were read".to_owned();
+        return Err(Problem::InvalidRequest { what: "reads".to_owned(), reason });
+    }
+    batch.into_changeset().map_err(AsProblem::problem)
 }
 
 /// Commits several independent batches, each with its own result.
@@ -103,7 +111,7 @@ pub(super) async fn batches(
     }
     let mut writes = Vec::with_capacity(count);
     let mut parse = |(number, batch): (u64, wire::Batch)| {
-        let changeset = batch.into_changeset().map_err(AsProblem::problem)?;
+        let changeset = changeset(batch)?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
         writes.push(Write { changeset, session });
         Ok(())

@@ -3,18 +3,22 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::http::HeaderName;
+use axum::http::header::{CACHE_CONTROL, ETAG};
+use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_chain::{Changeset, Height, TensorChain, Transaction};
-use tensor_client::wire::{self, BatchError, Operation, Problem};
+use tensor_chain::{Changeset, TensorChain, Transaction};
+use tensor_client::wire::{self, Operation, Problem, Refused};
 use tensor_cluster::api::{Committed, Write};
 
 use super::body::{Json, Raw};
+use super::conditional;
+use super::preconditions::{Fingerprint, Preconditions};
 use super::refusal::Refusal;
 use super::request::{Consistency, Key, Params, Session};
 use super::service::{ReadPoint, Service};
 use crate::answers;
+use crate::at::At;
 
 const HEIGHT: HeaderName = HeaderName::from_static(wire::HEIGHT_HEADER);
 const APPLIED_INDEX: HeaderName = HeaderName::from_static(wire::APPLIED_INDEX_HEADER);
@@ -32,34 +36,49 @@ pub(super) struct GetParams {
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
-    /// Read the value at this block height instead of the latest.
-    at: Option<u64>,
+    /// Read an earlier value: at a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC.
+    #[param(value_type = Option<String>)]
+    at: Option<At>,
 }
 
 /// Returns the value of a key as raw bytes.
-#[utoipa::path(get, path = "/v1/kv/{key}", params(("key" = String, Path), GetParams), responses(
+#[utoipa::path(get, path = "/v1/kv/{key}", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
+    GetParams), responses(
     (status = 200, description = "The value", body = [u8], content_type = "application/octet-stream",
-        headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 404, description = "The key does not exist", body = wire::ProblemBody),
+        headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 304, description = "The value has an entity tag of if-none-match",
+        headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 404, description = "The key does not exist, or the height is above the tip", body = wire::ProblemBody),
 ))]
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Key(key): Key,
-    Params(params): Params<GetParams>,
+    Params(GetParams { consistency, at }): Params<GetParams>,
+    preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    let point = service.read_point(params.consistency).await?;
-    let height = params.at.map_or(point.height, Height);
+    let point = service.read_point(consistency).await?;
     let question = move |chain: &TensorChain| {
-        let value = chain.get_at(&key, height)?;
-        Ok((key, value))
+        let height = at.map_or(Ok(point.height), |at| at.height(chain))?;
+        let found = chain.get_with_height(&key, height)?;
+        Ok((key, height, found.map(|(written, value)| (Fingerprint::of(&value).tag(written), value))))
     };
-    let (key, value) = match params.at {
+    let (key, height, found) = match at {
         None => service.read_inline(question).await?,
         // What a key held earlier is read from its block.
         Some(_) => service.look_up(question).await?,
     };
-    let value = value.ok_or(Problem::NoValue { key, height: height.0 })?;
-    Ok(as_read_at(ReadPoint { height, ..point }, value))
+    let (tag, value) = found.ok_or(Problem::NoValue { key, height: height.0 })?;
+    if !preconditions.match_holds(Some(&tag)) {
+        return Err(Refused::PreconditionFailed.into());
+    }
+    let answer = match preconditions.none_match_holds(Some(&tag)) {
+        true => value.into_response(),
+        false => StatusCode::NOT_MODIFIED.into_response(),
+    };
+    // A cache must revalidate, or reads through it would not be linearizable.
+    Ok(as_read_at(ReadPoint { height, ..point }, ([(ETAG, tag)], [(CACHE_CONTROL, "no-cache")], answer)))
 }
 
 /// An answer with what its read saw, as headers.
@@ -74,10 +93,12 @@ pub(super) fn as_read_at(point: ReadPoint, answer: impl IntoResponse) -> Respons
 
 /// Writes the request body as the key's value. Responds when the write is durable.
 #[utoipa::path(put, path = "/v1/kv/{key}", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
     request_body(content = [u8], content_type = "application/octet-stream"), responses(
-    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
     (status = 413, description = "The value is too large", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
@@ -86,13 +107,19 @@ pub(super) async fn put(
     State(service): State<Arc<Service>>,
     Key(key): Key,
     session: Session,
+    preconditions: Preconditions,
     Raw(data): Raw,
 ) -> Result<Response, Refusal> {
-    submit_one(&service, session, Transaction::Put { key, data }).await
+    let fingerprint = Fingerprint::of(&data);
+    let committed =
+        conditional::write(&service, session, preconditions, Transaction::Put { key, data }).await?;
+    Ok(([(ETAG, fingerprint.tag(committed.height))], receipt(committed)).into_response())
 }
 
 /// Deletes a key. Succeeds even if the key does not exist.
 #[utoipa::path(delete, path = "/v1/kv/{key}", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), responses(
     (status = 200, description = "Committed and durable", body = wire::Receipt),
@@ -103,15 +130,16 @@ pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     Key(key): Key,
     session: Session,
+    preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    submit_one(&service, session, Transaction::Delete { key }).await
+    conditional::write(&service, session, preconditions, Transaction::Delete { key }).await.map(receipt)
 }
 
 /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
 #[utoipa::path(post, path = "/v1/kv/{key}/cas", params(("key" = String, Path),
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Cas, responses(
-    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
     (status = 409, description = "The current value is not the expected one", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
@@ -122,28 +150,26 @@ pub(super) async fn cas(
     session: Session,
     Json(wire::Cas { expected, new }): Json<wire::Cas>,
 ) -> Result<Response, Refusal> {
-    submit_one(&service, session, Operation::Cas { key, expected, new }.into_transaction()?).await
+    let swap = Operation::Cas { key, expected, new }.into_transaction()?;
+    let fingerprint = Fingerprint::of(&swap.written().unwrap_or_default());
+    let committed = conditional::swap(&service, session, swap).await?;
+    Ok(([(ETAG, fingerprint.tag(committed.height))], receipt(committed)).into_response())
 }
 
-async fn submit_one(
-    service: &Service,
-    session: Session,
-    transaction: Transaction,
-) -> Result<Response, Refusal> {
-    let changeset = Changeset::single(transaction).map_err(BatchError::from)?;
-    submit(service, session, changeset).await
-}
-
-/// Commits, and says where it went.
-pub(super) async fn submit(
+/// Commits a changeset.
+pub(super) async fn commit(
     service: &Service,
     Session(session): Session,
     changeset: Changeset,
-) -> Result<Response, Refusal> {
-    let Committed { height, block_hash, log_index } = service.commit(Write { changeset, session }).await??;
+) -> Result<Committed, Refusal> {
+    Ok(service.commit(Write { changeset, session }).await??)
+}
+
+/// The response that says where a write went.
+pub(super) fn receipt(Committed { height, block_hash, log_index }: Committed) -> Response {
     let headers = [(HEIGHT, height.0), (LOG_INDEX, log_index)];
     let receipt = wire::Receipt { height: height.0, hash: block_hash.to_string() };
-    Ok((headers, axum::Json(receipt)).into_response())
+    (headers, axum::Json(receipt)).into_response()
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
@@ -155,6 +181,10 @@ pub(super) struct ListParams {
     prefix: String,
     /// Return only keys that sort after this one. Pass the last key of the previous page.
     after: Option<String>,
+    /// List an earlier state: at a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC. Pass
+    /// `height` of the first page to get further pages of the same state.
+    #[param(value_type = Option<String>)]
+    at: Option<At>,
     /// Maximum keys per page, at most 1,000. A page of long keys may have fewer.
     limit: Option<usize>,
     /// Consistency level: linearizable (default) or stale.
@@ -172,8 +202,11 @@ pub(super) async fn list(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let limit = params.limit.unwrap_or(MAX_PAGE).clamp(1, MAX_PAGE);
-    let mut keys = service
-        .look_up(move |chain| answers::keys(chain, &params.prefix, params.after.as_deref(), limit))
+    let (height, mut keys) = service
+        .look_up(move |chain| {
+            let height = params.at.map_or_else(|| Ok(chain.height()), |at| at.height(chain))?;
+            Ok((height, answers::keys_at(chain, &params.prefix, params.after.as_deref(), limit, height)?))
+        })
         .await?;
     let mut bytes = 0;
     let fits = keys.keys.iter().take_while(|key| {
@@ -184,5 +217,5 @@ pub(super) async fn list(
     let count = fits.count();
     keys.more |= count < keys.keys.len();
     keys.keys.truncate(count);
-    Ok(as_read_at(point, axum::Json(keys)))
+    Ok(as_read_at(ReadPoint { height, ..point }, axum::Json(keys)))
 }

@@ -2,22 +2,26 @@
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use tensor_client::wire::Problem;
+use tensor_client::wire::{Problem, RefusedBody};
 use utoipa::OpenApi;
 
 use super::auth::Roles;
 use super::refusal::Refusal;
+use super::request::Consistency;
+use super::statuses;
 use super::{admin, batch, cluster, export, health, kv, search, watch};
 
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Tensor Chain", description = "A ledger whose transactions carry a delta vector beside their key writes."),
     modifiers(&Roles),
+    // Only parameters and shared responses refer to these, so they are not collected from the handlers.
+    components(schemas(Consistency, RefusedBody)),
     paths(
         health::live, health::ready, health::health, health::metrics, health::status, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
         super::version::version,
-        search::proof, search::history, search::similar_to_block, search::similar_to_vector, search::drift,
+        search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
         super::tokens::create, super::tokens::list, super::tokens::revoke,
         admin::snapshot, export::export, cluster::view,
@@ -30,7 +34,9 @@ struct Api;
 /// # Errors
 /// None in practice: the document contains only strings and numbers.
 pub fn document() -> Result<String, serde_json::Error> {
-    Api::openapi().to_pretty_json()
+    let mut document = serde_json::to_value(Api::openapi())?;
+    statuses::add_to(&mut document);
+    serde_json::to_string_pretty(&document)
 }
 
 /// Returns this OpenAPI document.
@@ -43,7 +49,51 @@ pub(super) async fn serve() -> Result<Response, Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
     use std::collections::BTreeSet;
+
+    fn parsed() -> Value {
+        serde_json::from_str(&document().unwrap()).unwrap()
+    }
+
+    fn references(value: &Value) -> Vec<&str> {
+        match value {
+            Value::Object(fields) => {
+                let own = fields.get("$ref").and_then(Value::as_str);
+                own.into_iter().chain(fields.values().flat_map(references)).collect()
+            }
+            Value::Array(items) => items.iter().flat_map(references).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    #[test]
+    fn every_reference_resolves() {
+        let document = parsed();
+        let references = references(&document);
+        assert!(references.contains(&"#/components/schemas/Consistency"));
+        for reference in references {
+            assert!(document.pointer(&reference[1..]).is_some(), "{reference}");
+        }
+    }
+
+    #[test]
+    fn operations_have_distinct_ids_and_defined_security_schemes() {
+        let (document, mut ids) = (parsed(), BTreeSet::new());
+        let paths = document["paths"].as_object().unwrap();
+        for operation in paths.values().flat_map(|item| item.as_object().unwrap().values()) {
+            let id = operation["operationId"].as_str().unwrap();
+            assert!(ids.insert(id), "{id} is used twice");
+            let requirements = operation["security"].as_array().into_iter().flatten();
+            for scheme in requirements.flat_map(|requirement| requirement.as_object().unwrap().keys()) {
+                assert_eq!(document["components"]["securitySchemes"][scheme]["scheme"], "bearer", "{id}");
+                assert!(
+                    ["401", "403"].iter().all(|status| operation["responses"][status].is_object()),
+                    "{id}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn every_route_is_described_and_nothing_else() {

@@ -31,7 +31,7 @@ pub(super) enum Consistency {
     Stale,
 }
 
-fn invalid(what: &str, reason: impl ToString) -> Refusal {
+pub(super) fn invalid(what: &str, reason: impl ToString) -> Refusal {
     Refusal(Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() })
 }
 
@@ -117,7 +117,7 @@ impl<T: DeserializeOwned> FromRequestParts<Arc<Service>> for Params<T> {
 }
 
 /// Session and number of a write, where the client wants to be able to repeat it.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Session(pub(super) Option<SessionRequest>);
 
 impl FromRequestParts<Arc<Service>> for Session {

@@ -17,7 +17,9 @@ use super::refusal::{self, Refusal};
 use super::request::Segment;
 use super::service::Service;
 use super::tokens;
-use super::{admin, batch, cluster, export, forward, health, kv, openapi, outgoing, search, watch};
+use super::{
+    admin, batch, cluster, export, forward, health, kv, openapi, outgoing, preconditions, search, watch,
+};
 
 /// Paths and their handlers. `auth::roles` states the role that each needs.
 pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
@@ -41,6 +43,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/watch", get(watch::watch)),
         ("/v1/proof/{key}", get(search::proof)),
         ("/v1/history/{key}", get(search::history)),
+        ("/v1/height", get(search::height_at_time)),
         ("/v1/similar", get(search::similar_to_block).post(search::similar_to_vector)),
         ("/v1/drift", get(search::drift)),
         ("/v1/blocks/{height}", get(search::block)),
@@ -70,7 +73,7 @@ impl Router {
         let mut routes = matchit::Router::new();
         for (path, handler) in self::routes() {
             let handler = handler.fallback(no_such_method).with_state(Arc::clone(&service));
-            let inserted = routes.insert(path, (path, handler));
+            let inserted = routes.insert(pattern(path), (path, handler));
             debug_assert_eq!(inserted, Ok(()));
         }
         Self { service, routes }
@@ -90,7 +93,10 @@ impl Router {
         let (method, began) = (request.method().clone(), Instant::now());
         // A copy: the address itself would keep the connection's buffer from being used again.
         let asked = request.uri().path_and_query().map_or("/", |target| target.as_str()).to_owned();
-        let Ok(Match { value: (path, handler), params }) = routes.at(request.uri().path()) else {
+        let swap = swap_address(&method, request.uri().path());
+        let Ok(Match { value: (path, handler), params }) =
+            routes.at(swap.as_deref().unwrap_or(request.uri().path()))
+        else {
             return guard(service, None, request, |_| async {
                 Refusal(Problem::NoSuchRoute).into_response()
             })
@@ -99,7 +105,13 @@ impl Router {
         let segment = params.iter().next().map(|(_, text)| Segment::decoded(text));
         request.extensions_mut().insert(segment.unwrap_or_default());
         let span = tracing::debug_span!("http", %method, path);
-        let handle = |request| forward::call(service, handler, request).instrument(span);
+        let checked = preconditions::refuse_ignored(&request, path);
+        let handle = |request| async move {
+            match checked {
+                Ok(()) => forward::call(service, handler, request).instrument(span).await,
+                Err(refusal) => refusal.into_response(),
+            }
+        };
         let response = guard(service, Some(*path), request, handle).await;
         let response = match method {
             // What has been done is said in any case.
@@ -110,6 +122,18 @@ impl Router {
         service.metrics.answered(path, &method, response.status(), began.elapsed());
         response
     }
+}
+
+/// The pattern of a route. A key may contain slashes, which a pattern allows only at its end. So the route that
+/// continues after its key is stored under an address of its own, which no request can name: it has a space.
+fn pattern(route: &str) -> String {
+    route.replace("/v1/kv/{key}/cas", "/v1/ cas/{key}").replace("{key}", "{*key}")
+}
+
+/// The address under which a compare-and-swap is found. With any other method, `/cas` is part of the key.
+fn swap_address(method: &Method, path: &str) -> Option<String> {
+    let key = path.strip_prefix("/v1/kv/").filter(|_| method == Method::POST)?.strip_suffix("/cas")?;
+    Some(format!("/v1/ cas/{key}"))
 }
 
 async fn no_such_method() -> Refusal {

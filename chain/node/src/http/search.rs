@@ -1,5 +1,6 @@
-//! Query routes: proofs, histories, blocks, similarity search and drift.
+//! Query routes: proofs, histories, heights by time, blocks, similarity search and drift.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use axum::Json as Answer;
@@ -54,6 +55,9 @@ pub(super) struct HistoryParams {
     /// Height to start at. Pass `next` of the previous page. Default 0.
     #[serde(default)]
     from: u64,
+    /// End the page with the block in which it reaches this many operations. Default and maximum 1,000.
+    #[param(value_type = Option<usize>, minimum = 1)]
+    limit: Option<NonZeroUsize>,
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     consistency: Consistency,
@@ -61,7 +65,7 @@ pub(super) struct HistoryParams {
 
 /// Lists all operations on a key, one page at a time.
 #[utoipa::path(get, path = "/v1/history/{key}", params(("key" = String, Path), HistoryParams),
-    responses((status = 200, description = "A page of its history", body = wire::History,
+    responses((status = 200, description = "A page of its history", body = wire::TimedHistory,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]
 pub(super) async fn history(
     State(service): State<Arc<Service>>,
@@ -69,8 +73,34 @@ pub(super) async fn history(
     Params(params): Params<HistoryParams>,
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
-    let history = service.look_up(move |chain| answers::history(chain, &key, Height(params.from))).await?;
+    let HistoryParams { from, limit, .. } = params;
+    let history =
+        service.look_up(move |chain| answers::timed_history(chain, &key, Height(from), limit)).await?;
     Ok(as_of(point, history))
+}
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct HeightParams {
+    /// Milliseconds since 1970-01-01 UTC.
+    timestamp_ms: u64,
+    /// Consistency level: linearizable (default) or stale.
+    #[serde(default)]
+    consistency: Consistency,
+}
+
+/// Returns the height of the last block at or before a time.
+#[utoipa::path(get, path = "/v1/height", params(HeightParams),
+    responses((status = 200, description = "The height", body = wire::HeightAtTime,
+        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+pub(super) async fn height_at_time(
+    State(service): State<Arc<Service>>,
+    Params(HeightParams { timestamp_ms, consistency }): Params<HeightParams>,
+) -> Result<Response, Refusal> {
+    let point = service.read_point(consistency).await?;
+    let height = service.look_up(move |chain| chain.height_at_time(timestamp_ms)).await?;
+    Ok(as_of(point, wire::HeightAtTime { height: height.map(|height| height.0) }))
 }
 
 /// Returns a block with its operations.

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
-use futures_util::Stream;
-use futures_util::stream::unfold;
+use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt;
+use futures_util::stream::{iter, unfold};
 use serde::Deserialize;
 use tensor_chain::{ChainError, Height};
 use tensor_client::wire::{self, Problem, ProblemBody};
@@ -16,7 +17,7 @@ use tokio::sync::watch::Receiver;
 
 use super::health::{ALONE, is_led};
 use super::refusal::Refusal;
-use super::request::Params;
+use super::request::{Consistency, Params, invalid};
 use super::server::stopped;
 use super::service::Service;
 use crate::answers;
@@ -25,37 +26,53 @@ use crate::answers;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct WatchParams {
-    /// Height of the first block. Default: the next new block.
+    /// Height of the first block, at most one above the tip. Default: the next new block.
     from: Option<u64>,
+    /// Report only operations on keys with this prefix. A block without any sends only its id.
+    #[serde(default)]
+    prefix: String,
 }
 
 /// Streams blocks as this node applies them. Each event's id is its block height. A `last-event-id` header
 /// resumes after that block and overrides `from`.
 #[utoipa::path(get, path = "/v1/watch", params(WatchParams,
-    ("last-event-id" = Option<u64>, Header, description = "Height of the last block received")), responses((status = 200,
-    description = "An endless stream with one event per block", body = wire::BlockSeen, content_type = "text/event-stream")))]
+    ("last-event-id" = Option<u64>, Header, description = "Height of the last block received")), responses(
+    (status = 200, description = "An endless stream with one event per block", body = wire::BlockSeen, content_type = "text/event-stream"),
+    (status = 404, description = "The block before the first is above the tip, for example after a restore", body = wire::ProblemBody),
+))]
 pub(super) async fn watch(
     State(service): State<Arc<Service>>,
-    Params(WatchParams { from }): Params<WatchParams>,
+    Params(WatchParams { from, prefix }): Params<WatchParams>,
     headers: HeaderMap,
-) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
-    let heights = service.upstream.heights();
-    let next = match headers.get("last-event-id") {
-        Some(last) => {
+) -> Result<Response, Refusal> {
+    let (heights, tip) = (service.upstream.heights(), service.upstream.chain().height());
+    let resumed = headers.get("last-event-id");
+    let next = match (resumed, from) {
+        (Some(last), _) => {
             let last: Option<u64> = last.to_str().ok().and_then(|last| last.parse().ok());
-            let invalid = || Problem::InvalidRequest {
-                what: "last-event-id".to_owned(),
-                reason: "expected a height".to_owned(),
-            };
-            last.and_then(|last| Height(last).next()).ok_or_else(invalid)?
+            last.and_then(|last| Height(last).next())
+                .ok_or_else(|| invalid("last-event-id", "expected a height"))?
         }
-        None => match from {
-            Some(from) => Height(from),
-            None => heights.borrow().next().ok_or(Problem::NoBlock { height: u64::MAX })?,
-        },
+        (None, Some(from)) => Height(from),
+        (None, None) => tip.next().ok_or(Problem::NoBlock { height: u64::MAX })?,
     };
-    let watcher = Watcher { stop: service.stop.clone(), service, heights, next: Some(next) };
-    Ok(Sse::new(unfold(watcher, Watcher::step)).keep_alive(KeepAlive::default()))
+    // Either this node lags, or the client has seen blocks that the cluster no longer has. Waiting for that height
+    // would then skip the blocks that replace them.
+    if let Some(last) = next.previous().filter(|last| *last > tip)
+        && last > service.read_point(Consistency::Linearizable).await?.height
+    {
+        return Err(Problem::NoBlock { height: last.0 }.into());
+    }
+    // Without an id, a client that reconnects before its first block would start at a later tip.
+    let first = match next.previous().filter(|_| resumed.is_some() || from.is_none()) {
+        Some(last) => Event::default().id(last.to_string()),
+        None => Event::default().comment(""),
+    };
+    let watcher = Watcher { stop: service.stop.clone(), service, heights, prefix, next: Some(next) };
+    let events = iter([Ok(first)]).chain(unfold(watcher, Watcher::step));
+    // A proxy that buffers or compresses would hold events back.
+    let unbuffered = [("cache-control", "no-cache, no-transform"), ("x-accel-buffering", "no")];
+    Ok((unbuffered, Sse::new(events).keep_alive(KeepAlive::default())).into_response())
 }
 
 /// Waits until the node has not heard of a leader for long.
@@ -73,6 +90,7 @@ struct Watcher {
     service: Arc<Service>,
     heights: Receiver<Height>,
     stop: Receiver<bool>,
+    prefix: String,
     /// The next block to be sent; none after a problem or the last height there can be.
     next: Option<Height>,
 }
@@ -95,8 +113,13 @@ impl Watcher {
             Ok(answers::block_seen(&block))
         };
         let seen = self.service.look_up(read).await;
-        let event = seen.and_then(|seen| {
-            let event = Event::default().id(height.to_string()).event("block").json_data(&seen);
+        let event = seen.and_then(|mut seen| {
+            let event = Event::default().id(height.to_string());
+            seen.operations.retain(|operation| operation.key.starts_with(&self.prefix));
+            if seen.operations.is_empty() && !self.prefix.is_empty() {
+                return Ok(event);
+            }
+            let event = event.event("block").json_data(&seen);
             event.map_err(|error| Problem::NodeFailed { reason: error.to_string() }.into())
         });
         match event {

@@ -5,6 +5,7 @@
 
 mod bad_input;
 mod compatibility;
+mod conditions;
 mod damage;
 mod disk;
 mod forwarding;

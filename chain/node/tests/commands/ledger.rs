@@ -56,10 +56,9 @@ fn a_session() {
     says(dir, &["delete", "greeting"]);
     let (code, _, stderr) = run(dir, &["get", "greeting"]);
     assert!(code == 8 && stderr.contains("no value at height 3"), "{stderr}");
-    assert_eq!(
-        says(dir, &["history", "greeting"]),
-        "       1  put     hello\n       2  cas     hi\n       3  delete\n"
-    );
+    let history = says(dir, &["history", "greeting"]);
+    let without_times: Vec<_> = history.lines().map(|line| [&line[..10], &line[36..]].concat()).collect();
+    assert_eq!(without_times, ["       1  put     hello", "       2  cas     hi", "       3  delete"]);
     assert!(says(dir, &["verify", "--full"]).starts_with("ok: 4 blocks, 3 operations"));
     assert_eq!(says(dir, &["dump"]).lines().count(), 4);
     let alike = says(dir, &["similar", "--block", "1", "-k", "1"]);

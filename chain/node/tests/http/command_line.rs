@@ -20,11 +20,13 @@ pub fn run(dir: &Path, args: &[&str]) -> (i32, String, String) {
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-/// Hashes name the node and the time: they differ from run to run.
+/// Hashes and times differ from run to run.
 fn without_hashes(text: &str) -> String {
     let is_hex = |word: &str| word.len() >= 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_time = |word: &str| word.len() >= 13 && word.starts_with(|first: char| first.is_ascii_digit());
+    let varies = |word: &str| is_hex(word) || is_time(word);
     text.split(' ')
-        .map(|word| if is_hex(word.trim_matches(['"', ',', '\n'])) { "HASH" } else { word })
+        .map(|word| if varies(word.trim_matches(['"', ',', '\n'])) { "HASH" } else { word })
         .collect::<Vec<_>>()
         .join(" ")
 }

@@ -4,8 +4,10 @@
 mod access;
 mod client;
 mod command_line;
+mod conditions;
 mod limits;
 mod moody;
+mod past;
 mod raw;
 mod routes;
 mod solo;

@@ -176,9 +176,13 @@ fn keys_and_histories_come_in_pages() {
 
     node.ask("DELETE", "/v1/kv/k0", "", b"");
     let history = node.get("/v1/history/k0").json();
+    let time = |height: u64| node.get(&format!("/v1/blocks/{height}")).json()["timestamp_ms"].clone();
     assert_eq!(
         history["changes"],
-        json!([{"height": 1, "operation": "put", "value": {"text": "v"}}, {"height": 7, "operation": "delete"}])
+        json!([
+            {"height": 1, "timestamp_ms": time(1), "operation": "put", "value": {"text": "v"}},
+            {"height": 7, "timestamp_ms": time(7), "operation": "delete"},
+        ])
     );
     assert_eq!(node.get("/v1/history/k0?from=2").json()["changes"].as_array().unwrap().len(), 1);
 }
@@ -210,7 +214,8 @@ fn blocks_proofs_and_searches_read_the_chain() {
 }
 
 /// Whatever asks the chain something.
-const READS: [&str; 8] = [
+const READS: [&str; 9] = [
+    "/v1/height?timestamp_ms=0",
     "/v1/kv/k",
     "/v1/kv",
     "/v1/begin",
@@ -422,19 +427,31 @@ fn the_description_is_true() {
             let body = if has_body { body.to_string() } else { String::new() };
             let answer = node.ask(&method, &target, &headers, body.as_bytes());
             let listed = operation["responses"].as_object().unwrap();
-            let expected = ["/v1/watch", "/v1/kv/{key}/cas"].contains(&path.as_str());
-            assert!(
-                listed.contains_key(&answer.status.to_string())
-                    || expected && (400..500).contains(&answer.status),
-                "{method} {target}: {answer:?}"
-            );
+            assert!(listed.contains_key(&answer.status.to_string()), "{method} {target}: {answer:?}");
             let described =
                 listed.get(&answer.status.to_string()).and_then(|listed| listed["headers"].as_object());
             for header in described.into_iter().flat_map(|headers| headers.keys()) {
                 assert!(answer.header(header).is_some(), "{method} {target}: {header} is not in {answer:?}");
             }
+            for mood in
+                [Mood::Follows(peer("127.0.0.1:9")), Mood::Follows(peer("\n")), Mood::Leaderless, Mood::Busy]
+            {
+                node.solo.set_mood(mood);
+                let status = node.ask(&method, &target, &headers, body.as_bytes()).status;
+                assert!(listed.contains_key(&status.to_string()), "{method} {target}: {status}");
+            }
+            node.solo.set_mood(Mood::Leads);
+            for headers in
+                ["", "origin: null\r\n", "if-match: \"other\"\r\n", "x-client-id: 999\r\nx-sequence: 1\r\n"]
+            {
+                let status = node.ask(&method, &target, headers, b"").status;
+                assert!(
+                    listed.contains_key(&status.to_string()),
+                    "{method} {target} with {headers}: {status}"
+                );
+            }
             called.insert((method, path.clone()));
         }
     }
-    assert_eq!(called.len(), 32);
+    assert_eq!(called.len(), 33);
 }

@@ -12,6 +12,7 @@ use tensor_node::http::HttpConfig;
 
 use crate::Node;
 use crate::raw::{PATIENCE, connect};
+use crate::solo::Mood;
 
 /// The next `count` events of a watch: their ids and data.
 fn events(node: &Node, target: &str, headers: &str, count: usize) -> Vec<(u64, Value)> {
@@ -49,6 +50,45 @@ fn a_watch_begins_where_it_is_asked_to_and_goes_on_where_it_was() {
     for headers in ["last-event-id: x\r\n", "last-event-id: 18446744073709551615\r\n"] {
         assert_eq!(node.ask("GET", "/v1/watch", headers, b"").status, 400, "{headers}");
     }
+}
+
+#[test]
+fn a_watch_above_the_tip_is_refused() {
+    let node = Node::start();
+    node.put("/v1/kv/k", b"");
+    for (target, headers) in [("/v1/watch?from=3", ""), ("/v1/watch", "last-event-id: 2\r\n")] {
+        node.solo.set_mood(Mood::Leads);
+        let refused = node.ask("GET", target, headers, b"");
+        assert_eq!((refused.status, &*refused.code()), (404, "no_block"), "{target}");
+        // A node that may only be behind sends the client elsewhere.
+        node.solo.set_mood(Mood::Leaderless);
+        assert_eq!(node.ask("GET", target, headers, b"").status, 503, "{target}");
+    }
+}
+
+#[test]
+fn a_watch_says_at_once_where_it_starts_and_asks_proxies_not_to_buffer() {
+    let node = Node::start();
+    node.put("/v1/kv/k", b"");
+    let mut stream = connect(node.address);
+    stream.write_all(b"GET /v1/watch HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    let head: Vec<_> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
+    for header in ["x-accel-buffering: no", "cache-control: no-cache, no-transform"] {
+        assert!(head.iter().any(|line| line == header), "{header} is not in {head:?}");
+    }
+    // After the length of the chunk.
+    assert_eq!(lines.nth(1).unwrap(), "id: 1");
+}
+
+#[test]
+fn a_prefix_filters_blocks_and_their_operations() {
+    let node = Node::start();
+    node.put("/v1/kv/other", b"");
+    node.post("/v1/batch", r#"{"ops": [{"op": "delete", "key": "b"}, {"op": "delete", "key": "app/a"}]}"#);
+    let seen = events(&node, "/v1/watch?from=0&prefix=app/", "", 1);
+    assert_eq!(seen[0].0, 2);
+    assert_eq!(seen[0].1["operations"], serde_json::json!([{"key": "app/a", "operation": "delete"}]));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! operation. A key's rows are adjacent, so reading its history does not depend on other keys, and finding its last
 //! write is one lookup even after it is deleted.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use crate::model::operation::is_key;
@@ -86,6 +87,61 @@ pub(crate) fn of_key_from(
         ControlFlow::Continue(())
     })?;
     Ok(places)
+}
+
+/// Rows that a scan passes over before it seeks instead. Starting a scan can cost a flush of the index.
+const ROWS_BEFORE_SEEK: usize = 512;
+
+/// The first `limit` keys that were ever written, start with `prefix` and sort after `after`. Rows sort by key length
+/// first, so the keys of each length are one range.
+pub(crate) fn keys(
+    index: &dyn Index,
+    prefix: &str,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<BTreeSet<String>, IndexError> {
+    let (prefix, after) = (prefix.as_bytes(), after.unwrap_or_default().as_bytes());
+    let mut keys = BTreeSet::<String>::new();
+    // No row below this one can add a key.
+    let mut wanted = Vec::new();
+    loop {
+        let (from, mut passed) = (wanted.clone(), 0);
+        index.scan(Space::History, &[], Some(&from), &mut |row, _| {
+            if row < wanted.as_slice() {
+                passed += 1;
+                return if passed < ROWS_BEFORE_SEEK {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                };
+            }
+            passed = 0;
+            let parts =
+                row.split_last_chunk::<PLACE_BYTES>().and_then(|(row, _)| row.split_first_chunk::<2>());
+            let Some((length, key)) = parts else { return ControlFlow::Continue(()) };
+            let at = |start: &[u8]| [length.as_slice(), start].concat();
+            let beyond = |key: &[u8]| [length.as_slice(), key, [0xff; PLACE_BYTES + 1].as_slice()].concat();
+            let is_late = keys.len() >= limit && keys.last().is_none_or(|last| key > last.as_bytes());
+            wanted = if key.len() >= prefix.len() && key < prefix {
+                at(prefix)
+            } else if !key.starts_with(prefix) || is_late {
+                // UTF-8 has no byte 0xff, so this is beyond all keys of the length.
+                at(&[0xff])
+            } else if key <= after {
+                after.get(..key.len()).map_or_else(|| at(after), beyond)
+            } else {
+                keys.insert(String::from_utf8_lossy(key).into_owned());
+                if keys.len() > limit {
+                    keys.pop_last();
+                }
+                beyond(key)
+            };
+            ControlFlow::Continue(())
+        })?;
+        if passed < ROWS_BEFORE_SEEK {
+            return Ok(keys);
+        }
+    }
 }
 
 #[cfg(test)]

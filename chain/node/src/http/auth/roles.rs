@@ -30,6 +30,7 @@ const TABLE: &[(&str, &[(&str, Need)])] = &[
     ("/v1/watch", &[("GET", READ)]),
     ("/v1/proof/{key}", &[("GET", READ)]),
     ("/v1/history/{key}", &[("GET", READ)]),
+    ("/v1/height", &[("GET", READ)]),
     ("/v1/similar", &[("GET", READ), ("POST", READ)]),
     ("/v1/drift", &[("GET", READ)]),
     ("/v1/blocks/{height}", &[("GET", READ)]),

@@ -1,0 +1,72 @@
+//! Reads of earlier states: heights by time, histories with times, and lists at one height.
+
+use std::num::NonZeroUsize;
+
+use crate::client::Client;
+use crate::endpoint::encoded;
+use crate::error::ClientError;
+use crate::wire;
+
+impl Client {
+    /// Returns the height of the last block whose timestamp is at most `unix_ms`; `None` if the chain began
+    /// later.
+    ///
+    /// # Errors
+    /// No node responds before the deadline.
+    pub async fn height_at_time(&self, unix_ms: u64) -> Result<Option<u64>, ClientError> {
+        let params = [("timestamp_ms", Some(unix_ms.to_string()))];
+        let found: wire::HeightAtTime = self.look_up("/v1/height", params).await?;
+        Ok(found.height)
+    }
+
+    /// Like [`history`](Self::history), with times. The page ends with the block in which it reaches `limit`
+    /// operations, or earlier at the node's own limits.
+    ///
+    /// # Errors
+    /// No node responds before the deadline.
+    pub async fn timed_history(
+        &self,
+        key: &str,
+        from: u64,
+        limit: Option<NonZeroUsize>,
+    ) -> Result<wire::TimedHistory, ClientError> {
+        let params = [("from", Some(from.to_string())), ("limit", limit.map(|limit| limit.to_string()))];
+        self.look_up(&format!("/v1/history/{}", encoded(key)), params).await
+    }
+
+    /// Like [`list`](Self::list), for the state at `height`. Pass the height of the first page to get the
+    /// following pages of the same state.
+    ///
+    /// # Errors
+    /// The height is above the tip, or no node responds before the deadline.
+    pub async fn list_at(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        height: u64,
+    ) -> Result<wire::Keys, ClientError> {
+        let params = [
+            ("prefix", Some(prefix.to_owned())),
+            ("after", after.map(str::to_owned)),
+            ("at", Some(height.to_string())),
+        ];
+        self.look_up("/v1/kv", params).await
+    }
+
+    /// Lists all keys that start with `prefix` in one state: that at the height `at`, or else the latest.
+    ///
+    /// # Errors
+    /// As [`list_at`](Self::list_at).
+    pub async fn list_all(&self, prefix: &str, at: Option<u64>) -> Result<wire::Keys, ClientError> {
+        let mut all = match at {
+            Some(height) => self.list_at(prefix, None, height).await?,
+            None => self.list(prefix, None).await?,
+        };
+        while all.more {
+            let page = self.list_at(prefix, all.keys.last().map(String::as_str), all.height).await?;
+            all.keys.extend(page.keys);
+            all.more = page.more;
+        }
+        Ok(all)
+    }
+}

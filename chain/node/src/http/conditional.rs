@@ -1,0 +1,143 @@
+//! Writes of one key under a condition, atomic with respect to all other writes.
+//!
+//! The node evaluates the condition on the state at a height, and commits the write as a transaction that began
+//! there. The chain rejects it if the key was written in between. So a condition needs no operation of its own in
+//! blocks, and the old value takes no room in them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tensor_chain::{Changeset, Height, Transaction};
+use tensor_client::wire::{BatchError, Problem, Refused};
+use tensor_cluster::api::Committed;
+
+use super::kv;
+use super::preconditions::{Fingerprint, Preconditions, Tags};
+use super::refusal::Refusal;
+use super::request::{Consistency, Session};
+use super::service::Service;
+
+/// Attempts of a write whose condition stays true while others keep writing its key.
+const ATTEMPTS: usize = 16;
+/// A begin height that the chain always rejects.
+const NEVER: Height = Height(u64::MAX);
+
+/// What must be true of a key.
+#[derive(Debug)]
+enum Condition {
+    Headers(Preconditions),
+    Value(Vec<u8>),
+}
+
+/// Commits a put or a delete if the request's preconditions hold.
+pub(super) async fn write(
+    service: &Service,
+    session: Session,
+    preconditions: Preconditions,
+    transaction: Transaction,
+) -> Result<Committed, Refusal> {
+    // The chain can decide by itself whether a key exists.
+    let transaction = match (&preconditions.if_match, &preconditions.if_none_match, transaction) {
+        (None, None, transaction) => transaction,
+        (Some(Tags::Any), None, Transaction::Put { key, data }) => Transaction::Update { key, data },
+        (None, Some(Tags::Any), Transaction::Put { key, data }) => {
+            Transaction::CompareAndSwap { key, expected: None, new: data }
+        }
+        (_, _, transaction) => {
+            let committed =
+                commit_if(service, session, Condition::Headers(preconditions), transaction).await?;
+            return committed.ok_or_else(|| Refused::PreconditionFailed.into());
+        }
+    };
+    match commit(service, session, None, transaction).await {
+        Err(Refusal(
+            Problem::KeyAbsent { .. } | Problem::ValueDiffers { .. } | Problem::LongValueDiffers { .. },
+        )) => Err(Refused::PreconditionFailed.into()),
+        outcome => outcome,
+    }
+}
+
+/// Commits a compare-and-swap, also one whose two values do not fit a block together.
+pub(super) async fn swap(
+    service: &Service,
+    session: Session,
+    swap: Transaction,
+) -> Result<Committed, Refusal> {
+    let is_large = swap.check().is_ok() && !swap.fits_a_block();
+    match swap {
+        Transaction::CompareAndSwap { key, expected: Some(expected), new } if is_large => {
+            let update = Transaction::Update { key: key.clone(), data: new };
+            let committed = commit_if(service, session, Condition::Value(expected), update).await?;
+            committed.ok_or_else(|| Problem::LongValueDiffers { key }.into())
+        }
+        swap => commit(service, session, None, swap).await,
+    }
+}
+
+/// Returns `None` if the condition is false.
+async fn commit_if(
+    service: &Service,
+    session: Session,
+    condition: Condition,
+    transaction: Transaction,
+) -> Result<Option<Committed>, Refusal> {
+    let (key, condition) = (transaction.key(), Arc::new(condition));
+    if session.0.is_some() {
+        // The session may already have an outcome for this request, which the state no longer shows, and it must
+        // remember a failure too. So exactly one write goes to the log, even if the condition is false.
+        let begin = evaluate(service, &condition, key, None).await?.unwrap_or(NEVER);
+        return match commit(service, session, Some(begin), transaction.clone()).await {
+            Err(Refusal(Problem::BeginOutOfRange { begin, .. })) if begin == NEVER.0 => Ok(None),
+            Err(Refusal(conflict @ Problem::KeyConflict { with, .. })) => {
+                match evaluate(service, &condition, key, Some(Height(with))).await? {
+                    Some(_) => Err(conflict.into()),
+                    None => Ok(None),
+                }
+            }
+            outcome => outcome.map(Some),
+        };
+    }
+    let mut attempts = 0;
+    loop {
+        let Some(begin) = evaluate(service, &condition, key, None).await? else { return Ok(None) };
+        attempts += 1;
+        match commit(service, session, Some(begin), transaction.clone()).await {
+            Err(Refusal(Problem::KeyConflict { .. } | Problem::BeginOutOfRange { .. }))
+                if attempts < ATTEMPTS => {}
+            outcome => return outcome.map(Some),
+        }
+    }
+}
+
+/// Evaluates the condition at a height, by default the latest. Returns that height if the condition is true.
+async fn evaluate(
+    service: &Service,
+    condition: &Arc<Condition>,
+    key: &str,
+    at: Option<Height>,
+) -> Result<Option<Height>, Refusal> {
+    let latest = service.read_point(Consistency::Linearizable).await?.height;
+    let (height, condition, key) = (at.unwrap_or(latest), Arc::clone(condition), key.to_owned());
+    let holds = service.look_up(move |chain| {
+        let found = chain.get_with_height(&key, height)?;
+        Ok(match &*condition {
+            Condition::Value(expected) => found.is_some_and(|(_, value)| value == *expected),
+            Condition::Headers(headers) => {
+                let tag = found.map(|(written, value)| Fingerprint::of(&value).tag(written));
+                headers.match_holds(tag.as_deref()) && headers.none_match_holds(tag.as_deref())
+            }
+        })
+    });
+    Ok(holds.await?.then_some(height))
+}
+
+async fn commit(
+    service: &Service,
+    session: Session,
+    begin: Option<Height>,
+    transaction: Transaction,
+) -> Result<Committed, Refusal> {
+    let changeset =
+        Changeset::new(begin, BTreeSet::new(), vec![transaction], None).map_err(BatchError::from)?;
+    kv::commit(service, session, changeset).await
+}
