@@ -23,6 +23,8 @@ const SILENCE: Duration = Duration::from_secs(45);
 pub struct Watch {
     exchange: Arc<Exchange>,
     next: u64,
+    /// Hash of the block before `next`, once one was returned.
+    last_hash: Option<String>,
     stream: Option<Stream>,
     /// How long to wait when the present connection turns out to be of no use.
     pause: Duration,
@@ -32,20 +34,23 @@ pub struct Watch {
 
 impl Watch {
     pub(crate) const fn new(exchange: Arc<Exchange>, from: u64) -> Self {
-        Self { exchange, next: from, stream: None, pause: FIRST_PAUSE, failing: None }
+        Self { exchange, next: from, last_hash: None, stream: None, pause: FIRST_PAUSE, failing: None }
     }
 
     /// Waits for the next block. Reconnects after a disconnect, and fails over if a node is unreachable or
     /// reports an error. Cancel-safe.
     ///
     /// # Errors
-    /// Every node was unreachable or reported errors for the length of the client's deadline.
+    /// Every node was unreachable or reported errors for the length of the client's deadline. Or the cluster
+    /// does not have the block before the next, as after a restore: read the state again and start a new watch.
     pub async fn next(&mut self) -> Result<BlockSeen, ClientError> {
         loop {
             let stream = match &mut self.stream {
                 Some(stream) => stream,
                 None => {
-                    let target = with_query("/v1/watch", &[("from", Some(self.next.to_string()))]);
+                    // The last block is requested again, because a restored chain reuses heights.
+                    let from = self.next - u64::from(self.last_hash.is_some());
+                    let target = with_query("/v1/watch", &[("from", Some(from.to_string()))]);
                     let failed = self.failing.as_ref().map(|(endpoint, _)| endpoint);
                     let (endpoint, body) = self.exchange.open_stream(&Request::read(target), failed).await?;
                     self.stream.insert(Stream {
@@ -61,7 +66,15 @@ impl Watch {
                 Some(Event::Block(block)) if block.height == self.next => {
                     (self.next, self.pause) = (self.next.saturating_add(1), FIRST_PAUSE);
                     self.failing = None;
+                    self.last_hash = Some(block.hash.clone());
                     return Ok(block);
+                }
+                Some(Event::Block(block)) if self.last_hash.is_some() && block.height == self.next - 1 => {
+                    if self.last_hash.as_ref() == Some(&block.hash) {
+                        continue;
+                    }
+                    let reason = format!("block {} has been replaced, as happens in a restore", block.height);
+                    Err(ClientError::Refused(Problem::InvalidRequest { what: "watch".to_owned(), reason }))
                 }
                 Some(Event::Problem(ProblemBody { error })) => {
                     let (endpoint, served) = (stream.endpoint.clone(), stream.opened.elapsed());

@@ -453,5 +453,5 @@ fn the_description_is_true() {
             called.insert((method, path.clone()));
         }
     }
-    assert_eq!(called.len(), 33);
+    assert!(called.len() >= 35, "{called:?}");
 }

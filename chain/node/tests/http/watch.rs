@@ -12,7 +12,7 @@ use tensor_node::http::HttpConfig;
 
 use crate::Node;
 use crate::raw::{PATIENCE, connect};
-use crate::solo::Mood;
+use crate::solo::{Mood, Solo};
 
 /// The next `count` events of a watch: their ids and data.
 fn events(node: &Node, target: &str, headers: &str, count: usize) -> Vec<(u64, Value)> {
@@ -112,6 +112,29 @@ fn a_client_misses_no_block_when_the_server_is_replaced() {
     let node = Node::over(solo, config);
     node.put("/v1/kv/d", b"");
     assert_eq!((next(), next()), (3, 4));
+}
+
+#[test]
+fn a_client_notices_that_the_blocks_it_has_seen_were_replaced() {
+    for (blocks, complaint) in [(0, "no block"), (3, "replaced")] {
+        let mut node = Node::start();
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let mut watch = Client::new([node.url()]).unwrap().watch(2);
+        let mut next =
+            || runtime.block_on(async { tokio::time::timeout(PATIENCE, watch.next()).await }).unwrap();
+        node.put("/v1/kv/a", b"");
+        node.put("/v1/kv/b", b"");
+        assert_eq!(next().unwrap().height, 2);
+        let config = HttpConfig { listen: node.address, ..HttpConfig::default() };
+        node.stop();
+        drop(node);
+        let other = Node::over(Solo::new(), config);
+        for _ in 0..blocks {
+            other.put("/v1/kv/c", b"");
+        }
+        let error = next().unwrap_err().to_string();
+        assert!(error.contains(complaint), "{error}");
+    }
 }
 
 /// A node that cannot read the block that a watch begins with.
