@@ -38,7 +38,7 @@ pub(super) struct WatchParams {
 #[utoipa::path(get, path = "/v1/watch", params(WatchParams,
     ("last-event-id" = Option<u64>, Header, description = "Height of the last block received")), responses(
     (status = 200, description = "An endless stream with one event per block", body = wire::BlockSeen, content_type = "text/event-stream"),
-    (status = 404, description = "The block before the first is above the tip, for example after a restore", body = wire::ProblemBody),
+    (status = 404, description = "The block before the first is above the tip, for example after a restore", body = ProblemBody),
 ))]
 pub(super) async fn watch(
     State(service): State<Arc<Service>>,

@@ -405,7 +405,7 @@ fn the_description_is_true() {
             };
             let method = method.to_uppercase();
             let id = "07".repeat(32);
-            let peer = json!({"node": id, "peer_address": "a:1", "http_address": "a:2"});
+            let member = json!({"node": id, "peer_address": "a:1", "http_address": "a:2"});
             let host = Peer {
                 node: NodeId([1; 32]),
                 peer_address: "a:1".to_owned(),
@@ -417,9 +417,9 @@ fn the_description_is_true() {
                 "/v1/batches" => json!({"batches": [{"ops": [{"op": "delete", "key": "b"}]}]}),
                 "/v1/kv/{key}/cas" => json!({"new": {"text": "v"}}),
                 "/v1/similar" => json!({"vector": vec![1.0; 128]}),
-                "/v1/admin/learners" => peer,
+                "/v1/admin/learners" => member,
                 "/v1/admin/tickets" => json!({"valid_for_s": 60}),
-                "/v1/join" => json!({"ticket": ticket, "peer": peer}),
+                "/v1/join" => json!({"ticket": ticket, "peer": member}),
                 _ => json!({"node": id}),
             };
             let headers = format!("content-type: application/json\r\nauthorization: Bearer {TOKEN}\r\n");
