@@ -104,6 +104,8 @@ struct ClusterStatus {
     /// The node that asked the members; `None` if this command had to.
     reported_by: Option<String>,
     from_leader: bool,
+    /// `None` if no member responds, or the one that was asked predates cluster versions.
+    versions: Option<wire::Versions>,
     members: Vec<MemberStatus>,
     endpoints: Vec<EndpointStatus>,
     /// The scheme of the members' URLs.
@@ -141,6 +143,9 @@ impl fmt::Display for ClusterStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "cluster {}", self.health)?;
         self.write_members(f)?;
+        if let Some(versions) = &self.versions {
+            write!(f, "{versions}")?;
+        }
         if let Some(node) = self.reported_by.as_ref().filter(|_| !self.from_leader) {
             writeln!(f, "no leader reported: this is the view of node {node:.12}")?;
         }
@@ -242,9 +247,12 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
 async fn look(config: &Config) -> ClusterStatus {
     let endpoints = ask_endpoints(config).await;
     let (mut reported_by, mut from_leader, mut views, mut scheme) = (None, false, Vec::new(), "http");
+    let mut versions = None;
     if let Some((endpoint, status)) = best_informed(&endpoints) {
         scheme = if endpoint.starts_with("https://") { "https" } else { "http" };
-        match ask_view(config, endpoint).await {
+        let (view, reported) = tokio::join!(ask_view(config, endpoint), ask_versions(config, endpoint));
+        versions = reported;
+        match view {
             Some(view) => {
                 (reported_by, from_leader, views) = (Some(view.reported_by), view.from_leader, view.members);
             }
@@ -255,7 +263,15 @@ async fn look(config: &Config) -> ClusterStatus {
         }
     }
     let members = join_all(views.into_iter().map(|view| member(config, view, scheme, &endpoints))).await;
-    ClusterStatus { health: Health::of(&members), reported_by, from_leader, members, endpoints, scheme }
+    ClusterStatus {
+        health: Health::of(&members),
+        reported_by,
+        from_leader,
+        versions,
+        members,
+        endpoints,
+        scheme,
+    }
 }
 
 async fn ask_endpoints(config: &Config) -> Vec<EndpointStatus> {
@@ -283,6 +299,11 @@ fn best_informed(endpoints: &[EndpointStatus]) -> Option<(&str, &wire::Status)> 
 async fn ask_view(config: &Config, endpoint: &str) -> Option<wire::ClusterView> {
     let timeouts = ClientConfig { attempt_timeout: VIEW_TIMEOUT, deadline: VIEW_TIMEOUT };
     config.connect_with(&[endpoint.to_owned()], timeouts).ok()?.cluster().await.ok()
+}
+
+async fn ask_versions(config: &Config, endpoint: &str) -> Option<wire::Versions> {
+    let timeouts = ClientConfig { attempt_timeout: VIEW_TIMEOUT, deadline: VIEW_TIMEOUT };
+    config.connect_with(&[endpoint.to_owned()], timeouts).ok()?.versions().await.ok()
 }
 
 /// A member of an older version reports to no other node, so it is asked directly.

@@ -122,6 +122,9 @@ fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
         second.wait(second.client().status()).is_ok_and(|status| status.height == 3)
     });
     assert_eq!(second.wait(second.client().history("key", 0)).unwrap().changes.len(), 3);
+    let status = tensorchain(&["cluster", "status", "--endpoint", &format!("http://{}", node.http)]).output();
+    let status = String::from_utf8(status.unwrap().stdout).unwrap();
+    assert!(status.contains("\ncluster version 2\n"), "{status}");
     let members = second.wait(second.client().versions()).unwrap().members;
     assert_eq!(members.iter().map(|member| member.version).collect::<Vec<_>>(), [Some(2); 2]);
 }

@@ -30,6 +30,8 @@ use crate::raft::types::{LogId, TypeConfig};
 
 /// How often a leader asks the members while the cluster version is below its own.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a report waits for a member. A client waits for the report, so this does not grow with the Raft timing.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster version and the versions of the members.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +52,7 @@ impl Replica {
 
     /// Asks all members for their versions. Works on any node and needs no quorum.
     pub async fn versions(&self) -> VersionReport {
-        let members = self.inner.versions.ask_members().await;
+        let members = self.inner.versions.ask_members(REPORT_TIMEOUT).await;
         VersionReport { cluster: self.cluster_version(), members }
     }
 }
@@ -124,7 +126,7 @@ impl Versions {
             return Ok(());
         }
         let asked = self.membership_id();
-        let members = self.ask_members().await;
+        let members = self.ask_members(self.peer_timeout).await;
         let raised = || {
             let silent = if self.chain.has_begun() { FIRST_VERSION } else { NODE_VERSION };
             let supported = members.iter().map(|(_, version)| version.unwrap_or(silent));
@@ -150,7 +152,7 @@ impl Versions {
     /// Refuses a node that reports a version below the cluster's. A silent node passes, because a learner may be added
     /// before it runs. Keep the guard until the membership has changed.
     pub(super) async fn admit(&self, peer: &Peer) -> Result<MutexGuard<'_, ()>, AdminError> {
-        let reported = self.ask(peer).await;
+        let reported = self.ask(peer, self.peer_timeout).await;
         let changing = self.changing.lock().await;
         let Some(version) = reported.filter(|version| *version < NODE_VERSION) else { return Ok(changing) };
         self.catch_up().await.map_err(|error| match error {
@@ -186,18 +188,19 @@ impl Versions {
     }
 
     /// Learners count too: they must decode every entry.
-    async fn ask_members(&self) -> Vec<(NodeId, Option<u32>)> {
+    async fn ask_members(&self, within: Duration) -> Vec<(NodeId, Option<u32>)> {
         let members = members_of(self.raft.metrics().borrow_watched().membership_config.membership());
-        let asked =
-            members.into_iter().map(|member| async move { (member.peer.node, self.ask(&member.peer).await) });
+        let asked = members
+            .into_iter()
+            .map(|member| async move { (member.peer.node, self.ask(&member.peer, within).await) });
         join_all(asked).await
     }
 
-    async fn ask(&self, peer: &Peer) -> Option<u32> {
+    async fn ask(&self, peer: &Peer, within: Duration) -> Option<u32> {
         if peer.node == NodeId::from(*self.raft.node_id()) {
             return Some(NODE_VERSION);
         }
-        match timeout(self.peer_timeout, self.link.call(peer, Channel::Urgent, Bytes::new())).await.ok()? {
+        match timeout(within, self.link.call(peer, Channel::Urgent, Bytes::new())).await.ok()? {
             Ok(response) => response.first_chunk().copied().map(u32::from_le_bytes),
             Err(LinkError::Refused { .. }) => Some(FIRST_VERSION),
             Err(_) => None,
