@@ -460,11 +460,12 @@ fn what_a_power_loss_did_to_blocks_that_were_not_synced_is_taken_away_and_nothin
     follower.sync().unwrap();
     let (header, snapshot) = snapshot(&follower);
     let synced_len = header.tip.unwrap().log_len;
+    // Read now: on a slow machine a timed flush syncs the log again while the rest is applied.
+    let note = dir.path().join("REPLICATED");
+    let kept = std::fs::read(&note).unwrap();
     for (index, entry) in (21..).zip(&log[20..]) {
         follower.apply(at(index), entry).unwrap();
     }
-    let note = dir.path().join("REPLICATED");
-    let kept = std::fs::read(&note).unwrap();
     drop(follower);
     std::fs::write(&note, &kept).unwrap(); // as if it had not come to closing its index, before which it syncs the log
     let file = dir.path().join(LOG_FILE_NAME);

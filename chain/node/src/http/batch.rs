@@ -14,7 +14,7 @@ use tensor_cluster::api::{Committed, SessionRequest, Write};
 
 use super::body::Json;
 use super::kv;
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::{AsProblem, Refusal, of_write};
 use super::request::{Consistency, Params, Session};
 use super::service::Service;
 
@@ -118,8 +118,11 @@ pub(super) async fn batches(
     };
     let parsed: Vec<Result<(), Problem>> = (0..).zip(batches).map(&mut parse).collect();
     let submitted = service.commit_many(writes).await?;
-    let submitted: Vec<_> =
-        submitted.into_iter().map(|outcome| outcome.map_err(AsProblem::problem)).collect();
+    let submitted: Vec<_> = submitted
+        .into_iter()
+        .zip(requests)
+        .map(|(outcome, request)| outcome.map_err(|error| of_write(error, request)))
+        .collect();
     if let Some(problem) = answer_of_all(&submitted, session.is_some()) {
         return Err(problem.into());
     }

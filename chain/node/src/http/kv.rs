@@ -14,7 +14,7 @@ use tensor_cluster::api::{Committed, Write};
 use super::body::{Json, Raw};
 use super::conditional;
 use super::preconditions::{Fingerprint, Preconditions};
-use super::refusal::Refusal;
+use super::refusal::{Refusal, of_write};
 use super::request::{Consistency, Key, Params, Session};
 use super::service::{ReadPoint, Service};
 use crate::answers;

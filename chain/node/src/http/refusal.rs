@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure};
 use tensor_client::text::Data;
 use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, RefusedBody};
-use tensor_cluster::api::{AdminError, Peer, ReadError, SubmitError};
+use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError};
 
 /// A problem on its way to the client.
 #[derive(Debug, Clone, PartialEq)]
@@ -98,6 +98,14 @@ impl AsProblem for SubmitError {
             Self::SequenceTooOld { oldest } => Problem::SequenceTooOld { oldest },
             Self::Stopped => Problem::Stopping,
         }
+    }
+}
+
+/// The problem of a write. Unlike the error alone, its session names a sequence number that was reused.
+pub(super) fn of_write(error: SubmitError, session: Option<SessionRequest>) -> Problem {
+    match session.filter(|_| error == SubmitError::SEQUENCE_REUSED) {
+        Some(SessionRequest { sequence, .. }) => Refused::SequenceReused { sequence }.problem(),
+        None => error.problem(),
     }
 }
 

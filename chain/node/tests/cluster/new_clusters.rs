@@ -64,6 +64,16 @@ fn no_write_is_acknowledged_with_the_receipt_of_another_after_a_restore() {
         assert_eq!(put(sessions[0], "/v1/kv/b"), receipt);
         let reused = put(sessions[0], "/v1/kv/c");
         assert_eq!(reused["error"]["cause"]["code"], "sequence_reused", "{reused}");
+        let batches = r#"{"batches": [{"ops": [{"op": "delete", "key": "b"}]}]}"#;
+        let outcomes = first_request(&node, sessions[0], ("POST", "/v1/batches"), batches);
+        assert_eq!(outcomes["outcomes"][0]["error"]["reason"], reused["error"]["reason"], "{outcomes}");
+        // The first attempt makes the condition false, and the retry still gets its receipt.
+        let headers = format!("x-client-id: {}\r\nx-sequence: 1\r\nif-none-match: *\r\n", sessions[1]);
+        let attempts = [(); 2].map(|()| ask(&node.http, "PUT", "/v1/kv/d", &headers, "value"));
+        assert!(attempts[0].contains("height") && attempts[1] == attempts[0], "{attempts:?}");
+        let headers = format!("x-client-id: {}\r\nx-sequence: 1\r\nif-match: *\r\n", sessions[2]);
+        let attempts = [(); 2].map(|()| ask(&node.http, "DELETE", "/v1/kv/d", &headers, ""));
+        assert!(attempts[0].contains("hash") && attempts[1] == attempts[0], "{attempts:?}");
         assert_eq!(["a", "b", "c"].map(|key| value(&after, key).is_some()), [false, true, false]);
         assert_eq!(after.wait(after.client().versions()).unwrap().cluster_version, 2);
     }
