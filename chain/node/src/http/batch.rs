@@ -109,7 +109,7 @@ pub(super) async fn batches(
         );
         return Err(Problem::InvalidRequest { what, reason }.into());
     }
-    let mut writes = Vec::with_capacity(count);
+    let mut writes: Vec<Write> = Vec::with_capacity(count);
     let mut parse = |(number, batch): (u64, wire::Batch)| {
         let changeset = changeset(batch)?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
@@ -117,6 +117,7 @@ pub(super) async fn batches(
         Ok(())
     };
     let parsed: Vec<Result<(), Problem>> = (0..).zip(batches).map(&mut parse).collect();
+    let requests: Vec<_> = writes.iter().map(|write| write.session).collect();
     let submitted = service.commit_many(writes).await?;
     let submitted: Vec<_> = submitted
         .into_iter()
