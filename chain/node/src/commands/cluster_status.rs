@@ -44,11 +44,17 @@ impl Health {
             return Self::Unknown;
         }
         let voters = members.iter().filter(|member| member.voter);
+        // Over a slow or one-way link, followers still hear a leader that no longer hears them.
+        let statuses = members.iter().filter_map(|member| member.said.status());
+        let lost = statuses.filter(|status| status.role == "leader" && !is_led(status));
+        let lost_term = lost.map(|leader| leader.term).max();
         let (mut count, mut led) = (0, 0);
         for voter in voters {
             count += 1;
             // One that answers and hears no leader is of no more use to a client than one that does not answer.
-            led += usize::from(voter.said.status().is_some_and(is_led));
+            led += usize::from(
+                voter.said.status().is_some_and(|status| is_led(status) && Some(status.term) != lost_term),
+            );
         }
         let healthy = |member: &MemberStatus| {
             member.said.status().is_some_and(|status| status.health.status == wire::Band::Healthy)
@@ -364,6 +370,18 @@ mod tests {
         });
         let said = said.unwrap_or_else(|| Said::Error("cannot reach b".to_owned()));
         MemberStatus { node: "a".to_owned(), http_address: "b".to_owned(), voter, said }
+    }
+
+    #[test]
+    fn followers_of_a_leader_that_has_lost_its_quorum_are_no_quorum() {
+        for (term, health) in [(1, Health::NoQuorum), (0, Health::Degraded)] {
+            let mut leader = member(true, Some((false, Critical)));
+            if let Said::Status(status) = &mut leader.said {
+                (status.role, status.term) = ("leader".to_owned(), term);
+            }
+            let follower = || member(true, Some((true, Healthy)));
+            assert_eq!(Health::of(&[leader, follower(), follower()]), health, "a leader of term {term}");
+        }
     }
 
     #[test]
