@@ -162,7 +162,7 @@ pub(super) async fn commit(
     Session(session): Session,
     changeset: Changeset,
 ) -> Result<Committed, Refusal> {
-    Ok(service.commit(Write { changeset, session }).await??)
+    service.commit(Write { changeset, session }).await?.map_err(|error| Refusal(of_write(error, session)))
 }
 
 /// The response that says where a write went.
