@@ -377,7 +377,7 @@ impl Client {
     }
 
     /// The node answered, but not as nodes do: what became of the request is not known.
-    fn unintelligible(&self, answer: &Answer) -> ClientError {
+    pub(crate) fn unintelligible(&self, answer: &Answer) -> ClientError {
         ClientError::Unknown { last: answer.unintelligible(&self.exchange.preferred()) }
     }
 }

@@ -11,6 +11,7 @@ pub mod text;
 pub mod wire;
 
 mod admin;
+mod audit;
 mod client;
 mod cluster;
 mod connection;

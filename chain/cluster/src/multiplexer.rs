@@ -41,6 +41,8 @@ pub enum ServiceId {
     Node = 3,
     /// A member that has moved announces its new addresses.
     Address = 4,
+    /// Public keys, and signatures of checkpoints for auditors.
+    Audit = 5,
 }
 
 /// The services of one node, by number.

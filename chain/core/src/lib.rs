@@ -26,6 +26,7 @@
 //! - The *tip* is the latest block.
 #![forbid(unsafe_code)]
 
+pub mod audit;
 pub mod replicated;
 
 mod apply;

@@ -11,6 +11,7 @@ use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write,
 };
+use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
@@ -48,6 +49,11 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Returns the node's view of itself and the cluster.
     fn status(&self) -> ReplicaStatus;
+
+    /// Returns the source of signed checkpoints and proofs. Without one, their routes answer 404.
+    fn auditor(&self) -> Option<&Auditor> {
+        None
+    }
 
     /// Returns the node's counters and gauges.
     fn statistics(&self) -> ReplicaStatistics;

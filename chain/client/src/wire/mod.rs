@@ -4,6 +4,7 @@
 //! A value is sent as raw bytes when it is the whole body, and as [`Data`](crate::text::Data) inside JSON.
 
 mod answers;
+mod audit;
 mod cluster;
 mod node;
 mod past;
@@ -17,6 +18,7 @@ pub use answers::{
     Begun, Block, BlockOperation, BlockSeen, Change, CodebookUsed, Drift, History, Keys, Near, Outcome,
     Outcomes, Proof, Receipt, Session, Similar,
 };
+pub use audit::{SignerKey, SignerKeys};
 pub use cluster::{ClusterView, MemberView};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};

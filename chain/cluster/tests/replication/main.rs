@@ -1,6 +1,7 @@
 //! Replicas in one process, over memory links and over TLS.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+mod audit;
 mod common;
 mod finality;
 mod forwarding;

@@ -21,6 +21,10 @@ const NODE_ID: Domain = Domain::new("node-id");
 /// What everything that an endpoint of TLS 1.3 signs begins with (RFC 8446, 4.4.3).
 const HANDSHAKE_PREFIX: [u8; 64] = [b' '; 64];
 
+/// The start of every signed note. Neither a [`Domain`] tag nor a TLS handshake starts this way, so a signature over a
+/// note is valid for nothing else.
+pub(crate) const NOTE_PREFIX: &str = "tensor-chain/log/";
+
 /// Secret key, then public key: each vouches for the other when the file is read.
 const FILE_BYTES: usize = 64;
 
@@ -160,6 +164,11 @@ impl Identity {
     pub fn sign_handshake(&self, message: &[u8]) -> Option<[u8; 64]> {
         message.starts_with(&HANDSHAKE_PREFIX).then(|| self.key.sign(message).to_bytes())
     }
+
+    /// Signs the note that consists of [`NOTE_PREFIX`] and `rest`. The format of notes leaves no room for a tag.
+    pub(crate) fn sign_note(&self, rest: &str) -> [u8; 64] {
+        self.key.sign([NOTE_PREFIX, rest].concat().as_bytes()).to_bytes()
+    }
 }
 
 fn io_error(path: &Path) -> impl Fn(AtomicIoError) -> IdentityError {
@@ -203,6 +212,12 @@ impl PublicIdentity {
         let signature = Signature::from_bytes(signature);
         let verdict = self.key.verify_strict(&domain.message(message), &signature);
         verdict.map_err(|_| IdentityError::Signature)
+    }
+
+    /// Whether this key signed the note that consists of [`NOTE_PREFIX`] and `rest`.
+    pub(crate) fn has_signed_note(&self, rest: &str, signature: &[u8; 64]) -> bool {
+        let note = [NOTE_PREFIX, rest].concat();
+        self.key.verify_strict(note.as_bytes(), &Signature::from_bytes(signature)).is_ok()
     }
 }
 
@@ -274,6 +289,20 @@ mod tests {
         identity.key.verifying_key().verify_strict(&handshake, &signature).unwrap();
         assert_eq!(identity.sign_handshake(&handshake[1..]), None);
         assert_eq!(identity.sign_handshake(&DOMAIN.message(b"message")), None);
+    }
+
+    #[test]
+    fn a_note_is_neither_a_tagged_message_nor_a_handshake() {
+        let identity = Identity::from_bytes(&[1; 32]);
+        let tag_prefix = Domain::new("").message(b"");
+        let tag_prefix = tag_prefix.strip_suffix(&[0]).unwrap();
+        for other in [tag_prefix, HANDSHAKE_PREFIX.as_slice()] {
+            assert!(other.iter().zip(NOTE_PREFIX.as_bytes()).any(|(a, b)| a != b));
+        }
+        let (public, signature) = (identity.public(), identity.sign_note("text"));
+        assert!(public.has_signed_note("text", &signature));
+        assert!(public.verify(DOMAIN, b"text", &signature).is_err());
+        assert!(!public.has_signed_note("text", &identity.sign(DOMAIN, b"text")));
     }
 
     #[test]

@@ -73,7 +73,7 @@ pub(crate) fn leaf_hash(leaf: &[u8]) -> Hash {
     sha256(&[&[0x00], leaf])
 }
 
-fn branch_hash(left: &Hash, right: &Hash) -> Hash {
+pub(crate) fn branch_hash(left: &Hash, right: &Hash) -> Hash {
     sha256_of_pair(0x01, left, right)
 }
 

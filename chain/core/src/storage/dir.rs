@@ -25,6 +25,7 @@ pub const FORMAT_FILE: &str = "FORMAT";
 /// cluster version.
 pub(crate) const NEWEST_FORMAT: u32 = 2;
 const INDEX: &str = "index";
+pub(crate) const IDENTITY_FILE: &str = "identity.key";
 
 /// An open data directory. It is locked against all other opens, from any process including this one, until dropped.
 #[derive(Debug)]
@@ -128,7 +129,7 @@ impl DataDir {
     /// Path of the key file.
     #[must_use]
     pub fn identity_path(&self) -> PathBuf {
-        self.path.join("identity.key")
+        self.path.join(IDENTITY_FILE)
     }
 
     /// Path of the file that exists if the chain belongs to a cluster.

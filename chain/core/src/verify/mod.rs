@@ -13,7 +13,7 @@ use tensor_kernels::Kernels;
 use crate::apply::head::Rules;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
-use crate::model::block::Block;
+use crate::model::block::{Block, BlockHeader};
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
@@ -78,15 +78,33 @@ pub fn verify_dir_with(
     depth: VerifyDepth,
     kernels: Kernels,
 ) -> Result<VerifyReport, ChainError> {
+    let (log, params) = open_log(dir.as_ref())?;
+    verify_log(&log, Rules::new(params, kernels), depth, &mut |_| ())
+}
+
+/// Opens the log of a data directory read-only.
+pub(crate) fn open_log(dir: &Path) -> Result<(LogReader, ChainParams), ChainError> {
     let log = LogReader::open_read_only(dir).map_err(StoreError::from)?;
     let params = ChainParams::from_bytes(log.params()).map_err(StoreError::Params)?;
-    let mut verifier = Verifier::new(Rules::new(params, kernels), depth, &log);
+    Ok((log, params))
+}
+
+/// Verifies a log. `visit` sees each header in order before it is verified, so its findings hold only on success.
+pub(crate) fn verify_log(
+    log: &LogReader,
+    rules: Rules,
+    depth: VerifyDepth,
+    visit: &mut dyn FnMut(&BlockHeader),
+) -> Result<VerifyReport, ChainError> {
+    let mut verifier = Verifier::new(rules, depth, log);
     let mut frames = log.frames();
     let mut last_offset = log.start();
     verifier.take((&mut frames).map(|frame| {
         let frame = frame?;
         last_offset = frame.offset;
-        Ok((frame.offset, blocks::decode(&frame)?))
+        let block = blocks::decode(&frame)?;
+        visit(&block.header);
+        Ok((frame.offset, block))
     }))?;
     let report = verifier.finish(frames.tail())?;
     match log.marker() {

@@ -1,6 +1,7 @@
 //! The embedded chain through its public API. One executable, since each takes seconds to link.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+mod audit;
 mod blocks;
 mod common;
 mod control;

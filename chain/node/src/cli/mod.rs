@@ -130,10 +130,18 @@ pub enum AnyCommand {
     List(ListArgs),
     /// List every change of a key.
     History(HistoryArgs),
-    /// Print a Merkle proof of a key's current value, or of its absence.
+    /// Print a Merkle proof of a value, an absence, a write, or that history was kept.
     Prove(ProveArgs),
-    /// Verify a Merkle proof offline.
+    /// Verify a Merkle proof or a checkpoint offline.
+    ///
+    /// Without --trust or --block-hash, this shows only that the file is consistent in itself.
     VerifyProof(VerifyProofArgs),
+    /// Print the public key of a directory, or the keys of a cluster's voters, for --trust.
+    Keys,
+    /// Print a signed checkpoint: the number of blocks and the Merkle root over their hashes.
+    ///
+    /// It is a C2SP signed note, signed by the directory's key or by a quorum of the cluster's voters.
+    Checkpoint,
     /// Find the blocks whose deltas are most similar to a vector or to a block.
     Similar(SimilarArgs),
     /// Show how far blocks are from the typical deltas (the codebook), and the trend.

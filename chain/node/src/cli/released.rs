@@ -185,9 +185,9 @@ impl From<Command> for AnyCommand {
             Command::History { key, freshness } => {
                 Self::History(HistoryArgs { key, freshness, ..HistoryArgs::default() })
             }
-            Command::Prove { key } => Self::Prove(ProveArgs { key }),
+            Command::Prove { key } => Self::Prove(ProveArgs { key: Some(key), ..Default::default() }),
             Command::VerifyProof { file, block_hash } => {
-                Self::VerifyProof(VerifyProofArgs { file, block_hash })
+                Self::VerifyProof(VerifyProofArgs { file, block_hash, ..Default::default() })
             }
             Command::Similar { vector, block, k, freshness } => {
                 Self::Similar(SimilarArgs { vector, block, k, freshness })
@@ -195,7 +195,7 @@ impl From<Command> for AnyCommand {
             Command::Drift { from, to, train, freshness } => {
                 Self::Drift(DriftArgs { from, to, train, freshness })
             }
-            Command::Verify { dir, full } => Self::Verify(VerifyArgs { dir, full }),
+            Command::Verify { dir, full } => Self::Verify(VerifyArgs { dir, full, ..Default::default() }),
             Command::Dump { dir } => Self::Dump(DumpArgs { dir }),
             Command::Backup { to } => Self::Backup(BackupArgs { to }),
             Command::Completions { shell } => Self::Completions { shell },

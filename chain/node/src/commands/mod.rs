@@ -3,6 +3,7 @@
 mod backup;
 mod caps;
 mod cert;
+mod checkpoint;
 mod cluster;
 mod cluster_status;
 mod completions;
@@ -27,8 +28,10 @@ mod snapshot;
 mod source;
 mod target;
 mod token;
+mod trust;
 pub(crate) mod tx;
 mod verify;
+mod verify_proof;
 mod watch;
 mod write;
 
@@ -42,14 +45,16 @@ pub use get::GetArgs;
 pub use history::HistoryArgs;
 pub use migrate::MigrateArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
-pub use prove::{ProveArgs, VerifyProofArgs};
+pub use prove::ProveArgs;
 pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use search::{DriftArgs, SimilarArgs};
 pub use snapshot::SnapshotAction;
 pub use token::TokenAction;
+pub use trust::TrustArgs;
 pub use tx::TxArgs;
 pub use verify::{DumpArgs, VerifyArgs};
+pub use verify_proof::VerifyProofArgs;
 pub use watch::WatchArgs;
 pub use write::{CasArgs, DeleteArgs, PutArgs};
 
@@ -93,7 +98,9 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::List(args) => read::list(config, args),
         AnyCommand::History(args) => history::run(config, args),
         AnyCommand::Prove(args) => prove::prove(config, args),
-        AnyCommand::VerifyProof(args) => prove::verify_proof(config, args),
+        AnyCommand::VerifyProof(args) => verify_proof::run(config, args),
+        AnyCommand::Keys => checkpoint::keys(config),
+        AnyCommand::Checkpoint => checkpoint::checkpoint(config),
         AnyCommand::Similar(args) => search::similar(config, args),
         AnyCommand::Drift(args) => search::drift(config, args),
         AnyCommand::Verify(args) => verify::verify(config, args),

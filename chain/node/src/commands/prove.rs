@@ -1,17 +1,15 @@
-//! `prove` and `verify-proof`: Merkle proofs that can be checked with a block hash alone.
+//! `prove`: prints a proof of a value, an absence, a write, or that the chain extends a checkpoint.
 
-use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
-use serde::Serialize;
-use tensor_chain::encoding::Decode;
-use tensor_chain::{BlockHash, KeyProof};
-use tensor_client::text::{Data, unhex};
-use tensor_client::wire;
+use tensor_chain::Height;
+use tensor_client::ClientError;
+use tensor_client::wire::Problem;
 
-use super::json_input::read_text;
+use super::checkpoint::{print, signed};
 use super::source::Source;
+use super::trust::{in_file, read_checkpoint};
 use crate::answers;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -22,77 +20,64 @@ use crate::output;
 #[non_exhaustive]
 pub struct ProveArgs {
     /// The key.
-    pub key: String,
+    #[arg(required_unless_present = "extends")]
+    pub key: Option<String>,
+    /// Include a signed checkpoint, so that `verify-proof --trust` can check the proof with public keys alone.
+    #[arg(long)]
+    pub signed: bool,
+    /// Prove that the block at this height wrote the key. Reveals the whole transaction. Implies --signed.
+    #[arg(long, value_name = "HEIGHT")]
+    pub write: Option<u64>,
+    /// Prove that the chain extends the checkpoint in this file. Implies --signed.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["key", "write"])]
+    pub extends: Option<PathBuf>,
 }
 
 pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
-    let ProveArgs { key } = args;
+    let key = match (&args.key, &args.extends) {
+        (_, Some(old)) => return prove_extension(config, old),
+        (Some(key), None) => key.as_str(),
+        (None, None) => return Err(Failure::new(Exit::Usage, "give a key or --extends")),
+    };
+    let proof = match args.write {
+        Some(height) => signed(
+            config,
+            |tree, chain| tree.prove_write(chain, key, Height(height)),
+            async |client| client.prove_write(key, height).await,
+        )??,
+        None if args.signed => signed(
+            config,
+            |tree, chain| tree.prove_value(chain, key),
+            async |client| client.prove_value(key).await,
+        )??,
+        None => return prove_to_block_hash(config, key),
+    };
+    print(config, &proof, proof.checkpoint())
+}
+
+fn prove_to_block_hash(config: &Config, key: &str) -> Result<(), Failure> {
     let source = Source::open(config)?;
     let proof = match &source {
-        Source::Dir(chain) => answers::proof(chain, &key)?,
-        Source::Cluster(node) => node.wait(node.client().prove(&key))?,
+        Source::Dir(chain) => answers::proof(chain, key)?,
+        Source::Cluster(node) => node.wait(node.client().prove(key))?,
     };
     source.close()?;
     Ok(output::answer(config.output, &proof)?)
 }
 
-/// What a proof proves.
-#[derive(Serialize)]
-struct Proven {
-    key: String,
-    block_hash: String,
-    block_height: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<Data>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    written_at: Option<u64>,
-}
-
-impl fmt::Display for Proven {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, block_hash, block_height, value, written_at } = self;
-        writeln!(f, "proven: in block {block_height} {block_hash}")?;
-        // In quotes: whoever made the proof chose the key, and it must not say more than the proof does.
-        match (value, written_at) {
-            (Some(value), Some(height)) => write!(f, "{key:?} = {value}, written in block {height}"),
-            _ => write!(f, "{key:?} has no value"),
+fn prove_extension(config: &Config, file: &Path) -> Result<(), Failure> {
+    let old = *read_checkpoint(file)?.head();
+    let proof = signed(
+        config,
+        |tree, chain| tree.prove_extension(chain, old.size),
+        async |client| client.prove_extension(old.size).await,
+    )?;
+    let proof = proof.map_err(|error| match error {
+        ClientError::Refused(Problem::NoBlock { .. }) => {
+            in_file(Exit::Mismatch, file, "the chain is shorter than this checkpoint: blocks are missing")
         }
-    }
-}
-
-/// Arguments of `verify-proof`.
-#[derive(Debug, Default, Args)]
-#[non_exhaustive]
-pub struct VerifyProofArgs {
-    /// The JSON output of `prove`.
-    pub file: PathBuf,
-    /// The block hash, from a source you trust [default: the hash in the file].
-    #[arg(long, value_name = "HEX")]
-    pub block_hash: Option<String>,
-}
-
-pub(super) fn verify_proof(config: &Config, args: VerifyProofArgs) -> Result<(), Failure> {
-    let VerifyProofArgs { file, block_hash } = args;
-    let failed = |exit, error: &dyn fmt::Display| Failure::new(exit, format!("{}: {error}", file.display()));
-    let text = read_text(&file).map_err(|error| failed(Exit::Failed, &error))?;
-    let stated: wire::Proof = serde_json::from_str(&text).map_err(|error| failed(Exit::Mismatch, &error))?;
-    let bytes =
-        unhex(&stated.proof).ok_or_else(|| failed(Exit::Mismatch, &"the proof is not hexadecimal"))?;
-    let proof = KeyProof::from_bytes(&bytes).map_err(|error| failed(Exit::Mismatch, &error))?;
-    let hash: BlockHash = match block_hash {
-        Some(hash) => {
-            hash.parse().map_err(|error| Failure::new(Exit::Usage, format!("--block-hash: {error}")))?
-        }
-        None => stated.block_hash.parse().map_err(|error| failed(Exit::Mismatch, &error))?,
-    };
-    let said = proof.verify(&hash, &stated.key).map_err(|error| failed(Exit::Mismatch, &error))?;
-    let (written_at, value) = said.map(|(height, value)| (height.0, Data::of(value))).unzip();
-    let proven = Proven {
-        key: stated.key,
-        block_hash: hash.to_string(),
-        block_height: proof.header().height.0,
-        value,
-        written_at,
-    };
-    Ok(output::answer(config.output, &proven)?)
+        error => error.into(),
+    })?;
+    proof.check_hashes(&old).map_err(|error| in_file(Exit::Mismatch, file, error))?;
+    print(config, &proof, proof.checkpoint())
 }

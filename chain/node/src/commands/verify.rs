@@ -6,12 +6,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir, verify_dir_with};
+use tensor_chain::audit::audit_dir;
+use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
 use tensor_client::wire;
 
+use super::trust::{TrustArgs, read_checkpoint};
 use crate::answers;
 use crate::config::{Config, Format};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::{device, output};
 
 #[derive(Serialize)]
@@ -23,16 +25,47 @@ struct Verified {
     depth: &'static str,
     /// Bytes behind the last block that a crash left there.
     torn_tail_bytes: u64,
+    chain_id: String,
+    signers: Vec<Signer>,
+    /// Whether the signers were checked against `--trust`.
+    trusted: bool,
+    /// Number of blocks that match `--checkpoint`; 0 without one.
+    checkpoint_blocks: u64,
+}
+
+#[derive(Serialize)]
+struct Signer {
+    node: String,
+    key: String,
+    blocks: u64,
+    first_height: u64,
+    last_height: u64,
 }
 
 impl fmt::Display for Verified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { blocks, operations, height, tip_hash, depth, torn_tail_bytes } = self;
+        let Self { blocks, operations, height, tip_hash, depth, torn_tail_bytes, checkpoint_blocks, .. } =
+            self;
         writeln!(f, "ok: {blocks} blocks, {operations} operations: {depth}")?;
         if *torn_tail_bytes > 0 {
             writeln!(
                 f,
                 "a crash left {torn_tail_bytes} bytes of an unfinished block; the next open moves them to a separate file"
+            )?;
+        }
+        for Signer { node, blocks, first_height, last_height, .. } in &self.signers {
+            writeln!(f, "signer {node}: {blocks} of the blocks {first_height} to {last_height}")?;
+        }
+        if *checkpoint_blocks > 0 {
+            let signed = if self.trusted { ", which a quorum of the trusted keys signed" } else { "" };
+            writeln!(f, "the first {checkpoint_blocks} blocks match the checkpoint{signed}")?;
+        }
+        if !self.trusted {
+            writeln!(f, "any signer was accepted: pass --trust KEYS to accept only known ones")?;
+        } else if checkpoint_blocks < blocks {
+            writeln!(
+                f,
+                "blocks {checkpoint_blocks} to {height} are signed by trusted keys; to rule out removed or reordered writes, pass a --checkpoint that covers them"
             )?;
         }
         write!(f, "tip {height} {tip_hash}")
@@ -48,16 +81,36 @@ pub struct VerifyArgs {
     /// Also replay every block, and check its conflict decisions and state root.
     #[arg(long)]
     pub full: bool,
+    /// The keys to trust.
+    #[command(flatten)]
+    pub keys: TrustArgs,
+    /// Require the chain to start with exactly the blocks of this checkpoint.
+    ///
+    /// With --trust, a quorum of the keys must have signed it, and one of them each later block.
+    #[arg(long, value_name = "FILE")]
+    pub checkpoint: Option<PathBuf>,
 }
 
 pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
-    let VerifyArgs { dir, full } = args;
+    let VerifyArgs { dir, full, keys, checkpoint } = args;
     let (depth, says) = match full {
         false => (VerifyDepth::Links, "hashes, links, times and signatures"),
         true => (VerifyDepth::Full, "hashes, links, times, signatures, verdicts and state roots"),
     };
-    let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } =
-        verify_dir_with(dir.as_deref().unwrap_or(&config.data_dir), depth, device::open(config)?)?;
+    if keys.quorum.is_some() && checkpoint.is_none() {
+        return Err(Failure::new(Exit::Usage, "--quorum needs --checkpoint: a block has only one signer"));
+    }
+    let (trusted, checkpoint) = (keys.load()?, checkpoint.as_deref().map(read_checkpoint).transpose()?);
+    let dir = dir.as_deref().unwrap_or(&config.data_dir);
+    let audit = audit_dir(dir, depth, device::open(config)?, trusted.as_ref(), checkpoint.as_ref())?;
+    let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } = audit.report;
+    let signers = audit.signers.iter().map(|signer| Signer {
+        node: signer.key.node().to_string(),
+        key: signer.key.to_string(),
+        blocks: signer.blocks,
+        first_height: signer.first.0,
+        last_height: signer.last.0,
+    });
     let verified = Verified {
         blocks,
         operations: transactions,
@@ -65,6 +118,10 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         tip_hash: tip_hash.to_string(),
         depth: says,
         torn_tail_bytes: torn_tail.map_or(0, |tail| tail.bytes),
+        chain_id: audit.chain.to_string(),
+        signers: signers.collect(),
+        trusted: trusted.is_some(),
+        checkpoint_blocks: checkpoint.map_or(0, |checkpoint| checkpoint.head().size),
     };
     Ok(output::answer(config.output, &verified)?)
 }

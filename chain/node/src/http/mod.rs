@@ -8,6 +8,7 @@ pub mod server;
 
 mod admin;
 mod advice;
+mod audit;
 mod auth;
 mod batch;
 mod body;

@@ -9,7 +9,7 @@ use super::auth::Roles;
 use super::refusal::Refusal;
 use super::request::Consistency;
 use super::statuses;
-use super::{admin, batch, cluster, export, health, kv, search, watch};
+use super::{admin, audit, batch, cluster, export, health, kv, search, watch};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -18,6 +18,7 @@ use super::{admin, batch, cluster, export, health, kv, search, watch};
     // Only parameters and shared responses refer to these, so they are not collected from the handlers.
     components(schemas(Consistency, RefusedBody)),
     paths(
+        audit::keys, audit::checkpoint, audit::proof, audit::consistency,
         health::live, health::ready, health::health, health::metrics, health::status, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
         super::version::version,

@@ -18,7 +18,8 @@ use super::request::Segment;
 use super::service::Service;
 use super::tokens;
 use super::{
-    admin, batch, cluster, export, forward, health, kv, openapi, outgoing, preconditions, search, watch,
+    admin, audit, batch, cluster, export, forward, health, kv, openapi, outgoing, preconditions, search,
+    watch,
 };
 
 /// Paths and their handlers. `auth::roles` states the role that each needs.
@@ -47,6 +48,10 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/similar", get(search::similar_to_block).post(search::similar_to_vector)),
         ("/v1/drift", get(search::drift)),
         ("/v1/blocks/{height}", get(search::block)),
+        ("/v1/audit/keys", get(audit::keys)),
+        ("/v1/audit/checkpoint", get(audit::checkpoint)),
+        ("/v1/audit/proof/{key}", get(audit::proof)),
+        ("/v1/audit/consistency", get(audit::consistency)),
         ("/v1/admin/initialize", post(admin::initialize)),
         ("/v1/join", post(admin::join)),
         ("/v1/admin/tickets", post(admin::issue_ticket)),

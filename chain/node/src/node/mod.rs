@@ -195,6 +195,8 @@ impl Node {
 
         let (stop_http, stop) = watch::channel(false);
         let upstream = Arc::new(ReplicaUpstream::new(forwarder, me.clone(), cluster));
+        let auditor = upstream.auditor.clone();
+        tasks.run("block_tree", move || auditor.clone().follow().map(Ok::<_, Infallible>));
         let shown = Arc::clone(&upstream);
         tasks.run("heights", move || upstream::show_heights(Arc::clone(&shown)).map(Ok::<_, Infallible>));
         let mut bound = Some(http);

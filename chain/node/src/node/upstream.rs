@@ -11,6 +11,7 @@ use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write,
 };
+use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tokio::sync::watch;
@@ -26,6 +27,7 @@ pub(super) struct ReplicaUpstream {
     forwarder: Forwarder,
     me: Peer,
     cluster: ChainId,
+    pub(super) auditor: Auditor,
     heights: watch::Sender<Height>,
     tickets: Tickets,
 }
@@ -34,7 +36,8 @@ impl ReplicaUpstream {
     pub(super) fn new(forwarder: Forwarder, me: Peer, cluster: ChainId) -> Self {
         let replica = forwarder.replica().clone();
         let heights = watch::Sender::new(replica.chain().height());
-        Self { replica, forwarder, me, cluster, heights, tickets: Tickets::default() }
+        let auditor = Auditor::register(&replica);
+        Self { replica, forwarder, me, cluster, auditor, heights, tickets: Tickets::default() }
     }
 
     /// The status, if this node leads.
@@ -101,6 +104,10 @@ impl Upstream for ReplicaUpstream {
 
     fn status(&self) -> ReplicaStatus {
         self.replica.status()
+    }
+
+    fn auditor(&self) -> Option<&Auditor> {
+        Some(&self.auditor)
     }
 
     fn statistics(&self) -> ReplicaStatistics {

@@ -13,7 +13,7 @@ use crate::apply::active_codebook::{self, ActiveCodebook};
 use crate::apply::head::Head;
 use crate::apply::recent_deltas::RecentDeltas;
 use crate::error::ChainError;
-use crate::model::block::{Block, Stamp, Tip};
+use crate::model::block::{Block, BlockHeader, Stamp, Tip};
 use crate::model::changeset::BEGIN_WINDOW;
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::Encode;
@@ -281,6 +281,12 @@ impl TensorStore {
     pub(crate) fn block(&self, height: Height) -> Result<Option<Block>, StoreError> {
         let Some(log) = self.log() else { return Ok(None) };
         self.frame(log, height)?.as_ref().map(blocks::decode).transpose()
+    }
+
+    /// The header of a block that must exist. Its changesets are not decoded.
+    pub(crate) fn header(&self, height: Height) -> Result<BlockHeader, StoreError> {
+        let frame = self.log().map(|log| self.frame(log, height)).transpose()?.flatten();
+        blocks::decode_header(&frame.ok_or(StoreError::Misplaced { height })?)
     }
 
     fn frame(&self, log: &dyn BlockLog, height: Height) -> Result<Option<Frame>, StoreError> {

@@ -1,7 +1,7 @@
 //! The block table: maps each height to its offset in the log.
 
-use crate::model::block::Block;
-use crate::primitives::encoding::Decode;
+use crate::model::block::{Block, BlockHeader};
+use crate::primitives::encoding::{Decode, Reader};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{IndexOp, Lookup, Space};
@@ -22,4 +22,10 @@ pub(crate) fn get(index: &dyn Lookup, height: Height) -> Result<Option<u64>, Sto
 /// The block in a frame.
 pub(crate) fn decode(frame: &Frame) -> Result<Block, StoreError> {
     Block::from_bytes(&frame.payload).map_err(|source| StoreError::Block { height: frame.height, source })
+}
+
+/// The header of the block in a frame.
+pub(crate) fn decode_header(frame: &Frame) -> Result<BlockHeader, StoreError> {
+    let header = BlockHeader::decode(&mut Reader::new(&frame.payload));
+    header.map_err(|source| StoreError::Block { height: frame.height, source })
 }

@@ -1,0 +1,122 @@
+//! Audits a data directory: who signed its blocks, and whether they are the blocks of a checkpoint.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use tensor_kernels::Kernels;
+
+use super::checkpoint::SignedCheckpoint;
+use super::error::{AuditError, same_chain};
+use super::keys::{TrustedKeys, VerifierKey};
+use super::tree::Tree;
+use crate::apply::head::Rules;
+use crate::error::ChainError;
+use crate::model::block::BlockHeader;
+use crate::primitives::identity::{Identity, PublicIdentity};
+use crate::primitives::ids::{ChainId, Height, NodeId};
+use crate::primitives::merkle::leaf_hash;
+use crate::storage::dir::IDENTITY_FILE;
+use crate::verify::report::{VerifyDepth, VerifyReport};
+use crate::verify::{open_log, verify_log};
+
+/// The result of [`audit_dir`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DirAudit {
+    /// The result of verifying the blocks.
+    pub report: VerifyReport,
+    /// The chain's id.
+    pub chain: ChainId,
+    /// The keys that signed blocks, in the order of their first block.
+    pub signers: Vec<Signer>,
+}
+
+/// A key that signed blocks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Signer {
+    /// The key.
+    pub key: VerifierKey,
+    /// Number of blocks it signed.
+    pub blocks: u64,
+    /// The first of them.
+    pub first: Height,
+    /// The last of them.
+    pub last: Height,
+}
+
+/// Verifies a data directory like [`verify_dir_with`](crate::verify_dir_with), and lists the signers of its blocks.
+///
+/// With `checkpoint`, the log must start with exactly the blocks of that checkpoint. With `trusted`, a quorum of those
+/// keys must have signed the checkpoint, and one of them each block that the checkpoint does not cover.
+///
+/// A block's signature covers its changesets and time, but not its position. Only a checkpoint shows that no signed
+/// block or changeset was removed, repeated or reordered.
+///
+/// # Errors
+/// The log fails verification, or one of these conditions does not hold.
+pub fn audit_dir(
+    dir: impl AsRef<Path>,
+    depth: VerifyDepth,
+    kernels: Kernels,
+    trusted: Option<&TrustedKeys>,
+    checkpoint: Option<&SignedCheckpoint>,
+) -> Result<DirAudit, AuditError> {
+    let (log, params) = open_log(dir.as_ref())?;
+    let (chain, head) = (params.chain_id, checkpoint.map(SignedCheckpoint::head));
+    if let Some(trusted) = trusted {
+        same_chain(chain, trusted.chain())?;
+        checkpoint.map(|checkpoint| checkpoint.verify(trusted)).transpose()?;
+    }
+    head.map_or(Ok(()), |head| same_chain(chain, head.chain))?;
+
+    let covered = head.map_or(0, |head| head.size);
+    let (mut tree, mut untrusted) = (Tree::default(), None);
+    let mut signers: BTreeMap<NodeId, Signer> = BTreeMap::new();
+    let mut visit = |header: &BlockHeader| {
+        let (height, node) = (header.height, header.proposer);
+        let is_signer = |key: &VerifierKey| key.public().to_bytes() == header.proposer_key;
+        if tree.size() < covered {
+            tree.push(leaf_hash(&header.hash().0));
+        } else if trusted.is_some_and(|trusted| !trusted.keys().iter().any(is_signer)) {
+            untrusted.get_or_insert(AuditError::UntrustedSigner { height, node });
+        }
+        if let Some(signer) = signers.get_mut(&node) {
+            (signer.blocks, signer.last) = (signer.blocks + 1, height);
+        } else if let Ok(key) = PublicIdentity::from_bytes(&header.proposer_key) {
+            // Only valid keys are listed: a block with any other fails verification.
+            let key = VerifierKey::new(chain, key);
+            signers.insert(node, Signer { key, blocks: 1, first: height, last: height });
+        }
+    };
+    let report = verify_log(&log, Rules::new(params, kernels), depth, &mut visit)?;
+
+    if let Some(head) = head {
+        if report.blocks < head.size {
+            return Err(AuditError::Shorter { size: report.blocks, old: head.size });
+        }
+        // The root of a whole tree needs no leaf that the tree has dropped.
+        if tree.root(0..head.size, &|_| Err(())) != Ok(head.root) {
+            return Err(AuditError::NotAnExtension { old: head.size });
+        }
+    }
+    let mut signers: Vec<Signer> = signers.into_values().collect();
+    signers.sort_by_key(|signer| signer.first);
+    untrusted.map_or(Ok(DirAudit { report, chain, signers }), Err)
+}
+
+/// Reads the key pair of a data directory, and its public key as auditors need it. Takes no lock and writes nothing, so
+/// it also works on the directory of a running node.
+///
+/// # Errors
+/// The directory has no log or no key, or they cannot be read.
+pub fn directory_key(dir: impl AsRef<Path>) -> Result<(Identity, VerifierKey), AuditError> {
+    let (_, params) = open_log(dir.as_ref())?;
+    let file = dir.as_ref().join(IDENTITY_FILE);
+    if !file.exists() {
+        return Err(AuditError::NoKey { file });
+    }
+    let identity = Identity::load_or_create(file).map_err(ChainError::from)?;
+    let key = VerifierKey::new(params.chain_id, identity.public());
+    Ok((identity, key))
+}

@@ -1,0 +1,79 @@
+//! An auditor's commands on a directory.
+
+use crate::workdir::Workdir;
+
+/// Runs a command and saves what it prints.
+fn save(dir: &Workdir, file: &str, args: &str) {
+    dir.write(file, dir.ok(args).0);
+}
+
+#[test]
+fn a_forged_history_fails_verify_with_trusted_keys() {
+    let dir = Workdir::new();
+    dir.ok("put balance 100");
+    // A backup has the same chain but gets a key of its own.
+    dir.ok("backup forged");
+    dir.fails("keys --data-dir forged", 1, "no key");
+    dir.ok("put balance 0");
+    dir.ok("put balance 999 --data-dir forged");
+    save(&dir, "keys", "keys");
+    save(&dir, "checkpoint", "checkpoint");
+
+    let (real, forged) = (dir.json("verify --full --trust keys"), dir.json("verify --full forged"));
+    assert!(real["trusted"] == true && forged["trusted"] == false);
+    let key = real["signers"][0]["key"].as_str().unwrap();
+    assert!(dir.read("keys").contains(key));
+    dir.ok(&format!("verify --trust {key} --checkpoint checkpoint"));
+    let forger = forged["signers"][1]["node"].as_str().unwrap();
+    let said = dir.ok("verify forged").0;
+    assert!(said.contains(forger) && said.contains("any signer was accepted"), "{said}");
+    dir.fails("verify forged --trust keys", 5, &format!("block 2 is signed by node {forger}"));
+    dir.fails("verify forged --checkpoint checkpoint", 5, "does not extend");
+    dir.fails("prove --extends checkpoint --data-dir forged", 5, "does not extend");
+    save(&dir, "proof", "prove balance --signed --data-dir forged");
+    dir.fails("verify-proof proof --trust keys", 5, "signed by 0 of the 1 trusted keys");
+
+    dir.ok("put balance 999 --data-dir other");
+    dir.fails("verify other --trust keys", 5, "expected chain");
+    dir.fails("prove --extends checkpoint --data-dir other", 5, "blocks are missing");
+}
+
+#[test]
+fn proofs_are_proven_only_against_something_trusted() {
+    let dir = Workdir::new();
+    let hash = dir.json("put k old")["hash"].as_str().unwrap().to_owned();
+    save(&dir, "keys", "keys --output json");
+    save(&dir, "first", "checkpoint");
+    save(&dir, "plain", "prove k");
+    dir.ok("put k new");
+    for (file, args, extra, says) in [
+        ("value", "prove k --signed", "", "\"k\" = new, written in block 2"),
+        ("absence", "prove none --signed --output json", "", "\"none\" has no value"),
+        ("write", "prove k --write 1", "", "put \"k\" = old"),
+        ("extension", "prove --extends first", " --extends first", "extends the older one of 2 blocks"),
+        ("again", "prove --extends extension", " --extends extension", "extends the older one of 3 blocks"),
+        ("checkpoint", "checkpoint", "", "checkpoint of 3 blocks"),
+    ] {
+        save(&dir, file, args);
+        let said = dir.ok(&format!("verify-proof {file}{extra} --trust keys")).0;
+        assert!(said.starts_with("proven") && said.contains(says), "{said}");
+        let said = dir.ok(&format!("verify-proof {file}{extra}")).0;
+        assert!(said.starts_with("only consistent in itself") && !said.contains("proven"), "{said}");
+    }
+    assert!(dir.ok("verify-proof plain").0.starts_with("only consistent in itself"));
+    assert_eq!(dir.json("verify-proof plain")["trusted"], false);
+    for file in ["plain", "write"] {
+        assert_eq!(dir.json(&format!("verify-proof {file} --block-hash {hash}"))["trusted"], true);
+    }
+    dir.write("windows", dir.read("value").replace('\n', "\r\n"));
+    dir.ok("verify-proof windows --trust keys");
+
+    dir.fails("verify-proof plain --trust keys", 5, "prove --signed");
+    dir.fails(&format!("verify-proof value --block-hash {hash}"), 5, "the proof is for block");
+    dir.fails(&format!("verify-proof checkpoint --block-hash {hash}"), 5, "use --trust");
+    dir.fails("verify-proof extension --trust keys", 2, "--extends");
+    dir.fails("verify-proof value --extends first", 5, "consistency-proof");
+    dir.fails("verify-proof value --trust keys --trust keys --quorum 2", 2, "1 distinct keys");
+    dir.fails("verify-proof value --trust first", 2, "line 1");
+    dir.fails("prove none --write 1", 1, "does not write");
+}
