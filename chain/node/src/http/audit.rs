@@ -20,8 +20,10 @@ use super::service::Service;
 pub(super) struct NoParams {}
 
 /// Returns the public keys of the voters, in the form that `--trust` takes.
-#[utoipa::path(get, path = "/v1/audit/keys", operation_id = "audit_keys",
-    responses((status = 200, description = "The voters and their keys", body = wire::SignerKeys)))]
+#[utoipa::path(get, path = "/v1/audit/keys", operation_id = "audit_keys", responses(
+    (status = 200, description = "The voters and their keys", body = wire::SignerKeys),
+    (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
+))]
 pub(super) async fn keys(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,
@@ -33,6 +35,7 @@ pub(super) async fn keys(
 /// Returns a checkpoint of all blocks, signed by a quorum of the voters (c2sp.org/tlog-checkpoint).
 #[utoipa::path(get, path = "/v1/audit/checkpoint", operation_id = "audit_checkpoint", responses(
     (status = 200, description = "A signed note", body = String, content_type = "text/plain"),
+    (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
     (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
     (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
 ))]
