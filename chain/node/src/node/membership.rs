@@ -116,6 +116,7 @@ async fn ask(me: &Peer, ticket: &Ticket, client: Option<Client>) -> Result<(), S
                 tracing::info!("joined the cluster as a learner");
                 return Ok(());
             }
+            Err(error) if error.is_tls_failure() => return Err(format!("cannot join: {error}")),
             Err(error @ (ClientError::Unavailable { .. } | ClientError::Unknown { .. })) => {
                 tracing::warn!(%error, "cannot join yet; retrying");
             }
