@@ -31,7 +31,7 @@ const RESOURCES: [Resource; 3] = [
     Resource {
         name: "KiB of memory",
         used_by: |pid| status(pid, "RssAnon:"),
-        limit: |early| early + early / 4,
+        limit: |early| early + early / 10,
     },
     Resource { name: "open files", used_by: open_files, limit: |early| early + 16 },
     Resource { name: "threads", used_by: |pid| status(pid, "Threads:"), limit: |early| early + 8 },
