@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
-use tensor_node::cli::{Cli, Command};
+use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::config::Config;
 
 /// Relative to the deploy folder.
@@ -18,9 +18,9 @@ fn read(file: &str) -> String {
 }
 
 /// A line of a shell as the binary sees it.
-fn parse(line: &str) -> Cli {
+fn parse(line: &str) -> Program {
     let words = line.split(['#', '&']).next().unwrap_or_default().split_whitespace();
-    Cli::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}"))
+    Program::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
 #[test]
@@ -35,7 +35,8 @@ fn every_example_configuration_loads() {
         let text =
             read(&format!("config/{name}.toml")).replace("/etc/tensorchain", etc.path().to_str().unwrap());
         std::fs::write(&file, text).unwrap();
-        let cli = Cli::try_parse_from(["tensorchain", "node", "--config", file.to_str().unwrap()]).unwrap();
+        let cli =
+            Program::try_parse_from(["tensorchain", "node", "--config", file.to_str().unwrap()]).unwrap();
         Config::load(&cli.global).unwrap_or_else(|failure| panic!("{name}: {:?}", failure.message()))
     };
     let loaded = files.map(load);
@@ -90,7 +91,7 @@ fn the_unit_runs_a_node_and_leaves_alone_what_a_restart_would_not_mend() {
     let unit = read("tensorchain.service");
     let setting = |name: &str| unit.lines().find_map(|line| line.strip_prefix(&format!("{name}="))).unwrap();
     let started = parse(&setting("ExecStart").replace("$NODE_ARGS", "--join TICKET"));
-    assert!(matches!(started.command, Command::Node(_)));
+    assert!(matches!(started.command, AnyCommand::Node(_)));
     assert_eq!(setting("Type"), "notify");
     let left_alone: Vec<u8> =
         setting("RestartPreventExitStatus").split(' ').map(|code| code.parse().unwrap()).collect();
