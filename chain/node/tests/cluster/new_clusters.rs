@@ -12,7 +12,8 @@ use crate::operations::{ask, free_port};
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
 
 fn run(args: &[&str], data_dir: &Path) -> Output {
-    tensorchain(args).args(["--output", "json", "--data-dir"]).arg(data_dir).output().unwrap()
+    // The flag `--data-dir` would conflict with `--endpoint`.
+    tensorchain(args).args(["--output", "json"]).env("TENSORCHAIN_DATA_DIR", data_dir).output().unwrap()
 }
 
 /// Creates a directory with a command, starts its node, and returns that with the command's output.
@@ -52,7 +53,9 @@ fn no_write_is_acknowledged_with_the_receipt_of_another_after_a_restore() {
     let mut ids = BTreeSet::from([lost_session]);
 
     for name in ["once", "twice"] {
-        let (node, after, _) = first_node(&["snapshot", "restore", &saved], &dir.path().join(name));
+        let endpoint = old.endpoint(0);
+        let restore = ["snapshot", "restore", &saved, "--endpoint", &endpoint];
+        let (node, after, _) = first_node(&restore, &dir.path().join(name));
         // These cover the log index that the lost session had.
         let sessions = [(); 3].map(|()| open_session(&after));
         for id in sessions {
