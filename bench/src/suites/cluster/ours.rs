@@ -126,6 +126,8 @@ impl Nodes {
         command.arg("--data-dir").arg(self.folder.path().join(number.to_string()));
         command.args(ticket.iter().flat_map(|ticket| ["--join", ticket]));
         if self.secure.is_some() {
+            // A joining node checks the members' certificates.
+            command.arg("--ca-file").arg(self.folder.path().join("ca.pem"));
             command.arg("--tls-cert").arg(self.folder.path().join("127.0.0.1.pem"));
             command.arg("--tls-key").arg(self.folder.path().join("127.0.0.1.key"));
         }
