@@ -34,7 +34,6 @@ const TABLE: &[(&str, &[(&str, Need)])] = &[
     ("/v1/similar", &[("GET", READ), ("POST", READ)]),
     ("/v1/drift", &[("GET", READ)]),
     ("/v1/blocks/{height}", &[("GET", READ)]),
-    ("/v1/height", &[("GET", READ)]),
     ("/v1/audit/keys", &[("GET", READ)]),
     ("/v1/audit/checkpoint", &[("GET", READ)]),
     ("/v1/audit/proof/{key}", &[("GET", READ)]),
