@@ -114,7 +114,7 @@ fn what_only_a_directory_can_answer_is_refused() {
         assert!(code == 2 && stderr.contains("--data-dir"), "{args:?}: {stderr}");
     }
     assert_eq!(run(dir.path(), &["get", "k", "--endpoint", &url, "--data-dir", "data"]).0, 2);
-    assert_eq!(run(dir.path(), &["get", "k", "--endpoint", "https://x:1"]).0, 10);
+    assert_eq!(run(dir.path(), &["get", "k", "--endpoint", "ftp://127.0.0.1:1"]).0, 10);
 }
 
 #[test]
