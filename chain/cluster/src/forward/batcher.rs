@@ -8,6 +8,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ impl Batcher {
             leader,
             call_timeout,
             counters,
-            is_probed: false,
+            is_probed: Arc::default(),
             waiting: VecDeque::new(),
             calls: JoinSet::new(),
             in_flight: Load::default(),
@@ -97,10 +98,11 @@ struct Task {
     leader: Peer,
     call_timeout: Duration,
     counters: Arc<Counters>,
-    is_probed: bool,
+    /// A failed call clears it before it replies, so that a caller's next request is probed.
+    is_probed: Arc<AtomicBool>,
     waiting: VecDeque<Job>,
-    /// Each ends with its load, and whether it got a response.
-    calls: JoinSet<(Load, bool)>,
+    /// Each ends with its load.
+    calls: JoinSet<Load>,
     in_flight: Load,
 }
 
@@ -110,7 +112,7 @@ impl Task {
             let has_room = self.calls.len() < MAX_CALLS && self.in_flight.bytes < MAX_BYTES_IN_FLIGHT;
             let due = self.waiting.front().filter(|_| has_room).map(|job| job.queued + LINGER);
             if due.is_some_and(|due| self.has_enough() || due <= Instant::now()) {
-                if self.is_probed {
+                if self.is_probed.load(Relaxed) {
                     self.send();
                 } else {
                     self.probe().await;
@@ -150,7 +152,7 @@ impl Task {
     async fn probe(&mut self) {
         let call = self.link.call(&self.leader, Channel::Bulk, encode_frame::<Request>(&[]));
         match timeout(PROBE_TIMEOUT, call).await {
-            Ok(Ok(_)) => self.is_probed = true,
+            Ok(Ok(_)) => self.is_probed.store(true, Relaxed),
             Ok(Err(LinkError::Refused { .. })) => self.refuse_waiting(Undelivered::Unsupported),
             _ => self.refuse_waiting(Undelivered::NotSent),
         }
@@ -183,6 +185,7 @@ impl Task {
         let sessions = requests.iter().filter(|request| matches!(request, Request::Session)).count();
         let call = self.link.call(&self.leader, Channel::Bulk, encode_frame(&requests));
         let (call, counters) = (timeout(self.call_timeout, call), Arc::clone(&self.counters));
+        let is_probed = Arc::clone(&self.is_probed);
         self.in_flight.writes += load.writes;
         self.in_flight.bytes += load.bytes;
         self.calls.spawn(async move {
@@ -195,6 +198,7 @@ impl Task {
                 Ok(responses) => (responses.len() != replies.len()).then_some(Undelivered::Lost),
                 Err(why) => Some(*why),
             };
+            is_probed.fetch_and(failure.is_none(), Relaxed);
             if failure != Some(Undelivered::NotSent) {
                 counters.calls.fetch_add(1, Relaxed);
                 counters.lost_calls.fetch_add(u64::from(failure.is_some()), Relaxed);
@@ -205,14 +209,13 @@ impl Task {
             for reply in replies {
                 drop(reply.send(failure.map_or_else(|| responses.next().ok_or(Undelivered::Lost), Err)));
             }
-            (load, failure.is_none())
+            load
         });
     }
 
-    fn finish(&mut self, finished: Result<(Load, bool), JoinError>) {
-        let (load, is_answered) = finished.unwrap_or_default();
+    fn finish(&mut self, finished: Result<Load, JoinError>) {
+        let load = finished.unwrap_or_default();
         self.in_flight.writes -= load.writes;
         self.in_flight.bytes -= load.bytes;
-        self.is_probed &= is_answered;
     }
 }
