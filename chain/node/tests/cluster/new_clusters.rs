@@ -7,13 +7,14 @@ use std::process::Output;
 
 use serde_json::Value;
 use tensor_client::blocking::Node as Client;
+use tensor_kernels::Kernels;
+use tensor_node::node::restore::restore;
 
 use crate::operations::{ask, free_port};
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
 
 fn run(args: &[&str], data_dir: &Path) -> Output {
-    // The flag `--data-dir` would conflict with `--endpoint`.
-    tensorchain(args).args(["--output", "json"]).env("TENSORCHAIN_DATA_DIR", data_dir).output().unwrap()
+    tensorchain(args).args(["--output", "json", "--data-dir"]).arg(data_dir).output().unwrap()
 }
 
 /// Creates a directory with a command, starts its node, and returns that with the command's output.
@@ -24,6 +25,13 @@ fn first_node(command: &[&str], dir: &Path) -> (Node, Client, Value) {
     let node = Node::start_at(dir, &peer, &http, None);
     let client = client(&[format!("http://{http}")]);
     (node, client, serde_json::from_slice(&output.stdout).unwrap())
+}
+
+fn restored_node(snapshot: &Path, dir: &Path) -> (Node, Client) {
+    let (peer, http) = (free_port(), free_port());
+    let restoring = restore(snapshot, dir, Kernels::scalar().unwrap(), (peer.clone(), http.clone()));
+    tokio::runtime::Runtime::new().unwrap().block_on(restoring).unwrap();
+    (Node::start_at(dir, &peer, &http, None), client(&[format!("http://{http}")]))
 }
 
 fn open_session(node: &Client) -> u64 {
@@ -53,9 +61,7 @@ fn no_write_is_acknowledged_with_the_receipt_of_another_after_a_restore() {
     let mut ids = BTreeSet::from([lost_session]);
 
     for name in ["once", "twice"] {
-        let endpoint = old.endpoint(0);
-        let restore = ["snapshot", "restore", &saved, "--endpoint", &endpoint];
-        let (node, after, _) = first_node(&restore, &dir.path().join(name));
+        let (node, after) = restored_node(Path::new(&saved), &dir.path().join(name));
         // These cover the log index that the lost session had.
         let sessions = [(); 3].map(|()| open_session(&after));
         for id in sessions {
