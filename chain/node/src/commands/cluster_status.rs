@@ -130,6 +130,9 @@ struct MemberStatus {
 
 #[derive(Serialize)]
 struct EndpointStatus {
+    /// Whether the request failed because of the CA or the token.
+    #[serde(skip)]
+    bad_credentials: bool,
     endpoint: String,
     #[serde(flatten)]
     said: Said,
@@ -155,7 +158,7 @@ impl fmt::Display for ClusterStatus {
         if let Some(node) = self.reported_by.as_ref().filter(|_| !self.from_leader) {
             writeln!(f, "no leader reported: this is the view of node {node:.12}")?;
         }
-        for EndpointStatus { endpoint, said } in self.endpoints_besides() {
+        for EndpointStatus { endpoint, said, .. } in self.endpoints_besides() {
             write!(f, "{endpoint}: ")?;
             match said {
                 Said::Error(error) => writeln!(f, "{error}")?,
@@ -242,6 +245,10 @@ impl ClusterStatus {
 pub(super) fn run(config: &Config) -> Result<(), Failure> {
     let node = config.connect_blocking(&endpoints(config), ClientConfig::default())?;
     let found = node.wait(look(config));
+    if found.members.is_empty() && found.endpoints.iter().any(|asked| asked.bad_credentials) {
+        // That says nothing about the cluster, so fail like any other command, with the remedy.
+        node.wait(node.client().status())?;
+    }
     output::answer(config.output, &found)?;
     match found.health.exit() {
         Exit::Ok => Ok(()),
@@ -282,8 +289,8 @@ async fn look(config: &Config) -> ClusterStatus {
 
 async fn ask_endpoints(config: &Config) -> Vec<EndpointStatus> {
     let ask_endpoint = async |endpoint: String| {
-        let said = ask(config, &endpoint).await;
-        EndpointStatus { endpoint, said }
+        let (said, bad_credentials) = ask(config, &endpoint).await;
+        EndpointStatus { bad_credentials, endpoint, said }
     };
     join_all(endpoints(config).into_iter().map(ask_endpoint)).await
 }
@@ -324,7 +331,7 @@ async fn member(
         (Some(status), ..) => Said::Status(Box::new(status)),
         (None, Some(error), _) => Said::Error(error),
         (None, None, Some(asked)) => asked.said.clone(),
-        (None, None, None) => ask(config, &format!("{scheme}://{http_address}")).await,
+        (None, None, None) => ask(config, &format!("{scheme}://{http_address}")).await.0,
     };
     let said = match said {
         Said::Status(status) if status.node != node => {
@@ -335,17 +342,22 @@ async fn member(
     MemberStatus { node, http_address, voter, said }
 }
 
-async fn ask(config: &Config, endpoint: &str) -> Said {
+/// Also returns whether the CA or the token is at fault.
+async fn ask(config: &Config, endpoint: &str) -> (Said, bool) {
     let timeouts = ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline: STATUS_TIMEOUT };
     let client = match config.connect_with(&[endpoint.to_owned()], timeouts) {
         Ok(client) => client,
-        Err(failure) => return Said::Error(failure.message().unwrap_or_default().to_owned()),
+        Err(failure) => return (Said::Error(failure.message().unwrap_or_default().to_owned()), false),
     };
-    match client.status().await {
+    let asked = client.status().await;
+    let bad_credentials =
+        asked.as_ref().is_err_and(|error| error.is_tls_failure() || error.refused().is_some());
+    let said = match asked {
         Ok(status) => Said::Status(Box::new(status)),
         Err(ClientError::Unavailable { last }) => Said::Error(last.to_string()),
         Err(error) => Said::Error(error.to_string()),
-    }
+    };
+    (said, bad_credentials)
 }
 
 #[cfg(test)]
