@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
+
 use super::load::{Load, LoadResult, RequestKind, VALUE_BYTES, name};
 use super::ours::Nodes;
 use super::system::{case, measure};
@@ -68,6 +70,8 @@ async fn once(path: &str, load: &Load, program: &Path) -> Result<LoadResult, Clu
     let leader = nodes.leader().await?;
     let entry = nodes.enter_through(if path == PATH_FOLLOWER { (leader + 1) % 3 } else { leader })?;
     let before = entry.status().await?;
+    // Opens the connections now: so many TLS handshakes can outlast the warm-up.
+    try_join_all((0..load.clients).map(|_| entry.ready(false))).await?;
     let result = measure(&nodes, load).await?;
     // A client that was redirected now asks another node for its status.
     let after = entry.status().await?;
