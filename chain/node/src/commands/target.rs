@@ -50,8 +50,8 @@ fn target(command: &AnyCommand) -> Target {
     }
 }
 
-/// Refuses a flag if ignoring it would act on another chain than the user meant. If ignoring it is harmless, returns a
-/// warning instead, because scripts often pass the same flags to every command.
+/// Refuses a flag if ignoring it would save or change another chain than the user meant. Otherwise returns a warning,
+/// because scripts often pass the same flags to every command.
 pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<String>, Failure> {
     let (names_dir, names_cluster) = (config.is_flag("data_dir"), config.is_flag("endpoint"));
     let refuse = |message: String| Err(Failure::new(Exit::Usage, message));
@@ -60,9 +60,12 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
         return refuse("--data-dir cannot be used with --endpoint".to_owned());
     }
     match target(command) {
-        Target::Cluster(advice) if names_dir => refuse(format!(
-            "this command needs a running node: use --endpoint instead of --data-dir; {advice}"
-        )),
+        Target::Cluster(advice) if names_dir && matches!(command, AnyCommand::Snapshot(_)) => refuse(
+            format!("this command needs a running node: use --endpoint instead of --data-dir; {advice}"),
+        ),
+        Target::Cluster(advice) if names_dir => {
+            Ok(Some(format!("ignoring --data-dir: {advice}; choose the node with --endpoint")))
+        }
         Target::Cluster(_)
             if config.data_dir_given && config.endpoints.is_empty() && config.is_default("listen_http") =>
         {
@@ -70,7 +73,7 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
             Ok(Some(format!("ignoring data_dir: using the node at {address}; choose one with --endpoint")))
         }
         Target::Directory(advice) if names_cluster => {
-            refuse(format!("this command works on --data-dir and does not accept --endpoint; {advice}"))
+            Ok(Some(format!("ignoring --endpoint: this command works on --data-dir; {advice}")))
         }
         Target::Neither(reason) if names_dir => Ok(Some(format!("ignoring --data-dir: {reason}"))),
         Target::Neither(reason) if names_cluster => Ok(Some(format!("ignoring --endpoint: {reason}"))),
@@ -96,11 +99,6 @@ mod tests {
         for (line, advice) in [
             ("snapshot save file --data-dir d", "tensorchain backup"),
             ("--data-dir d snapshot save file", "use --endpoint"),
-            ("cluster status --data-dir d", "use --endpoint"),
-            ("cluster remove 12ab --data-dir d", "use --endpoint"),
-            ("ready --data-dir d", "use --endpoint"),
-            ("node --endpoint http://node.invalid", "--join"),
-            ("snapshot restore file --endpoint http://node.invalid", "new cluster"),
             ("--data-dir d put k v --endpoint http://node.invalid", "cannot be used with"),
         ] {
             let failure = checked(line).unwrap_err();
@@ -117,6 +115,14 @@ mod tests {
                 let warning = checked(&format!("{command} {flag} {value}")).unwrap().unwrap();
                 assert!(warning.starts_with(&format!("ignoring {flag}: ")), "{command}: {warning}");
             }
+        }
+        for (line, advice) in [
+            ("cluster status --data-dir d", "with --endpoint"),
+            ("ready --data-dir d", "with --endpoint"),
+            ("node --endpoint http://node.invalid", "--join"),
+            ("snapshot restore file --endpoint http://node.invalid", "new cluster"),
+        ] {
+            assert!(checked(line).unwrap().unwrap().contains(advice), "{line}");
         }
         for line in
             ["verify --data-dir d", "node --data-dir d", "snapshot save f --endpoint http://node.invalid"]
