@@ -5,8 +5,8 @@ use std::sync::Mutex;
 
 use proptest::prelude::*;
 use tensor_kernels::{
-    ConflictClass, ConflictList, ConflictPair, DeltaBatch, DeltaVector, KernelError, Kernels, KeySets,
-    SparseBatch, SparseVec, Thresholds, Vectors,
+    ConflictClass, ConflictList, ConflictPair, Decimal, DeltaBatch, DeltaVector, KernelError, Kernels,
+    KeySets, SparseBatch, SparseVec, Thresholds, ThresholdsBuilder, Vectors,
 };
 use tensor_tests::every_backend;
 
@@ -133,6 +133,20 @@ fn a_wide_batch_takes_the_sweep_and_a_thin_one_the_touched_list() {
         let listed = agreed((&sparse).into(), None);
         assert!(listed.count(ConflictClass::LowConflict) > 0 && listed.count(ConflictClass::Orthogonal) > 0);
         agreed((&deltas(dim, &rows)).into(), None);
+    }
+}
+
+#[test]
+fn without_the_jaccard_rule_dense_deltas_conflict_by_direction_alone() {
+    let structural = Decimal::from_ten_thousandths(10_001);
+    let thresholds = ThresholdsBuilder { structural, ..Default::default() }.build().unwrap();
+    let rows = [[1.0, 1.0], [1.0, -1.0], [1.0, 0.99]].map(|row| SparseVec::from_dense(&row).unwrap());
+    let batch = deltas(2, &rows);
+    assert_eq!(agreed((&batch).into(), None).count(ConflictClass::Conflicting), 3);
+    for kernels in every_backend().unwrap() {
+        let list = kernels.conflict_matrix((&batch).into(), None, &thresholds).unwrap().value;
+        let counts = [ConflictClass::Conflicting, ConflictClass::Orthogonal].map(|class| list.count(class));
+        assert_eq!(counts, [1, 2], "{kernels:?}");
     }
 }
 

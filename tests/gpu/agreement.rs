@@ -86,7 +86,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
     fn deltas_on_the_thresholds(
-        batch in adversarial(), orthogonal in prop_oneof![Just(1_000), 1i32..7_000], structural in 1i32..=10_000,
+        batch in adversarial(), orthogonal in prop_oneof![Just(1_000), 1i32..7_000],
+        structural in prop_oneof![1 => Just(10_001), 3 => 1i32..=10_000],
     ) {
         if let Some(gpu) = shared() {
             let thresholds = ThresholdsBuilder {

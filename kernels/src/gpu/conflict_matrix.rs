@@ -3,7 +3,8 @@
 //!
 //! A pair of non-zero deltas is orthogonal if and only if |cos| < orthogonal and Jaccard < structural: of the rules
 //! before the sixth, 2, 3 and 5 need a Jaccard index at or above structural (1 for the first two), and 4 a cosine at
-//! or above conflict, which lies above orthogonal. Both are what the device asks. Pairs with a zero delta are
+//! or above conflict, which lies above orthogonal. (With the Jaccard rule off, the cosines of rules 2 and 3 are
+//! at or above orthogonal in magnitude.) Both are what the device asks. Pairs with a zero delta are
 //! decided by their keys, which the device does not know.
 //!
 //! What is asked at once, as of the deltas of a block among themselves and beside earlier ones, is one submission.

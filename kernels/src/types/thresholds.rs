@@ -63,7 +63,8 @@ impl FromStr for Decimal {
 /// Thresholds of the nine conflict rules (see [`ConflictClass`](crate::ConflictClass)), validated.
 ///
 /// The order −1 ≤ opposite < 0 < orthogonal < conflict ≤ identical ≤ 1 always holds, and every
-/// Jaccard or ratio threshold lies in 0.0001..=1.
+/// Jaccard or ratio threshold lies in 0.0001..=1. The Jaccard threshold may also be 1.0001, which no pair reaches and
+/// which switches that rule off; then opposite ≤ −orthogonal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Thresholds {
     // The defaults satisfy `build`; a test holds them to it.
@@ -124,7 +125,11 @@ impl ThresholdsBuilder {
         check("identical", self.identical, 1, 10_000)?;
         check("conflict", self.conflict, 1, self.identical.0)?;
         check("orthogonal", self.orthogonal, 1, self.conflict.0 - 1)?;
-        check("structural", self.structural, 1, 10_000)?;
+        check("structural", self.structural, 1, 10_001)?;
+        if self.structural.0 > 10_000 {
+            // The filters rely on an opposite pair not being orthogonal, which otherwise follows from its Jaccard index.
+            check("opposite", self.opposite, -10_000, -self.orthogonal.0)?;
+        }
         check("identical_ratio", self.identical_ratio, 1, 10_000)?;
         check("opposite_ratio", self.opposite_ratio, 1, 10_000)?;
         Ok(Thresholds { values: self })
@@ -189,7 +194,11 @@ mod tests {
         ));
         assert_eq!(
             build(|b| b.structural = Decimal(0)).to_string(),
-            "threshold structural is 0: must lie in 0.0001..=1"
+            "threshold structural is 0: must lie in 0.0001..=1.0001"
+        );
+        assert_eq!(
+            build(|b| (b.structural, b.opposite) = (Decimal(10_001), Decimal(-1))).to_string(),
+            "threshold opposite is -0.0001: must lie in -1..=-0.1"
         );
     }
 }
