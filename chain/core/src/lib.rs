@@ -41,6 +41,7 @@ mod primitives;
 mod query;
 mod storage;
 mod transaction;
+mod vectors;
 mod verify;
 
 pub use primitives::{atomic_io, encoding, hash, identity, ids, merkle};
@@ -84,6 +85,9 @@ pub use primitives::identity::{Identity, PublicIdentity};
 pub use primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
 pub use query::dir_watch::DirWatch;
 pub use query::drift::{BlockDrift, Drift};
+pub use query::nearest::{
+    DeltaQuery, MAX_NEAREST, NearKey, NearTransaction, Nearest, NearestQuery, StoredVector, VectorError,
+};
 pub use query::proof::{KeyProof, KeyProofError};
 pub use query::similar::{SimilarBlock, SimilarTransaction};
 pub use query::time::{TimedChange, TimedHistoryPage};

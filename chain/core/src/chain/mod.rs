@@ -29,6 +29,7 @@ use crate::primitives::ids::{BlockHash, Height, StateRoot};
 use crate::primitives::kernels::shared_kernels;
 use crate::transaction::manager::TransactionManager;
 use crate::transaction::workspace::TransactionWorkspace;
+use crate::vectors::VectorIndex;
 
 /// A transactional key-value store whose commits form a chain of blocks. Synchronous; share it between threads in an
 /// [`Arc`].
@@ -61,6 +62,7 @@ pub(crate) struct Running {
     committer: Committer,
     transactions: TransactionManager,
     pub(crate) codebooks: Codebooks,
+    pub(crate) vectors: VectorIndex,
 }
 
 impl TensorChain {
@@ -333,6 +335,7 @@ impl TensorChain {
             committer: Committer::new(Duration::from_millis(merge.merge_window_ms), most),
             transactions: TransactionManager::default(),
             codebooks,
+            vectors: VectorIndex::new(&self.store),
         })
     }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod dir_watch;
 pub(crate) mod drift;
 mod list;
+pub(crate) mod nearest;
 pub(crate) mod proof;
 pub(crate) mod similar;
 mod state_similarity;

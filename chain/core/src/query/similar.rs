@@ -6,6 +6,8 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::primitives::kernels::kernel_span;
+use crate::vectors::label::{Kind, Label};
+use crate::vectors::part::Filter;
 
 /// f32 values that are searched at once, 64 MiB, whatever the length of the chain and the dimension; more only where twice the
 /// rows that are wanted take more.
@@ -35,22 +37,23 @@ pub struct SimilarTransaction {
 
 impl TensorChain {
     /// Returns the `k` blocks whose deltas have the highest cosine similarity to `query`, nearest first. Ties go to the
-    /// lower height. Deltas are rounded to f32 once and then ranked exactly. Scans every block once.
+    /// lower height. Deltas are rounded to f32 once and then ranked exactly. The first call indexes every block.
     ///
     /// # Errors
     /// The query's dimension differs from the chain's, the chain is not initialized, or storage cannot be read.
     pub fn similar(&self, query: &SparseVec, k: usize) -> Result<Vec<SimilarBlock>, ChainError> {
-        let rows = self.iter().map(|block| {
-            let block = block?;
-            Ok(((block.header.height, block.hash()), block.header.delta.to_sparse()?))
+        let query = self.dense_query(query)?;
+        let filter = Filter { prefix: "", heights: Height::GENESIS..=self.height() };
+        let found = self.search_vectors(Kind::Blocks, &query, Metric::Cosine, k, &filter)?;
+        let blocks = found.into_iter().filter_map(|(label, score)| match label {
+            Label::Block { height, hash } => Some(SimilarBlock { height, hash: *hash, score }),
+            _ => None,
         });
-        let found =
-            nearest(self.ledger()?.rules().conflict_detector.kernels(), self.dense_query(query)?, rows, k)?;
-        Ok(found.into_iter().map(|((height, hash), score)| SimilarBlock { height, hash, score }).collect())
+        Ok(blocks.collect())
     }
 
     /// Like [`similar`](Self::similar), for individual transactions. Uses the caller-supplied delta, or the computed
-    /// one if there is none.
+    /// one if there is none. It reads every block; [`similar_deltas`](Self::similar_deltas) uses an index.
     ///
     /// # Errors
     /// Same as [`similar`](Self::similar).

@@ -6,6 +6,7 @@
 //! identity.key   the node's key pair, for its owner only
 //! blocks.log     the chain; CLEAN beside it while it is cleanly closed
 //! index/         rebuilt from blocks.log where missing or damaged
+//! vectors/       the vector index; rebuilt likewise
 //! REPLICATED     how much of blocks.log is durable; in the directory of a cluster's node only, as are raft/ and snapshot/
 //! QUARANTINE     there if its chain is not the cluster's: why it must not be used any more
 //! ```
@@ -25,6 +26,7 @@ pub const FORMAT_FILE: &str = "FORMAT";
 /// cluster version.
 pub(crate) const NEWEST_FORMAT: u32 = 2;
 const INDEX: &str = "index";
+pub(crate) const VECTORS: &str = "vectors";
 pub(crate) const IDENTITY_FILE: &str = "identity.key";
 
 /// An open data directory. It is locked against all other opens, from any process including this one, until dropped.

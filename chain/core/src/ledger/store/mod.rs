@@ -5,6 +5,7 @@ mod open;
 mod tree;
 
 use std::ops::ControlFlow;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
@@ -19,7 +20,7 @@ use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::Encode;
 use crate::primitives::identity::{Identity, IdentityError};
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::dir::DataDir;
+use crate::storage::dir::{DataDir, VECTORS};
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, MemoryIndex, Space};
 use crate::storage::log::{BlockLog, FileLog, Frame, MemoryLog, Scan, TornTail};
@@ -45,6 +46,8 @@ pub struct TensorStore {
     source: Source,
     /// Once the cluster's voters have signed another chain.
     divergence: OnceLock<Divergence>,
+    /// The directory of a store that was opened without its lock.
+    read_only_dir: Option<PathBuf>,
     /// Last, so that the directory is unlocked when everything else in it is closed.
     dir: Option<DataDir>,
 }
@@ -77,6 +80,7 @@ impl TensorStore {
             index,
             source: Source::Commits,
             divergence: OnceLock::new(),
+            read_only_dir: None,
             dir: None,
         }
     }
@@ -149,6 +153,14 @@ impl TensorStore {
     /// Keeps programs out of the directory that do not know this format. Call it before writing state that needs it.
     pub(crate) fn raise_format(&self, format: u32) -> Result<(), StoreError> {
         Ok(self.dir.as_ref().map_or(Ok(()), |dir| dir.raise_format(format))?)
+    }
+
+    /// The directory of the vector index, and whether this store may write there.
+    pub(crate) fn vectors_dir(&self) -> Option<(PathBuf, bool)> {
+        match &self.dir {
+            Some(dir) => Some((dir.path().join(VECTORS), self.source != Source::StoppedNode)),
+            None => self.read_only_dir.as_ref().map(|dir| (dir.join(VECTORS), false)),
+        }
     }
 
     pub(crate) fn index(&self) -> &dyn Index {

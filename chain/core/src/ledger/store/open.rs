@@ -46,7 +46,12 @@ impl TensorStore {
         check_readable(dir)?;
         let log: Box<dyn BlockLog> = Box::new(ReadOnlyLog::open(dir)?);
         let source = if is_replicated(dir) { Source::StoppedNode } else { Source::Commits };
-        Ok(Self { log: Log::new(OnceLock::from(log)), source, ..Self::new() })
+        Ok(Self {
+            log: Log::new(OnceLock::from(log)),
+            source,
+            read_only_dir: Some(dir.to_owned()),
+            ..Self::new()
+        })
     }
 
     /// Like [`open`](Self::open), for a cluster node. From then on the directory accepts writes only from the cluster.
@@ -109,7 +114,16 @@ impl TensorStore {
         }
         let identity = OnceLock::from(Arc::new(identity));
         let dir = Some(dir);
-        let store = Self { identity, log, torn_tail, index, source, divergence: OnceLock::new(), dir };
+        let store = Self {
+            identity,
+            log,
+            torn_tail,
+            index,
+            source,
+            divergence: OnceLock::new(),
+            read_only_dir: None,
+            dir,
+        };
         if source != Source::StoppedNode || store.is_indexed() {
             return Ok(store);
         }

@@ -1,0 +1,115 @@
+//! Collects the rows of new blocks for the next part.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tensor_kernels::{KernelError, SparseVec};
+
+use super::label::{Kind, Label};
+use super::part::{End, NEVER, Part, ROW_WEIGHT, Row, Span};
+use super::rank::Values;
+use crate::model::block::Block;
+use crate::model::operation::Transaction;
+use crate::primitives::ids::Height;
+
+/// Rows of at most this dimension are always kept dense.
+const SMALL_DIM: usize = 256;
+/// A longer row is kept sparse if fewer than one in this many components are non-zero.
+const SPARSE_BELOW: usize = 8;
+
+enum Owned {
+    Dense(Vec<f32>),
+    Sparse(SparseVec),
+}
+
+/// The rows and ends of the blocks that follow `earlier`.
+pub(super) struct Batch<'a> {
+    kind: Kind,
+    dim: usize,
+    earlier: &'a [Arc<Part>],
+    /// Each with the height at which it ended.
+    rows: Vec<(Label, Owned, u64)>,
+    /// The last of `rows` for each key.
+    last_rows: HashMap<Box<str>, usize>,
+    ends: Vec<End>,
+    /// As [`Part::weight`].
+    pub(super) weight: usize,
+}
+
+impl<'a> Batch<'a> {
+    pub(super) fn new(kind: Kind, dim: usize, earlier: &'a [Arc<Part>]) -> Self {
+        Self { kind, dim, earlier, rows: Vec::new(), last_rows: HashMap::new(), ends: Vec::new(), weight: 0 }
+    }
+
+    /// Adds the next block, and ends the rows that it replaces. Adding it to another batch again does no harm.
+    pub(super) fn add(&mut self, block: &Block) -> Result<(), KernelError> {
+        let height = block.header.height;
+        match self.kind {
+            Kind::Keys => block.transactions().for_each(|operation| self.write(operation, height)),
+            Kind::Deltas => {
+                for (position, changeset) in (0..).zip(&block.changesets) {
+                    if let Some(delta) = changeset.supplied_delta() {
+                        let keys = changeset.writes().into_iter().map(Box::from).collect();
+                        self.push(Label::Delta { height, position, keys }, delta.to_sparse());
+                    }
+                }
+            }
+            Kind::Blocks => {
+                let label = Label::Block { height, hash: Box::new(block.hash()) };
+                self.push(label, block.header.delta.to_sparse()?);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self, span: Span) -> Result<Part, KernelError> {
+        // A vector that its own block replaced was never the value of its key.
+        let lasting = self.rows.iter().filter(|(label, _, ended_at)| label.height().0 < *ended_at);
+        let rows = lasting.map(|(label, values, ended_at)| {
+            let values = match values {
+                Owned::Dense(values) => Values::Dense(values),
+                Owned::Sparse(vector) => Values::Sparse(vector),
+            };
+            Row { label: label.clone(), values, ended_at: *ended_at }
+        });
+        Part::build(self.dim, span, rows.collect(), self.ends)
+    }
+
+    fn write(&mut self, operation: &Transaction, height: Height) {
+        let key = operation.key();
+        let has_ended = match self.last_rows.get(key) {
+            Some(&row) => {
+                let ended_at = &mut self.rows[row].2;
+                *ended_at = height.0.min(*ended_at);
+                *ended_at == height.0
+            }
+            None => end_vector(self.earlier, key, height),
+        };
+        if has_ended {
+            self.ends.push(End { key: key.into(), height });
+            self.weight += ROW_WEIGHT;
+        }
+        if let Transaction::Embed { vector, .. } = operation
+            && vector.dim() as usize == self.dim
+        {
+            self.last_rows.insert(key.into(), self.rows.len());
+            self.push(Label::Key { key: key.into(), height }, vector.to_sparse());
+        }
+    }
+
+    fn push(&mut self, label: Label, vector: SparseVec) {
+        let is_dense = self.dim <= SMALL_DIM.max(vector.nnz() * SPARSE_BELOW);
+        self.weight +=
+            ROW_WEIGHT * label.keys().len().max(1) + if is_dense { self.dim } else { vector.nnz() };
+        let values = if is_dense { Owned::Dense(vector.to_dense()) } else { Owned::Sparse(vector) };
+        self.rows.push((label, values, NEVER));
+    }
+}
+
+/// Ends the vector that `key` held below `height`, and returns whether it held one.
+pub(super) fn end_vector(parts: &[Arc<Part>], key: &str, height: Height) -> bool {
+    let last = parts.iter().rev().find_map(|part| Some((part, part.last_row_of(key, height)?)));
+    let Some((part, row)) = last.filter(|&(part, row)| part.lasts_until(row, height)) else { return false };
+    part.end_row(row, height.0);
+    true
+}

@@ -1,0 +1,197 @@
+//! The files of sealed parts. `docs/storage.md` gives the layout.
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use crc32c::crc32c;
+use tensor_kernels::{Index, SparseVec};
+
+use super::label::{Kind, Label};
+use super::part::{End, Part, Span};
+use crate::primitives::atomic_io::atomic_write;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::{BlockHash, Height};
+
+const MAGIC: &[u8] = b"TCVECTOR";
+const VERSION: u32 = 1;
+const LABELS: &str = "labels";
+const ROWS: &str = "rows";
+/// The header of an [`Index`] file, which has the checksums of its content.
+const ROWS_HEADER_BYTES: u64 = 64;
+
+/// Why a part was not saved or loaded. It is only logged, because the block log has the same data.
+pub(super) type Failure = Box<dyn Error>;
+
+/// The mapped file of a part, as it was when its checksums were verified.
+#[derive(Debug)]
+pub(super) struct Saved {
+    path: PathBuf,
+    stamp: (u64, SystemTime),
+}
+
+impl Saved {
+    /// Whether the file has been written to, so that its mapping must not be read. A deleted file stays mapped.
+    pub(super) fn has_changed(&self) -> bool {
+        stamp(&self.path).is_ok_and(|now| now != self.stamp)
+    }
+}
+
+/// The directory of one kind of index.
+#[derive(Debug)]
+pub(super) struct Files {
+    pub(super) kind: Kind,
+    pub(super) dir: PathBuf,
+    pub(super) is_writable: bool,
+}
+
+impl Files {
+    /// The heights that the files are named after: by first height, and the longest run first.
+    pub(super) fn list(&self) -> Vec<(Height, Height)> {
+        let heights = |path: PathBuf| {
+            let (first, last) = path.file_name()?.to_str()?.strip_suffix(".labels")?.split_once('-')?;
+            Some((Height(first.parse().ok()?), Height(last.parse().ok()?)))
+        };
+        let mut found: Vec<(Height, Height)> = self.paths().filter_map(heights).collect();
+        found.sort_unstable_by_key(|&(first, last)| (first, std::cmp::Reverse(last)));
+        found
+    }
+
+    /// Removes every file but those of `kept`. One that stays is ignored or replaced later.
+    pub(super) fn remove_others(&self, kept: impl Iterator<Item = Span>) {
+        if self.is_writable {
+            let kept: Vec<PathBuf> =
+                kept.flat_map(|span| [LABELS, ROWS].map(|end| self.path(span, end))).collect();
+            for path in self.paths().filter(|path| !kept.contains(path)) {
+                if let Err(error) = fs::remove_file(&path) {
+                    tracing::debug!(file = %path.display(), %error, "unused vector index file not removed");
+                }
+            }
+        }
+    }
+
+    /// Writes a part and replaces its dense rows by a mapping of their file.
+    pub(super) fn save(&self, part: &mut Part) -> Result<(), Failure> {
+        fs::create_dir_all(&self.dir)?;
+        let mut rows_header = Vec::new();
+        if !part.dense.is_empty() {
+            let path = self.path(part.span, ROWS);
+            part.dense.save(&path)?;
+            rows_header = header_of(&path)?;
+            let (dense, saved) = open_rows(path)?;
+            (part.dense, part.saved) = (dense, Some(saved));
+        }
+        Ok(atomic_write(self.path(part.span, LABELS), &encode(self.kind, part, &rows_header))?)
+    }
+
+    /// Reads and verifies the part of `span`. Its ends are not applied.
+    pub(super) fn load(&self, span: Span, dim: usize) -> Result<Part, Failure> {
+        let bytes = fs::read(self.path(span, LABELS))?;
+        let (content, checksum) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
+        if crc32c(content) != u32::from_le_bytes(*checksum) {
+            return Err("the checksum does not match".into());
+        }
+        let reader = &mut Reader::new(content);
+        if reader.raw(MAGIC.len())? != MAGIC || reader.u32()? != VERSION {
+            return Err("the file has another format version".into());
+        }
+        let (name, first, last) = (reader.str()?, Height::decode(reader)?, Height::decode(reader)?);
+        if name != self.kind.name() || (Span { first, last, hash: BlockHash::decode(reader)? }) != span {
+            return Err("the file was built from other blocks".into());
+        }
+        let rows_header = reader.bytes()?;
+        let labels = list(reader, |reader| Label::decode(self.kind, reader))?;
+        let sparse = list(reader, |reader| {
+            let row = reader.u32()?;
+            let entries = list(reader, |reader| Ok((reader.u32()?, f32::from_bits(reader.u32()?))))?;
+            let (indices, values) = entries.into_iter().unzip();
+            Ok((row, SparseVec::new(dim as u32, indices, values)?))
+        })?;
+        let ends =
+            list(reader, |reader| Ok(End { key: reader.str()?.into(), height: Height::decode(reader)? }))?;
+        let (dense, saved) = if rows_header.is_empty() {
+            (Index::new(dim)?, None)
+        } else {
+            let path = self.path(span, ROWS);
+            if header_of(&path)? != rows_header {
+                return Err("the rows belong to another part".into());
+            }
+            let (dense, saved) = open_rows(path)?;
+            (dense, Some(saved))
+        };
+        let mut part = Part::new(span, labels, dense, sparse, ends);
+        let rows = part.labels.len();
+        let is_complete =
+            part.dense.len() + part.sparse.len() == rows && (0..rows).all(|row| part.values(row).is_some());
+        if !is_complete || part.dense.dim() != dim {
+            return Err("the rows do not match their labels".into());
+        }
+        (part.saved, part.is_sealed) = (saved, true);
+        Ok(part)
+    }
+
+    fn path(&self, span: Span, extension: &str) -> PathBuf {
+        self.dir.join(format!("{}-{}.{extension}", span.first.0, span.last.0))
+    }
+
+    fn paths(&self) -> impl Iterator<Item = PathBuf> {
+        fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|entry| entry.path())
+    }
+}
+
+fn encode(kind: Kind, part: &Part, rows_header: &[u8]) -> Vec<u8> {
+    let mut writer = Writer::new();
+    writer.raw(MAGIC);
+    writer.u32(VERSION);
+    writer.str(kind.name());
+    part.span.first.encode(&mut writer);
+    part.span.last.encode(&mut writer);
+    part.span.hash.encode(&mut writer);
+    writer.bytes(rows_header);
+    writer.varint(part.labels.len() as u64);
+    part.labels.iter().for_each(|label| label.encode(&mut writer));
+    writer.varint(part.sparse.len() as u64);
+    for (row, vector) in &part.sparse {
+        writer.u32(*row);
+        writer.varint(vector.nnz() as u64);
+        for (index, value) in vector.iter() {
+            writer.u32(index);
+            writer.u32(value.to_bits());
+        }
+    }
+    writer.varint(part.ends.len() as u64);
+    for end in &part.ends {
+        writer.str(&end.key);
+        end.height.encode(&mut writer);
+    }
+    let checksum = crc32c(writer.as_bytes());
+    writer.raw(&checksum.to_le_bytes());
+    writer.into_bytes()
+}
+
+fn list<T>(
+    reader: &mut Reader<'_>,
+    mut item: impl FnMut(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
+    let mut items = (0..reader.count(1)?).map(|_| item(reader)).collect::<Result<Vec<T>, _>>()?;
+    items.shrink_to_fit();
+    Ok(items)
+}
+
+fn open_rows(path: PathBuf) -> Result<(Index, Saved), Failure> {
+    let stamp = stamp(&path)?;
+    Ok((Index::open(&path)?, Saved { path, stamp }))
+}
+
+fn header_of(path: &Path) -> io::Result<Vec<u8>> {
+    let mut header = Vec::new();
+    File::open(path)?.take(ROWS_HEADER_BYTES).read_to_end(&mut header)?;
+    Ok(header)
+}
+
+fn stamp(path: &Path) -> io::Result<(u64, SystemTime)> {
+    let metadata = fs::metadata(path)?;
+    Ok((metadata.len(), metadata.modified()?))
+}

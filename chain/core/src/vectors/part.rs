@@ -1,0 +1,241 @@
+//! A part of an index: the rows of a range of blocks, and the search among those that pass a filter.
+
+use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use tensor_kernels::{DenseView, Index, IndexError, KernelError, SparseVec, Wanted};
+
+use super::files::Saved;
+use super::label::Label;
+use super::rank::{Query, Values};
+use crate::primitives::ids::{BlockHash, Height};
+
+/// The end height of a row that its key still holds.
+pub(super) const NEVER: u64 = u64::MAX;
+/// What a label or an end weighs, in stored values.
+pub(super) const ROW_WEIGHT: usize = 16;
+/// If at most one row in this many passes a filter, copying them out is faster than a masked scan.
+const GATHER_BELOW: usize = 16;
+
+/// A run of blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Span {
+    pub(super) first: Height,
+    pub(super) last: Height,
+    /// Hash of the last block, which identifies all before it too.
+    pub(super) hash: BlockHash,
+}
+
+/// A write that replaced or deleted the vector of a key.
+#[derive(Debug, Clone)]
+pub(super) struct End {
+    pub(super) key: Box<str>,
+    pub(super) height: Height,
+}
+
+/// Which rows a search considers.
+#[derive(Debug, Clone)]
+pub(crate) struct Filter<'a> {
+    /// One of the row's keys starts with this.
+    pub(crate) prefix: &'a str,
+    /// The row was written at one of these heights, and had not ended at the last of them.
+    pub(crate) heights: RangeInclusive<Height>,
+}
+
+/// Rows in the order of their labels. A row's number is its id in `dense`, so the kernels break ties by label.
+///
+/// Only the end heights change. They are set to heights that no running search asks about, and the lock that
+/// publishes those heights orders the stores.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) span: Span,
+    pub(super) labels: Vec<Label>,
+    pub(super) dense: Index,
+    /// The rows that `dense` lacks, ascending.
+    pub(super) sparse: Vec<(u32, SparseVec)>,
+    /// The writes in `span` that ended a row, of this part or an earlier one.
+    pub(super) ends: Vec<End>,
+    pub(super) saved: Option<Saved>,
+    /// A sealed part is merged only with sealed ones. It has files unless they cannot be written.
+    pub(super) is_sealed: bool,
+    /// Roughly the number of stored values.
+    pub(super) weight: usize,
+    /// Each key of each row, as the row and the key's position in its label, sorted by key and then row.
+    by_key: Vec<(u32, u32)>,
+    ended_at: Vec<AtomicU64>,
+    first_end: AtomicU64,
+}
+
+/// A row on its way into a part.
+pub(super) struct Row<'a> {
+    pub(super) label: Label,
+    pub(super) values: Values<'a>,
+    pub(super) ended_at: u64,
+}
+
+impl Part {
+    /// An unsealed part of rows that have not ended.
+    pub(super) fn new(
+        span: Span,
+        labels: Vec<Label>,
+        dense: Index,
+        sparse: Vec<(u32, SparseVec)>,
+        ends: Vec<End>,
+    ) -> Self {
+        let mut by_key = Vec::with_capacity(labels.len());
+        for (row, label) in (0_u32..).zip(&labels) {
+            by_key.extend((0..label.keys().len() as u32).map(|nth| (row, nth)));
+        }
+        by_key.sort_by_key(|&entry| key_of(&labels, entry));
+        let stored = dense.len() * dense.dim() + sparse.iter().map(|(_, row)| row.nnz()).sum::<usize>();
+        Self {
+            weight: stored + ROW_WEIGHT * (labels.len().max(by_key.len()) + ends.len()),
+            ended_at: labels.iter().map(|_| AtomicU64::new(NEVER)).collect(),
+            first_end: AtomicU64::new(NEVER),
+            saved: None,
+            is_sealed: false,
+            span,
+            labels,
+            dense,
+            sparse,
+            ends,
+            by_key,
+        }
+    }
+
+    /// Copies rows, given in any order, into an unsealed part.
+    pub(super) fn build(
+        dim: usize,
+        span: Span,
+        mut rows: Vec<Row<'_>>,
+        ends: Vec<End>,
+    ) -> Result<Self, KernelError> {
+        rows.sort_by(|a, b| a.label.cmp(&b.label));
+        let dense_rows = rows.iter().filter(|row| matches!(row.values, Values::Dense(_))).count();
+        let (mut ids, mut values, mut sparse) =
+            (Vec::new(), Vec::with_capacity(dense_rows * dim), Vec::new());
+        for (id, row) in (0_u32..).zip(&rows) {
+            match row.values {
+                Values::Dense(row) => {
+                    ids.push(u64::from(id));
+                    values.extend_from_slice(row);
+                }
+                Values::Sparse(row) => sparse.push((id, row.clone())),
+            }
+        }
+        let refused = |error| match error {
+            IndexError::Input(error) => error,
+            // The ids are distinct and no file is used, so this is not reached.
+            _ => KernelError::LengthMismatch { what: "ids", got: ids.len(), expected: dense_rows },
+        };
+        let mut dense = Index::new(dim).map_err(refused)?;
+        dense.upsert(&ids, DenseView::new(&values, dense_rows, dim)?).map_err(refused)?;
+        let (labels, ended_at): (Vec<Label>, Vec<u64>) =
+            rows.into_iter().map(|row| (row.label, row.ended_at)).unzip();
+        let part = Self::new(span, labels, dense, sparse, ends);
+        ended_at.into_iter().enumerate().for_each(|(row, height)| part.end_row(row, height));
+        Ok(part)
+    }
+
+    /// Every row, for a merge.
+    pub(super) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
+        self.labels.iter().enumerate().filter_map(|(row, label)| {
+            let values = self.values(row)?;
+            Some(Row { label: label.clone(), values, ended_at: self.ended_at[row].load(Relaxed) })
+        })
+    }
+
+    /// The values of a row; `None` if there is no such row.
+    pub(super) fn values(&self, row: usize) -> Option<Values<'_>> {
+        match self.sparse.binary_search_by_key(&row, |entry| entry.0 as usize) {
+            Ok(at) => Some(Values::Sparse(&self.sparse[at].1)),
+            Err(_) => self.dense.get(row as u64).map(Values::Dense),
+        }
+    }
+
+    /// In a part of keys, the last row that `key` got below `height`.
+    pub(super) fn last_row_of(&self, key: &str, height: Height) -> Option<usize> {
+        let is_before = |&entry: &(u32, u32)| {
+            (key_of(&self.labels, entry), self.labels[entry.0 as usize].height()) < (key, height)
+        };
+        let entry = self.by_key[self.by_key.partition_point(is_before).checked_sub(1)?];
+        (key_of(&self.labels, entry) == key).then_some(entry.0 as usize)
+    }
+
+    /// Ends a row at `height`, unless it ended earlier.
+    pub(super) fn end_row(&self, row: usize, height: u64) {
+        self.ended_at[row].fetch_min(height, Relaxed);
+        self.first_end.fetch_min(height, Relaxed);
+    }
+
+    /// Whether a row had not ended below `height`.
+    pub(super) fn lasts_until(&self, row: usize, height: Height) -> bool {
+        self.ended_at[row].load(Relaxed) >= height.0
+    }
+
+    /// Rows that pass the filter and include the `k` nearest of those that do; at most `2 k`, in any order.
+    pub(super) fn candidates(
+        &self,
+        query: &Query<'_>,
+        filter: &Filter<'_>,
+    ) -> Result<Vec<usize>, KernelError> {
+        let (from, to) = (*filter.heights.start(), *filter.heights.end());
+        if self.labels.is_empty() || self.span.last < from || self.span.first > to {
+            return Ok(Vec::new());
+        }
+        let all_written = from <= self.span.first && self.span.last <= to;
+        let none_ended = self.first_end.load(Relaxed) > to.0;
+        let passes = |row: usize| {
+            (none_ended || self.ended_at[row].load(Relaxed) > to.0)
+                && (all_written || filter.heights.contains(&self.labels[row].height()))
+        };
+        let (kernels, wanted) = (query.kernels, Wanted::Top(query.k));
+        let sparse = self.sparse.iter().map(|entry| entry.0 as usize);
+        let (hits, sparse): (_, Vec<usize>) = if filter.prefix.is_empty() && all_written && none_ended {
+            (self.dense.search(kernels, query.view()?, query.metric, wanted)?, sparse.collect())
+        } else {
+            let mut rows = self.rows_with(filter.prefix);
+            rows.retain(|&row| passes(row));
+            if rows.len() <= self.labels.len() / GATHER_BELOW {
+                return self.nearest_of(query, rows);
+            }
+            let mut allowed = vec![false; self.labels.len()];
+            rows.into_iter().for_each(|row| allowed[row] = true);
+            let is_allowed = |id: u64| allowed[id as usize];
+            let hits =
+                self.dense.search_filtered(kernels, query.view()?, query.metric, wanted, is_allowed)?;
+            (hits, sparse.filter(|&row| allowed[row]).collect())
+        };
+        let mut found = self.nearest_of(query, sparse)?;
+        found.extend(hits.value.into_iter().flatten().map(|hit| hit.id as usize));
+        Ok(found)
+    }
+
+    /// The rows that have a key with this prefix, ascending. Every row has the empty prefix.
+    fn rows_with(&self, prefix: &str) -> Vec<usize> {
+        if prefix.is_empty() {
+            return (0..self.labels.len()).collect();
+        }
+        let key = |entry: &(u32, u32)| key_of(&self.labels, *entry);
+        let rest = &self.by_key[self.by_key.partition_point(|entry| key(entry) < prefix)..];
+        let matching = &rest[..rest.partition_point(|entry| key(entry).starts_with(prefix))];
+        let mut rows: Vec<usize> = matching.iter().map(|entry| entry.0 as usize).collect();
+        rows.sort_unstable();
+        rows.dedup();
+        rows
+    }
+
+    /// The `k` nearest of these rows, which are ascending.
+    fn nearest_of(&self, query: &Query<'_>, rows: Vec<usize>) -> Result<Vec<usize>, KernelError> {
+        if rows.len() <= query.k {
+            return Ok(rows);
+        }
+        let (rows, values): (Vec<usize>, Vec<Values<'_>>) =
+            rows.into_iter().filter_map(|row| Some((row, self.values(row)?))).unzip();
+        Ok(query.rank(&values)?.into_iter().map(|(at, _)| rows[at]).collect())
+    }
+}
+
+fn key_of(labels: &[Label], (row, nth): (u32, u32)) -> &str {
+    &labels[row as usize].keys()[nth as usize]
+}
