@@ -190,8 +190,8 @@ impl Part {
                 && (all_written || filter.heights.contains(&self.labels[row].height()))
         };
         let (kernels, wanted) = (query.kernels, Wanted::Top(query.k));
-        let sparse = self.sparse.iter().map(|entry| entry.0 as usize);
-        let (hits, sparse): (_, Vec<usize>) = if filter.prefix.is_empty() && all_written && none_ended {
+        let sparse = self.sparse.iter();
+        let (hits, sparse): (_, Vec<_>) = if filter.prefix.is_empty() && all_written && none_ended {
             (self.dense.search(kernels, query.view()?, query.metric, wanted)?, sparse.collect())
         } else {
             let mut rows = self.rows_with(filter.prefix);
@@ -204,9 +204,9 @@ impl Part {
             let is_allowed = |id: u64| allowed[id as usize];
             let hits =
                 self.dense.search_filtered(kernels, query.view()?, query.metric, wanted, is_allowed)?;
-            (hits, sparse.filter(|&row| allowed[row]).collect())
+            (hits, sparse.filter(|entry| allowed[entry.0 as usize]).collect())
         };
-        let mut found = self.nearest_of(query, sparse)?;
+        let mut found = self.nearest_of(query, query.shortlist(&sparse))?;
         found.extend(hits.value.into_iter().flatten().map(|hit| hit.id as usize));
         Ok(found)
     }

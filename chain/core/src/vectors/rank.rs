@@ -4,6 +4,8 @@ use tensor_kernels::{DenseView, KernelError, Kernels, Metric, SparseBatch, Spars
 
 /// Up to this many components, sparse rows are ranked as dense ones, which needs no inverted lists.
 const ALWAYS_DENSE: usize = 1 << 20;
+/// Bounds the relative error of an f64 sum of up to 2^16 exact products, 2^-37, and of the few operations after it.
+const SUM_ERROR: f64 = 1.0 / (1_u64 << 32) as f64;
 
 /// The values of one row.
 #[derive(Debug, Clone, Copy)]
@@ -34,6 +36,34 @@ pub(crate) struct Query<'a> {
 impl Query<'_> {
     pub(super) fn view(&self) -> Result<DenseView<'_>, KernelError> {
         DenseView::new(self.vector, 1, self.vector.len())
+    }
+
+    /// Drops sparse rows that cannot be among the `k` nearest, in time linear in their non-zero components.
+    ///
+    /// Each row's nearness is computed in f64 with an error bound. A row is dropped only if its upper bound is below
+    /// the lower bounds of `k` others.
+    pub(super) fn shortlist(&self, rows: &[&(u32, SparseVec)]) -> Vec<usize> {
+        let query_norm = self.vector.iter().map(|&value| f64::from(value).powi(2)).sum::<f64>().sqrt();
+        let bounds = |row: &SparseVec| {
+            let (dot, squares) = row.iter().fold((0.0, 0.0), |(dot, squares): (f64, f64), (index, value)| {
+                let value = f64::from(value);
+                (dot + value * f64::from(self.vector[index as usize]), squares + value * value)
+            });
+            // The terms of the dot product add up to at most the product of the norms, in magnitude.
+            let norms = squares.sqrt() * query_norm;
+            let (nearness, scale) = match self.metric {
+                Metric::Dot => (dot, norms),
+                Metric::Cosine => (if norms > 0.0 { dot / norms } else { 0.0 }, 1.0),
+                Metric::L2 => (2.0 * dot - squares, 2.0 * norms + squares),
+            };
+            (nearness - SUM_ERROR * scale, nearness + SUM_ERROR * scale)
+        };
+        let (mut lower, upper): (Vec<f64>, Vec<f64>) = rows.iter().map(|row| bounds(&row.1)).unzip();
+        let cutoff = match lower.len().checked_sub(self.k) {
+            Some(nth) if nth < lower.len() => *lower.select_nth_unstable_by(nth, f64::total_cmp).1,
+            _ => f64::NEG_INFINITY,
+        };
+        rows.iter().zip(upper).filter(|&(_, upper)| upper >= cutoff).map(|(row, _)| row.0 as usize).collect()
     }
 
     /// The positions and scores of the `k` nearest of `rows`, nearest first, ties by the lower position.

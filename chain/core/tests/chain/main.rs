@@ -16,3 +16,4 @@ mod read_only;
 mod reopen;
 mod replicated;
 mod transactions;
+mod vectors;
