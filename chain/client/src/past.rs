@@ -53,6 +53,14 @@ impl Client {
         self.look_up("/v1/kv", params).await
     }
 
+    /// Like [`block`](Self::block), but each `embed` operation has the stored bytes of its vector as its value.
+    ///
+    /// # Errors
+    /// The height is above the tip, or no node responds before the deadline.
+    pub async fn block_with_vectors(&self, height: u64) -> Result<wire::Block, ClientError> {
+        self.look_up(&format!("/v1/blocks/{height}"), [("vectors", Some("true".to_owned()))]).await
+    }
+
     /// Lists all keys that start with `prefix` in one state: that at the height `at`, or else the latest.
     ///
     /// # Errors

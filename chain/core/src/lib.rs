@@ -50,6 +50,7 @@ pub use storage::{dir, index, log, state_tree};
 pub use apply::active_codebook::CODEBOOK_KEY;
 pub use chain::TensorChain;
 pub use chain::block_builder::BlockBuilder;
+pub use chain::bulk::IMPORT_KEY_PREFIX;
 pub use codebook::validator::{
     PathError, RejectionReason, TransitionValidation, TransitionValidator, ValidationConfig,
 };

@@ -168,6 +168,15 @@ pub fn block(block: &Block) -> wire::Block {
     }
 }
 
+/// Gives the vector writes among a block's operations their stored bytes as values.
+pub(crate) fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
+    for (operation, transaction) in operations.iter_mut().zip(block.transactions()) {
+        if matches!(transaction, Transaction::Embed { .. }) {
+            operation.value = transaction.written().map(|bytes| Data::of(&bytes));
+        }
+    }
+}
+
 /// A block as it is announced: with its keys and without what was written.
 #[must_use]
 pub fn block_seen(block: &Block) -> wire::BlockSeen {

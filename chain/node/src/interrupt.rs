@@ -1,12 +1,16 @@
 //! Handles Ctrl-C: removes unfinished temporary files and exits.
 
 use std::fs;
+use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crate::config::Config;
 use crate::exit::Exit;
+use crate::notice;
 
 static IN_THE_MAKING: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+static REPORT: Mutex<Option<String>> = Mutex::new(None);
 /// Attempts to remove a directory, in which other threads may still be creating files.
 const ATTEMPTS: usize = 100;
 
@@ -43,6 +47,12 @@ fn paths() -> MutexGuard<'static, Vec<PathBuf>> {
     IN_THE_MAKING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Sets the message that tells how far the command came, should it be interrupted.
+pub(crate) fn set_report(config: &Config, message: Option<String>) {
+    let line = message.map(|message| notice::line(config, "WARN", "", message));
+    *REPORT.lock().unwrap_or_else(PoisonError::into_inner) = line;
+}
+
 /// Ends the program at once. Every write is acknowledged only after it is durable, so that is always safe.
 pub fn end() -> ! {
     // The lock is held until the exit, so that other threads cannot register or finish a file meanwhile.
@@ -50,6 +60,11 @@ pub fn end() -> ! {
     for path in paths.iter() {
         let gone = |_: &usize| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).is_ok();
         let _ = (0..ATTEMPTS).find(gone);
+    }
+    if let Some(line) = REPORT.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
+        // A progress bar may be on the current line.
+        let start = if std::io::stderr().is_terminal() { "\n" } else { "" };
+        let _ = writeln!(std::io::stderr(), "{start}{line}");
     }
     std::process::exit(Exit::Interrupted.code().into())
 }

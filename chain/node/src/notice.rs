@@ -27,10 +27,14 @@ pub(crate) fn warning(config: &Config, message: impl Display) {
 }
 
 fn print(config: &Config, level: &str, prefix: &str, message: impl Display) {
-    let line = match config.log_format {
+    // A closed stderr must not fail the command.
+    let _ = writeln!(std::io::stderr(), "{}", line(config, level, prefix, message));
+}
+
+/// A message in the configured log format.
+pub(crate) fn line(config: &Config, level: &str, prefix: &str, message: impl Display) -> String {
+    match config.log_format {
         LogFormat::Text => format!("{prefix}{message}"),
         LogFormat::Json => serde_json::json!({ "level": level, "message": message.to_string() }).to_string(),
-    };
-    // A closed stderr must not fail the command.
-    let _ = writeln!(std::io::stderr(), "{line}");
+    }
 }

@@ -38,6 +38,7 @@ pub(super) struct Choice {
     pub(super) components: Vec<usize>,
     pub(super) is_vector: bool,
     pub(super) id: Option<usize>,
+    pub(super) value: Option<usize>,
 }
 
 impl Choice {
@@ -57,10 +58,18 @@ pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
     if let Some(id) = id.filter(|&id| is_vector(id)) {
         return Err(Fault::usage(format!("--id-column: column `{}` holds vectors, not ids", names[id])));
     }
+    let value = options.value_column.as_deref().map(|name| find(&names, name, "--value-column", "column"));
+    let value = value.transpose()?;
+    if let Some(value) = value.filter(|&value| is_vector(value)) {
+        return Err(Fault::usage(format!(
+            "--value-column: column `{}` holds vectors, not values",
+            names[value]
+        )));
+    }
     let components = if let Some(name) = &options.column {
         vec![find(&names, name, "--column", "column")?]
     } else if options.columns.is_empty() {
-        infer(columns, id, &mut context.warnings)?
+        infer(columns, [id, value], &mut context.warnings)?
     } else {
         options
             .columns
@@ -90,14 +99,18 @@ pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
         context.columns = components.iter().map(|&at| names[at].to_owned()).collect();
     }
     context.id_column = id.map(|id| names[id].to_owned());
-    Ok(Choice { is_vector: is_vector(components[0]), components, id })
+    Ok(Choice { is_vector: is_vector(components[0]), components, id, value })
 }
 
-fn infer(columns: &[Column], id: Option<usize>, warnings: &mut Vec<String>) -> Result<Vec<usize>, Fault> {
+fn infer(
+    columns: &[Column],
+    taken: [Option<usize>; 2],
+    warnings: &mut Vec<String>,
+) -> Result<Vec<usize>, Fault> {
     let names = |positions: &[usize]| list(positions.iter().map(|&at| &*columns[at].name));
     let (mut floats, mut integers, mut numbers, mut unused) = (vec![], vec![], vec![], vec![]);
     for (at, column) in
-        columns.iter().enumerate().filter(|&(at, column)| Some(at) != id && !column.on_request)
+        columns.iter().enumerate().filter(|&(at, column)| !taken.contains(&Some(at)) && !column.on_request)
     {
         match column.kind {
             Kind::Vector { integer: false, .. } => floats.push(at),
@@ -259,8 +272,9 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
             "the file holds arrays, not columns; choose one with --column instead of --columns",
         ));
     }
-    let is_id = |at: usize| context.options.id_column.as_deref() == Some(names[at]);
-    let mut candidates: Vec<usize> = (0..arrays.len()).filter(|&at| !is_id(at)).collect();
+    let taken = [context.options.id_column.as_deref(), context.options.value_column.as_deref()];
+    let mut candidates: Vec<usize> =
+        (0..arrays.len()).filter(|&at| !taken.contains(&Some(names[at]))).collect();
     let is_matrix = |&at: &usize| arrays[at].numeric && squeeze(&arrays[at].shape).len() >= 2;
     if candidates.iter().any(is_matrix) {
         candidates.retain(is_matrix);
@@ -286,21 +300,35 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
     Ok(chosen)
 }
 
-/// The array that `--id-column` names, which must have one element for each row.
-pub(super) fn id_array(
+/// Reads the arrays that `--id-column` and `--value-column` name. `texts` reads the array at a position.
+pub(super) fn read_row_arrays(
     arrays: &[NamedArray],
     rows: usize,
     context: &mut Context<'_>,
-) -> Result<Option<usize>, Fault> {
-    let Some(name) = &context.options.id_column else { return Ok(None) };
+    mut texts: impl FnMut(usize) -> Result<Vec<String>, Fault>,
+) -> Result<(), Fault> {
+    let options = context.options;
+    if let Some(name) = &options.id_column {
+        let position = row_array(arrays, rows, name, "--id-column")?;
+        context.id_column = Some(arrays[position].name.clone());
+        context.ids = Some(texts(position)?);
+    }
+    if let Some(name) = &options.value_column {
+        let values = texts(row_array(arrays, rows, name, "--value-column")?)?;
+        context.values = Some(values.into_iter().map(String::into_bytes).collect());
+    }
+    Ok(())
+}
+
+/// The array that a flag names, which must have one element for each row.
+fn row_array(arrays: &[NamedArray], rows: usize, name: &str, flag: &str) -> Result<usize, Fault> {
     let names: Vec<&str> = arrays.iter().map(|array| &*array.name).collect();
-    let position = find(&names, name, "--id-column", "array")?;
+    let position = find(&names, name, flag, "array")?;
     let NamedArray { name, shape, .. } = &arrays[position];
     if *shape != [rows as u64] && *shape != [rows as u64, 1] {
         return Err(Fault::usage(format!(
-            "--id-column: array `{name}` has shape {shape:?}, but there are {rows} rows"
+            "{flag}: array `{name}` has shape {shape:?}, but there are {rows} rows"
         )));
     }
-    context.id_column = Some(name.clone());
-    Ok(Some(position))
+    Ok(position)
 }

@@ -89,6 +89,8 @@ pub struct ReadOptions {
     pub columns: Vec<String>,
     /// The column or array that holds an id for each row (`--id-column`).
     pub id_column: Option<String>,
+    /// The column or array that holds a value for each row (`--value-column`).
+    pub value_column: Option<String>,
 }
 
 /// Rows, and what [`load`] found out while it read them.
@@ -99,6 +101,9 @@ pub struct Loaded {
     pub rows: Rows,
     /// An id for each row, if [`ReadOptions::id_column`] asked for them.
     pub ids: Option<Vec<String>>,
+    /// A value for each row, if [`ReadOptions::value_column`] asked for them: text as UTF-8, and binary as it is.
+    /// A null is empty.
+    pub values: Option<Vec<Vec<u8>>>,
     /// The format, such as `npy`, `parquet` or `csv`.
     pub format: &'static str,
     /// The type of the numbers in the file, such as `float16`; `text` for CSV and JSON Lines.
@@ -133,6 +138,7 @@ struct Context<'a> {
     source: Option<String>,
     columns: Vec<String>,
     ids: Option<Vec<String>>,
+    values: Option<Vec<Vec<u8>>>,
     id_column: Option<String>,
     warnings: Vec<String>,
 }
@@ -147,6 +153,7 @@ impl<'a> Context<'a> {
             source: None,
             columns: Vec::new(),
             ids: None,
+            values: None,
             id_column: None,
             warnings,
         }
@@ -158,6 +165,7 @@ impl<'a> Context<'a> {
             ("--column", self.options.column.is_some()),
             ("--columns", !self.options.columns.is_empty()),
             ("--id-column", ids_too && self.options.id_column.is_some()),
+            ("--value-column", ids_too && self.options.value_column.is_some()),
         ];
         match given.into_iter().find(|&(_, given)| given) {
             Some((flag, _)) => Err(Fault::usage(format!("the file has no named columns; leave out {flag}"))),
@@ -200,8 +208,8 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
     if rows.dim() == 0 {
         return Err(refuse(Fault::content("the rows have no columns")));
     }
-    let Context { element_type, source, columns, ids, id_column, warnings, .. } = context;
-    Ok(Loaded { rows, ids, format, element_type, source, columns, id_column, warnings })
+    let Context { element_type, source, columns, ids, values, id_column, warnings, .. } = context;
+    Ok(Loaded { rows, ids, values, format, element_type, source, columns, id_column, warnings })
 }
 
 const NO_ROWS: &str = "the file has no rows";

@@ -8,7 +8,7 @@ use zip::result::ZipError;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
-use super::columns::{NamedArray, choose_array, id_array};
+use super::columns::{NamedArray, choose_array, read_row_arrays};
 use super::elements::Element;
 use super::error::{DAMAGED, Fault};
 use super::npy_header::Header;
@@ -27,11 +27,9 @@ pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault>
         let name = &arrays[choose_array(&arrays, context)?].name;
         archive.array(name, |header, reader| npy::array(header)?.read(reader, context))?
     };
-    if context.options.id_column.is_some() {
+    if context.options.id_column.is_some() || context.options.value_column.is_some() {
         let arrays = archive.arrays()?;
-        if let Some(position) = id_array(&arrays, rows.rows(), context)? {
-            context.ids = Some(archive.texts(&arrays[position].name)?);
-        }
+        read_row_arrays(&arrays, rows.rows(), context, |position| archive.texts(&arrays[position].name))?;
     }
     Ok(rows)
 }

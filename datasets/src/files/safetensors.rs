@@ -9,7 +9,7 @@ use std::io::{Read, Seek, SeekFrom};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::columns::{NamedArray, choose_array, id_array};
+use super::columns::{NamedArray, choose_array, read_row_arrays};
 use super::dense::Array;
 use super::elements::{Class, Element};
 use super::error::{DAMAGED, Fault};
@@ -84,9 +84,9 @@ pub(super) fn read(mut file: File, context: &mut Context<'_>) -> Result<Rows, Fa
         .seek(&file, 8 + length)
         .and_then(|(array, offset)| array.read_or_map(&file, offset, context))
         .map_err(|fault| fault.at(format_args!("array `{}`", arrays[chosen].name)))?;
-    if let Some(position) = id_array(&arrays, rows.rows(), context)? {
+    read_row_arrays(&arrays, rows.rows(), context, |position| {
         tensors[position].seek(&file, 8 + length)?;
-        context.ids = Some(tensors[position].element()?.texts(&mut file, rows.rows())?);
-    }
+        tensors[position].element()?.texts(&mut file, rows.rows())
+    })?;
     Ok(rows)
 }

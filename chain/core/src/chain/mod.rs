@@ -2,6 +2,7 @@
 
 mod backup;
 pub(crate) mod block_builder;
+pub(crate) mod bulk;
 mod codebooks;
 mod large_swap;
 mod transition_check;

@@ -117,6 +117,22 @@ pub enum AnyCommand {
     /// the chain if needed.
     #[command(after_help = tx::HELP)]
     Tx(TxArgs),
+    /// Write the rows of a data file to the chain. Creates the chain if needed.
+    ///
+    /// Checks every row before it writes any. If an import stops, the same command continues it, and no row is written
+    /// twice. A new chain gets the file's dimension and the dense preset.
+    #[command(after_help = "Examples:
+  tensorchain import embeddings.npy --prefix doc/
+  tensorchain import docs.parquet --key-column url --column embedding --value-column title
+  tensorchain import rates.csv --key-column date --series --log-returns")]
+    Import(crate::commands::ImportArgs),
+    /// Write the state, the history or the vectors to a Parquet, CSV or JSON Lines file.
+    ///
+    /// All rows are from one height. The file appears only when it is complete.
+    #[command(after_help = "Examples:
+  tensorchain export vectors --out vectors.parquet
+  tensorchain export state --prefix config/ --at 2026-01-31 --out config.csv")]
+    Export(crate::commands::ExportArgs),
     /// Print changes as they are committed.
     ///
     /// Prints one line per operation or, with --output json, one JSON object per block. On a cluster it reconnects and

@@ -11,9 +11,11 @@ mod config_show;
 mod conflicts;
 mod data;
 mod demo;
+mod export;
 mod files;
 mod get;
 mod history;
+mod import;
 mod join;
 mod json_input;
 mod man;
@@ -40,9 +42,11 @@ pub use cert::CertArgs;
 pub use cluster::{ClusterAction, PeerArgs};
 pub use conflicts::ConflictsArgs;
 pub use demo::DemoArgs;
+pub use export::{ExportArgs, ExportKind};
 pub use files::FileCommand;
 pub use get::GetArgs;
 pub use history::HistoryArgs;
+pub use import::{ImportArgs, ImportKind};
 pub use migrate::MigrateArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
 pub use prove::ProveArgs;
@@ -94,6 +98,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Delete(args) => write::delete(config, args),
         AnyCommand::Cas(args) => write::cas(config, args),
         AnyCommand::Tx(args) => tx::run(config, args),
+        AnyCommand::Import(args) => import::run(config, &args),
+        AnyCommand::Export(args) => export::run(config, &args),
         AnyCommand::Watch(args) => watch::run(config, &args),
         AnyCommand::List(args) => read::list(config, args),
         AnyCommand::History(args) => history::run(config, args),
@@ -137,6 +143,7 @@ fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Fail
     let is_stale = match command {
         AnyCommand::Get(GetArgs { freshness, .. })
         | AnyCommand::List(ListArgs { freshness, .. })
+        | AnyCommand::Export(ExportArgs { freshness, .. })
         | AnyCommand::History(HistoryArgs { freshness, .. })
         | AnyCommand::Similar(SimilarArgs { freshness, .. })
         | AnyCommand::Drift(DriftArgs { freshness, .. }) => freshness.stale,

@@ -103,8 +103,20 @@ pub(super) async fn height_at_time(
     Ok(as_of(point, wire::HeightAtTime { height: height.map(|height| height.0) }))
 }
 
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct BlockParams {
+    /// If true, each `embed` operation has the stored bytes of its vector as its value.
+    #[serde(default)]
+    vectors: bool,
+    /// Consistency level: linearizable (default) or stale.
+    #[serde(default)]
+    consistency: Consistency,
+}
+
 /// Returns a block with its operations.
-#[utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), ReadParams), responses(
+#[utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), BlockParams), responses(
     (status = 200, description = "The block", body = wire::Block,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
@@ -112,13 +124,17 @@ pub(super) async fn height_at_time(
 pub(super) async fn block(
     State(service): State<Arc<Service>>,
     HeightPath(height): HeightPath,
-    Params(params): Params<ReadParams>,
+    Params(params): Params<BlockParams>,
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let height = Height(height);
     let read = move |chain: &tensor_chain::TensorChain| {
         let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-        Ok(answers::block(&block))
+        let mut answer = answers::block(&block);
+        if params.vectors {
+            answers::add_vectors(&block, &mut answer.operations);
+        }
+        Ok(answer)
     };
     let block = service.look_up(read).await?;
     Ok(as_of(point, block))

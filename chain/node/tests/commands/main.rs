@@ -8,6 +8,7 @@ mod demo;
 mod deploy;
 mod directory;
 mod files;
+mod import;
 mod inputs;
 mod ledger;
 mod tx;

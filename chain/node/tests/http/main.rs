@@ -5,6 +5,7 @@ mod access;
 mod client;
 mod command_line;
 mod conditions;
+mod import;
 mod limits;
 mod moody;
 mod past;

@@ -73,14 +73,38 @@ impl Leaf {
     }
 
     /// Appends all values as text; a null becomes an empty text.
-    pub(super) fn texts(mut self, ids: &mut Vec<String>) -> Result<(), Fault> {
+    pub(super) fn texts(self, ids: &mut Vec<String>) -> Result<(), Fault> {
+        self.cells("--id-column", "ids", ids, text)
+    }
+
+    /// Appends all values as bytes: text and binary as they are, anything else as text.
+    pub(super) fn values(self, values: &mut Vec<Vec<u8>>) -> Result<(), Fault> {
+        self.cells("--value-column", "values", values, |raw, column| match raw {
+            Raw::Bytes(bytes)
+                if !matches!(meaning(column), Meaning::Decimal | Meaning::Float)
+                    && column.logical_type_ref() != Some(&LogicalType::Uuid) =>
+            {
+                bytes.to_vec()
+            }
+            _ => text(raw, column).into_bytes(),
+        })
+    }
+
+    /// Appends one cell for each row, the default for a null.
+    fn cells<T: Default>(
+        mut self,
+        flag: &str,
+        noun: &str,
+        cells: &mut Vec<T>,
+        convert: impl Fn(Raw<'_>, &ColumnDescriptor) -> T,
+    ) -> Result<(), Fault> {
         let column = self.column.clone();
         if column.max_rep_level() > 0 {
-            return Err(Fault::usage(format!("--id-column: column `{}` holds lists, not ids", self.name)));
+            return Err(Fault::usage(format!("{flag}: column `{}` holds lists, not {noun}", self.name)));
         }
         loop {
             let mut texts = Vec::new();
-            let levels = self.batch(BATCH, |raw| texts.push(text(raw, &column)))?;
+            let levels = self.batch(BATCH, |raw| texts.push(convert(raw, &column)))?;
             if levels == 0 {
                 return Ok(());
             }
@@ -88,7 +112,7 @@ impl Leaf {
             for position in 0..levels {
                 let is_null =
                     self.defined.get(position).is_some_and(|&level| level != column.max_def_level());
-                memory::push(ids, if is_null { String::new() } else { texts.next().unwrap_or_default() })?;
+                memory::push(cells, if is_null { T::default() } else { texts.next().unwrap_or_default() })?;
             }
         }
     }

@@ -54,10 +54,11 @@ fn read_parts(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
             _ => fault,
         })?;
     }
-    let Some(Table { matrix, ids, choice, .. }) = table else {
+    let Some(Table { matrix, ids, values, choice, .. }) = table else {
         return Err(Fault::content("the folder holds no Parquet files; name a file instead"));
     };
     context.ids = choice.id.map(|_| ids);
+    context.values = choice.value.map(|_| values);
     matrix.finish(context)
 }
 
@@ -67,6 +68,7 @@ struct Table {
     choice: Choice,
     matrix: Matrix,
     ids: Vec<String>,
+    values: Vec<Vec<u8>>,
 }
 
 impl Table {
@@ -82,7 +84,7 @@ impl Table {
         let choice = match schema::all_floats(file, &columns) {
             // `read` cannot warn, so it drops no column of such a file for its name.
             Some(components) if context.mode == Mode::Read => {
-                Ok(Choice { components, is_vector: false, id: None })
+                Ok(Choice { components, is_vector: false, id: None, value: None })
             }
             _ => choose(&columns, context),
         };
@@ -104,7 +106,13 @@ impl Table {
         types.dedup();
         context.element_type = types.join(", ");
         let labels = choice.labels(&columns);
-        Ok(Self { matrix: Matrix::new(labels, context), columns, choice, ids: Vec::new() })
+        Ok(Self {
+            matrix: Matrix::new(labels, context),
+            columns,
+            choice,
+            ids: Vec::new(),
+            values: Vec::new(),
+        })
     }
 
     fn append(&mut self, file: &Reader) -> Result<(), Fault> {
@@ -128,6 +136,7 @@ impl Table {
         let components: Vec<usize> =
             self.choice.components.iter().map(|&at| find(at)).collect::<Result<_, _>>()?;
         let id = self.choice.id.map(find).transpose()?;
+        let value = self.choice.value.map(find).transpose()?;
         for group in 0..file.num_row_groups() {
             let group = file.get_row_group(group)?;
             if group.metadata().num_rows() == 0 {
@@ -145,6 +154,10 @@ impl Table {
             if let Some(id) = id {
                 Leaf::new(&*group, id, &own[id].name)?.texts(&mut self.ids)?;
                 check_rows(&*group, self.ids.len() - before)?;
+            }
+            if let Some(value) = value {
+                Leaf::new(&*group, value, &own[value].name)?.values(&mut self.values)?;
+                check_rows(&*group, self.values.len() - before)?;
             }
         }
         Ok(())

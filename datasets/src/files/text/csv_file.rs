@@ -35,6 +35,7 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
 
     let mut matrix = Matrix::new(choice.labels(&layout.columns), context);
     let (mut ids, mut recoded, mut total) = (Vec::new(), false, None);
+    let mut values = Vec::new();
     let mut records = Records::open(path, delimiter)?;
     for _ in 0..layout.skip {
         records.advance()?;
@@ -76,6 +77,9 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
             recoded |= matches!(id, Cow::Owned(_));
             memory::push(&mut ids, id.trim().to_owned())?;
         }
+        if let Some(at) = choice.value {
+            memory::push(&mut values, record.get(at).unwrap_or_default().to_vec())?;
+        }
         let is_total =
             [&b"total"[..], b"sum"].iter().any(|word| record[0].trim_ascii().eq_ignore_ascii_case(word));
         total = is_total.then(|| records.line());
@@ -95,6 +99,7 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
         context.warnings.push("the ids are not UTF-8 and are read as Windows-1252".to_owned());
     }
     context.ids = choice.id.map(|_| ids);
+    context.values = choice.value.map(|_| values);
     "text".clone_into(&mut context.element_type);
     matrix.finish(context)
 }

@@ -167,10 +167,12 @@ fn is_id_name(text: &str) -> bool {
 
 /// Whether an option names a text cell of the record, which makes it the header.
 fn is_named_by(record: &Record, options: &ReadOptions) -> bool {
-    options.columns.iter().chain(&options.column).chain(&options.id_column).any(|name| {
-        let mut cells = record.texts.iter().zip(&record.cells);
-        cells.any(|(text, &cell)| cell == Cell::Text && text.eq_ignore_ascii_case(name.trim()))
-    })
+    options.columns.iter().chain(&options.column).chain(&options.id_column).chain(&options.value_column).any(
+        |name| {
+            let mut cells = record.texts.iter().zip(&record.cells);
+            cells.any(|(text, &cell)| cell == Cell::Text && text.eq_ignore_ascii_case(name.trim()))
+        },
+    )
 }
 
 /// Whether the first record, which holds numbers, is a header all the same, such as pandas' `,0,1,2`.

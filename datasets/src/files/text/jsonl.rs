@@ -54,6 +54,7 @@ fn read_objects(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
         columns.iter().enumerate().map(|(at, column)| (&*column.name, at)).collect();
     let choice = choose(&columns, context)?;
     let (mut matrix, mut ids) = (Matrix::new(choice.labels(&columns), context), Vec::new());
+    let mut row_values = Vec::new();
     each_line(path, |line| {
         let mut values = vec![None; columns.len()];
         for (guess, (Key(key), value)) in fields(line)?.into_iter().enumerate() {
@@ -74,13 +75,15 @@ fn read_objects(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
             }
         }
         if let Some(at) = choice.id {
-            let id = values[at].filter(|&id| id != "null").unwrap_or_default();
-            let text = id.starts_with('"').then(|| serde_json::from_str(id).ok()).flatten();
-            memory::push(&mut ids, text.unwrap_or_else(|| id.to_owned()))?;
+            memory::push(&mut ids, as_text(values[at]))?;
+        }
+        if let Some(at) = choice.value {
+            memory::push(&mut row_values, as_text(values[at]).into_bytes())?;
         }
         matrix.end_row().map(|()| true)
     })?;
     context.ids = choice.id.map(|_| ids);
+    context.values = choice.value.map(|_| row_values);
     matrix.finish(context)
 }
 
@@ -146,6 +149,13 @@ fn each_line(path: &Path, mut take: impl FnMut(&str) -> Result<bool, Fault>) -> 
         }
     }
     Ok(())
+}
+
+/// The content of a string, nothing for a null or a missing field, and the JSON of anything else.
+fn as_text(value: Option<&str>) -> String {
+    let value = value.filter(|&value| value != "null").unwrap_or_default();
+    let text = value.starts_with('"').then(|| serde_json::from_str(value).ok()).flatten();
+    text.unwrap_or_else(|| value.to_owned())
 }
 
 fn unquoted(value: &str) -> &str {

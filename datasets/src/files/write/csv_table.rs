@@ -62,7 +62,8 @@ impl CsvTable {
 }
 
 /// Whether a spreadsheet may evaluate this text. A signed number such as `-5` is only a number, and stays unchanged.
-fn looks_like_formula(text: &str) -> bool {
+#[must_use]
+pub fn looks_like_formula(text: &str) -> bool {
     let has_trigger = text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']);
     has_trigger && !text.parse().is_ok_and(f64::is_finite)
 }

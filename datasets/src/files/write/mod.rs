@@ -23,6 +23,7 @@ mod parquet_table;
 mod record;
 mod table;
 
+pub use csv_table::looks_like_formula;
 pub use format::FileFormat;
 pub use matrix::{write_int8, write_matrix};
 pub use record::{Cell, Column, ColumnType, Record};

@@ -13,7 +13,7 @@ use crate::home;
 use crate::interrupt::InTheMaking;
 
 /// A file that is being written under a temporary name. An error or Ctrl-C removes it and leaves the target unchanged.
-pub(super) struct Destination {
+pub(in crate::commands) struct Destination {
     /// The path as the user gave it.
     path: PathBuf,
     /// The absolute path without symbolic links: a link stays, and the file that it points to is replaced.
@@ -25,7 +25,7 @@ pub(super) struct Destination {
 
 impl Destination {
     /// Checks the path that `flag` names and creates the temporary file.
-    pub(super) fn open(
+    pub(in crate::commands) fn open(
         flag: &str,
         path: &Path,
         formats: &[FileFormat],
@@ -61,16 +61,19 @@ impl Destination {
         Ok(Self { path: path.to_owned(), target, format, writer, temporary })
     }
 
-    pub(super) const fn format(&self) -> FileFormat {
+    pub(in crate::commands) const fn format(&self) -> FileFormat {
         self.format
     }
 
-    pub(super) fn is_same_file(&self, other: &Self) -> bool {
+    pub(in crate::commands) fn is_same_file(&self, other: &Self) -> bool {
         self.target == other.target
     }
 
     /// Calls `write` with the empty temporary file. It gets a handle of its own because a `.npz` writer has to seek.
-    pub(super) fn write<T>(&self, write: impl FnOnce(File) -> io::Result<T>) -> Result<T, Failure> {
+    pub(in crate::commands) fn write<T>(
+        &self,
+        write: impl FnOnce(File) -> io::Result<T>,
+    ) -> Result<T, Failure> {
         File::options()
             .write(true)
             .open(self.temporary.path())
@@ -79,12 +82,12 @@ impl Destination {
     }
 
     /// A write error, with the name of the file and the exit code for its cause.
-    pub(super) fn failure(&self, error: io::Error) -> Failure {
+    pub(in crate::commands) fn failure(&self, error: io::Error) -> Failure {
         Failure::of_file(&self.path, &error.into())
     }
 
     /// Syncs the file and renames it to its final name, which is returned.
-    pub(super) fn commit(self) -> Result<String, Failure> {
+    pub(in crate::commands) fn commit(self) -> Result<String, Failure> {
         self.writer.commit().map_err(|error| Failure::of_file(&self.path, &error))?;
         Ok(self.path.display().to_string())
     }

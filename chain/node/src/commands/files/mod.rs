@@ -17,6 +17,7 @@ mod search;
 
 use clap::Subcommand;
 
+pub(super) use self::destination::Destination;
 use crate::config::Config;
 use crate::exit::Failure;
 

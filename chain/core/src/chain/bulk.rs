@@ -1,0 +1,52 @@
+//! Commits for a single caller with many changesets, such as an import.
+
+use crate::chain::TensorChain;
+use crate::error::{ChainError, TransactionFailure};
+use crate::ledger::group_commit::BlockWriter;
+use crate::model::block::CommitReceipt;
+use crate::model::changeset::Changeset;
+
+/// Keys with this prefix record how far an import has come. They exist only while it is unfinished.
+pub const IMPORT_KEY_PREFIX: &str = "_import:";
+
+impl TensorChain {
+    /// Does the part of a commit that does not depend on the state: computes the delta of a changeset that has none.
+    /// Optional. It lets other threads work ahead while one calls [`commit_changesets`](Self::commit_changesets).
+    ///
+    /// # Errors
+    /// The chain is not initialized.
+    pub fn prepare(&self, changeset: &Changeset) -> Result<(), ChainError> {
+        Ok(self.ledger()?.rules().prepare(changeset)?)
+    }
+
+    /// Commits independent changesets in order and in as few blocks as possible, and returns the outcome of each. A
+    /// rejected changeset does not stop the later ones.
+    ///
+    /// # Errors
+    /// The chain is not initialized or belongs to a cluster, or a changeset has more operations than the configured
+    /// limit. Nothing is committed then.
+    pub fn commit_changesets(
+        &self,
+        changesets: &[Changeset],
+    ) -> Result<Vec<Result<CommitReceipt, ChainError>>, ChainError> {
+        self.refuse_replicated()?;
+        let (ledger, limit) = (self.ledger()?, self.config.max_txs_per_block);
+        if let Some(got) = changesets.iter().map(|each| each.transactions().len()).find(|&got| got > limit) {
+            return Err(TransactionFailure::TooManyOperations { got, limit }.into());
+        }
+        let waiting: Vec<&Changeset> = changesets.iter().collect();
+        let mut outcomes = Vec::with_capacity(waiting.len());
+        while outcomes.len() < waiting.len() {
+            let next = outcomes.len();
+            match ledger.choose(&waiting[next..]) {
+                Ok(chosen) => {
+                    // Stops at the first that has to wait, so that none overtakes another.
+                    let count = chosen.iter().enumerate().take_while(|&(at, &row)| at == row).count();
+                    outcomes.extend(ledger.write(changesets[next..next + count.max(1)].to_vec()));
+                }
+                Err(error) => outcomes.resize(waiting.len(), Err(error)),
+            }
+        }
+        Ok(outcomes)
+    }
+}

@@ -1,0 +1,130 @@
+//! The columns of each export, and the text form of values.
+
+use std::borrow::Cow;
+
+use tensor_client::text::hex;
+use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, looks_like_formula};
+
+use super::ExportKind;
+use super::writes::{Value, Write};
+use crate::at::rfc3339;
+use crate::commands::files::Destination;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::counted;
+use crate::notice;
+
+const KEY: Column = Column::new("key", ColumnType::Text);
+const HEIGHT: Column = Column::new("height", ColumnType::Integer);
+const TIME: Column = Column::new("time", ColumnType::Text);
+const OPERATION: Column = Column::new("operation", ColumnType::Text);
+const ENCODING: Column = Column::new("encoding", ColumnType::Text);
+const VALUE: Column = Column::new("value", ColumnType::Text);
+
+/// A table that is being written.
+pub(super) struct Rows<'a> {
+    kind: ExportKind,
+    destination: &'a Destination,
+    /// Started with the first row, which gives the dimension of the vectors.
+    table: Option<TableWriter>,
+    dim: usize,
+    count: u64,
+    /// Keys that do not read back from CSV as they are.
+    altered_keys: u64,
+}
+
+impl<'a> Rows<'a> {
+    pub(super) const fn new(kind: ExportKind, destination: &'a Destination) -> Self {
+        Self { kind, destination, table: None, dim: 0, count: 0, altered_keys: 0 }
+    }
+
+    pub(super) fn add(&mut self, write: &Write) -> Result<(), Failure> {
+        let (key, height) = (Cell::Text(&write.key), Cell::Integer(write.height.cast_signed()));
+        if self.is_csv() && (looks_like_formula(&write.key) || write.key.trim() != write.key) {
+            self.altered_keys += 1;
+        }
+        if let (ExportKind::Vectors, Some(Value::Vector(vector))) = (self.kind, &write.value) {
+            let vector = vector.to_sparse().to_dense();
+            self.check_dim(&write.key, vector.len())?;
+            return self.row(&[key, Cell::Vector(&vector)]);
+        }
+        let (encoding, value) = self.text(write.value.as_ref());
+        let (encoding, value) = (Cell::Text(encoding), Cell::Text(&value));
+        if self.kind == ExportKind::History {
+            let (time, operation) = (rfc3339(write.timestamp_ms), write.operation.to_string());
+            return self.row(&[height, Cell::Text(&time), key, Cell::Text(&operation), encoding, value]);
+        }
+        self.row(&[key, height, encoding, value])
+    }
+
+    /// Completes the file and returns its number of rows.
+    pub(super) fn finish(mut self, config: &Config) -> Result<u64, Failure> {
+        if self.kind == ExportKind::Vectors && self.count == 0 {
+            let message = "no key holds a vector; `export state` writes values of every kind";
+            return Err(Failure::new(Exit::Failed, message));
+        }
+        let table = self.table.take().map_or_else(|| self.start(), Ok)?;
+        table.finish().map_err(|error| self.destination.failure(error))?;
+        if self.altered_keys > 0 {
+            let keys = counted(self.altered_keys, "key");
+            notice::warning(
+                config,
+                format_args!(
+                    "{keys} will not read back unchanged: CSV gets a ' before text that looks like a formula, and \
+                     readers trim spaces; .parquet and .jsonl keep every key"
+                ),
+            );
+        }
+        Ok(self.count)
+    }
+
+    fn check_dim(&mut self, key: &str, dim: usize) -> Result<(), Failure> {
+        if self.count == 0 {
+            self.dim = dim;
+        }
+        let reason = match dim {
+            0 => "has no components".to_owned(),
+            _ if dim != self.dim => format!("has dimension {dim}, but those before it have {}", self.dim),
+            _ => return Ok(()),
+        };
+        let message =
+            format!("the vector of {key:?} {reason}; choose keys with --prefix, or use `export state`");
+        Err(Failure::new(Exit::Failed, message))
+    }
+
+    /// The encoding and the text of a value. Bytes that a format would alter are hexadecimal.
+    fn text<'v>(&self, value: Option<&'v Value>) -> (&'static str, Cow<'v, str>) {
+        let survives = |text: &str| !(text.contains('\0') || self.is_csv() && looks_like_formula(text));
+        match value {
+            None => ("none", Cow::Borrowed("")),
+            Some(Value::Vector(vector)) => {
+                ("vector", Cow::Owned(format!("{:?}", vector.to_sparse().to_dense())))
+            }
+            Some(Value::Bytes(bytes)) => match str::from_utf8(bytes) {
+                Ok(text) if survives(text) => ("text", Cow::Borrowed(text)),
+                _ => ("hex", Cow::Owned(hex(bytes))),
+            },
+        }
+    }
+
+    fn row(&mut self, cells: &[Cell<'_>]) -> Result<(), Failure> {
+        let table = self.table.take().map_or_else(|| self.start(), Ok)?;
+        self.table.insert(table).row(cells).map_err(|error| self.destination.failure(error))?;
+        self.count += 1;
+        Ok(())
+    }
+
+    fn start(&self) -> Result<TableWriter, Failure> {
+        let columns = match self.kind {
+            ExportKind::State => vec![KEY, HEIGHT, ENCODING, VALUE],
+            ExportKind::History => vec![HEIGHT, TIME, KEY, OPERATION, ENCODING, VALUE],
+            // No height: in CSV, `import` would take it for a component.
+            ExportKind::Vectors => vec![KEY, Column::new("vector", ColumnType::Vector(self.dim))],
+        };
+        self.destination.write(|file| TableWriter::new(file, self.destination.format(), &columns))
+    }
+
+    const fn is_csv(&self) -> bool {
+        matches!(self.destination.format(), FileFormat::Csv | FileFormat::Tsv)
+    }
+}

@@ -1,0 +1,126 @@
+//! Reads the writes in the blocks of a directory or a cluster.
+
+use futures_util::future::try_join_all;
+use tensor_chain::encoding::Decode;
+use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Transaction};
+use tensor_client::wire::{self, OperationName};
+use tensor_kernels::DeltaVector;
+
+use crate::cli::Freshness;
+use crate::commands::source::{Source, reader};
+use crate::exit::{Exit, Failure};
+use crate::progress::Progress;
+
+/// Requests for blocks that are in flight at a time.
+const IN_FLIGHT: usize = 8;
+
+/// One operation of a block.
+pub(super) struct Write {
+    pub(super) height: u64,
+    pub(super) timestamp_ms: u64,
+    /// Its number among the block's operations, from 0.
+    pub(super) position: usize,
+    pub(super) key: String,
+    pub(super) operation: OperationName,
+    /// `None` for a deletion, and if values were not asked for.
+    pub(super) value: Option<Value>,
+}
+
+pub(super) enum Value {
+    Bytes(Vec<u8>),
+    Vector(DeltaVector),
+}
+
+pub(super) struct Writes<'a> {
+    source: &'a Source,
+    freshness: Freshness,
+    prefix: &'a str,
+}
+
+impl<'a> Writes<'a> {
+    pub(super) const fn new(source: &'a Source, freshness: Freshness, prefix: &'a str) -> Self {
+        Self { source, freshness, prefix }
+    }
+
+    /// Calls `take` with each write in these blocks whose key has the prefix, in order. Import markers are left out.
+    pub(super) fn read(
+        &self,
+        heights: impl IntoIterator<Item = u64>,
+        with_values: bool,
+        progress: &Progress,
+        mut take: impl FnMut(Write) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let is_wanted =
+            |write: &Write| write.key.starts_with(self.prefix) && !write.key.starts_with(IMPORT_KEY_PREFIX);
+        let mut heights = heights.into_iter().peekable();
+        while heights.peek().is_some() {
+            let some: Vec<u64> = heights.by_ref().take(IN_FLIGHT).collect();
+            self.of_blocks(&some, with_values)?.into_iter().filter(is_wanted).try_for_each(&mut take)?;
+            progress.advance(some.len());
+        }
+        Ok(())
+    }
+
+    fn of_blocks(&self, heights: &[u64], with_values: bool) -> Result<Vec<Write>, Failure> {
+        let mut writes = Vec::new();
+        match self.source {
+            Source::Dir(chain) => {
+                for &height in heights {
+                    let block =
+                        chain.get_block(Height(height))?.ok_or(ChainError::BlockNotFound(Height(height)))?;
+                    writes.extend(block.transactions().enumerate().map(|(position, operation)| Write {
+                        height,
+                        timestamp_ms: block.header.timestamp_ms,
+                        position,
+                        key: operation.key().to_owned(),
+                        operation: OperationName::of(operation).0,
+                        value: with_values.then(|| stored_value(operation)).flatten(),
+                    }));
+                }
+            }
+            Source::Cluster(node) => {
+                let client = &reader(node, self.freshness);
+                let block = |&height: &u64| async move {
+                    match with_values {
+                        true => client.block_with_vectors(height).await,
+                        false => client.block(height).await,
+                    }
+                };
+                for block in node.wait(try_join_all(heights.iter().map(block)))? {
+                    let (height, timestamp_ms) = (block.height, block.timestamp_ms);
+                    for (position, sent) in block.operations.into_iter().enumerate() {
+                        let wire::BlockOperation { key, operation, value } = sent;
+                        let value = value.filter(|_| with_values);
+                        let value = value.map(|value| sent_value(operation, value, height)).transpose()?;
+                        writes.push(Write { height, timestamp_ms, position, key, operation, value });
+                    }
+                }
+            }
+        }
+        Ok(writes)
+    }
+}
+
+fn stored_value(operation: &Transaction) -> Option<Value> {
+    match operation {
+        Transaction::Embed { vector, .. } => Some(Value::Vector(vector.clone())),
+        _ => operation.written().map(|bytes| Value::Bytes(bytes.into_owned())),
+    }
+}
+
+fn sent_value(
+    operation: OperationName,
+    value: tensor_client::text::Data,
+    height: u64,
+) -> Result<Value, Failure> {
+    let invalid = |error: &dyn std::fmt::Display| {
+        Failure::new(Exit::Failed, format!("the node sent an invalid value in block {height}: {error}"))
+    };
+    let bytes = value.into_bytes().map_err(|error| invalid(&error))?;
+    match operation {
+        OperationName::Embed => {
+            DeltaVector::from_bytes(&bytes).map(Value::Vector).map_err(|error| invalid(&error))
+        }
+        _ => Ok(Value::Bytes(bytes)),
+    }
+}

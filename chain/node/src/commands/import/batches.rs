@@ -1,0 +1,73 @@
+//! Divides the rows into batches that fill a block, and builds their changesets.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use tensor_chain::{ChainError, Changeset, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
+
+use super::marker::{self, Marker, Start};
+use super::table::{Mode, Table};
+use crate::exit::Failure;
+
+/// A node accepts 4 MiB of JSON in one request.
+const MAX_REQUEST_BYTES: usize = 4_000_000;
+
+pub(super) struct Batches<'a> {
+    table: &'a Table<'a>,
+    marker: &'a Marker,
+    start: Start,
+}
+
+impl<'a> Batches<'a> {
+    pub(super) const fn new(table: &'a Table<'a>, marker: &'a Marker, start: Start) -> Self {
+        Self { table, marker, start }
+    }
+
+    /// The rows of each batch that is still to be written.
+    pub(super) fn ranges(&self, is_cluster: bool) -> Vec<Range<usize>> {
+        let mode = self.table.mode();
+        // Operations, bytes in a block, and bytes in a request.
+        let limits = [
+            MAX_BLOCK_TRANSACTIONS - marker::MAX_OPERATIONS,
+            MAX_BLOCK_BYTES - marker::MAX_BYTES,
+            if is_cluster { MAX_REQUEST_BYTES } else { usize::MAX },
+        ];
+        let own_marker = match mode {
+            Mode::Deltas => [1, marker::MAX_BYTES, marker::MAX_BYTES],
+            Mode::Vectors | Mode::Series => [0; 3],
+        };
+        let (mut ranges, mut used) = (Vec::<Range<usize>>::new(), [0; 3]);
+        for row in self.start.row..self.table.rows() {
+            let size = self.table.size(row);
+            let size = [size.operations, size.block_bytes, size.request_bytes];
+            let fits = (0..3).all(|at| used[at] + size[at] + own_marker[at] <= limits[at]);
+            match ranges.last_mut() {
+                Some(last) if fits && mode != Mode::Series => last.end += 1,
+                _ => {
+                    ranges.push(row..row + 1);
+                    used = [0; 3];
+                }
+            }
+            used = std::array::from_fn(|at| used[at] + size[at] + own_marker[at]);
+        }
+        ranges
+    }
+
+    /// One changeset for all rows or, where each has its own delta, one for each row.
+    pub(super) fn changesets(&self, rows: Range<usize>) -> Result<Vec<Changeset>, Failure> {
+        match self.table.mode() {
+            Mode::Vectors => Ok(vec![self.changeset(&rows)?]),
+            Mode::Deltas | Mode::Series => rows.map(|row| self.changeset(&(row..row + 1))).collect(),
+        }
+    }
+
+    fn changeset(&self, rows: &Range<usize>) -> Result<Changeset, Failure> {
+        let mut operations = Vec::with_capacity(rows.len() + marker::MAX_OPERATIONS);
+        rows.clone().try_for_each(|row| self.table.add_operations(row, &mut operations))?;
+        self.marker.advance(rows, &mut operations);
+        // The counter is absent both before and after an import. The begin height tells the two apart.
+        let begin = (rows.start == 0).then_some(Height(self.start.height));
+        let delta = self.table.delta(rows.start)?;
+        Ok(Changeset::new(begin, BTreeSet::new(), operations, delta).map_err(ChainError::from)?)
+    }
+}

@@ -1,0 +1,74 @@
+//! Records in the chain itself how far an import has come.
+//!
+//! Every changeset of an import advances a row counter with a compare-and-swap. So a changeset is applied at most
+//! once and only after its predecessor, whatever is retried, delayed or run twice at a time. The last one deletes the
+//! counter, which keeps the state clean, and deletes a second key that never existed, which leaves a record in the
+//! history.
+
+use std::ops::Range;
+
+use tensor_chain::{IMPORT_KEY_PREFIX, Transaction};
+
+use super::sink::Sink;
+use crate::exit::{Exit, Failure};
+
+/// The most operations that [`Marker::advance`] adds to a changeset.
+pub(super) const MAX_OPERATIONS: usize = 3;
+/// An upper bound on their size and that of a changeset's own fields, in a block or in JSON.
+pub(super) const MAX_BYTES: usize = 400;
+
+pub(super) struct Marker {
+    counter_key: String,
+    finished_key: String,
+    rows: usize,
+}
+
+/// The first row that is not imported yet, as of a height.
+#[derive(Clone, Copy)]
+pub(super) struct Start {
+    pub(super) row: usize,
+    pub(super) height: u64,
+}
+
+impl Marker {
+    /// `fingerprint` identifies everything that the import writes.
+    pub(super) fn new(fingerprint: u128, rows: usize) -> Self {
+        let counter_key = format!("{IMPORT_KEY_PREFIX}{fingerprint:032x}");
+        Self { finished_key: format!("{counter_key}:done"), counter_key, rows }
+    }
+
+    /// Finds where to start. An unfinished import is always continued; a finished one is repeated only if `again`.
+    pub(super) fn read(&self, sink: &Sink, again: bool) -> Result<Start, Failure> {
+        let (counter, height) = sink.get(&self.counter_key)?;
+        let row = match counter {
+            Some(counter) => self.parse(&counter)?,
+            None if !again && sink.has_history(&self.finished_key)? => self.rows,
+            None => 0,
+        };
+        Ok(Start { row, height })
+    }
+
+    fn parse(&self, counter: &[u8]) -> Result<usize, Failure> {
+        let row = String::from_utf8_lossy(counter).parse::<usize>().ok();
+        let is_counter = |row: &usize| (1..self.rows).contains(row) && row.to_string().as_bytes() == counter;
+        row.filter(is_counter).ok_or_else(|| {
+            let key = &self.counter_key;
+            let message = format!("{key} does not hold a row number; delete it to import from the start");
+            Failure::new(Exit::Failed, message)
+        })
+    }
+
+    /// Adds the operations that mark these rows as imported.
+    pub(super) fn advance(&self, rows: &Range<usize>, operations: &mut Vec<Transaction>) {
+        let counter = |row: usize| row.to_string().into_bytes();
+        operations.push(Transaction::CompareAndSwap {
+            key: self.counter_key.clone(),
+            expected: (rows.start > 0).then(|| counter(rows.start)),
+            new: counter(rows.end),
+        });
+        if rows.end == self.rows {
+            let keys = [&self.counter_key, &self.finished_key];
+            operations.extend(keys.map(|key| Transaction::Delete { key: key.clone() }));
+        }
+    }
+}

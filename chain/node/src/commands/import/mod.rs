@@ -1,0 +1,189 @@
+//! `import`: writes the rows of a data file to a chain.
+//!
+//! `table` loads and checks the whole file first. `batches` turns its rows into changesets, each of which also
+//! advances the `marker` that makes the import resumable. `sink` commits them to a directory or a cluster.
+
+mod batches;
+mod marker;
+mod sink;
+mod table;
+
+use std::fmt;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::mpsc::sync_channel;
+use std::thread;
+
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+use tensor_chain::Changeset;
+
+use self::batches::Batches;
+use self::marker::Marker;
+use self::sink::Sink;
+use self::table::Table;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::{counted, grouped};
+use crate::progress::Progress;
+use crate::{interrupt, notice, output};
+
+/// Threads that prepare batches. More would only wait for the one that commits.
+const MAX_WORKERS: usize = 4;
+
+/// Arguments of `import`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct ImportArgs {
+    /// The data file: .npy, .npz, .parquet, .csv, .jsonl or any other format that `convert` reads.
+    pub file: PathBuf,
+    /// The column or array that holds the keys [default: the row number, from 0].
+    #[arg(long, value_name = "NAME", alias = "id-column")]
+    pub key_column: Option<String>,
+    /// Put this before every key.
+    #[arg(long, value_name = "TEXT")]
+    pub prefix: Option<String>,
+    /// The column or array that holds the vectors, if the file has several.
+    #[arg(long, value_name = "NAME", conflicts_with = "columns")]
+    pub column: Option<String>,
+    /// The numeric columns that form the vectors, separated by commas.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub columns: Vec<String>,
+    /// The column or array that holds the values. With --as deltas a value is stored under the row's key, and
+    /// otherwise under value/KEY.
+    #[arg(long, value_name = "NAME")]
+    pub value_column: Option<String>,
+    /// What the vectors become.
+    #[arg(long = "as", value_name = "KIND", value_enum, default_value_t)]
+    pub kind: ImportKind,
+    /// Treat the rows as a time series: one block for each row, whose delta is the change from the row before.
+    #[arg(long, conflicts_with = "kind")]
+    pub series: bool,
+    /// With --series, measure a change as ln(new / old) instead of new - old.
+    #[arg(long, requires = "series")]
+    pub log_returns: bool,
+    /// Import the rows even if this chain has imported them before.
+    #[arg(long)]
+    pub again: bool,
+}
+
+/// What the vectors of a file become.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum ImportKind {
+    /// The values of the keys, for `nearest`.
+    #[default]
+    Vectors,
+    /// The deltas of one transaction for each row, for `similar --by transaction`.
+    Deltas,
+}
+
+#[derive(Serialize)]
+struct Imported {
+    file: String,
+    rows: usize,
+    dim: u32,
+    /// Rows that this run wrote.
+    imported: usize,
+    /// Rows that earlier runs wrote.
+    skipped: usize,
+    /// The block of the last row or, if this run wrote none, the tip.
+    height: u64,
+}
+
+impl fmt::Display for Imported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { file, height, .. } = self;
+        let rows = counted(self.imported as u64, "row");
+        match (self.imported, self.skipped) {
+            (0, _) => write!(f, "{file} is already imported; nothing was written (--again writes it again)"),
+            (_, 0) => write!(f, "imported {rows} from {file}, up to block {height}"),
+            (_, skipped) => {
+                let skipped = grouped(skipped as u64);
+                write!(f, "imported {rows} from {file}, up to block {height}; {skipped} were imported before")
+            }
+        }
+    }
+}
+
+pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
+    let table = Table::load(config, args)?;
+    let marker = Marker::new(table.check(config)?, table.rows());
+    let sink = Sink::open(config, &table)?;
+    let start = marker.read(&sink, args.again)?;
+    let mut imported = Imported {
+        file: args.file.display().to_string(),
+        rows: table.rows(),
+        dim: table.dim().get(),
+        imported: 0,
+        skipped: start.row,
+        height: start.height,
+    };
+    if (1..table.rows()).contains(&start.row) {
+        notice::info(config, format_args!("resuming at row {}", grouped(start.row as u64)));
+    }
+    let written = write(config, &sink, &Batches::new(&table, &marker, start), &mut imported);
+    interrupt::set_report(config, None);
+    let closed = sink.close();
+    written.map_err(|failure| stopped(&failure, &imported))?;
+    closed?;
+    Ok(output::answer(config.output, &imported)?)
+}
+
+/// Commits the batches in order, while other threads prepare the next ones.
+fn write(config: &Config, sink: &Sink, batches: &Batches<'_>, done: &mut Imported) -> Result<(), Failure> {
+    let ranges = batches.ranges(sink.is_cluster());
+    let progress = Progress::new(config, "importing", done.rows - done.skipped);
+    let workers = thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
+    let prepare = |rows: &Range<usize>| -> Result<Vec<Changeset>, Failure> {
+        let changesets = batches.changesets(rows.clone())?;
+        sink.prepare(&changesets)?;
+        Ok(changesets)
+    };
+    thread::scope(|scope| {
+        let mut queues = Vec::new();
+        for worker in 0..workers {
+            let (sender, receiver) = sync_channel(2);
+            let share = ranges.iter().skip(worker).step_by(workers);
+            // Sending fails once the import has stopped.
+            let work = move || share.map(prepare).all(|batch| sender.send(batch).is_ok());
+            thread::Builder::new().spawn_scoped(scope, work).map_err(|error| broken(&error))?;
+            queues.push(receiver);
+        }
+        for (rows, queue) in ranges.iter().zip(queues.iter().cycle()) {
+            interrupt::set_report(config, Some(format!("interrupted: {}", how_far(done, true))));
+            let changesets = queue.recv().map_err(|error| broken(&error))??;
+            let rows_each = rows.len() / changesets.len();
+            for outcome in sink.commit(&changesets)? {
+                done.height = outcome?;
+                done.imported += rows_each;
+            }
+            progress.advance(rows.len());
+        }
+        Ok(())
+    })
+}
+
+fn broken(error: &dyn fmt::Display) -> Failure {
+    Failure::new(Exit::Failed, format!("cannot prepare the next batch: {error}"))
+}
+
+/// Adds to a failure how far the import came.
+fn stopped(failure: &Failure, done: &Imported) -> Failure {
+    // The marker is the only condition in an import's writes.
+    let (exit, cause) = match failure.exit() {
+        Exit::Unexpected => (Exit::Failed, "another import of the same rows wrote in between"),
+        exit => (exit, failure.message().unwrap_or_default()),
+    };
+    let is_certain = matches!(failure.exit(), Exit::Unavailable | Exit::Failed);
+    Failure::new(exit, format!("{cause}; {}", how_far(done, !is_certain)))
+}
+
+fn how_far(done: &Imported, at_least: bool) -> String {
+    format!(
+        "{}{} of {} are imported; run the same command to continue",
+        if at_least { "at least " } else { "" },
+        grouped((done.skipped + done.imported) as u64),
+        counted(done.rows as u64, "row"),
+    )
+}

@@ -1,0 +1,138 @@
+//! The directory or cluster that an import writes to.
+
+use tensor_chain::dir::holds_chain;
+use tensor_chain::{ChainConfig, Changeset, TensorChain, TensorStore, Transaction};
+use tensor_client::blocking::Node;
+use tensor_client::text::Data;
+use tensor_client::wire::{Batch, Operation};
+use tensor_client::{ClientError, Session};
+use tensor_kernels::{Decimal, DeltaVector};
+
+use super::table::Table;
+use crate::commands::source;
+use crate::config::Config;
+use crate::exit::Failure;
+use crate::{chain_dir, device, notice};
+
+#[expect(clippy::large_enum_variant, reason = "one a process, and never in a collection")]
+pub(super) enum Sink {
+    Dir(TensorChain),
+    /// The session lets the client retry a write whose response was lost.
+    Cluster(Node, Session),
+}
+
+impl Sink {
+    /// Opens the chain, which must have the table's dimension. A directory without a chain gets one.
+    pub(super) fn open(config: &Config, table: &Table<'_>) -> Result<Self, Failure> {
+        if let Some(node) = source::cluster(config)? {
+            let dim = tensor_chain::DEFAULT_EMBEDDING_DIM.get();
+            table.check_dim(dim, "a cluster with `tensorchain cluster init`")?;
+            let session = node.wait(node.client().session())?;
+            return Ok(Self::Cluster(node, session));
+        }
+        let kernels = device::open(config)?;
+        let is_new = !holds_chain(&config.data_dir);
+        let dense = ChainConfig {
+            kernels: Some(kernels),
+            embedding_dim: table.dim(),
+            conflict_threshold: Decimal::from_ten_thousandths(9_500),
+            structural_threshold: Decimal::from_ten_thousandths(10_001),
+            ..ChainConfig::new("tensorchain")
+        };
+        let chain = TensorChain::with_config(TensorStore::open_locked(chain_dir::lock(config)?)?, dense);
+        chain.initialize()?;
+        let dim = chain.params()?.embedding_dim.get();
+        if let Err(failure) = table.check_dim(dim, "a chain in another --data-dir with `tensorchain init`") {
+            chain_dir::close(chain)?;
+            return Err(failure);
+        }
+        if is_new {
+            let dir = config.data_dir.display();
+            notice::info(
+                config,
+                format_args!("created a chain in {dir} with dimension {dim} and the dense preset"),
+            );
+        }
+        Ok(Self::Dir(chain))
+    }
+
+    pub(super) const fn is_cluster(&self) -> bool {
+        matches!(self, Self::Cluster(..))
+    }
+
+    /// The latest value of a key, and the height of that state.
+    pub(super) fn get(&self, key: &str) -> Result<(Option<Vec<u8>>, u64), Failure> {
+        Ok(match self {
+            Self::Dir(chain) => (chain.get(key)?, chain.height().0),
+            Self::Cluster(node, _) => {
+                let found = node.wait(node.client().get(key))?;
+                (found.value, found.height)
+            }
+        })
+    }
+
+    pub(super) fn has_history(&self, key: &str) -> Result<bool, Failure> {
+        Ok(match self {
+            Self::Dir(chain) => !chain.history(key)?.is_empty(),
+            Self::Cluster(node, _) => !node.wait(node.client().history(key, 0))?.changes.is_empty(),
+        })
+    }
+
+    /// Does the work of a commit that any thread can do in advance.
+    pub(super) fn prepare(&self, changesets: &[Changeset]) -> Result<(), Failure> {
+        if let Self::Dir(chain) = self {
+            changesets.iter().try_for_each(|changeset| chain.prepare(changeset))?;
+        }
+        Ok(())
+    }
+
+    /// Commits changesets in order, and returns for each the height of its block.
+    pub(super) fn commit(&self, changesets: &[Changeset]) -> Result<Vec<Result<u64, Failure>>, Failure> {
+        Ok(match self {
+            Self::Dir(chain) => {
+                let outcomes = chain.commit_changesets(changesets)?.into_iter();
+                outcomes
+                    .map(|outcome| outcome.map(|receipt| receipt.height.0).map_err(Failure::from))
+                    .collect()
+            }
+            Self::Cluster(node, session) => {
+                let outcomes = node.wait(session.commit_many(changesets.iter().map(batch).collect()))?;
+                let refused = |problem| Failure::from(ClientError::Refused(problem));
+                outcomes
+                    .into_iter()
+                    .map(|outcome| outcome.map(|receipt| receipt.height).map_err(refused))
+                    .collect()
+            }
+        })
+    }
+
+    pub(super) fn close(self) -> Result<(), Failure> {
+        match self {
+            Self::Dir(chain) => chain_dir::close(chain),
+            Self::Cluster(..) => Ok(()),
+        }
+    }
+}
+
+/// The request for a changeset. Its vectors are already rounded, so the node stores exactly these values.
+fn batch(changeset: &Changeset) -> Batch {
+    let dense = |vector: &DeltaVector| vector.to_sparse().to_dense();
+    let operation = |operation: &Transaction| {
+        let key = operation.key().to_owned();
+        match operation {
+            Transaction::Put { data, .. } => Operation::Put { key, value: Data::of(data) },
+            Transaction::Update { data, .. } => Operation::Update { key, value: Data::of(data) },
+            Transaction::Delete { .. } => Operation::Delete { key },
+            Transaction::Embed { vector, .. } => Operation::Embed { key, vector: dense(vector) },
+            Transaction::CompareAndSwap { expected, new, .. } => {
+                Operation::Cas { key, expected: expected.as_deref().map(Data::of), new: Data::of(new) }
+            }
+        }
+    };
+    Batch {
+        begin_height: changeset.begin_height().map(|height| height.0),
+        reads: changeset.reads().iter().cloned().collect(),
+        ops: changeset.transactions().iter().map(operation).collect(),
+        embedding: changeset.supplied_delta().map(dense),
+    }
+}

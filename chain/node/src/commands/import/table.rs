@@ -1,0 +1,344 @@
+//! The file of an import: what each row writes, and the checks that all rows pass before any is written.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::fmt::Display;
+use std::num::NonZeroU32;
+
+use tensor_chain::{
+    CODEBOOK_KEY, IMPORT_KEY_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, MAX_EMBEDDING_DIM,
+    MAX_KEY_BYTES, MAX_VALUE_BYTES, Transaction,
+};
+use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
+use tensor_kernels::{DeltaVector, KernelError, SparseVec};
+use xxhash_rust::xxh3::Xxh3Default;
+
+use super::{ImportArgs, ImportKind, marker};
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::{counted, grouped};
+use crate::notice;
+use crate::progress::Progress;
+
+/// Goes before a row's key to name its value, where the key itself holds the vector.
+const VALUE_PREFIX: &str = "value/";
+/// A stored vector can hold every magnitude up to this, and a little more.
+const SAFE_MAGNITUDE: f32 = 2e9;
+/// Upper bounds in bytes: an operation's tag and lengths, its JSON syntax, and an f32 as text.
+const OPERATION_BYTES: usize = 16;
+const OPERATION_JSON_BYTES: usize = 64;
+const NUMBER_BYTES: usize = 18;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Vectors = 0,
+    Deltas = 1,
+    Series = 2,
+}
+
+/// Upper bounds on what a row adds to a batch.
+pub(super) struct Size {
+    pub(super) operations: usize,
+    pub(super) block_bytes: usize,
+    pub(super) request_bytes: usize,
+}
+
+pub(super) struct Table<'a> {
+    args: &'a ImportArgs,
+    loaded: Loaded,
+    dim: NonZeroU32,
+    /// In a series with named columns, the key of each column.
+    column_keys: Vec<String>,
+}
+
+impl<'a> Table<'a> {
+    pub(super) fn load(config: &Config, args: &'a ImportArgs) -> Result<Self, Failure> {
+        let mut options = ReadOptions::default();
+        options.column.clone_from(&args.column);
+        options.columns.clone_from(&args.columns);
+        options.id_column.clone_from(&args.key_column);
+        options.value_column.clone_from(&args.value_column);
+        let progress = Progress::spinner(config, "reading");
+        let loaded = load(&args.file, &options).map_err(unreadable)?;
+        drop(progress);
+
+        let (file, rows, dim) = (args.file.display(), loaded.rows.rows(), loaded.rows.dim());
+        let source = loaded.source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
+        let shape = format!("{} x {} {}", grouped(rows as u64), grouped(dim as u64), loaded.element_type);
+        notice::info(config, format_args!("read {file}: {shape}{source}"));
+        loaded.warnings.iter().for_each(|warning| notice::warning(config, format_args!("{file}: {warning}")));
+
+        let supported = u32::try_from(dim).ok().filter(|&dim| dim <= MAX_EMBEDDING_DIM);
+        let dim = supported.and_then(NonZeroU32::new).ok_or_else(|| {
+            let message =
+                format!("{file}: the rows have {dim} components; a chain has at most {MAX_EMBEDDING_DIM}");
+            Failure::new(Exit::Failed, message)
+        })?;
+        let prefix = args.prefix.as_deref().unwrap_or_default();
+        let columns = loaded.columns.iter().filter(|_| args.series);
+        let column_keys = columns.map(|name| format!("{prefix}{name}")).collect();
+        Ok(Self { args, loaded, dim, column_keys })
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.loaded.rows.rows()
+    }
+
+    pub(super) const fn dim(&self) -> NonZeroU32 {
+        self.dim
+    }
+
+    pub(super) const fn mode(&self) -> Mode {
+        match self.args.kind {
+            _ if self.args.series => Mode::Series,
+            ImportKind::Vectors => Mode::Vectors,
+            ImportKind::Deltas => Mode::Deltas,
+        }
+    }
+
+    /// Refuses a chain of another dimension. `remedy` says what to create instead, and how.
+    pub(super) fn check_dim(&self, chain_dim: u32, remedy: &str) -> Result<(), Failure> {
+        let dim = self.dim.get();
+        if dim == chain_dim {
+            return Ok(());
+        }
+        let reason = format!(
+            "the rows have dimension {dim}, but the chain has dimension {chain_dim}; create {remedy} and \
+             `--dim {dim} --preset dense`"
+        );
+        Err(untouched(&self.failure(0, reason)))
+    }
+
+    /// Checks every row, and returns a fingerprint of everything that the import writes.
+    ///
+    /// An unfinished import is found by its fingerprint, so later versions have to compute the same one.
+    pub(super) fn check(&self, config: &Config) -> Result<u128, Failure> {
+        let progress = Progress::new(config, "checking", self.rows());
+        let (mut hash, mut bytes) = (Xxh3Default::new(), Vec::new());
+        let mut add = |part: &[u8]| {
+            hash.update(&(part.len() as u64).to_le_bytes());
+            hash.update(part);
+        };
+        add(&[self.mode() as u8, self.args.log_returns.into(), self.loaded.values.is_some().into()]);
+        add(&self.dim.get().to_le_bytes());
+        for key in &self.column_keys {
+            check_key(key)
+                .map_err(|reason| untouched(&self.failure(0, format!("a column name: {reason}"))))?;
+            add(key.as_bytes());
+        }
+        for row in 0..self.rows() {
+            let (key, (indices, values)) = (self.key(row), self.stored(row));
+            self.check_row(row, &key).map_err(|failure| untouched(&failure))?;
+            add(key.as_bytes());
+            add(self.value(row).unwrap_or_default());
+            bytes.clear();
+            bytes.extend(indices.iter().flat_map(|index| index.to_le_bytes()));
+            bytes.extend(values.iter().flat_map(|value| value.to_le_bytes()));
+            add(&bytes);
+            if row % 1_024 == 1_023 {
+                progress.advance(1_024);
+            }
+        }
+        drop(progress);
+        self.warn_of_repeated_keys(config);
+        Ok(hash.digest128())
+    }
+
+    fn check_row(&self, row: usize, key: &str) -> Result<(), Failure> {
+        if self.loaded.ids.as_ref().is_some_and(|ids| ids[row].is_empty()) {
+            return Err(self.failure(row, "the key is empty"));
+        }
+        check_key(key).map_err(|reason| self.failure(row, reason))?;
+        if let Some(value) = self.value(row) {
+            if value.len() > MAX_VALUE_BYTES {
+                let reason = format!("the value has {} bytes; the limit is {MAX_VALUE_BYTES}", value.len());
+                return Err(self.failure(row, reason));
+            }
+            if self.mode() != Mode::Deltas {
+                check_key(&format!("{VALUE_PREFIX}{key}")).map_err(|reason| self.failure(row, reason))?;
+            }
+        }
+        // Counted rather than searched, so that the loop is vectorised.
+        if self.stored(row).1.iter().filter(|value| value.abs() > SAFE_MAGNITUDE).count() > 0 {
+            self.vector(row)?;
+        }
+        if self.mode() == Mode::Series {
+            self.change(row)?;
+        }
+        let Size { operations, block_bytes, .. } = self.size(row);
+        if operations + marker::MAX_OPERATIONS > MAX_BLOCK_TRANSACTIONS {
+            let most = MAX_BLOCK_TRANSACTIONS - marker::MAX_OPERATIONS;
+            let reason =
+                format!("it writes {operations} keys, but at most {most} fit in a block; use --columns");
+            return Err(self.failure(row, reason));
+        }
+        if block_bytes + marker::MAX_BYTES > MAX_BLOCK_BYTES {
+            let reason = format!("it takes about {block_bytes} bytes, but a block holds {MAX_BLOCK_BYTES}");
+            return Err(self.failure(row, reason));
+        }
+        Ok(())
+    }
+
+    fn warn_of_repeated_keys(&self, config: &Config) {
+        let mut seen = HashSet::new();
+        let ids = self.loaded.ids.iter().flatten().enumerate();
+        let mut repeated = ids.filter(|&(_, id)| !seen.insert(id));
+        if let Some((first, _)) = repeated.next() {
+            let (file, count) =
+                (self.args.file.display(), counted(repeated.count() as u64 + 1, "repeated key"));
+            notice::warning(config, format_args!("{file}: {count} (first: row {first}); the last row wins"));
+        }
+    }
+
+    pub(super) fn size(&self, row: usize) -> Size {
+        let dim = self.dim.get() as usize;
+        // Row numbers have at most 20 digits.
+        let id = self.loaded.ids.as_ref().map_or(20, |ids| ids[row].len());
+        let key = self.args.prefix.as_ref().map_or(0, String::len) + id;
+        // Two bytes for a code and one for its gap; a gap of 128 or more takes up to two more.
+        let vector = |non_zeros: usize| OPERATION_BYTES + 3 * non_zeros + dim / 64;
+        let (mut operations, mut keys, mut vectors) = (1, key, 1);
+        let mut values = self.value(row).map_or(0, <[u8]>::len);
+        let mut vector_bytes = vector(self.stored(row).1.len());
+        if self.loaded.values.is_some() && self.mode() != Mode::Deltas {
+            operations += 1;
+            keys += VALUE_PREFIX.len() + key;
+        }
+        if self.mode() == Mode::Series {
+            operations += self.column_keys.len();
+            keys += self.column_keys.iter().map(String::len).sum::<usize>();
+            values += self.column_keys.len() * NUMBER_BYTES;
+            vectors += 1;
+            vector_bytes += vector(dim);
+        }
+        Size {
+            operations,
+            block_bytes: operations * OPERATION_BYTES + keys + values + vector_bytes,
+            // JSON escapes a byte of a key in at most six bytes, and a byte of a value in two.
+            request_bytes: operations * OPERATION_JSON_BYTES
+                + 6 * keys
+                + 2 * values
+                + vectors * dim * NUMBER_BYTES,
+        }
+    }
+
+    /// Adds the writes of a row.
+    pub(super) fn add_operations(
+        &self,
+        row: usize,
+        operations: &mut Vec<Transaction>,
+    ) -> Result<(), Failure> {
+        let (key, value) = (self.key(row), self.value(row));
+        if self.mode() == Mode::Deltas {
+            operations.push(Transaction::Put { key, data: value.unwrap_or_default().to_vec() });
+            return Ok(());
+        }
+        let value =
+            value.map(|data| Transaction::Put { key: format!("{VALUE_PREFIX}{key}"), data: data.to_vec() });
+        operations.push(Transaction::Embed { key, vector: self.vector(row)? });
+        operations.extend(value);
+        // Only dense files have named columns.
+        for (key, number) in self.column_keys.iter().zip(self.stored(row).1) {
+            operations.push(Transaction::Put { key: key.clone(), data: format!("{number:?}").into_bytes() });
+        }
+        Ok(())
+    }
+
+    /// The delta of a row's transaction; `None` if rows share transactions.
+    pub(super) fn delta(&self, row: usize) -> Result<Option<DeltaVector>, Failure> {
+        match self.mode() {
+            Mode::Vectors => Ok(None),
+            Mode::Deltas => self.vector(row).map(Some),
+            Mode::Series => self.change(row).map(Some),
+        }
+    }
+
+    /// The change from the row before; zero for the first row.
+    fn change(&self, row: usize) -> Result<DeltaVector, Failure> {
+        let (before, after) = (self.dense(row.saturating_sub(1)), self.dense(row));
+        if self.args.log_returns
+            && let Some(at) = after.iter().position(|&value| value <= 0.0)
+        {
+            let column =
+                self.loaded.columns.get(at).map_or_else(|| at.to_string(), |name| format!("`{name}`"));
+            let reason = format!("column {column} is {}, but --log-returns needs positive values", after[at]);
+            return Err(self.failure(row, reason));
+        }
+        let change = |(&old, &new): (&f32, &f32)| match self.args.log_returns {
+            true => libm::log(f64::from(new) / f64::from(old)) as f32,
+            false => new - old,
+        };
+        let changes: Vec<f32> = before.iter().zip(after.iter()).map(change).collect();
+        round(SparseVec::from_dense(&changes))
+            .map_err(|error| self.failure(row, format!("the change from the row before: {error}")))
+    }
+
+    fn vector(&self, row: usize) -> Result<DeltaVector, Failure> {
+        let (indices, values) = self.stored(row);
+        let vector = match self.loaded.rows {
+            Rows::Sparse(_) => SparseVec::new(self.dim.get(), indices.to_vec(), values.to_vec()),
+            _ => SparseVec::from_dense(values),
+        };
+        round(vector).map_err(|error| self.failure(row, error))
+    }
+
+    fn key(&self, row: usize) -> String {
+        let prefix = self.args.prefix.as_deref().unwrap_or_default();
+        match &self.loaded.ids {
+            Some(ids) => format!("{prefix}{}", ids[row]),
+            None => format!("{prefix}{row}"),
+        }
+    }
+
+    fn value(&self, row: usize) -> Option<&[u8]> {
+        self.loaded.values.as_ref().map(|values| values[row].as_slice())
+    }
+
+    /// The indices and values of a row as the file has them. A dense row has no indices.
+    fn stored(&self, row: usize) -> (&[u32], &[f32]) {
+        match &self.loaded.rows {
+            Rows::Sparse(rows) => rows.row(row),
+            rows => (&[], rows.dense().map(|rows| rows.row(row)).unwrap_or_default()),
+        }
+    }
+
+    fn dense(&self, row: usize) -> Cow<'_, [f32]> {
+        let (indices, values) = self.stored(row);
+        if values.len() == self.dim.get() as usize {
+            return Cow::Borrowed(values);
+        }
+        let mut dense = vec![0.0; self.dim.get() as usize];
+        indices.iter().zip(values).for_each(|(&index, &value)| dense[index as usize] = value);
+        Cow::Owned(dense)
+    }
+
+    fn failure(&self, row: usize, reason: impl Display) -> Failure {
+        Failure::new(Exit::Failed, format!("{}: row {row}: {reason}", self.args.file.display()))
+    }
+}
+
+fn round(vector: Result<SparseVec, KernelError>) -> Result<DeltaVector, KernelError> {
+    DeltaVector::from_sparse(&vector?)
+}
+
+fn check_key(key: &str) -> Result<(), String> {
+    match key.len() {
+        0 => Err("the key is empty".to_owned()),
+        len if len > MAX_KEY_BYTES => Err(format!("the key has {len} bytes; the limit is {MAX_KEY_BYTES}")),
+        _ if key == CODEBOOK_KEY || key.starts_with(IMPORT_KEY_PREFIX) => {
+            Err(format!("the key {key:?} is reserved; change it or the --prefix"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The readers name the flag as the other commands spell it.
+fn unreadable(error: LoadError) -> Failure {
+    let failure = Failure::from(error);
+    let message = failure.message().unwrap_or_default().replace("--id-column", "--key-column");
+    untouched(&Failure::new(failure.exit(), message))
+}
+
+fn untouched(failure: &Failure) -> Failure {
+    Failure::new(failure.exit(), format!("{}; nothing was written", failure.message().unwrap_or_default()))
+}
