@@ -50,7 +50,6 @@ pub use storage::{dir, index, log, state_tree};
 pub use apply::active_codebook::CODEBOOK_KEY;
 pub use chain::TensorChain;
 pub use chain::block_builder::BlockBuilder;
-pub use chain::bulk::IMPORT_KEY_PREFIX;
 pub use codebook::validator::{
     PathError, RejectionReason, TransitionValidation, TransitionValidator, ValidationConfig,
 };
@@ -79,7 +78,8 @@ pub use model::changeset::{
 };
 pub use model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
 pub use model::operation::{
-    MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, Transaction, TransactionError,
+    IMPORT_KEY_PREFIX, MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, Transaction,
+    TransactionError,
 };
 pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};
 pub use primitives::identity::{Identity, PublicIdentity};

@@ -6,9 +6,6 @@ use crate::ledger::group_commit::BlockWriter;
 use crate::model::block::CommitReceipt;
 use crate::model::changeset::Changeset;
 
-/// Keys with this prefix record how far an import has come. They exist only while it is unfinished.
-pub const IMPORT_KEY_PREFIX: &str = "_import:";
-
 impl TensorChain {
     /// Does the part of a commit that does not depend on the state: computes the delta of a changeset that has none.
     /// Optional. It lets other threads work ahead while one calls [`commit_changesets`](Self::commit_changesets).

@@ -2,7 +2,7 @@
 
 mod backup;
 pub(crate) mod block_builder;
-pub(crate) mod bulk;
+mod bulk;
 mod codebooks;
 mod large_swap;
 mod transition_check;

@@ -14,6 +14,9 @@ pub(crate) const fn is_key(key: &str) -> bool {
     matches!(key.len(), 1..=MAX_KEY_BYTES)
 }
 
+/// Keys with this prefix record how far an import has come. They exist only while it is unfinished.
+pub const IMPORT_KEY_PREFIX: &str = "_import:";
+
 /// Maximum value length in bytes. It leaves 16 KiB of a 1 MiB block for the key and a delta.
 pub const MAX_VALUE_BYTES: usize = (1 << 20) - (16 << 10);
 /// Maximum dimension of a stored vector.

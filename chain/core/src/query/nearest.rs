@@ -113,7 +113,7 @@ pub struct NearTransaction {
     pub height: Height,
     /// Its index among that block's changesets.
     pub position: u32,
-    /// The keys that it writes, ascending.
+    /// The keys that it writes, ascending, without the counter of an import.
     pub keys: Vec<String>,
     /// Cosine similarity of its delta and the query.
     pub score: f64,

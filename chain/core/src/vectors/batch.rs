@@ -9,7 +9,7 @@ use super::label::{Kind, Label};
 use super::part::{End, NEVER, Part, ROW_WEIGHT, Row, Span};
 use super::rank::Values;
 use crate::model::block::Block;
-use crate::model::operation::Transaction;
+use crate::model::operation::{IMPORT_KEY_PREFIX, Transaction};
 use crate::primitives::ids::Height;
 
 /// Rows of at most this dimension are always kept dense.
@@ -49,7 +49,9 @@ impl<'a> Batch<'a> {
             Kind::Deltas => {
                 for (position, changeset) in (0..).zip(&block.changesets) {
                     if let Some(delta) = changeset.supplied_delta() {
-                        let keys = changeset.writes().into_iter().map(Box::from).collect();
+                        let keys =
+                            changeset.writes().into_iter().filter(|key| !key.starts_with(IMPORT_KEY_PREFIX));
+                        let keys = keys.map(Box::from).collect();
                         self.push(Label::Delta { height, position, keys }, delta.to_sparse());
                     }
                 }

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::{Value, json};
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{Block, Height, TensorChain, TensorStore, Transaction};
+use tensor_chain::{Block, DeltaQuery, Height, TensorChain, TensorStore, Transaction};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::workdir::Workdir;
@@ -72,6 +72,8 @@ fn deltas_share_blocks_and_keep_their_values() {
         assert_eq!(changeset.transactions()[0], put);
         assert_eq!(changeset.supplied_delta(), Some(&rounded(&[1.5, row as f32 + 0.25])));
     }
+    let found = chain.similar_deltas(&DeltaQuery::new(vec![1.5, 3.25], 1)).unwrap();
+    assert_eq!(found[0].keys, ["k3"]);
 }
 
 #[test]
