@@ -8,7 +8,8 @@
 use std::borrow::Cow;
 
 use tensor_kernels::{
-    ConflictInput, ConflictList, DeltaBatch, DeltaVector, KernelError, Kernels, Thresholds,
+    ConflictInput, ConflictList, Decimal, DeltaBatch, DeltaVector, KernelError, Kernels, Thresholds,
+    ThresholdsBuilder,
 };
 
 use crate::primitives::kernels::kernel_span;
@@ -23,6 +24,10 @@ pub(crate) struct DeltaConflictDetector {
 
 impl DeltaConflictDetector {
     pub(crate) fn new(kernels: Kernels, thresholds: Thresholds, dim: u32) -> Self {
+        // The kernels list every pair that is not orthogonal, and text embeddings hardly ever are. Only conflicts
+        // matter here, so the orthogonal threshold moves up to them. That changes no verdict.
+        let orthogonal = Decimal::from_ten_thousandths(thresholds.conflict.ten_thousandths() - 1);
+        let thresholds = ThresholdsBuilder { orthogonal, ..*thresholds }.build().unwrap_or(thresholds);
         Self { kernels, thresholds, dim }
     }
 
@@ -116,6 +121,21 @@ mod tests {
         let both = detector().conflicts(&[&x, &y, &also_x], &[&y, &x], &right).unwrap();
         assert_eq!(both, (vec![(0, 2)], vec![vec![(1, 0)]]));
         assert_eq!(detector().conflicts(&[&x], &[], &right).unwrap(), (vec![], vec![]));
+    }
+
+    #[test]
+    fn only_conflicts_are_listed_and_they_are_those_of_the_chains_thresholds() {
+        let component = |n: u32, at: u32| (n / 5u32.pow(at) % 5) as f32 - 2.0;
+        let deltas: Vec<_> =
+            (0..625).step_by(3).map(|n| delta(&[0, 1, 2, 3].map(|at| component(n, at)))).collect();
+        let (detector, batch) = (detector(), DeltaBatch::pack(4, &deltas).unwrap());
+        let input = [ConflictInput::all_pairs((&batch).into(), None).unwrap()];
+        let list =
+            |thresholds: &Thresholds| detector.kernels.conflict_matrices(&input, thresholds).value.remove(0);
+        let (all, listed) = (list(&Thresholds::default()), list(&detector.thresholds));
+        assert_eq!(rejected(&listed), rejected(&all));
+        assert_eq!(listed.pairs().len(), rejected(&all).len());
+        assert!(listed.pairs().len() < all.pairs().len());
     }
 
     #[test]
