@@ -1,11 +1,12 @@
 //! Clients: each has a session, asks one thing after the other, and asks again with the same number until it knows the
-//! outcome or loses patience. Some writes go without a session; those are never sent again.
+//! outcome or loses patience. Some writes go without a session; those are never sent again. Some are multi-key
+//! transactions with deltas.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tensor_chain::{ChainError, Changeset, Rejection, Transaction};
+use tensor_chain::{ChainError, Changeset, ConflictCause, Height, Rejection, Transaction};
 use tensor_cluster::Replica;
 use tensor_cluster::api::{Peer, ReadError, SessionRequest, SubmitError, Write};
 use tokio::time::{sleep, timeout};
@@ -13,12 +14,13 @@ use tokio::time::{sleep, timeout};
 use crate::history::{Action, History, Outcome, Value};
 use crate::network::Network;
 use crate::random::Random;
+use crate::transactions::Sent;
 
 /// How long a client waits for an answer before it asks elsewhere.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 /// How often it asks for one and the same thing.
 const ATTEMPTS: usize = 12;
-const KEYS: u64 = 6;
+pub const KEYS: usize = 6;
 
 /// What clients of one run share.
 #[derive(Clone)]
@@ -55,24 +57,38 @@ pub struct Client {
     known: Vec<Value>,
     /// How far the chain was that it has seen.
     height: u64,
+    /// The greatest height in a response to one of its writes.
+    written: Height,
     think_ms: u64,
 }
 
 impl Client {
     pub fn new(number: u64, outside: Outside, mut random: Random) -> Self {
         let (place, think_ms) = (random.index(outside.machines), random.of(5..40));
-        let known = vec![None; KEYS as usize];
+        let known = vec![None; KEYS];
         let (session, sequence, height) = (None, 0, 0);
-        Self { number, outside, random, place, session, sequence, known, height, think_ms }
+        Self {
+            number,
+            outside,
+            random,
+            place,
+            session,
+            sequence,
+            known,
+            height,
+            written: Height(0),
+            think_ms,
+        }
     }
 
     pub async fn run(mut self) {
         while !self.outside.is_over() {
             sleep(Duration::from_millis(self.random.of(1..2 * self.think_ms))).await;
-            let key = self.random.index(KEYS as usize);
+            let key = self.random.index(KEYS);
             match self.random.of(0..100) {
                 _ if self.session.is_none() => self.open_session().await,
-                0..35 => {
+                0..12 => self.transact().await,
+                12..35 => {
                     let value = self.value();
                     self.write(key, Action::Put(value)).await;
                 }
@@ -106,18 +122,57 @@ impl Client {
         if action == Action::Delete {
             self.sequence += 1;
         }
+        let operation = self.begin(key, action.clone());
+        let (outcome, _) = self.submit(changeset(&name(key), &action)).await;
+        match &outcome {
+            Outcome::Committed(_) => self.known[key] = written(&action),
+            Outcome::Found(value) => self.known[key].clone_from(value),
+            _ => {}
+        }
+        self.outside.history.end(operation, outcome);
+    }
+
+    /// Commits a transaction that begins at the greatest height that this client has seen.
+    async fn transact(&mut self) {
+        let (unique, begin) = (self.value(), self.written.max(Height(self.height)));
+        let sent = Sent::draw(&mut self.random, begin, &unique);
+        let (history, now) = (self.outside.history.clone(), self.outside.network.now());
+        let puts = sent.writes.iter();
+        let operations: Vec<_> = puts
+            .map(|(key, value)| history.begin(self.number, key, Action::Put(value.clone()), now))
+            .collect();
+        let changeset = sent.changeset(&mut self.random);
+        let (outcome, conflict) = self.submit(changeset).await;
+        operations.into_iter().for_each(|operation| history.end(operation, outcome.clone()));
+        history.add_transaction(Sent { conflict, ..sent });
+    }
+
+    /// Returns the outcome, and the conflict if the changeset was rejected for one.
+    async fn submit(&mut self, changeset: Changeset) -> (Outcome, Option<(ConflictCause, Height)>) {
         let session = self
             .session
             .filter(|_| self.random.percent(85))
             .map(|client| SessionRequest { client, sequence: self.sequence });
-        let operation = self.begin(key, action.clone());
-        let write = Write { changeset: changeset(&name(key), &action), session };
+        let is_transaction = changeset.begin_height().is_some();
+        let write = Write { changeset, session };
         let (mut outcome, mut may_have_happened) = (None, false);
         for _ in 0..ATTEMPTS {
             let asked = write.clone();
             let submit = |replica: Replica| async move { replica.submit(asked).await };
             match timeout(PATIENCE, self.outside.network.ask(self.place, "write", submit)).await {
-                Ok(Some(Ok(committed))) => outcome = Some(Outcome::Committed(committed)),
+                Ok(Some(Ok(committed))) => {
+                    self.written = self.written.max(committed.height);
+                    outcome = Some(Outcome::Committed(committed));
+                }
+                Ok(Some(Err(SubmitError::Rejected(Rejection::Conflict { cause, with }))))
+                    if is_transaction =>
+                {
+                    self.written = self.written.max(with);
+                    return (Outcome::Failed, Some((cause, with)));
+                }
+                Ok(Some(Err(SubmitError::Rejected(Rejection::BeginTooOld { .. })))) if is_transaction => {
+                    outcome = Some(Outcome::Failed);
+                }
                 Ok(Some(Err(SubmitError::Rejected(Rejection::ValueDiffers { found, .. })))) => {
                     outcome = Some(Outcome::Found(found));
                 }
@@ -145,13 +200,7 @@ impl Client {
             }
         }
         let unfinished = if may_have_happened { Outcome::Unknown } else { Outcome::Failed };
-        let outcome = outcome.unwrap_or(unfinished);
-        match &outcome {
-            Outcome::Committed(_) => self.known[key] = written(&action),
-            Outcome::Found(value) => self.known[key].clone_from(value),
-            _ => {}
-        }
-        self.outside.history.end(operation, outcome);
+        (outcome.unwrap_or(unfinished), None)
     }
 
     async fn read(&mut self, key: usize) {

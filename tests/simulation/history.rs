@@ -4,6 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tensor_cluster::api::Committed;
 
+use crate::transactions::Sent;
+
 /// A value; `None` where the key is absent.
 pub type Value = Option<Vec<u8>>;
 
@@ -69,6 +71,8 @@ pub struct History(Arc<Mutex<Events>>);
 struct Events {
     time: u64,
     operations: Vec<Operation>,
+    /// Each of their writes is also among the operations.
+    transactions: Vec<Sent>,
     /// Answers that no client may ever get.
     wrong: Vec<String>,
 }
@@ -91,6 +95,14 @@ impl History {
         let operation = &mut events.operations[number];
         operation.ended = (outcome != Outcome::Unknown).then_some(time);
         operation.outcome = outcome;
+    }
+
+    pub fn add_transaction(&self, sent: Sent) {
+        self.events().transactions.push(sent);
+    }
+
+    pub fn transactions(&self) -> Vec<Sent> {
+        self.events().transactions.clone()
     }
 
     pub fn wrong(&self, what: String) {

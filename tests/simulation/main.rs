@@ -30,6 +30,7 @@ mod network;
 mod operator;
 mod random;
 mod trace;
+mod transactions;
 mod world;
 
 use std::collections::BTreeMap;
@@ -112,6 +113,9 @@ fn fresh_seeds_hold_every_invariant() {
             "hand-over",
             "snapshot",
             "snapshot installed",
+            "transaction",
+            "key conflict",
+            "delta conflict",
         ];
         let missing: Vec<_> =
             wanted.iter().filter(|name| counts.get(*name).is_none_or(|n| *n == 0)).collect();

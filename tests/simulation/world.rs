@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tensor_chain::{BlockHash, Height, TensorChain};
+use tensor_chain::{BlockHash, ConflictCause, Height, TensorChain};
 use tensor_cluster::api::{ReplicaStatus, Role};
 use tokio::runtime::Runtime;
 
@@ -22,6 +22,7 @@ use crate::machine::{Machine, Tuning, pass, runtime};
 use crate::network::{Network, OUTSIDE, Weather};
 use crate::operator::{Deeds, Operator};
 use crate::random::Random;
+use crate::transactions;
 
 /// Ticks with faults.
 pub const TICKS: u64 = 10_000;
@@ -377,6 +378,7 @@ impl World {
             }
             acknowledged_stays(&replica.chain(), &operations)?;
         }
+        transactions::check(&chain, &self.history.transactions())?;
         reads_are_of_their_height(&chain, &operations)?;
         linearizable::check(&operations).map_err(|why| format!("Linearizable: {why}"))?;
         let acknowledged = self.report().acknowledged;
@@ -395,6 +397,14 @@ impl World {
         let mut counts = self.counts.clone();
         for deed in self.deeds.list() {
             *counts.entry(deed).or_default() += 1;
+        }
+        for sent in self.history.transactions() {
+            let name = match sent.conflict {
+                None => "transaction",
+                Some((ConflictCause::Key { .. }, _)) => "key conflict",
+                Some((ConflictCause::Delta { .. }, _)) => "delta conflict",
+            };
+            *counts.entry(name).or_default() += 1;
         }
         counts.insert("snapshot installed", self.invariants.installed);
         counts.insert("hand-over", self.invariants.handovers);
