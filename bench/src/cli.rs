@@ -39,9 +39,9 @@ enum Command {
     Kmeans(Run),
     /// int8 quantization and dequantization (w7).
     Int8(Run),
-    /// Commit throughput and latency, in memory and on disk, as the chain grows.
+    /// Commit throughput and latency, in memory and on disk, as the chain grows; validation of deltas.
     Chain(Run),
-    /// A three-node cluster on this machine: throughput, latency, forwarding, TLS, failover, catch-up and memory.
+    /// A three-node cluster on this machine: throughput, latency, forwarding, TLS, deltas, failover, catch-up and memory.
     Cluster {
         #[command(flatten)]
         run: Run,
@@ -121,8 +121,11 @@ impl Run {
     /// Rejects the flags that `command` does not use.
     fn of(self, command: &'static str) -> Result<Self, BenchError> {
         let options = self.options.of(command)?;
-        let options =
-            if matches!(command, "kernels" | "search") { options } else { options.without_gpu()? };
+        let options = if matches!(command, "kernels" | "search" | "chain" | "cluster") {
+            options
+        } else {
+            options.without_gpu()?
+        };
         Ok(Self { options, ..self })
     }
 }

@@ -106,7 +106,7 @@ pub enum BenchError {
         reason: String,
     },
     /// A GPU for a command that has nothing for one to do.
-    #[error("--device gpu is supported only by kernels and search")]
+    #[error("--device gpu is supported only by kernels, search, chain and cluster")]
     NoUseForGpu,
     /// A flag that would change nothing.
     #[error("{command} does not support {flag}")]

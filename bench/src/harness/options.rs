@@ -33,7 +33,7 @@ pub struct Options {
     /// Instruction sets, or `all` [default: the fastest; `kernels` compares all of them].
     #[arg(long, value_delimiter = ',', value_parser = level)]
     pub isa: Vec<Level>,
-    /// cpu, gpu or gpu:N. `kernels` and `search` measure a GPU in addition to the CPU.
+    /// cpu, gpu or gpu:N. `kernels`, `search`, `chain` and `cluster` measure a GPU in addition to the CPU.
     #[arg(long, default_value = "cpu", value_parser = device)]
     pub device: Device,
     /// Use small inputs, as a smoke test; the times are not representative.
@@ -135,7 +135,7 @@ impl Options {
             ("--queries", !self.queries.is_empty(), &["kernels", "search", "all"]),
             ("--isa", !self.isa.is_empty(), &[SHAPED, &["peers"]].concat()),
             ("--threads", !self.threads.is_empty(), &[SHAPED, &["peers", "limits"]].concat()),
-            ("--filter", self.filter.is_some(), &[SHAPED, &["peers", "limits", "cluster"]].concat()),
+            ("--filter", self.filter.is_some(), &[SHAPED, &["peers", "limits", "cluster", "chain"]].concat()),
         ];
         let useless = given.into_iter().find(|(_, given, commands)| *given && !commands.contains(&command));
         useless.map_or(Ok(self), |(flag, ..)| Err(BenchError::NoUseForFlag { command, flag }))

@@ -12,6 +12,10 @@ pub(crate) const PATH_LEADER: &str = "cluster path leader";
 pub(crate) const PATH_FOLLOWER: &str = "cluster path follower";
 /// Single writes sent to the leader with TLS and a token.
 pub(crate) const PATH_TLS: &str = "cluster path TLS";
+/// Transactions that carry deltas, and their baseline.
+pub(crate) const DELTAS: &str = "cluster deltas";
+/// The variant of [`DELTAS`] that has none.
+pub(crate) const DELTAS_BASELINE: &str = "plain writes";
 /// The workload under which the limits of the machine are recorded.
 pub const WORKLOAD: &str = "limits";
 /// The key in `params` that marks a peer as the baseline of its workload.

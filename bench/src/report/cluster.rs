@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::cluster_targets::{TargetResult, target_results};
 use super::text::duration;
-use crate::record::names::CLUSTER;
+use crate::record::names::{CLUSTER, DELTAS};
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
@@ -67,11 +67,12 @@ pub fn markdown(record: &Record) -> String {
     );
     for case in record.cases.iter().filter(ours) {
         let peer = record.cases.iter().find(|other| other.same_work(case) && other.implementation != CLUSTER);
+        let workload = case.workload.strip_prefix("cluster ").unwrap_or(&case.workload);
         let number = |name: &str| case.params.get(name).copied().unwrap_or_default();
         let _ = writeln!(
             out,
             "| {} | {} | {} | {} | {} | {} | {} | {} |",
-            case.workload.strip_prefix("cluster ").unwrap_or(&case.workload),
+            if case.workload == DELTAS { case.variant.as_str() } else { workload },
             number("clients"),
             number("per_request"),
             rounded(case.throughput),

@@ -1,6 +1,6 @@
 //! The performance targets of the cluster, absolute and relative to etcd.
 
-use crate::record::names::{CLUSTER, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
+use crate::record::names::{CLUSTER, DELTAS, DELTAS_BASELINE, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
@@ -34,6 +34,12 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         Some(rate(true, workload, per_request)? / rate(false, workload, per_request)?)
     };
     let path = |workload: &str| Some(rate(true, workload, 1.0)? / rate(true, PATH_LEADER, 1.0)?);
+    let deltas = |variant: &str| {
+        let case = other(DELTAS).find(|case| case.variant == variant)?;
+        (case.params.get("clients") == Some(&256.0)).then_some(case.throughput)
+    };
+    let dense =
+        deltas("dense deltas, 0% hot").zip(deltas(DELTAS_BASELINE)).map(|(dense, plain)| dense / plain);
     let times = |what, got: Option<f64>, least: f64| TargetResult {
         what,
         got: got.map(|got| format!("{got:.2}x")),
@@ -65,6 +71,7 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         ),
         times("writes/s of 256 clients through a follower relative to the leader", path(PATH_FOLLOWER), 0.6),
         times("writes/s of 256 clients with TLS and a token relative to plain HTTP", path(PATH_TLS), 0.8),
+        times("transactions/s of 256 clients with dense deltas relative to plain writes", dense, 0.35),
         ms("p99 of a write, 256 clients; at most etcd's", p99(true), p99(false)),
         times("linearizable reads/s of 256 clients relative to etcd", ratio("cluster reads", 1.0), 3.0),
         ms(

@@ -2,6 +2,7 @@
 
 pub mod chain;
 pub mod cluster;
+mod deltas;
 pub mod kernels;
 pub(crate) mod machine;
 pub mod peers;

@@ -82,7 +82,11 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
     }
     let output = bench(folder.path(), &["int8", "--quick", "--device", "gpu"]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("supported only by kernels and search"), "{}", stderr(&output));
+    assert!(
+        stderr(&output).contains("supported only by kernels, search, chain and cluster"),
+        "{}",
+        stderr(&output)
+    );
     let absent = bench(folder.path(), &["kernels", "--quick", "--device", "gpu:99"]);
     assert_eq!(absent.status.code(), Some(1));
     let no_adapter = stderr(&absent).contains("no adapter:");
@@ -136,6 +140,20 @@ fn a_cluster_without_its_program_is_a_failure_that_names_it() {
 }
 
 #[test]
+fn validation_rejects_all_hot_deltas_of_a_round_but_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let output = bench(folder.path(), &["chain", "--quick", "--filter", "dense deltas", "--output", "json"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+    let record: Record = serde_json::from_slice(&output.stdout).unwrap();
+    for (hot, range) in [(0, 0.0..=0.0), (10, 0.07..=0.12), (50, 0.47..=0.52)] {
+        let variant = format!("dense deltas, {hot}% hot");
+        let case = record.cases.iter().rfind(|case| case.variant == variant).unwrap();
+        assert!(range.contains(&case.params["rejected"]), "{case:?}");
+    }
+    assert!(record.cases.iter().all(|case| case.workload == "validation"));
+}
+
+#[test]
 fn a_filter_that_fits_nothing_is_a_failure() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["search", "--quick", "--filter", "w99"]);
@@ -147,7 +165,6 @@ fn a_filter_that_fits_nothing_is_a_failure() {
 fn flags_that_would_change_nothing_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     for (command, flag, value) in [
-        ("chain", "--filter", "begin"),
         ("chain", "--n", "10"),
         ("chain", "--dim", "10"),
         ("chain", "--threads", "1"),

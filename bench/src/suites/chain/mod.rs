@@ -1,5 +1,7 @@
 //! Measures commit latency and throughput as the chain grows: in memory and on disk, with one and with many committers.
 
+mod validation;
+
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
@@ -29,12 +31,19 @@ const MANY: u32 = 64;
 pub fn run(bench: &mut Bench) -> Result<(), BenchError> {
     bench.without_data("chain")?;
     let (budget, quick) = (bench.options.budget(), bench.options.quick);
-    let record = &mut bench.record;
+    let (record, wants) = (&mut bench.record, |workload| bench.options.wants(workload, ""));
     let most = if quick { 1_000 } else { 100_000 };
-    growing(record, most, 1_000)?;
-    growing(record, most, most)?;
-    small_calls(record, budget, if quick { 200 } else { 20_000 })?;
-    on_disk(record, budget, if quick { 5 } else { 200 })
+    if wants("commit in memory") {
+        growing(record, most, 1_000)?;
+        growing(record, most, most)?;
+    }
+    if wants("begin") || wants("history") {
+        small_calls(record, budget, if quick { 200 } else { 20_000 })?;
+    }
+    if wants("durable commit") {
+        on_disk(record, budget, if quick { 5 } else { 200 })?;
+    }
+    validation::run(bench)
 }
 
 /// Sequential single-put commits in memory over `keys` keys: the last 1,000 before each power of ten.

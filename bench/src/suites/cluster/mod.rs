@@ -1,7 +1,7 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked). The table and its targets are in `report`.
+//! `paths`, `validation`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked). The table and its targets are in `report`.
 
 mod apply;
 mod catch_up;
@@ -13,6 +13,7 @@ mod ours;
 mod paths;
 mod process;
 mod system;
+mod validation;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -88,6 +89,7 @@ fn measured(
         let measuring = async {
             loads(bench, options, &program, rounds, peers).await?;
             paths::run(bench, options, &program).await?;
+            validation::run(bench, options, &program).await?;
             failover::run(bench, &program).await?;
             catch_up::run(bench, &program).await?;
             memory::run(bench, &program).await

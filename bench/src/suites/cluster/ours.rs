@@ -44,6 +44,16 @@ pub(super) struct Nodes {
     secure: Option<Credentials>,
     /// The client of the loads, if they are to use one node only.
     entry: Option<Client>,
+    setup: Setup,
+}
+
+/// Settings that differ from the defaults.
+#[derive(Debug, Default)]
+pub(super) struct Setup {
+    /// The nodes' `--device`.
+    pub(super) device: Option<String>,
+    /// Initializes the cluster with this dimension and the dense preset.
+    pub(super) dense_dim: Option<u32>,
 }
 
 #[derive(Debug)]
@@ -64,7 +74,12 @@ struct Said {
 impl Nodes {
     /// Starts them and waits until all three vote.
     pub(super) async fn start(program: &Path) -> Result<Self, ClusterError> {
-        Self::start_in(program, disk_folder()?, None).await
+        Self::start_with(program, Setup::default()).await
+    }
+
+    /// As [`start`](Self::start), with other settings.
+    pub(super) async fn start_with(program: &Path, setup: Setup) -> Result<Self, ClusterError> {
+        Self::start_in(program, disk_folder()?, None, setup).await
     }
 
     /// As [`start`](Self::start), with TLS on the API and a token with the write role.
@@ -74,8 +89,13 @@ impl Nodes {
         let ca_file = folder.path().join("ca.pem");
         let trust = Credentials::default().with_ca_file(&ca_file);
         let trust = trust.map_err(|error| ClusterError::Peer(error.to_string()))?;
-        let mut nodes =
-            Self::start_in(program, folder, Some(trust.clone().with_token(TOKEN.to_owned()))).await?;
+        let mut nodes = Self::start_in(
+            program,
+            folder,
+            Some(trust.clone().with_token(TOKEN.to_owned())),
+            Setup::default(),
+        )
+        .await?;
         let mut create = command(program);
         create.args([
             "token",
@@ -95,10 +115,18 @@ impl Nodes {
         program: &Path,
         folder: TempDir,
         secure: Option<Credentials>,
+        setup: Setup,
     ) -> Result<Self, ClusterError> {
-        let mut nodes = Self { program: program.to_owned(), folder, nodes: Vec::new(), secure, entry: None };
+        let mut nodes =
+            Self { program: program.to_owned(), folder, nodes: Vec::new(), secure, entry: None, setup };
         nodes.nodes.push(nodes.launch(0, "127.0.0.1:0", "127.0.0.1:0", None)?);
-        nodes.admin()?.initialize().await?;
+        if let Some(dim) = nodes.setup.dense_dim {
+            let mut init = command(program);
+            init.args(["cluster", "init", "--preset", "dense", "--dim", &dim.to_string()]);
+            output(init.args(["--endpoint", &nodes.endpoints().join(",")]))?;
+        } else {
+            nodes.admin()?.initialize().await?;
+        }
         for number in 1..3 {
             let ticket = nodes.admin()?.issue_ticket(PATIENCE.as_secs()).await?;
             let node = nodes.launch(number, "127.0.0.1:0", "127.0.0.1:0", Some(&ticket))?;
@@ -125,6 +153,7 @@ impl Nodes {
         command.args(["node", "-q", "--output", "json", "--listen-peer", peer, "--listen-http", http]);
         command.arg("--data-dir").arg(self.folder.path().join(number.to_string()));
         command.args(ticket.iter().flat_map(|ticket| ["--join", ticket]));
+        command.args(self.setup.device.iter().flat_map(|device| ["--device", device]));
         if self.secure.is_some() {
             // A joining node checks the members' certificates.
             command.arg("--ca-file").arg(self.folder.path().join("ca.pem"));

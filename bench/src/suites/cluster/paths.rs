@@ -16,6 +16,15 @@ use crate::record::names::{CLUSTER, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
 /// The number of clients that the floors are set for.
 const CLIENTS: u16 = 256;
 
+/// [`CLIENTS`], unless the options ask only for other numbers or for a quick run.
+pub(super) fn floor_clients(bench: &Bench, options: &ClusterOptions) -> u16 {
+    match options.clients.iter().max() {
+        Some(&most) if !options.clients.contains(&CLIENTS) => most,
+        None if bench.options.quick => 16,
+        _ => CLIENTS,
+    }
+}
+
 /// Measures the paths in turns, each time in a new cluster. The leader's is the baseline and runs with any other.
 pub(super) async fn run(
     bench: &mut Bench,
@@ -23,11 +32,7 @@ pub(super) async fn run(
     program: &Path,
 ) -> Result<(), BenchError> {
     let quick = bench.options.quick;
-    let clients = match options.clients.iter().max() {
-        Some(&most) if !options.clients.contains(&CLIENTS) => most,
-        None if quick => 16,
-        _ => CLIENTS,
-    };
+    let clients = floor_clients(bench, options);
     let time = bench.options.budget().time.max(Duration::from_millis(200));
     let kind = RequestKind::Writes(1);
     let load = Load { kind, clients: clients.into(), bytes: VALUE_BYTES, prefix: "path-".to_owned(), time };

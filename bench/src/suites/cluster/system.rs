@@ -27,9 +27,17 @@ pub(super) trait System {
 
 /// Puts a load on a cluster, and checks that it holds what it acknowledged, once, and nothing else.
 pub(super) async fn measure(system: &dyn System, load: &Load) -> Result<LoadResult, ClusterError> {
-    let connections = system.connections(load.clients).await?;
+    measure_over(system, load, &system.connections(load.clients).await?).await
+}
+
+/// As [`measure`], over the caller's connections.
+pub(super) async fn measure_over(
+    system: &dyn System,
+    load: &Load,
+    connections: &[Arc<dyn Connection>],
+) -> Result<LoadResult, ClusterError> {
     fill(load, &**connections.first().ok_or(ClusterError::Nobody)?).await?;
-    let result = load.run(&connections, &system.processes()).await?;
+    let result = load.run(connections, &system.processes()).await?;
     if let RequestKind::Writes(per_request) = load.kind {
         let answered = result.answered.iter().enumerate();
         let expected: Vec<String> = answered
@@ -74,8 +82,9 @@ mod tests {
 
     use super::*;
     use crate::record::Record;
-    use crate::record::names::{CLUSTER, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
+    use crate::record::names::{CLUSTER, DELTAS, DELTAS_BASELINE, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
     use crate::report::cluster::{markdown, table};
+    use crate::suites::deltas::DeltaMix;
 
     /// A record in which ours answers `ours` requests of one write each a second and etcd 1,000.
     fn record(ours: u64) -> Record {
@@ -118,9 +127,18 @@ mod tests {
             case.params.insert("per_request".to_owned(), per_request);
             record.cases.push(case);
         }
-        let text = table(&record, true);
-        for line in ["with 64: 1.5x: MISSED, 1.20x", "leader: 0.6x: met, 0.70x", "HTTP: 0.8x: MISSED, 0.75x"]
+        for (variant, throughput) in
+            [(DELTAS_BASELINE.to_owned(), 1_000.0), (DeltaMix::CONFLICT_FREE.to_string(), 400.0)]
         {
+            record.cases.push(Case { workload: DELTAS.to_owned(), variant, throughput, ..ours.clone() });
+        }
+        let text = table(&record, true);
+        for line in [
+            "plain writes: 0.35x: met, 0.40x",
+            "with 64: 1.5x: MISSED, 1.20x",
+            "leader: 0.6x: met, 0.70x",
+            "HTTP: 0.8x: MISSED, 0.75x",
+        ] {
             assert!(text.contains(line), "{line}\n{text}");
         }
     }
