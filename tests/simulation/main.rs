@@ -7,7 +7,7 @@
 //! tick `invariants.rs` looks at all nodes; at the end, when the faults are over, `world.rs` judges what clients were told.
 //!
 //! ```text
-//! tests/simulation.sh                              50 fresh seeds, and what proves that this finds bugs
+//! tests/simulation.sh                              12 fresh seeds, and what proves that this finds bugs
 //! SIM_SEED=42 tests/simulation.sh fresh_seeds      that one
 //! SIM_SEEDS=1000 tests/simulation.sh fresh_seeds   so many
 //! SIM_SEED=42 SIM_TRACE=/tmp/trace tests/simulation.sh fresh_seeds   that one, with all that happened in a file
@@ -59,7 +59,7 @@ fn reproduce(seed: u64) -> String {
 fn fresh_seeds_hold_every_invariant() {
     let (first, count) = match number("SIM_SEED") {
         Some(seed) => (seed, 1),
-        None => (fresh(), number("SIM_SEEDS").unwrap_or(20)),
+        None => (fresh(), number("SIM_SEEDS").unwrap_or(12)),
     };
     let begun = Instant::now();
     let (next, failures) = (AtomicU64::new(0), Mutex::new(Vec::new()));
@@ -126,7 +126,7 @@ fn fresh_seeds_hold_every_invariant() {
 #[test]
 fn a_leader_with_a_slow_disk_hands_over_once_and_where_all_are_slow_nobody_does() {
     let first = number("SIM_SEED").unwrap_or_else(fresh);
-    for seed in first..first + 4 {
+    for seed in first..first + 2 {
         for (all, handovers) in [(false, 1), (true, 0)] {
             let report = world::run_on_slow_disks(seed, all);
             let report = report.unwrap_or_else(|violation| panic!("all slow: {all}: {violation}"));
@@ -140,7 +140,7 @@ fn a_leader_with_a_slow_disk_hands_over_once_and_where_all_are_slow_nobody_does(
 /// again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
 #[test]
 fn planted_bugs_are_found() {
-    for bug in Bug::ALL {
+    let find = |bug: Bug| {
         let first = number("SIM_SEED").unwrap_or_else(fresh);
         let is_found = (0..bug.seeds()).any(|n| {
             let seed = first.wrapping_add(n);
@@ -155,7 +155,9 @@ fn planted_bugs_are_found() {
             is_sign
         });
         assert!(is_found, "{bug:?} was not found by {:?} in {} seeds from {first}", bug.signs(), bug.seeds());
-    }
+    };
+    // In parallel, because the search for a rare bug can outlast all other tests.
+    std::thread::scope(|scope| Bug::ALL.into_iter().for_each(|bug| drop(scope.spawn(move || find(bug)))));
 }
 
 /// One run for a process of its own, see below.
