@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use crate::endpoint::Endpoint;
 use crate::tls::Trust;
 
 /// Limit of a CA file. A bundle of all public CAs has about 200 KiB.
@@ -25,6 +26,8 @@ const MAX_CA_FILE_BYTES: u64 = 4 << 20;
 pub struct Credentials {
     trust: Option<Trust>,
     token: Option<String>,
+    /// Whether a request goes without the token where that would be exposed.
+    is_token_optional: bool,
 }
 
 /// A CA file cannot be used.
@@ -57,15 +60,27 @@ impl Credentials {
     /// fails without being sent.
     #[must_use]
     pub fn with_token(self, token: String) -> Self {
-        Self { token: Some(token), ..self }
+        Self { token: Some(token), is_token_optional: false, ..self }
+    }
+
+    /// Like [`with_token`](Self::with_token), but a request to such an endpoint is sent without the token.
+    #[must_use]
+    pub fn with_optional_token(self, token: String) -> Self {
+        Self { token: Some(token), is_token_optional: true, ..self }
+    }
+
+    /// Whether no token may be sent in the clear. A client that is not set up for TLS or tokens may send an admin
+    /// request through a plain proxy, as in version 0.1.0.
+    pub(crate) const fn forbids_cleartext(&self) -> bool {
+        self.trust.is_some() || self.token.is_some() && !self.is_token_optional
     }
 
     pub(crate) const fn trust(&self) -> Option<&Trust> {
         self.trust.as_ref()
     }
 
-    pub(crate) fn token(&self) -> Option<&str> {
-        self.token.as_deref()
+    pub(crate) fn token_for(&self, endpoint: &Endpoint) -> Option<&str> {
+        self.token.as_deref().filter(|_| endpoint.is_confidential() || !self.is_token_optional)
     }
 }
 
@@ -74,6 +89,6 @@ impl fmt::Debug for Credentials {
         f.debug_struct("Credentials")
             .field("has_ca_file", &self.trust.is_some())
             .field("has_token", &self.token.is_some())
-            .finish()
+            .finish_non_exhaustive()
     }
 }

@@ -64,13 +64,15 @@ impl Exchange {
     }
 
     /// The bearer token of a request.
-    fn token<'a>(&'a self, request: &'a Request) -> Option<&'a str> {
-        request.token.as_deref().or(self.credentials.token())
+    fn token<'a>(&'a self, request: &'a Request, endpoint: &Endpoint) -> Option<&'a str> {
+        request.token.as_deref().or(self.credentials.token_for(endpoint))
     }
 
-    /// Whether the request can go to this endpoint without exposing its token.
+    /// Whether the request may go to this endpoint, which would expose a token unless it is confidential.
     fn may_send(&self, request: &Request, endpoint: &Endpoint) -> bool {
-        endpoint.is_confidential() || self.token(request).is_none()
+        endpoint.is_confidential()
+            || !self.credentials.forbids_cleartext()
+            || self.token(request, endpoint).is_none()
     }
 
     /// Sends a request until it has an outcome.
@@ -148,7 +150,7 @@ impl Exchange {
             return Err(not_sent(format!("{}{reason}", tls::FAILURE)));
         }
         let message = request
-            .to_http(endpoint, self.token(request))
+            .to_http(endpoint, self.token(request, endpoint))
             .map_err(|problem| AttemptError::Problem { endpoint: endpoint.to_string(), problem })?;
         let connection = match self.pool.take(endpoint) {
             Some(connection) => connection,

@@ -184,11 +184,21 @@ async fn a_token_is_not_sent_in_the_clear_beyond_loopback() {
     let endpoints = [format!("http://{}", server.address.replace("127.0.0.1", "0.0.0.0"))];
     let credentials = Credentials::default().with_token("secret".to_owned());
     let with_token = Client::with_credentials(&endpoints, ClientConfig::default(), credentials).unwrap();
-    let admin = Client::new(&endpoints).unwrap().admin("secret");
+    let with_ca = Ca::new("ca").credentials().with_optional_token("secret".to_owned());
+    let admin =
+        Client::with_credentials(&endpoints, ClientConfig::default(), with_ca).unwrap().admin("secret");
     for error in [get(&with_token).await.unwrap_err(), admin.snapshot().await.unwrap_err()] {
         assert!(error.is_tls_failure() && error.to_string().contains("https://"), "{error}");
     }
     assert!(server.requests().is_empty());
+
+    // As in version 0.1.0, a client that is not set up for TLS sends the admin token, in admin requests alone.
+    let optional = Credentials::default().with_optional_token("secret".to_owned());
+    let plain = Client::with_credentials(&endpoints, ClientConfig::default(), optional).unwrap();
+    get(&plain).await.unwrap();
+    plain.admin("secret").snapshot().await.unwrap();
+    let has_token = server.requests().into_iter().map(|(_, request)| request.contains("Bearer secret"));
+    assert_eq!(has_token.collect::<Vec<_>>(), [false, true]);
 }
 
 #[test]

@@ -78,10 +78,13 @@ fn a_refusal_after_an_attempt_without_an_answer_is_certain_only_as_the_verdict_o
 #[test]
 fn a_request_with_a_token_does_not_follow_a_redirect_to_a_clear_connection() {
     let follower: Endpoint = "http://127.0.0.1:1".parse().unwrap();
-    let exchange = Exchange::new(vec![follower.clone()], ClientConfig::default()).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-    for (token, next) in [(None, "http://leader.invalid:1"), (Some("t".to_owned()), "http://127.0.0.1:1")] {
-        let request = Request { token, ..Request::read(String::new()) };
+    let with_token = Credentials::default().with_token("t".to_owned());
+    for (credentials, next) in
+        [(Credentials::default(), "http://leader.invalid:1"), (with_token, "http://127.0.0.1:1")]
+    {
+        let exchange = Exchange::new(vec![follower.clone()], ClientConfig::default()).unwrap();
+        let (exchange, request) = (exchange.with_credentials(credentials), Request::read(String::new()));
         let mut tried = Attempts::new(&exchange, &request, follower.clone());
         let leader = crate::wire::Leader { node: "ab".into(), http_address: "leader.invalid:1".into() };
         runtime.block_on(tried.failed(follower.clone(), said(Problem::NotLeader { leader }))).unwrap();

@@ -8,7 +8,6 @@ use tensor_client::{Client, ClientConfig, Credentials};
 
 use super::{Config, HIDDEN};
 use crate::exit::{Exit, Failure};
-use crate::http::Token;
 
 /// How a command authenticates a cluster, and itself.
 #[derive(Clone, Default)]
@@ -46,12 +45,12 @@ impl Config {
             credentials =
                 credentials.with_ca_file(file).map_err(|error| Failure::new(Exit::BadConfig, error))?;
         }
-        // The admin token has every role, so an operator needs no second one.
-        if let Some(token) =
-            self.client.token.as_deref().or(self.node.admin_token.as_ref().map(Token::reveal))
-        {
-            credentials = credentials.with_token(token.to_owned());
-        }
+        let credentials = match (&self.client.token, &self.node.admin_token) {
+            (Some(token), _) => credentials.with_token(token.clone()),
+            // The admin token has every role, so an operator needs no second one. It may be set for other commands.
+            (None, Some(admin)) => credentials.with_optional_token(admin.reveal().to_owned()),
+            (None, None) => credentials,
+        };
         Ok(Client::with_credentials(endpoints, timeouts, credentials)?)
     }
 
