@@ -182,7 +182,7 @@ impl Task {
         }
         let (requests, replies): (Vec<Request>, Vec<Reply>) =
             jobs.into_iter().map(|job| (job.request, job.reply)).unzip();
-        let sessions = requests.iter().filter(|request| matches!(request, Request::Session)).count();
+        let sessions = requests.iter().filter(|request| matches!(request, Request::Session(_))).count();
         let call = self.link.call(&self.leader, Channel::Bulk, encode_frame(&requests));
         let (call, counters) = (timeout(self.call_timeout, call), Arc::clone(&self.counters));
         let is_probed = Arc::clone(&self.is_probed);

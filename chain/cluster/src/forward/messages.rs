@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use tensor_chain::{BlockHash, CodebookFault, ConflictCause, Height, Rejection};
 
+use super::Caller;
 use crate::api::{Committed, SubmitError, Write};
 
 const VERSION: u8 = 1;
@@ -23,14 +24,16 @@ pub(super) type Outcome = Result<Committed, SubmitError>;
 #[derive(Debug, PartialEq)]
 pub(super) enum Request {
     /// Writes that are applied in order.
-    Writes(Vec<Write>),
-    Session,
+    Writes(Caller, Vec<Write>),
+    Session(Caller),
 }
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Response {
     Writes(Vec<Outcome>),
     Session(Result<u64, SubmitError>),
+    /// The cluster does not accept the caller. Nothing was done.
+    Denied,
 }
 
 /// Bytes that a write counts for in every limit.
@@ -41,16 +44,16 @@ pub(super) fn cost(write: &Write) -> usize {
 impl Request {
     pub(super) fn cost(&self) -> usize {
         match self {
-            Self::Writes(writes) => writes.iter().map(cost).sum(),
-            Self::Session => OVERHEAD_BYTES,
+            Self::Writes(_, writes) => writes.iter().map(cost).sum(),
+            Self::Session(_) => OVERHEAD_BYTES,
         }
     }
 
     /// Number of writes. Opening a session counts as one.
     pub(super) fn writes(&self) -> usize {
         match self {
-            Self::Writes(writes) => writes.len(),
-            Self::Session => 1,
+            Self::Writes(_, writes) => writes.len(),
+            Self::Session(_) => 1,
         }
     }
 }
@@ -106,15 +109,20 @@ fn decode_list<T>(
 
 const WRITES: u8 = 0;
 const SESSION: u8 = 1;
+const DENIED: u8 = 2;
 
 impl Encode for Request {
     fn encode(&self, writer: &mut Writer) {
         match self {
-            Self::Writes(writes) => {
+            Self::Writes(caller, writes) => {
                 writer.u8(WRITES);
+                caller.encode(writer);
                 encode_list(writes, writer, Write::encode);
             }
-            Self::Session => writer.u8(SESSION),
+            Self::Session(caller) => {
+                writer.u8(SESSION);
+                caller.encode(writer);
+            }
         }
     }
 
@@ -126,8 +134,8 @@ impl Encode for Request {
 impl Decode for Request {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match reader.u8()? {
-            WRITES => decode_list(reader, Write::decode).map(Self::Writes),
-            SESSION => Ok(Self::Session),
+            WRITES => Ok(Self::Writes(Caller::decode(reader)?, decode_list(reader, Write::decode)?)),
+            SESSION => Caller::decode(reader).map(Self::Session),
             got => Err(DecodeError::UnknownTag { what: "forwarded request", got }),
         }
     }
@@ -148,6 +156,7 @@ impl Encode for Response {
                     Err(error) => encode_error(error, writer),
                 }
             }
+            Self::Denied => writer.u8(DENIED),
         }
     }
 }
@@ -158,6 +167,7 @@ impl Decode for Response {
             WRITES => decode_list(reader, decode_outcome).map(Self::Writes),
             SESSION if reader.bool()? => Ok(Self::Session(Ok(reader.varint()?))),
             SESSION => Ok(Self::Session(Err(decode_error(reader)?))),
+            DENIED => Ok(Self::Denied),
             got => Err(DecodeError::UnknownTag { what: "forwarded response", got }),
         }
     }
@@ -314,17 +324,21 @@ mod tests {
             Response::Writes(errors.map(Err).chain([Ok(committed)]).collect()),
             Response::Session(Ok(u64::MAX)),
             Response::Session(Err(SubmitError::Busy)),
+            Response::Denied,
         ];
         assert_eq!(decode_frame(&encode_frame(&responses)), Ok(responses));
     }
 
     #[test]
     fn the_format_is_stable_and_a_cut_or_later_frame_is_refused() {
-        assert_eq!(encode_frame(&[Request::Session])[..], [1, 1, 1]);
+        assert_eq!(encode_frame(&[Request::Session(Caller::Anonymous)])[..], [1, 1, 1, 1]);
         assert_eq!(encode_frame(&[Response::Writes(vec![Err(SubmitError::Busy)])])[..], [1, 1, 0, 1, 0, 2]);
         let changeset = Changeset::single(Transaction::Delete { key: "k".to_owned() }).unwrap();
         let write = Write { changeset, session: Some(SessionRequest { client: 1, sequence: 2 }) };
-        let requests = vec![Request::Writes(vec![write]), Request::Session];
+        let requests = vec![
+            Request::Writes(Caller::with_secret("secret"), vec![write]),
+            Request::Session(Caller::Trusted),
+        ];
         let frame = encode_frame(&requests);
         assert_eq!(decode_frame(&frame), Ok(requests));
         assert!((0..frame.len()).all(|len| decode_frame::<Request>(&frame[..len]).is_err()));

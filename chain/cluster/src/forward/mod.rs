@@ -8,6 +8,7 @@
 //! sent again only if it was certainly not appended. Otherwise its outcome is unknown.
 
 mod batcher;
+mod caller;
 mod messages;
 mod service;
 
@@ -20,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::batcher::{Batcher, Job, Undelivered};
+pub use self::caller::Caller;
 use self::messages::{FULL_FRAME_BYTES, Outcome, Request, Response, cost};
 use self::service::Service;
 use crate::Replica;
@@ -45,6 +47,11 @@ pub(crate) enum Route {
     /// No leader is known at the moment.
     Unknown,
 }
+
+/// The leader did not accept the [`Caller`]. Nothing was done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the token is missing, wrong or revoked")]
+pub struct Denied;
 
 /// Counters of a [`Forwarder`] since it started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -153,10 +160,32 @@ impl Forwarder {
 
     /// Like [`Replica::submit_many`], on any member. The errors are those of [`submit`](Self::submit).
     pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
+        let count = writes.len();
+        let outcomes = self.submit_for(Caller::Trusted, writes).await;
+        outcomes.unwrap_or_else(|Denied| vec![Err(SubmitError::Retry); count])
+    }
+
+    /// Like [`submit_many`](Self::submit_many), if the leader accepts the caller. If its token is revoked after some
+    /// of the writes were applied, the others fail with [`Retry`](SubmitError::Retry).
+    ///
+    /// # Errors
+    /// The leader does not accept the caller.
+    pub async fn submit_for(
+        &self,
+        caller: Caller,
+        writes: Vec<Write>,
+    ) -> Result<Vec<Result<Committed, SubmitError>>, Denied> {
         let mut attempts = Attempts::of(writes.iter().map(cost).sum());
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(writes.len());
         while outcomes.len() < writes.len() {
-            let mut results = self.try_writes(&writes[outcomes.len()..], &mut attempts).await;
+            let mut results = match self.try_writes(caller, &writes[outcomes.len()..], &mut attempts).await {
+                Ok(results) => results,
+                Err(Denied) if outcomes.is_empty() => return Err(Denied),
+                Err(Denied) => {
+                    outcomes.resize(writes.len(), Err(SubmitError::Retry));
+                    break;
+                }
+            };
             // No write is applied after one that has no verdict, so the rest can be retried in order.
             let failed = results.split_off(results.iter().take_while(|result| has_verdict(result)).count());
             outcomes.append(&mut results);
@@ -165,7 +194,7 @@ impl Forwarder {
                 outcomes.resize(writes.len(), Err(error));
             }
         }
-        outcomes
+        Ok(outcomes)
     }
 
     /// Like [`Replica::open_session`], on any member.
@@ -173,22 +202,26 @@ impl Forwarder {
     /// # Errors
     /// As [`submit`](Self::submit).
     pub async fn open_session(&self) -> Result<u64, SubmitError> {
-        let mut attempts = Attempts::of(Request::Session.cost());
+        self.open_session_for(Caller::Trusted).await.unwrap_or(Err(SubmitError::Retry))
+    }
+
+    /// Like [`open_session`](Self::open_session), if the leader accepts the caller.
+    ///
+    /// # Errors
+    /// The leader does not accept the caller.
+    pub async fn open_session_for(&self, caller: Caller) -> Result<Result<u64, SubmitError>, Denied> {
+        let mut attempts = Attempts::of(Request::Session(caller).cost());
         loop {
-            let result = match self.0.replica.route() {
-                Route::Local => self.0.replica.open_session().await.map_err(without_leader),
-                Route::Unknown => Err(NO_LEADER),
-                Route::Leader(term, leader) => {
-                    match self.forward(term, leader, Request::Session, &mut attempts).await {
-                        Ok(Response::Session(result)) => result,
-                        Ok(Response::Writes(_)) => Err(SubmitError::Unknown),
-                        Err(error) => Err(error),
-                    }
-                }
+            let error = match self.send(self.0.replica.route(), Request::Session(caller), &mut attempts).await
+            {
+                Ok(Response::Session(Ok(client))) => return Ok(Ok(client)),
+                Ok(Response::Session(Err(error))) => without_leader(error),
+                Ok(Response::Denied) => return Err(Denied),
+                Ok(Response::Writes(_)) => SubmitError::Unknown,
+                Err(error) => error,
             };
-            match result {
-                Ok(client) => return Ok(client),
-                Err(error) => self.pause_for_retry(error, &mut attempts).await?,
+            if let Err(error) = self.pause_for_retry(error, &mut attempts).await {
+                return Ok(Err(error));
             }
         }
     }
@@ -223,37 +256,42 @@ impl Forwarder {
     }
 
     /// Makes one attempt and returns the results of a non-empty prefix of the writes.
-    async fn try_writes(&self, writes: &[Write], attempts: &mut Attempts) -> Vec<Outcome> {
-        let (term, leader) = match self.0.replica.route() {
-            Route::Local => {
-                let results = self.0.replica.submit_many(writes.to_vec()).await;
-                return results.into_iter().map(|result| result.map_err(without_leader)).collect();
-            }
-            Route::Unknown => return vec![Err(NO_LEADER)],
-            Route::Leader(term, leader) => (term, leader),
-        };
-        let mut bytes = 0;
+    async fn try_writes(
+        &self,
+        caller: Caller,
+        writes: &[Write],
+        attempts: &mut Attempts,
+    ) -> Result<Vec<Outcome>, Denied> {
+        let route = self.0.replica.route();
+        let (is_local, mut bytes) = (matches!(route, Route::Local), 0);
         let fits = |write: &&Write| {
-            let has_room = bytes < FULL_FRAME_BYTES;
+            let has_room = is_local || bytes < FULL_FRAME_BYTES;
             bytes += cost(write);
             has_room
         };
         let part: Vec<Write> = writes.iter().take_while(fits).cloned().collect();
         let count = part.len();
-        match self.forward(term, leader, Request::Writes(part), attempts).await {
-            Ok(Response::Writes(results)) if results.len() == count => results,
-            Ok(_) => vec![Err(SubmitError::Unknown)],
-            Err(error) => vec![Err(error)],
+        match self.send(route, Request::Writes(caller, part), attempts).await {
+            Ok(Response::Writes(results)) if results.len() == count => {
+                Ok(results.into_iter().map(|result| result.map_err(without_leader)).collect())
+            }
+            Ok(Response::Denied) => Err(Denied),
+            Ok(_) => Ok(vec![Err(SubmitError::Unknown)]),
+            Err(error) => Ok(vec![Err(error)]),
         }
     }
 
-    async fn forward(
+    async fn send(
         &self,
-        term: u64,
-        leader: Peer,
+        route: Route,
         request: Request,
         attempts: &mut Attempts,
     ) -> Result<Response, SubmitError> {
+        let (term, leader) = match route {
+            Route::Local => return Ok(service::serve(&self.0.replica, request).await),
+            Route::Unknown => return Err(NO_LEADER),
+            Route::Leader(term, leader) => (term, leader),
+        };
         let (reply, response) = oneshot::channel();
         let job = Job { request, reply, queued: Instant::now(), _room: attempts.room(&self.0.room)? };
         self.enqueue(term, &leader, job);

@@ -34,9 +34,14 @@ impl PeerService for Service {
     }
 }
 
-async fn serve(replica: &Replica, request: Request) -> Response {
-    match request {
-        Request::Writes(writes) => Response::Writes(replica.submit_many(writes).await),
-        Request::Session => Response::Session(replica.open_session().await),
+/// Serves a request on the leader, whichever node received it.
+pub(super) async fn serve(replica: &Replica, request: Request) -> Response {
+    let (Request::Writes(caller, _) | Request::Session(caller)) = request;
+    match (caller.check(replica).await, request) {
+        (Ok(true), Request::Writes(_, writes)) => Response::Writes(replica.submit_many(writes).await),
+        (Ok(true), Request::Session(_)) => Response::Session(replica.open_session().await),
+        (Ok(false), _) => Response::Denied,
+        (Err(error), Request::Writes(_, writes)) => Response::Writes(vec![Err(error); writes.len()]),
+        (Err(error), Request::Session(_)) => Response::Session(Err(error)),
     }
 }

@@ -7,9 +7,10 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::BoxStream;
+use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
 use tensor_chain::{Changeset, NodeId, Rejection, Transaction};
 use tensor_cluster::api::{SubmitError, Write};
-use tensor_cluster::forward::{Forwarder, LEADER_WAIT};
+use tensor_cluster::forward::{Caller, Denied, Forwarder, LEADER_WAIT};
 use tensor_cluster::link::PeerService;
 use tensor_cluster::multiplexer::ServiceId;
 
@@ -63,6 +64,37 @@ async fn followers_and_learners_take_writes_in_batches_and_in_order() {
     for n in 0..20 {
         nodes[learner].submit(put(&format!("during-{n}"), "v", None)).await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_checks_the_caller_of_a_write_wherever_it_arrives() {
+    let mut cluster = Cluster::of(1).await;
+    let learner = cluster.add().await;
+    cluster.node(0).add_learner(cluster.peer(learner)).await.unwrap();
+    cluster.until(learner, |status| status.leader.is_some()).await;
+    let (nodes, holder) = (forwarders(&cluster), Caller::with_secret("secret"));
+    // A forwarder does not look at its own node's tokens, so these are the responses of one that lags, too.
+    let expect = async |caller: Caller, key: &str, is_accepted: bool| {
+        for node in &nodes {
+            let written = node.submit_for(caller, vec![put(key, "v", None)]).await;
+            let session = node.open_session_for(caller).await;
+            let expected = if is_accepted { Ok(true) } else { Err(Denied) };
+            assert_eq!(written.map(|outcomes| outcomes[0].is_ok()), expected, "{key}");
+            assert_eq!(session.map(|client| client.is_ok()), expected, "{key}");
+        }
+        assert_eq!(cluster.get(0, key).is_some(), is_accepted, "{key}");
+    };
+    expect(Caller::Anonymous, "open", true).await;
+
+    let token = TokenRecord::new("app", AccessRole::Write, "secret", 0);
+    cluster.node(0).change_tokens(TokenChange::Create(token)).await.unwrap();
+    expect(Caller::Anonymous, "closed", false).await;
+    expect(Caller::with_secret("another"), "wrong", false).await;
+    expect(holder, "valid", true).await;
+
+    cluster.node(0).change_tokens(TokenChange::Revoke { name: "app".to_owned() }).await.unwrap();
+    expect(holder, "revoked", false).await;
+    expect(Caller::Trusted, "trusted", true).await;
 }
 
 /// A leader's service that answers probes and fails on everything else, as after a panic.

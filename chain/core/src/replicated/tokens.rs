@@ -136,6 +136,12 @@ impl Tokens {
         self.records.get(*self.by_hash.get(&sha256(&[secret.as_bytes()]))?)
     }
 
+    /// Whether a token's secret has this hash.
+    #[must_use]
+    pub fn has_hash(&self, hash: &Hash) -> bool {
+        self.by_hash.contains_key(hash)
+    }
+
     /// All tokens, sorted by name.
     #[must_use]
     pub fn list(&self) -> &[TokenRecord] {

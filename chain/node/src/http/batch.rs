@@ -29,7 +29,7 @@ const MAX_ECHOED_BYTES: usize = 256 << 10;
         (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
     ))]
 pub(super) async fn session(State(service): State<Arc<Service>>) -> Result<Answer<wire::Session>, Refusal> {
-    let client = service.upstream.open_session().await?;
+    let client = service.open_session().await?;
     Ok(Answer(wire::Session { client_id: client.to_string() }))
 }
 

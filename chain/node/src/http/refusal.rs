@@ -6,6 +6,7 @@ use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure};
 use tensor_client::text::Data;
 use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, RefusedBody};
 use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError};
+use tensor_cluster::forward::Denied;
 
 /// A problem on its way to the client.
 #[derive(Debug, Clone, PartialEq)]
@@ -29,7 +30,9 @@ impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         if let Some(refused) = Refused::from_problem(&self.0) {
             let status = StatusCode::from_u16(refused.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-            return (status, axum::Json(RefusedBody::from(refused))).into_response();
+            let challenge = (status == StatusCode::UNAUTHORIZED)
+                .then(|| [(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))]);
+            return (status, challenge, axum::Json(RefusedBody::from(refused))).into_response();
         }
         let status = StatusCode::from_u16(self.0.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let leader = match &self.0 {
@@ -80,6 +83,12 @@ impl AsProblem for Problem {
 impl AsProblem for Refused {
     fn problem(self) -> Problem {
         self.nearest()
+    }
+}
+
+impl AsProblem for Denied {
+    fn problem(self) -> Problem {
+        Refused::Unauthenticated.nearest()
     }
 }
 

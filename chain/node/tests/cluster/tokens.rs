@@ -30,6 +30,9 @@ fn a_token_made_on_any_node_works_on_all_until_it_is_revoked() {
         node.wait(admin.revoke_token(&name)).unwrap();
         let strangers: Vec<_> = endpoints.chunks(1).map(client).collect();
         for refused in holders.iter().chain(&strangers) {
+            // The write comes first: unlike a read, it does not make the node catch up.
+            let error = refused.wait(refused.client().put("key", "refused")).unwrap_err();
+            assert_eq!(error.refused(), Some(Refused::Unauthenticated), "{error}");
             let error = refused.wait(refused.client().get("key")).unwrap_err();
             assert_eq!(error.refused(), Some(Refused::Unauthenticated), "{error}");
         }

@@ -172,6 +172,12 @@ fn a_lagging_node_accepts_a_new_token_and_reads_nothing_for_a_revoked_one() {
     assert_eq!(node.with(Some(&secret), "PUT", "/v1/kv/key", "value").status, 200);
     node.solo.tokens.commit_elsewhere(TokenChange::Revoke { name: "new".to_owned() });
     assert_eq!(node.with(Some(&secret), "GET", "/v1/kv/key", "").status, 401);
+
+    // A search is a read, although it is posted.
+    let searcher = node.create_token("searcher", "read");
+    node.solo.tokens.commit_elsewhere(TokenChange::Revoke { name: "searcher".to_owned() });
+    let query = json!({ "vector": vec![1.0; 128], "k": 1 }).to_string();
+    assert_eq!(node.with(Some(&searcher), "POST", "/v1/similar", &query).status, 401);
 }
 
 #[test]

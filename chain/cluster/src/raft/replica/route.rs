@@ -4,7 +4,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::forward::Route;
 use crate::raft::replica::Replica;
-use crate::raft::types::peer;
+use crate::raft::types::{peer, position};
 
 impl Replica {
     pub(crate) fn route(&self) -> Route {
@@ -20,6 +20,13 @@ impl Replica {
 
     pub(crate) fn term(&self) -> u64 {
         self.raft().metrics().borrow_watched().current_term
+    }
+
+    /// Whether this node has applied an entry of its current term, and so all that earlier leaders committed.
+    pub(crate) fn has_applied_this_term(&self) -> bool {
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.last_applied.as_ref().is_some_and(|id| position(id).term == metrics.current_term)
     }
 
     /// False until the node has initialized or joined a cluster.

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use axum::http::header::{ALLOW, AUTHORIZATION, EXPECT, WWW_AUTHENTICATE};
-use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use axum::http::header::{ALLOW, AUTHORIZATION, EXPECT};
+use axum::http::{HeaderMap, Method, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use tensor_chain::replicated::AccessRole;
 use tensor_client::wire::{Problem, Refused};
+use tensor_cluster::forward::Caller;
 use tokio::time::timeout;
 
 pub(super) use self::openapi::Roles;
@@ -32,13 +33,18 @@ const DISCARD_BYTES: usize = 4 << 20;
 const JOIN_BYTES: u64 = 16 << 10;
 
 tokio::task_local! {
-    /// The role of the request that the current handler serves.
-    static ROLE: Option<AccessRole>;
+    /// The role and the credential of the request that the current handler serves, unless it only reads.
+    static WRITER: (AccessRole, Caller);
 }
 
 /// Whether the current request has the admin role. False outside [`guard`].
 fn is_admin() -> bool {
-    ROLE.try_with(|role| *role == Some(AccessRole::Admin)).unwrap_or(false)
+    WRITER.try_with(|(role, _)| *role == AccessRole::Admin).unwrap_or(false)
+}
+
+/// The credential of the current request. None outside [`guard`].
+fn caller() -> Caller {
+    WRITER.try_with(|(_, caller)| *caller).unwrap_or(Caller::Anonymous)
 }
 
 /// Calls `handle` if the request may use `route`, which is a path of the route table or `None` for an unknown one.
@@ -64,7 +70,7 @@ pub(super) async fn guard<F: Future<Output = Response>>(
             let too_large = Problem::TooLarge { what: "body".to_owned(), limit: JOIN_BYTES };
             return after_body(request, Refusal(too_large).into_response()).await;
         }
-        Need::Ticket => return ROLE.scope(role, handle(request)).await,
+        Need::Ticket => return handle(request).await,
         Need::Probe if role.is_some() => return handle(request).await,
         Need::Probe => return status_only(handle(request).await),
         Need::Role(needed) if role >= Some(needed) => (role, needed),
@@ -77,11 +83,13 @@ pub(super) async fn guard<F: Future<Output = Response>>(
             Err(refusal) => return after_body(request, refusal.into_response()).await,
         },
     };
-    if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return ROLE.scope(role, handle(request)).await;
+    // A search is posted, but only reads.
+    if needed > AccessRole::Read && !request.method().is_safe() {
+        let writer = (role.unwrap_or(needed), service.caller(secret));
+        return WRITER.scope(writer, handle(request)).await;
     }
     let grant = Grant { service: Arc::clone(service), secret: secret.map(str::to_owned), needed };
-    let response = ROLE.scope(role, handle(request)).await;
+    let response = handle(request).await;
     // A linearizable read has caught up with the leader meanwhile, and must respect a revocation that came with it.
     if grant.holds() { streams::until_revoked(response, grant) } else { unauthenticated() }
 }
@@ -111,6 +119,15 @@ impl Service {
             _ => self.upstream.token_store()?.role(secret),
         });
         of_token.or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
+    }
+
+    /// What the leader checks again before a write. It cannot check this node's configured admin token.
+    fn caller(&self, secret: Option<&str>) -> Caller {
+        match (secret, &self.config.admin_token) {
+            (Some(secret), Some(admin)) if admin.is(secret) => Caller::Trusted,
+            (Some(secret), _) => Caller::with_secret(secret),
+            (None, _) => Caller::Anonymous,
+        }
     }
 
     /// As [`role`](Self::role), but first catches up with the leader if the token may be too new for this node.
@@ -154,8 +171,7 @@ fn denial(
 }
 
 fn unauthenticated() -> Response {
-    let challenge = [(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))];
-    (challenge, Refusal::from(Refused::Unauthenticated)).into_response()
+    Refusal::from(Refused::Unauthenticated).into_response()
 }
 
 fn forbidden(needed: AccessRole) -> Refusal {

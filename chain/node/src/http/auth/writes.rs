@@ -1,10 +1,12 @@
-//! The only way from a handler to a commit. It reserves the chain's own keys for the admin role.
+//! The only way from a handler to a commit. It reserves the chain's own keys for the admin role, and has the leader
+//! check the token again.
 
 use tensor_chain::CODEBOOK_KEY;
 use tensor_chain::replicated::AccessRole;
 use tensor_cluster::api::{Committed, SubmitError, Write};
+use tokio::time::Instant;
 
-use super::{forbidden, is_admin};
+use super::{caller, forbidden, is_admin};
 use crate::http::refusal::Refusal;
 use crate::http::service::Service;
 
@@ -16,14 +18,35 @@ type Outcome = Result<Committed, SubmitError>;
 impl Service {
     /// Submits a write, if the current request may make it.
     pub(in crate::http) async fn commit(&self, write: Write) -> Result<Outcome, Refusal> {
+        if self.upstream.forwarder().is_some() {
+            return Ok(self.commit_many(vec![write]).await?.pop().unwrap_or(Err(SubmitError::Unknown)));
+        }
         authorise(&write)?;
-        Ok(self.metrics.commit(self.upstream.submit(write)).await)
+        let began = Instant::now();
+        let outcome = self.upstream.submit(write).await;
+        self.metrics.committed(&outcome, began);
+        Ok(outcome)
     }
 
     /// Submits several writes, if the current request may make all of them.
     pub(in crate::http) async fn commit_many(&self, writes: Vec<Write>) -> Result<Vec<Outcome>, Refusal> {
         writes.iter().try_for_each(authorise)?;
-        Ok(self.metrics.commit_many(self.upstream.submit_many(writes)).await)
+        let began = Instant::now();
+        let outcomes = match self.upstream.forwarder() {
+            // Boxed, to keep the futures of the handlers small.
+            Some(forwarder) => Box::pin(forwarder.submit_for(caller(), writes)).await?,
+            None => self.upstream.submit_many(writes).await,
+        };
+        outcomes.iter().for_each(|outcome| self.metrics.committed(outcome, began));
+        Ok(outcomes)
+    }
+
+    /// Opens a session for the current request.
+    pub(in crate::http) async fn open_session(&self) -> Result<u64, Refusal> {
+        Ok(match self.upstream.forwarder() {
+            Some(forwarder) => forwarder.open_session_for(caller()).await??,
+            None => self.upstream.open_session().await?,
+        })
     }
 }
 

@@ -10,7 +10,6 @@ mod process;
 mod replica;
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
@@ -125,29 +124,8 @@ impl Metrics {
         self.durations.get_or_create(&RouteLabels { route }).observe(duration.as_secs_f64());
     }
 
-    /// Waits for a commit and notes how it ended.
-    pub(super) async fn commit<T>(
-        &self,
-        commit: impl Future<Output = Result<T, SubmitError>>,
-    ) -> Result<T, SubmitError> {
-        let began = Instant::now();
-        let outcome = commit.await;
-        self.committed(&outcome, began);
-        outcome
-    }
-
-    /// Waits for commits and notes how each ended.
-    pub(super) async fn commit_many<T>(
-        &self,
-        commits: impl Future<Output = Vec<Result<T, SubmitError>>>,
-    ) -> Vec<Result<T, SubmitError>> {
-        let began = Instant::now();
-        let outcomes = commits.await;
-        outcomes.iter().for_each(|outcome| self.committed(outcome, began));
-        outcomes
-    }
-
-    fn committed<T>(&self, outcome: &Result<T, SubmitError>, began: Instant) {
+    /// Records how a commit ended, and how long it took.
+    pub(super) fn committed<T>(&self, outcome: &Result<T, SubmitError>, began: Instant) {
         match outcome {
             Ok(_) => self.commits.took(began.elapsed()),
             Err(SubmitError::Rejected(Rejection::Conflict { cause, .. })) => {
