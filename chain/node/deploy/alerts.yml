@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. What to do about each is in docs/operations.md, under its name.
-# Nodes serve /metrics on loopback only: let an agent on the machine scrape it, as job "tensorchain".
+# Scrape each node's /metrics as job "tensorchain". Where tokens are required, give Prometheus one with the read role.
 groups:
   - name: tensorchain
     rules:
