@@ -246,16 +246,24 @@ fn many_rows_are_sealed_and_packed_without_a_restart() {
 
 #[test]
 fn sparse_vectors_of_a_large_dimension_stay_small() {
-    let (dir, mut random) = (tempfile::tempdir().unwrap(), Random { state: 6, dim: 1 << 16 });
+    let (dir, mut random) = (tempfile::tempdir().unwrap(), Random { state: 6, dim: 10_000 });
     let chain = open_dir(dir.path(), random.dim);
     let operation = |row: u32| {
         let values = vec![1.0 + random.below(2) as f32, 0.3];
-        let vector = SparseVec::new(1 << 16, vec![row % 3, 1_000 + row], values).unwrap();
+        let vector = SparseVec::new(10_000, vec![row % 3, 1_000 + row], values).unwrap();
         Transaction::Embed { key: format!("a/{row}"), vector: DeltaVector::from_sparse(&vector).unwrap() }
     };
     chain.commit_changeset(changeset((0..120).map(operation).collect(), None)).unwrap();
     pad(&chain);
-    check(&chain, &mut random, 8);
+    check(&chain, &mut random, 4);
+    // So many rows are ranked without being made dense.
+    let blocks: Vec<Block> = chain.iter().map(Result::unwrap).collect();
+    for metric in [Metric::Cosine, Metric::Dot, Metric::L2] {
+        let vector = random.vector();
+        let found = chain.nearest(&NearestQuery::new(vector.clone(), 110).metric(metric)).unwrap().results;
+        let found: Vec<_> = found.into_iter().map(|near| ((near.key, near.height), near.score)).collect();
+        assert_eq!(found, brute_force(&key_rows(&blocks, 10_000, ""), &vector, metric, 110), "{metric}");
+    }
     let bytes: u64 = index_files(dir.path()).iter().map(|file| file.metadata().unwrap().len()).sum();
     assert!((2_000..20_000).contains(&bytes), "{bytes}");
 }
