@@ -35,7 +35,7 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
 
     let mut matrix = Matrix::new(choice.labels(&layout.columns), context);
     let (mut ids, mut recoded, mut total) = (Vec::new(), false, None);
-    let mut values = Vec::new();
+    let (mut values, mut recoded_values) = (Vec::new(), false);
     let mut records = Records::open(path, delimiter)?;
     for _ in 0..layout.skip {
         records.advance()?;
@@ -78,7 +78,9 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
             memory::push(&mut ids, id.trim().to_owned())?;
         }
         if let Some(at) = choice.value {
-            memory::push(&mut values, record.get(at).unwrap_or_default().to_vec())?;
+            let value = text(record.get(at).unwrap_or_default());
+            recoded_values |= matches!(value, Cow::Owned(_));
+            memory::push(&mut values, value.into_owned().into_bytes())?;
         }
         let is_total =
             [&b"total"[..], b"sum"].iter().any(|word| record[0].trim_ascii().eq_ignore_ascii_case(word));
@@ -97,6 +99,9 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
     }
     if recoded {
         context.warnings.push("the ids are not UTF-8 and are read as Windows-1252".to_owned());
+    }
+    if recoded_values {
+        context.warnings.push("the values are not UTF-8 and are read as Windows-1252".to_owned());
     }
     context.ids = choice.id.map(|_| ids);
     context.values = choice.value.map(|_| values);
