@@ -21,6 +21,7 @@ mod credentials;
 mod endpoint;
 mod error;
 mod exchange;
+mod parameters;
 mod past;
 mod pool;
 mod request;

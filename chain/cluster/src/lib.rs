@@ -48,7 +48,7 @@ pub use fuzz::fuzz_peer_decoders;
 #[cfg(feature = "simulation")]
 pub use raft::simulation;
 pub use raft::{
-    Cluster, ClusterWatch, LIBRARY_NOISE, LIBRARY_TARGET, Replica, ReplicaConfig, ReplicaError, RestoreError,
-    Restored, StatusWatch, Timing, TokenError, VersionReport, check_export, migrate, restore,
+    Cluster, ClusterWatch, InitError, LIBRARY_NOISE, LIBRARY_TARGET, Replica, ReplicaConfig, ReplicaError,
+    RestoreError, Restored, StatusWatch, Timing, TokenError, VersionReport, check_export, migrate, restore,
 };
 pub use tensor_chain::replicated::NODE_VERSION;

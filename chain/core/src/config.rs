@@ -9,6 +9,7 @@ use tensor_kernels::{Decimal, KernelError, Kernels, Thresholds, ThresholdsBuilde
 
 use crate::delta::encoder::DEFAULT_EMBEDDING_DIM;
 use crate::model::changeset::MAX_BLOCK_TRANSACTIONS;
+use crate::model::parameters::Parameters;
 use crate::primitives::ids::{ChainId, NodeId};
 
 /// The configuration for creating and running a chain.
@@ -71,6 +72,16 @@ impl ChainConfig {
     #[must_use]
     pub fn new(node_name: impl Into<String>) -> Self {
         Self { node_name: node_name.into(), ..Self::default() }
+    }
+
+    /// Sets the dimension and the thresholds of a new chain.
+    #[must_use]
+    pub fn with_parameters(mut self, parameters: Parameters) -> Self {
+        self.embedding_dim = parameters.dim;
+        self.conflict_threshold = parameters.conflict_threshold;
+        self.structural_threshold = parameters.structural_threshold;
+        self.auto_merge.orthogonal_threshold = parameters.orthogonal_threshold;
+        self
     }
 
     /// The conflict thresholds for a new chain. The thresholds that cannot be configured only distinguish deltas on the

@@ -81,9 +81,11 @@ pub use model::operation::{
     IMPORT_KEY_PREFIX, MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, Transaction,
     TransactionError,
 };
+pub use model::parameters::Parameters;
 pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};
 pub use primitives::identity::{Identity, PublicIdentity};
 pub use primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
+pub use query::conflict::{ConflictExplanation, ConflictFigures, ConflictRule};
 pub use query::dir_watch::DirWatch;
 pub use query::drift::{BlockDrift, Drift};
 pub use query::nearest::{

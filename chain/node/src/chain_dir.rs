@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 use tensor_chain::dir::{DataDir, DirError, holds_chain};
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{ChainConfig, StoreError, TensorChain, TensorStore};
+use tensor_chain::{ChainConfig, Parameters, StoreError, TensorChain, TensorStore};
 use tensor_kernels::Kernels;
 
 use crate::config::Config;
@@ -24,6 +24,20 @@ const QUIET_WAIT: Duration = Duration::from_secs(1);
 pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<TensorChain, Failure> {
     let kernels = device::open(config)?;
     chain_in(TensorStore::open_locked(lock(config)?)?, kernels, dim)
+}
+
+/// Opens the chain, or creates it with these parameters. Also returns whether it was created.
+pub(crate) fn open_or_create_with(
+    config: &Config,
+    parameters: Parameters,
+) -> Result<(TensorChain, bool), Failure> {
+    let kernels = Some(device::open(config)?);
+    let dir = lock(config)?;
+    let is_new = !dir.path().join(LOG_FILE_NAME).exists();
+    let new = ChainConfig { kernels, ..ChainConfig::new("tensorchain") }.with_parameters(parameters);
+    let chain = TensorChain::with_config(TensorStore::open_locked(dir)?, new);
+    chain.initialize()?;
+    Ok((chain, is_new))
 }
 
 /// Opens an existing chain. Waits for the directory's lock.

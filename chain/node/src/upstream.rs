@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tensor_chain::{Height, NodeId, TensorChain};
-use tensor_cluster::VersionReport;
+use tensor_chain::{Height, NodeId, Parameters, TensorChain};
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write,
@@ -14,6 +13,7 @@ use tensor_cluster::api::{
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
+use tensor_cluster::{InitError, VersionReport};
 use tokio::sync::watch;
 
 pub use crate::token_store::TokenStore;
@@ -79,6 +79,17 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Exports a snapshot of everything applied on this node, with its blocks.
     fn export(&self) -> BoxFuture<'_, Result<Export, AdminError>>;
+
+    /// Like [`AdminRequest::Initialize`], with these parameters. The default accepts only those that the chain has.
+    fn initialize_with(&self, parameters: Parameters) -> BoxFuture<'_, Result<(), InitError>> {
+        let fixed = self.chain().params().map(Parameters::from).unwrap_or_default();
+        Box::pin(async move {
+            match fixed == parameters {
+                true => Ok(self.administer(AdminRequest::Initialize).await?),
+                false => Err(InitError::OtherParameters(fixed)),
+            }
+        })
+    }
 
     /// Carries out an admin request.
     fn administer(&self, change: AdminRequest) -> BoxFuture<'_, Result<(), AdminError>>;

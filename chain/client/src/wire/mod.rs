@@ -7,6 +7,7 @@ mod answers;
 mod audit;
 mod cluster;
 mod node;
+mod parameters;
 mod past;
 mod problem;
 mod refused;
@@ -21,6 +22,7 @@ pub use answers::{
 pub use audit::{SignerKey, SignerKeys};
 pub use cluster::{ClusterView, MemberView};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
+pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};

@@ -33,6 +33,7 @@ pub const LIBRARY_NOISE: [&str; 2] = ["openraft::raft", "openraft::core::heartbe
 pub use config::{ReplicaConfig, Timing};
 pub use error::ReplicaError;
 pub use replica::Replica;
+pub use replica::genesis::InitError;
 pub use replica::restore::{RestoreError, Restored, check_export, migrate, restore};
 #[cfg(feature = "simulation")]
 pub use replica::simulation;

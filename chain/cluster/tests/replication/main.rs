@@ -6,6 +6,7 @@ mod common;
 mod finality;
 mod forwarding;
 mod fuzz_seeds;
+mod genesis;
 mod over_tls;
 mod replicas;
 mod reversion;

@@ -66,6 +66,16 @@ impl DeltaConflictDetector {
         Ok((conflicts.next().unwrap_or_default(), conflicts.collect()))
     }
 
+    /// The position of the first of `others` that conflicts with `delta`.
+    pub(crate) fn first_conflict(
+        &self,
+        delta: &DeltaVector,
+        others: &[&DeltaVector],
+    ) -> Result<Option<usize>, KernelError> {
+        let (_, across) = self.conflicts(&[], &[delta], &[Cow::Owned(self.pack(others)?)])?;
+        Ok(across.iter().flatten().next().map(|&(_, other)| other as usize))
+    }
+
     fn pack(&self, deltas: &[&DeltaVector]) -> Result<DeltaBatch, KernelError> {
         DeltaBatch::pack(self.dim, deltas.iter().copied())
     }

@@ -34,6 +34,16 @@ pub(crate) fn open_params(store: &TensorStore, config: &ChainConfig) -> Result<C
     Ok(params)
 }
 
+impl ChainConfig {
+    /// What the genesis block of a new chain would commit to. The id is random unless it is configured.
+    ///
+    /// # Errors
+    /// The dimension is too large, a threshold is out of range, or there are no random numbers.
+    pub fn new_params(&self) -> Result<ChainParams, ChainError> {
+        new_params(self)
+    }
+}
+
 pub(crate) fn new_params(config: &ChainConfig) -> Result<ChainParams, ChainError> {
     let chain_id = config.chain_id.map_or_else(ChainId::random, Ok)?;
     let (embedding_dim, limit) = (config.embedding_dim, MAX_EMBEDDING_DIM as usize);

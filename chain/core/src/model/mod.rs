@@ -5,5 +5,6 @@ pub(crate) mod block_check;
 pub(crate) mod changeset;
 pub(crate) mod genesis;
 pub(crate) mod operation;
+pub(crate) mod parameters;
 pub(crate) mod rejection;
 mod rejection_encoding;

@@ -84,7 +84,7 @@ pub enum ConflictCause {
         /// The key.
         key: String,
     },
-    /// Their deltas are too similar.
+    /// Their deltas are too similar. [`explain_conflict`](crate::TensorChain::explain_conflict) says by which rule.
     #[error("the deltas conflict (similarity {similarity:.4})")]
     Delta {
         /// Cosine similarity of the deltas. Deltas with the same non-zero positions conflict at any similarity.

@@ -1,5 +1,6 @@
 //! Read queries: blocks, current and past values, and key history.
 
+pub(crate) mod conflict;
 pub(crate) mod dir_watch;
 pub(crate) mod drift;
 mod list;

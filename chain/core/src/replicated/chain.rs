@@ -249,7 +249,14 @@ impl ReplicatedChain {
     /// # Errors
     /// The parameters are invalid, or the node's identity is unavailable.
     pub fn genesis_entry(&self) -> Result<ReplicatedEntry, ChainError> {
-        let params = new_params(&self.config)?;
+        self.genesis_entry_with(new_params(&self.config)?)
+    }
+
+    /// Builds a genesis entry from these parameters, signed by this node.
+    ///
+    /// # Errors
+    /// The node's identity is unavailable.
+    pub fn genesis_entry_with(&self, params: ChainParams) -> Result<ReplicatedEntry, ChainError> {
         let identity = self.chain.store().identity()?;
         let stamp = Stamp::sign(identity, params.chain_id, self.config.clock.now_ms(), &[]);
         Ok(ReplicatedEntry::Genesis { params, stamp })

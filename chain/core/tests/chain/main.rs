@@ -11,6 +11,7 @@ mod examples_codebook;
 mod examples_conflicts;
 mod examples_embedding;
 mod group_commit;
+mod parameters;
 mod queries;
 mod read_only;
 mod reopen;

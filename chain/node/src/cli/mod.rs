@@ -101,6 +101,14 @@ pub enum AnyCommand {
     /// chain's values, history and block hashes, and the node gets a new key. The source is only read. Start the node
     /// with the same addresses, then add others with `cluster ticket`.
     Migrate(MigrateArgs),
+    /// Create a chain in a directory, with a chosen dimension and conflict thresholds.
+    ///
+    /// They cannot be changed later. If the directory has a chain, this succeeds only if its parameters are the same.
+    #[command(after_help = "Example:
+  tensorchain init --dim 384 --preset dense")]
+    Init(crate::commands::InitArgs),
+    /// Show a chain's dimension, conflict thresholds and tip.
+    Info,
     /// Write a value. Creates the chain if needed.
     Put(PutArgs),
     /// Print the value of a key. Adds a newline only on a terminal.
@@ -171,8 +179,10 @@ pub enum AnyCommand {
     Dump(DumpArgs),
     /// Write a consistent copy of the chain to a new directory.
     Backup(BackupArgs),
-    /// Count how many pairs of a chain's deltas would conflict.
+    /// Count or list the pairs of a chain's deltas that would conflict.
     Conflicts(ConflictsArgs),
+    /// Write an HTML report of a chain: its moves, conflicts and typical deltas.
+    Report(crate::commands::ReportArgs),
     /// Download, list and verify the benchmark data sets.
     ///
     /// They are stored in TENSORCHAIN_CACHE, or else in the user's cache directory.

@@ -211,7 +211,7 @@ impl From<Command> for AnyCommand {
 impl From<ClusterCommand> for ClusterAction {
     fn from(command: ClusterCommand) -> Self {
         match command {
-            ClusterCommand::Init => Self::Init,
+            ClusterCommand::Init => Self::Init(Default::default()),
             ClusterCommand::Status => Self::Status,
             ClusterCommand::Ticket { valid_for } => Self::Ticket { valid_for },
             ClusterCommand::AddLearner(peer) => Self::AddLearner(peer),

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use tensor_chain::Parameters;
 use tensor_client::blocking::Node;
 use tensor_client::{Admin, ClientConfig, ClientError, wire};
 
-use super::cluster_status;
+use super::{InitArgs, cluster_status};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::http::Token;
@@ -23,8 +24,8 @@ const ID_DIGITS: usize = 64;
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum ClusterAction {
-    /// Bootstrap a new cluster with this node as its only voter.
-    Init,
+    /// Bootstrap a new cluster with this node as its only voter. Its parameters cannot be changed later.
+    Init(InitArgs),
     /// Show the members and their health. Exits with 0 if healthy, 3 if degraded, 4 without a quorum or a response.
     Status,
     /// Print a single-use join token for `tensorchain node --join TICKET`.
@@ -115,7 +116,10 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
     let node = config.connect_blocking(&endpoints(config), ClientConfig::default())?;
     let admin = || admin(config, &node);
     match command {
-        ClusterAction::Init => done(config, "initialized", node.wait(admin()?.initialize())),
+        ClusterAction::Init(args) => {
+            let parameters = args.parameters()?;
+            init(config, &node, &admin()?, parameters)
+        }
         ClusterAction::Status => cluster_status::run(config),
         ClusterAction::Ticket { valid_for } => {
             let ticket = node.wait(admin()?.issue_ticket(valid_for))?;
@@ -139,6 +143,22 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         }
         ClusterAction::Snapshot => done(config, "asked", node.wait(admin()?.snapshot())),
     }
+}
+
+fn init(config: &Config, node: &Node, admin: &Admin, parameters: Parameters) -> Result<(), Failure> {
+    if parameters == Parameters::default() {
+        // Nodes of every version have this route.
+        return done(config, "initialized", node.wait(admin.initialize()));
+    }
+    let outcome = match node.wait(admin.initialize_with(parameters.into())) {
+        Err(ClientError::Refused(wire::Problem::NoSuchRoute)) => {
+            let message =
+                "the node runs an older version, which supports only the default parameters: upgrade it";
+            return Err(Failure::new(Exit::Failed, message));
+        }
+        outcome => outcome,
+    };
+    done(config, "initialized", outcome)
 }
 
 /// That something was done.

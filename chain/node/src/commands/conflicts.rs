@@ -1,17 +1,19 @@
 //! `conflicts`: counts the conflict classes of a chain's deltas, at one or many thresholds.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::Changeset;
+use tensor_chain::{Changeset, TensorChain};
 use tensor_kernels::{Decimal, DeltaVector, Kernels, Thresholds, ThresholdsBuilder};
 
 use crate::classes::{self, Classes};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::format::{grouped, percent};
-use crate::{device, output};
+use crate::{chain_dir, output};
 
 /// Flags of `conflicts`.
 #[derive(Debug, Args)]
@@ -22,6 +24,13 @@ pub struct ConflictsArgs {
     /// Repeat the count for a range of thresholds.
     #[arg(long)]
     sweep: bool,
+    /// List the conflicting pairs instead of counting them: height, position and first key of both transactions, the
+    /// rule, the cosine and the Jaccard index.
+    #[arg(long, conflicts_with = "sweep")]
+    list: bool,
+    /// Write the whole list to this .csv, .tsv, .parquet or .jsonl file.
+    #[arg(long, value_name = "FILE", requires = "list")]
+    out: Option<PathBuf>,
 }
 
 #[derive(Serialize)]
@@ -30,33 +39,47 @@ struct Conflicts {
     window: u32,
     windows: usize,
     rows: Vec<Row>,
+    #[serde(skip)]
+    has_defaults: bool,
 }
 
-/// The classes with one threshold moved and the others at their defaults.
+/// The classes with one threshold moved and the others as the chain has them.
 #[derive(Serialize)]
 struct Row {
     threshold: &'static str,
     value: f64,
+    /// Whether this is the chain's own value.
     is_default: bool,
     #[serde(flatten)]
     classes: Classes,
 }
 
 pub(super) fn run(config: &Config, args: &ConflictsArgs) -> Result<(), Failure> {
-    let kernels = device::open(config)?;
-    let deltas = deltas(config)?;
+    let chain = chain_dir::open_for_reading(config)?;
     let window = args.window as usize;
-    let settings = if args.sweep { sweep() } else { vec![Setting::Conflict(defaults().conflict)] };
+    if args.list {
+        return super::conflict_pairs::list(config, &chain, window, args.out.as_deref());
+    }
+    let (kernels, own, deltas) = (chain.kernels()?.clone(), chain.params()?.thresholds, deltas(&chain)?);
+    // Writers need not wait for the count.
+    drop(chain);
+    let settings = if args.sweep { sweep(&own) } else { vec![Setting::Conflict(own.conflict)] };
     let rows = settings
         .into_iter()
-        .map(|setting| row(&kernels, &deltas, window, setting))
+        .map(|setting| row(&kernels, &deltas, window, *own, setting))
         .collect::<Result<Vec<_>, _>>()?;
     let windows = deltas.len().div_ceil(window);
-    let answer = Conflicts { deltas: deltas.len(), window: args.window, windows, rows };
+    let answer = Conflicts {
+        deltas: deltas.len(),
+        window: args.window,
+        windows,
+        rows,
+        has_defaults: own == Thresholds::default(),
+    };
     Ok(output::answer(config.output, &answer)?)
 }
 
-/// A threshold away from its default, or at it.
+/// A value for one threshold.
 #[derive(Clone, Copy)]
 enum Setting {
     Orthogonal(Decimal),
@@ -64,21 +87,26 @@ enum Setting {
     Structural(Decimal),
 }
 
-fn defaults() -> ThresholdsBuilder {
-    ThresholdsBuilder::default()
+/// Values around the chain's own, without those that would put the thresholds out of order.
+fn sweep(own: &Thresholds) -> Vec<Setting> {
+    let values = |hundredths: &[i32], own: Decimal| -> BTreeSet<Decimal> {
+        hundredths.iter().map(|n| Decimal::from_ten_thousandths(n * 100)).chain([own]).collect()
+    };
+    let orthogonal = values(&[2, 5, 10, 20, 30, 50], own.orthogonal).into_iter();
+    let conflict = values(&[50, 60, 70, 80, 90, 95], own.conflict).into_iter();
+    let structural = values(&[30, 40, 50, 60, 70, 80, 90], own.structural).into_iter();
+    let orthogonal = orthogonal.filter(|value| *value < own.conflict).map(Setting::Orthogonal);
+    let conflict = conflict.filter(|value| *value > own.orthogonal).map(Setting::Conflict);
+    orthogonal.chain(conflict).chain(structural.map(Setting::Structural)).collect()
 }
 
-fn sweep() -> Vec<Setting> {
-    let hundredths =
-        |values: &[i32]| values.iter().map(|n| Decimal::from_ten_thousandths(n * 100)).collect::<Vec<_>>();
-    let orthogonal = hundredths(&[2, 5, 10, 20, 30, 50]).into_iter().map(Setting::Orthogonal);
-    let conflict = hundredths(&[50, 60, 70, 80, 90, 95]).into_iter().map(Setting::Conflict);
-    let structural = hundredths(&[30, 40, 50, 60, 70, 80, 90]).into_iter().map(Setting::Structural);
-    orthogonal.chain(conflict).chain(structural).collect()
-}
-
-fn row(kernels: &Kernels, deltas: &[DeltaVector], window: usize, setting: Setting) -> Result<Row, Failure> {
-    let mut builder = defaults();
+fn row(
+    kernels: &Kernels,
+    deltas: &[DeltaVector],
+    window: usize,
+    mut builder: ThresholdsBuilder,
+    setting: Setting,
+) -> Result<Row, Failure> {
     let (threshold, value, field) = match setting {
         Setting::Orthogonal(value) => ("orthogonal", value, &mut builder.orthogonal),
         Setting::Conflict(value) => ("conflict", value, &mut builder.conflict),
@@ -91,9 +119,8 @@ fn row(kernels: &Kernels, deltas: &[DeltaVector], window: usize, setting: Settin
     Ok(Row { threshold, value: value.to_f64(), is_default, classes })
 }
 
-/// The deltas that the callers of the chain in the data directory supplied, in order.
-fn deltas(config: &Config) -> Result<Vec<DeltaVector>, Failure> {
-    let chain = crate::chain_dir::open_for_reading(config)?;
+/// The deltas that the callers of the chain supplied, in order.
+fn deltas(chain: &TensorChain) -> Result<Vec<DeltaVector>, Failure> {
     let mut deltas = Vec::new();
     for block in chain.iter() {
         deltas.extend(block?.changesets.iter().filter_map(Changeset::supplied_delta).cloned());
@@ -103,7 +130,7 @@ fn deltas(config: &Config) -> Result<Vec<DeltaVector>, Failure> {
 
 impl fmt::Display for Conflicts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { deltas, window, windows, rows } = self;
+        let Self { deltas, window, windows, rows, has_defaults } = self;
         let pairs = grouped(rows.first().map_or(0, |row| row.classes.pairs));
         let deltas = grouped(*deltas as u64);
         writeln!(
@@ -127,6 +154,7 @@ impl fmt::Display for Conflicts {
                 shares[0], shares[1], shares[2], shares[3]
             )?;
         }
-        writeln!(f, "* the default; each row changes one threshold only")
+        let own = if *has_defaults { "the default" } else { "this chain's value" };
+        writeln!(f, "* {own}; each row changes one threshold only")
     }
 }

@@ -8,6 +8,7 @@ mod cluster;
 mod cluster_status;
 mod completions;
 mod config_show;
+mod conflict_pairs;
 mod conflicts;
 mod data;
 mod demo;
@@ -16,6 +17,8 @@ mod files;
 mod get;
 mod history;
 mod import;
+mod info;
+mod init;
 mod join;
 mod json_input;
 mod man;
@@ -25,6 +28,7 @@ mod prove;
 mod read;
 mod ready;
 mod relocation;
+mod report;
 mod search;
 mod snapshot;
 mod source;
@@ -47,11 +51,13 @@ pub use files::FileCommand;
 pub use get::GetArgs;
 pub use history::HistoryArgs;
 pub use import::{ImportArgs, ImportKind};
+pub use init::{InitArgs, Preset};
 pub use migrate::MigrateArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
 pub use prove::ProveArgs;
 pub use read::ListArgs;
 pub use ready::ReadyArgs;
+pub use report::ReportArgs;
 pub use search::{DriftArgs, SimilarArgs};
 pub use snapshot::SnapshotAction;
 pub use token::TokenAction;
@@ -93,6 +99,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Migrate(args) => migrate::run(config, args),
         AnyCommand::Token(action) => token::run(config, action),
         AnyCommand::Cert(args) => cert::run(config, args),
+        AnyCommand::Init(args) => init::run(config, &args),
+        AnyCommand::Info => info::run(config),
         AnyCommand::Put(args) => write::put(config, args),
         AnyCommand::Get(args) => get::run(config, args),
         AnyCommand::Delete(args) => write::delete(config, args),
@@ -113,6 +121,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Dump(args) => verify::dump(config, args),
         AnyCommand::Backup(args) => backup::run(config, args),
         AnyCommand::Conflicts(args) => conflicts::run(config, &args),
+        AnyCommand::Report(args) => report::run(config, &args),
         AnyCommand::Data(DataCommand::Fetch { names, .. }) => data::fetch_sets(config, &names),
         AnyCommand::Data(DataCommand::List) => data::list(config),
         AnyCommand::Data(DataCommand::Verify { names }) => data::verify(config, &names),
@@ -136,7 +145,7 @@ pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
 fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
     let needs_dir = match command {
         AnyCommand::Verify(VerifyArgs { dir, .. }) | AnyCommand::Dump(DumpArgs { dir, .. }) => dir.is_none(),
-        AnyCommand::Backup(_) | AnyCommand::Conflicts(_) => true,
+        AnyCommand::Backup(_) | AnyCommand::Conflicts(_) | AnyCommand::Report(_) => true,
         AnyCommand::Drift(DriftArgs { train, .. }) => train.is_some(),
         _ => false,
     };
@@ -152,6 +161,9 @@ fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Fail
     let message = match config.endpoints.is_empty() {
         false if matches!(command, AnyCommand::Demo(_)) => {
             "the demo builds its own chain and does not accept --endpoint"
+        }
+        false if matches!(command, AnyCommand::Init(_)) => {
+            "init creates a chain in a directory: use --data-dir, or `tensorchain cluster init` for a cluster"
         }
         false if needs_dir => {
             "this command needs the chain's directory: use --data-dir instead of --endpoint"

@@ -6,7 +6,7 @@ use tensor_kernels::{DeltaVector, DenseView, KMeansOptions, KernelError, Kernels
 use super::answer::{Codebook, Drift};
 
 /// Entries of the codebook.
-const ENTRIES: usize = 32;
+pub(super) const ENTRIES: usize = 32;
 /// Rounds after which training stops even if days still change their entry.
 const MAX_ROUNDS: usize = 300;
 /// Seed of the first entries.
@@ -43,8 +43,18 @@ pub(super) fn codebook(
 ) -> Result<(Codebook, Vec<u64>), KernelError> {
     let dim = deltas.first().map_or(0, |delta| delta.dim() as usize);
     let dense: Vec<f32> = deltas.iter().flat_map(|delta| delta.to_sparse().to_dense()).collect();
-    let view = DenseView::new(&dense, deltas.len(), dim)?;
-    let options = KMeansOptions { k: ENTRIES, max_iterations: MAX_ROUNDS, seed: SEED, metric: Metric::L2 };
+    codebook_of_rows(kernels, &dense, dim, ENTRIES)
+}
+
+/// The same for rows of `dim` components, with `k` entries.
+pub(super) fn codebook_of_rows(
+    kernels: &Kernels,
+    dense: &[f32],
+    dim: usize,
+    k: usize,
+) -> Result<(Codebook, Vec<u64>), KernelError> {
+    let view = DenseView::new(dense, dense.len() / dim.max(1), dim)?;
+    let options = KMeansOptions { k, max_iterations: MAX_ROUNDS, seed: SEED, metric: Metric::L2 };
     let trained = kernels.kmeans(view, &options)?.value;
     let mut members = vec![0; trained.codebook.len()];
     for &entry in &trained.assignments {

@@ -8,8 +8,9 @@ mod answer;
 mod ledger;
 pub mod nodes;
 pub mod report;
-mod report_file;
+pub(crate) mod report_file;
 mod stopwatch;
+pub(crate) mod survey;
 
 use std::path::Path;
 

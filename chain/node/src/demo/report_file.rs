@@ -1,4 +1,4 @@
-//! The report's output file, checked before the demo runs so that an unwritable path fails early.
+//! The report's output file, checked before any work is done so that an unwritable path fails early.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -10,7 +10,7 @@ use crate::exit::Failure;
 
 /// Where a report goes.
 #[derive(Debug)]
-pub(super) enum ReportFile {
+pub(crate) enum ReportFile {
     /// A file that is replaced as a whole, or made. No link: what one points to is replaced, not the link.
     Whole(PathBuf),
     /// What is there already and is no file, as a pipe or a terminal: it is written into and stays what it is.
@@ -19,7 +19,7 @@ pub(super) enum ReportFile {
 
 impl ReportFile {
     /// The file at a path, once it is known that it can be written.
-    pub(super) fn at(path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn at(path: &Path) -> Result<Self, Failure> {
         Self::open(path).map_err(|error| Failure::of_file(path, &error))
     }
 
@@ -36,7 +36,7 @@ impl ReportFile {
     }
 
     /// Writes the report.
-    pub(super) fn write(self, path: &Path, text: &str) -> Result<(), Failure> {
+    pub(crate) fn write(self, path: &Path, text: &str) -> Result<(), Failure> {
         let written = match self {
             Self::Whole(file) => atomic_write(file, text.as_bytes()),
             Self::Stream(mut stream) => stream.write_all(text.as_bytes()).map_err(AtomicIoError::Io),

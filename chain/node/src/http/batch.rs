@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use axum::Json as Answer;
 use axum::extract::State;
-use axum::response::Response;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use tensor_client::text::Data;
@@ -13,13 +14,15 @@ use tensor_client::wire::{self, Kind, Problem};
 use tensor_cluster::api::{Committed, SessionRequest, Write};
 
 use super::body::Json;
-use super::kv;
 use super::refusal::{AsProblem, Refusal, of_write};
 use super::request::{Consistency, Params, Session};
 use super::service::Service;
+use super::{conflict, kv};
 
 /// Maximum value bytes echoed in the compare-and-swap errors of one response.
 const MAX_ECHOED_BYTES: usize = 256 << 10;
+/// Maximum conflicts that are explained in one response. Each costs the read of a block.
+const MAX_EXPLAINED: usize = 16;
 
 /// Opens a session. Writes that carry its client id and a sequence number are idempotent: each is applied
 /// once, however often it is retried.
@@ -70,7 +73,15 @@ pub(super) async fn batch(
     session: Session,
     Json(batch): Json<wire::Batch>,
 ) -> Result<Response, Refusal> {
-    kv::commit(&service, session, changeset(batch)?).await.map(kv::receipt)
+    let changeset = changeset(batch)?;
+    let delta = conflict::delta_at_risk(&changeset);
+    match kv::commit(&service, session, changeset).await {
+        Err(Refusal(problem @ Problem::DeltaConflict { .. })) => {
+            let body = conflict::explained(&service, problem, delta).await;
+            Ok((StatusCode::CONFLICT, Answer(body)).into_response())
+        }
+        outcome => outcome.map(kv::receipt),
+    }
 }
 
 fn changeset(batch: wire::Batch) -> Result<Changeset, Problem> {
@@ -113,10 +124,11 @@ pub(super) async fn batches(
     let mut parse = |(number, batch): (u64, wire::Batch)| {
         let changeset = changeset(batch)?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
+        let delta = conflict::delta_at_risk(&changeset);
         writes.push(Write { changeset, session });
-        Ok(())
+        Ok(delta)
     };
-    let parsed: Vec<Result<(), Problem>> = (0..).zip(batches).map(&mut parse).collect();
+    let parsed: Vec<Result<_, Problem>> = (0..).zip(batches).map(&mut parse).collect();
     let requests: Vec<_> = writes.iter().map(|write| write.session).collect();
     let submitted = service.commit_many(writes).await?;
     let submitted: Vec<_> = submitted
@@ -128,15 +140,24 @@ pub(super) async fn batches(
         return Err(problem.into());
     }
     let (mut submitted, mut room) = (submitted.into_iter(), MAX_ECHOED_BYTES);
-    let outcome = |parsed: Result<(), Problem>| match parsed
-        .and_then(|()| submitted.next().unwrap_or(Err(Problem::UnknownOutcome)))
-    {
-        Ok(Committed { height, block_hash, .. }) => {
-            wire::Outcome::Durable(wire::Receipt { height: height.0, hash: block_hash.to_string() })
-        }
-        Err(problem) => wire::Outcome::Refused(within(&mut room, problem).into()),
-    };
-    Ok(Answer(wire::Outcomes { outcomes: parsed.into_iter().map(outcome).collect() }))
+    let (mut outcomes, mut explained) = (Vec::with_capacity(count), 0);
+    for parsed in parsed {
+        let (outcome, delta) = match parsed {
+            Ok(delta) => (submitted.next().unwrap_or(Err(Problem::UnknownOutcome)), delta),
+            Err(problem) => (Err(problem), None),
+        };
+        outcomes.push(match outcome {
+            Ok(Committed { height, block_hash, .. }) => {
+                wire::Outcome::Durable(wire::Receipt { height: height.0, hash: block_hash.to_string() })
+            }
+            Err(problem @ Problem::DeltaConflict { .. }) if explained < MAX_EXPLAINED => {
+                explained += 1;
+                wire::Outcome::Refused(conflict::explained(&service, problem, delta).await)
+            }
+            Err(problem) => wire::Outcome::Refused(within(&mut room, problem).into()),
+        });
+    }
+    Ok(Answer(wire::Outcomes { outcomes }))
 }
 
 /// The problem, without the values that it tells where there is no room for them in the answer any more.

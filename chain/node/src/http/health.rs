@@ -97,7 +97,6 @@ pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Respo
 }
 
 /// Returns this node's view of itself and the cluster.
-#[utoipa::path(get, path = "/status", responses((status = 200, description = "Status", body = wire::Status)))]
 pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::Status> {
     let status = service.upstream.status();
     let health = service.health(&status);

@@ -18,8 +18,9 @@ use super::{admin, audit, batch, cluster, export, health, kv, search, watch};
     // Only parameters and shared responses refer to these, so they are not collected from the handlers.
     components(schemas(Consistency, RefusedBody)),
     paths(
+        super::parameters::status, super::parameters::parameters, super::parameters::genesis, super::conflict::explain,
         audit::keys, audit::checkpoint, audit::proof, audit::consistency,
-        health::live, health::ready, health::health, health::metrics, health::status, health::leader, serve,
+        health::live, health::ready, health::health, health::metrics, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
         super::version::version,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use tensor_chain::{ChainId, Height, TensorChain};
-use tensor_cluster::Replica;
+use tensor_chain::{ChainId, Height, Parameters, TensorChain};
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write,
@@ -14,6 +13,7 @@ use tensor_cluster::api::{
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
+use tensor_cluster::{InitError, Replica};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -137,6 +137,10 @@ impl Upstream for ReplicaUpstream {
 
     fn export(&self) -> BoxFuture<'_, Result<Export, AdminError>> {
         Box::pin(self.replica.export())
+    }
+
+    fn initialize_with(&self, parameters: Parameters) -> BoxFuture<'_, Result<(), InitError>> {
+        Box::pin(self.replica.initialize_with(self.me.clone(), parameters))
     }
 
     fn administer(&self, change: AdminRequest) -> BoxFuture<'_, Result<(), AdminError>> {

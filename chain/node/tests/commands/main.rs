@@ -11,5 +11,6 @@ mod files;
 mod import;
 mod inputs;
 mod ledger;
+mod parameters;
 mod tx;
 mod workdir;

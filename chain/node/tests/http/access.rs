@@ -65,6 +65,7 @@ impl Node {
 fn needs(path: &str, method: &str) -> usize {
     match (path, method) {
         ("/livez" | "/readyz" | "/v1/join", _) => 0,
+        ("/v1/conflict", _) => 1,
         _ if path.starts_with("/v1/admin/") => 3,
         (_, "get") | ("/v1/similar", _) => 1,
         _ => 2,

@@ -8,6 +8,7 @@ mod conditions;
 mod import;
 mod limits;
 mod moody;
+mod parameters;
 mod past;
 mod raw;
 mod routes;

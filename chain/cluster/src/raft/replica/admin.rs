@@ -35,6 +35,12 @@ impl Replica {
     /// # Errors
     /// The log is not empty; the members do not include this node, are too many, or have an invalid address.
     pub async fn initialize(&self, members: Vec<Peer>) -> Result<(), AdminError> {
+        let _one_at_a_time = self.inner.genesis.initializing.lock().await;
+        self.discard_unused_parameters().await?;
+        self.initialize_raft(members).await
+    }
+
+    pub(super) async fn initialize_raft(&self, members: Vec<Peer>) -> Result<(), AdminError> {
         if members.len() > MAX_VOTERS {
             return Err(AdminError::TooManyVoters { limit: MAX_VOTERS });
         }
@@ -114,6 +120,7 @@ impl Replica {
             return Err(AdminError::TooManyMembers { limit: MAX_MEMBERS });
         }
         self.check_leads()?;
+        self.check_no_pending_genesis()?;
         let _version_fixed = self.inner.versions.admit(peer).await?;
         self.change(seen, ChangeMembers::AddNodes([(peer.node.into(), peer.into())].into()), true).await
     }

@@ -7,6 +7,7 @@ mod admin_tests;
 mod append_tests;
 #[cfg(test)]
 mod conformance_tests;
+pub(super) mod genesis;
 mod membership_checks;
 mod peer_service;
 pub(super) mod restore;
@@ -50,6 +51,7 @@ use crate::raft::log::store::{Hold, LogFigures, LogStore};
 use crate::raft::proposer::{self, Queue, propose_entry};
 use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
+use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::peer_service::Service;
 use crate::raft::replica::version::{VersionService, Versions};
 use crate::raft::rpc::messages::{Request, Response};
@@ -88,6 +90,7 @@ struct Inner {
     link: Arc<dyn PeerLink>,
     services: Arc<Services>,
     versions: Arc<Versions>,
+    genesis: Arc<PendingGenesis>,
     tokens: tokio::sync::watch::Receiver<Arc<Tokens>>,
     /// See [`ControlEntry::Session`].
     session_offset: u64,
@@ -146,9 +149,10 @@ impl Replica {
             let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
             #[cfg(feature = "simulation")]
             let log = log.on(opening.simulated.map(|simulated| simulated.disk));
-            Ok((node, chain, Arc::new(snapshots), log))
+            let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
+            Ok((node, chain, Arc::new(snapshots), log, Arc::new(genesis)))
         };
-        let (node, chain, snapshots, log) =
+        let (node, chain, snapshots, log, genesis) =
             blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
         let peer_timeout = config.timing.peer_timeout();
         let (hold, durable) = (log.hold(), log.durable());
@@ -182,7 +186,8 @@ impl Replica {
         services.register(ServiceId::Version, Arc::new(VersionService));
         let versions = Arc::new(Versions::new(&raft, &chain, &link, &confirmations, &config));
         tasks.spawn(stop_on_panic("cluster_version", Arc::clone(&versions).run(), raft.clone()));
-        let beginning = begin_chain(raft.clone(), Arc::clone(&chain), Arc::clone(&versions));
+        let beginning =
+            begin_chain(raft.clone(), Arc::clone(&chain), Arc::clone(&versions), Arc::clone(&genesis));
         tasks.spawn(stop_on_panic("begin_chain", beginning, raft.clone()));
         let signer = CheckpointSigner {
             raft: raft.clone(),
@@ -228,6 +233,7 @@ impl Replica {
                 link,
                 services,
                 versions,
+                genesis,
                 tokens,
                 session_offset,
                 log: hold,
@@ -575,6 +581,7 @@ async fn begin_chain(
     raft: Raft<TypeConfig, StateMachine>,
     chain: Arc<ReplicatedChain>,
     versions: Arc<Versions>,
+    genesis: Arc<PendingGenesis>,
 ) {
     let mut metrics = raft.metrics();
     while !chain.has_begun() {
@@ -588,7 +595,10 @@ async fn begin_chain(
                     continue;
                 }
             }
-            match chain.genesis_entry() {
+            match genesis
+                .get()
+                .map_or_else(|| chain.genesis_entry(), |params| chain.genesis_entry_with(params))
+            {
                 // Where this fails, another leader begins it, or this one later. Asking is a change by itself: without
                 // the pause a leader that is not ready would be asked all the time.
                 Ok(entry) => {
@@ -602,5 +612,8 @@ async fn begin_chain(
         if !chain.has_begun() && metrics.changed().await.is_err() {
             return;
         }
+    }
+    if let Err(error) = genesis.clear() {
+        tracing::warn!(%error, "cannot remove the file `genesis`, which is no longer needed");
     }
 }

@@ -12,7 +12,7 @@ mod kmeans;
 mod neighbors;
 mod pairs;
 mod quantize;
-mod results;
+pub(super) mod results;
 mod search;
 
 use clap::Subcommand;

@@ -1,9 +1,10 @@
 //! Streams the result rows of a command to `--out` or to stdout, and prints the final report.
 
 use std::fmt::{self, Display};
+use std::path::Path;
 
 use serde::Serialize;
-use tensor_datasets::files::write::{Cell, Column, ColumnType, Record, TableWriter};
+use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, Record, TableWriter};
 
 use super::destination::Destination;
 use super::input::{Description, Input};
@@ -28,7 +29,7 @@ pub(super) struct IdColumn<'a> {
 }
 
 /// The result table of a command. Keeps only its first rows in memory.
-pub(super) struct Results<'a> {
+pub(in crate::commands) struct Results<'a> {
     columns: Vec<Column>,
     ids: Vec<(usize, &'a [String])>,
     /// Reused for every row.
@@ -49,7 +50,7 @@ enum Sink {
 }
 
 /// A row number, rank or cluster number as a cell.
-pub(super) fn integer(value: usize) -> Cell<'static> {
+pub(in crate::commands) fn integer(value: usize) -> Cell<'static> {
     Cell::Integer(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
@@ -78,6 +79,25 @@ impl<'a> Results<'a> {
         Ok(Self { columns, ids, cells: Vec::new(), sink, companion: None, preview: Vec::new(), count: 0 })
     }
 
+    /// The results of a command that reads no data file.
+    pub(in crate::commands) fn without_input(
+        config: &Config,
+        out: Option<&Path>,
+        columns: &[Column],
+    ) -> Result<Self, Failure> {
+        let out = out.map(|out| Destination::open("--out", out, FileFormat::TABLES, &[])).transpose()?;
+        Self::new(config, out, columns, &[])
+    }
+
+    /// Like [`finish`](Self::finish), for a command that reads no data file.
+    pub(in crate::commands) fn finish_without_input(
+        self,
+        config: &Config,
+        summary: impl Display + Serialize,
+    ) -> Result<(), Failure> {
+        self.finish(config, &[], summary)
+    }
+
     /// Commits another, complete output file after `--out`, so that a failure there changes neither.
     ///
     /// Without `--out` it is committed at once: a reader that closes stdout early ends the command with success.
@@ -91,7 +111,7 @@ impl<'a> Results<'a> {
     }
 
     /// Appends a row. The ids are added here.
-    pub(super) fn push(&mut self, numbers: &[Cell<'a>]) -> Result<(), Failure> {
+    pub(in crate::commands) fn push(&mut self, numbers: &[Cell<'a>]) -> Result<(), Failure> {
         self.cells.clear();
         self.cells.extend_from_slice(numbers);
         for &(row_column, ids) in &self.ids {
@@ -164,6 +184,7 @@ fn preview_text(cell: &Cell<'_>) -> String {
 
 #[derive(Serialize)]
 struct Report<S> {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     inputs: Vec<Description>,
     #[serde(flatten)]
     summary: S,

@@ -140,6 +140,13 @@ fn on_cluster(config: &Config, node: &Node, script: Script) -> Result<(), Failur
             Err(error @ ClientError::Refused(Problem::KeyConflict { .. })) => {
                 return Err(Failure::new(Exit::Unexpected, error));
             }
+            Err(error @ ClientError::Refused(Problem::DeltaConflict { with, .. })) => {
+                // The rejection stands even if no node can explain it.
+                return Err(match node.wait(client.explain_conflict(&batch, with)) {
+                    Ok(conflict) => Failure::new(Failure::from(error).exit(), conflict.message),
+                    Err(_) => error.into(),
+                });
+            }
             committed => return Ok(output::answer(config.output, &committed?)?),
         }
     }
@@ -158,9 +165,17 @@ fn on_dir(config: &Config, script: Script) -> Result<(), Failure> {
             let height = Height(*batch.begin_height.get_or_insert(chain.height().0));
             check(key, condition, chain.get_at(key, height)?.as_deref())?;
         }
-        let receipt = match chain.commit_changeset(changeset(batch)?) {
+        let changeset = changeset(batch)?;
+        let delta = changeset.supplied_delta().cloned();
+        let receipt = match chain.commit_changeset(changeset) {
             Err(error @ ChainError::ConflictDetected { cause: ConflictCause::Key { .. }, .. }) => {
                 return Err(Failure::new(Exit::Unexpected, error));
+            }
+            Err(error @ ChainError::ConflictDetected { with, .. }) => {
+                return Err(match delta.map(|delta| chain.explain_conflict(&delta, with)) {
+                    Some(Ok(Some(explanation))) => Failure::new(Failure::from(error).exit(), explanation),
+                    _ => error.into(),
+                });
             }
             committed => committed?,
         };

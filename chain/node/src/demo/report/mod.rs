@@ -1,5 +1,6 @@
 //! The demo's report: one self-contained HTML file with inline SVG and CSS, in light and dark themes.
 
+pub(crate) mod chain_page;
 mod plots;
 
 use tensor_datasets::Date;
@@ -35,32 +36,40 @@ pub fn html(demo: &Demo, drawn: &Drawn) -> String {
         .chain(alike)
         .chain([codebook(demo, drawn), timing(demo)])
         .collect::<String>();
+    let body = format!(
+        r#"<p>One block a business day, {first} to {last}. Each block writes the day's rates and carries its delta: the
+log returns above {threshold}.</p>
+{sections}<footer>Source: {source}. Everything shown is derived by Tensor Chain {version} and is not an ECB statistic.</footer>
+"#,
+        first = escape(&demo.data.first_day),
+        last = escape(&demo.data.last_day),
+        threshold = percent(demo.data.threshold),
+        source = escape(demo.data.source),
+        version = env!("CARGO_PKG_VERSION"),
+    );
+    page(TITLE, &body)
+}
+
+fn page(title: &str, body: &str) -> String {
     format!(
         r#"<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{TITLE}</title>
+<title>{title}</title>
 <style>
 {style}</style>
 </head>
 <body>
 <main>
-<h1>{TITLE}</h1>
-<p>One block a business day, {first} to {last}. Each block writes the day's rates and carries its delta: the
-log returns above {threshold}.</p>
-{sections}<footer>Source: {source}. Everything shown is derived by Tensor Chain {version} and is not an ECB statistic.</footer>
-</main>
+<h1>{title}</h1>
+{body}</main>
 </body>
 </html>
 "#,
+        title = escape(title),
         style = include_str!("style.css"),
-        first = escape(&demo.data.first_day),
-        last = escape(&demo.data.last_day),
-        threshold = percent(demo.data.threshold),
-        source = escape(demo.data.source),
-        version = env!("CARGO_PKG_VERSION"),
     )
 }
 

@@ -47,12 +47,53 @@ pub(super) fn over_time(values: &[(Date, f64)], named: &[(Date, f64, String)], y
 
 /// Shares of a whole over time, stacked to 100 %.
 pub(super) fn shares(days: &[Date], series: &[Share<'_>]) -> String {
-    let mut plot = StackedAreaPlot::new().with_x(days.iter().map(|&day| seconds(day))).with_normalized();
+    stacked(days.iter().map(|&day| seconds(day)).collect(), series, |layout| {
+        in_time(layout, days.iter().copied())
+    })
+}
+
+/// The same over ascending heights. Empty if they span nothing.
+pub(super) fn shares_over_heights(heights: &[u64], series: &[Share<'_>]) -> String {
+    match heights {
+        &[first, .., last] if first < last => {
+            let x = heights.iter().map(|&height| height as f64).collect();
+            stacked(x, series, |layout| in_heights(layout, first, last))
+        }
+        _ => String::new(),
+    }
+}
+
+/// A value at each of ascending heights, on an axis from zero. Empty if there is no line to draw.
+pub(super) fn over_heights(values: &[(u64, f64)], y_label: &str) -> String {
+    let most = values.iter().map(|&(_, value)| value).fold(0.0, f64::max);
+    let &[(first, _), .., (last, _)] = values else { return String::new() };
+    if most <= 0.0 {
+        return String::new();
+    }
+    let line: Vec<(f64, f64)> = values.iter().map(|&(height, value)| (height as f64, value)).collect();
+    let plots: Vec<Plot> =
+        vec![LinePlot::new().with_data(line).with_color("var(--plot-1)").with_stroke_width(1.0).into()];
+    let layout =
+        in_heights(layout(&plots, 340.0), first, last).with_y_axis_min(0.0).with_y_axis_max(most * 1.05);
+    render(plots, layout.with_y_label(y_label))
+}
+
+fn in_heights(layout: Layout, first: u64, last: u64) -> Layout {
+    let whole = |value: f64| if value.fract().abs() < 1e-9 { format!("{value:.0}") } else { String::new() };
+    layout
+        .with_x_axis_min(first as f64)
+        .with_x_axis_max(last as f64)
+        .with_x_tick_format(TickFormat::Custom(std::sync::Arc::new(whole)))
+        .with_x_label("height")
+}
+
+fn stacked(x: Vec<f64>, series: &[Share<'_>], axis: impl FnOnce(Layout) -> Layout) -> String {
+    let mut plot = StackedAreaPlot::new().with_x(x).with_normalized();
     for Share { name, color, values } in series {
         plot = plot.with_series(values.iter().copied()).with_color(*color).with_legend(*name);
     }
     let plots: Vec<Plot> = vec![plot.with_fill_opacity(0.85).with_strokes(false).into()];
-    let layout = in_time(layout(&plots, 300.0), days.iter().copied())
+    let layout = axis(layout(&plots, 300.0))
         .with_y_label("% of pairs")
         .with_legend_position(LegendPosition::OutsideBottomColumns)
         .with_legend_box(false)

@@ -1,0 +1,50 @@
+//! `report`: an HTML page about the chain in the data directory.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::Serialize;
+
+use crate::config::Config;
+use crate::demo::report::chain_page;
+use crate::demo::report_file::ReportFile;
+use crate::demo::survey::Survey;
+use crate::exit::Failure;
+use crate::format::counted;
+use crate::progress::Progress;
+use crate::{chain_dir, home, output};
+
+/// Arguments of `report`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct ReportArgs {
+    /// Where to write the page; an existing file is replaced.
+    #[arg(long, value_name = "FILE", default_value = "tensorchain-report.html", alias = "report")]
+    pub out: PathBuf,
+}
+
+#[derive(Serialize)]
+struct Written {
+    report: String,
+    height: u64,
+}
+
+pub(super) fn run(config: &Config, args: &ReportArgs) -> Result<(), Failure> {
+    let path = home::expand(&args.out)?;
+    let file = ReportFile::at(&path)?;
+    let chain = chain_dir::open_for_reading(config)?;
+    let progress = Progress::new(config, "reading", usize::try_from(chain.height().0).unwrap_or(usize::MAX));
+    let survey = Survey::of(&chain, || progress.step())?;
+    drop(progress);
+    chain_dir::close(chain)?;
+    file.write(&path, &chain_page::html(&survey))?;
+    let written = Written { report: args.out.display().to_string(), height: survey.tip.height.0 };
+    Ok(output::answer(config.output, &written)?)
+}
+
+impl fmt::Display for Written {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "wrote a report of {} to {}", counted(self.height, "block"), self.report)
+    }
+}

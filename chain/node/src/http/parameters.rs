@@ -1,0 +1,58 @@
+//! The routes that set and show the chain's parameters.
+
+use std::sync::Arc;
+
+use axum::Json as Answer;
+use axum::extract::State;
+use axum::http::StatusCode;
+use tensor_chain::{ChainError, Parameters};
+use tensor_client::wire::{self, Problem};
+use tensor_cluster::InitError;
+
+use super::body::Json;
+use super::health;
+use super::refusal::Refusal;
+use super::request::invalid;
+use super::service::Service;
+
+fn of_chain(service: &Service) -> Result<wire::Parameters, ChainError> {
+    Ok(Parameters::from(service.upstream.chain().params()?).into())
+}
+
+/// Returns this node's view of itself and the cluster, and the chain's parameters.
+#[utoipa::path(get, path = "/status",
+    responses((status = 200, description = "Status", body = wire::StatusWithParameters)))]
+pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::StatusWithParameters> {
+    let parameters = of_chain(&service).ok();
+    Answer(wire::StatusWithParameters::new(health::status(State(service)).await.0, parameters))
+}
+
+/// Returns the chain's dimension and conflict thresholds. They never change, so no quorum is needed.
+#[utoipa::path(get, path = "/v1/parameters",
+    responses((status = 200, description = "The parameters", body = wire::Parameters)))]
+pub(super) async fn parameters(
+    State(service): State<Arc<Service>>,
+) -> Result<Answer<wire::Parameters>, Refusal> {
+    Ok(Answer(of_chain(&service)?))
+}
+
+/// Like `/v1/admin/initialize`, with chosen parameters. Responds once the genesis block exists.
+// A route of its own, because older nodes ignore the body of the other one and would fix the defaults for good.
+#[utoipa::path(post, path = "/v1/admin/genesis", request_body = wire::Parameters,
+    responses((status = 204, description = "Done")))]
+pub(super) async fn genesis(
+    State(service): State<Arc<Service>>,
+    Json(body): Json<wire::Parameters>,
+) -> Result<StatusCode, Refusal> {
+    let chosen = Parameters::try_from(body).map_err(|reason| invalid("parameters", reason))?;
+    chosen.check().map_err(|error| invalid("parameters", error))?;
+    tracing::info!(%chosen, "admin request to initialize");
+    match service.upstream.initialize_with(chosen).await {
+        Ok(()) => Ok(StatusCode::NO_CONTENT),
+        Err(InitError::Admin(error)) => Err(error.into()),
+        Err(error @ InitError::OtherParameters(_)) => {
+            Err(Problem::AdminRefused { reason: error.to_string() }.into())
+        }
+        Err(error) => Err(Problem::NodeFailed { reason: error.to_string() }.into()),
+    }
+}
