@@ -1,18 +1,17 @@
 //! The directory or cluster that an import writes to.
 
-use tensor_chain::dir::holds_chain;
-use tensor_chain::{ChainConfig, Changeset, TensorChain, TensorStore, Transaction};
+use tensor_chain::{Changeset, DEFAULT_EMBEDDING_DIM, Parameters, TensorChain, Transaction};
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation};
+use tensor_client::wire::{Batch, Operation, Problem};
 use tensor_client::{ClientError, Session};
-use tensor_kernels::{Decimal, DeltaVector};
+use tensor_kernels::DeltaVector;
 
 use super::table::Table;
 use crate::commands::source;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{chain_dir, device, notice};
+use crate::{chain_dir, notice};
 
 #[expect(clippy::large_enum_variant, reason = "one a process, and never in a collection")]
 pub(super) enum Sink {
@@ -25,22 +24,18 @@ impl Sink {
     /// Opens the chain, which must have the table's dimension. A directory without a chain gets one.
     pub(super) fn open(config: &Config, table: &Table<'_>) -> Result<Self, Failure> {
         if let Some(node) = source::cluster(config)? {
-            let dim = tensor_chain::DEFAULT_EMBEDDING_DIM.get();
+            let dim = match node.wait(node.client().parameters()) {
+                // Clusters of release 0.1.0 cannot have another dimension.
+                Err(ClientError::Refused(Problem::NoSuchRoute)) => DEFAULT_EMBEDDING_DIM.get(),
+                parameters => parameters?.dim,
+            };
             table.check_dim(dim, "a cluster with `tensorchain cluster init`")?;
             let session = node.wait(node.client().session())?;
             return Ok(Self::Cluster(node, session));
         }
-        let kernels = device::open(config)?;
-        let is_new = !holds_chain(&config.data_dir);
-        let dense = ChainConfig {
-            kernels: Some(kernels),
-            embedding_dim: table.dim(),
-            conflict_threshold: Decimal::from_ten_thousandths(9_500),
-            structural_threshold: Decimal::from_ten_thousandths(10_001),
-            ..ChainConfig::new("tensorchain")
-        };
-        let chain = TensorChain::with_config(TensorStore::open_locked(chain_dir::lock(config)?)?, dense);
-        chain.initialize()?;
+        let mut dense = Parameters::dense();
+        dense.dim = table.dim();
+        let (chain, is_new) = chain_dir::open_or_create_with(config, dense)?;
         let dim = chain.params()?.embedding_dim.get();
         if let Err(failure) = table.check_dim(dim, "a chain in another --data-dir with `tensorchain init`") {
             chain_dir::close(chain)?;
