@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
-use tensor_chain::{ChainConfig, ChainError, Changeset, TensorChain, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, ChainError, Changeset, Parameters, TensorChain, TensorStore, Transaction};
 use tensor_client::wire::parse_vector;
-use tensor_kernels::{Decimal, Isa, Kernels};
+use tensor_kernels::{Isa, Kernels};
 
 use super::{MANY, check};
 use crate::error::BenchError;
@@ -43,9 +43,9 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
 fn measure(mix: DeltaMix, deltas: &Deltas, kernels: &Kernels, budget: Budget) -> Result<Case, BenchError> {
     let mut config = ChainConfig { kernels: Some(kernels.clone()), ..ChainConfig::new("bench") };
     if mix.profile.is_none() {
-        config.embedding_dim = const { NonZeroU32::new(DENSE_DIM).unwrap() };
-        config.conflict_threshold = Decimal::from_ten_thousandths(9_500);
-        config.structural_threshold = Decimal::from_ten_thousandths(10_001);
+        let mut parameters = Parameters::dense();
+        parameters.dim = const { NonZeroU32::new(DENSE_DIM).unwrap() };
+        config = config.with_parameters(parameters);
     }
     let chain = TensorChain::with_config(TensorStore::new(), config);
     chain.initialize()?;
