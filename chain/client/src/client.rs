@@ -77,7 +77,7 @@ pub struct Found {
 #[derive(Debug, Clone)]
 pub struct Client {
     exchange: Arc<Exchange>,
-    consistency: Consistency,
+    pub(crate) consistency: Consistency,
 }
 
 impl Client {
@@ -284,9 +284,7 @@ impl Client {
     /// # Errors
     /// The vector's dimension differs from the chain's, or no node responds before the deadline.
     pub async fn similar_to_vector(&self, vector: Vec<f32>, k: usize) -> Result<wire::Similar, ClientError> {
-        let target = with_query("/v1/similar", &[self.consistency.param()]);
-        let request = json_body(target, &wire::SimilarQuery { vector, k });
-        self.search(Request { is_read: true, ..request }).await
+        self.search(self.posted_read("/v1/similar", &wire::SimilarQuery { vector, k })).await
     }
 
     /// Returns the codebook's quantization error over a range of blocks, and its trend.
@@ -351,7 +349,7 @@ impl Client {
     }
 
     /// Asks for what a node has to read much of the chain for: one that answers, since it is not left for another one.
-    async fn search<T: DeserializeOwned>(&self, request: Request) -> Result<T, ClientError> {
+    pub(crate) async fn search<T: DeserializeOwned>(&self, request: Request) -> Result<T, ClientError> {
         self.ready(false).await?;
         self.json(&Request { is_search: true, ..request }).await
     }

@@ -31,6 +31,7 @@ mod tls;
 #[cfg(test)]
 mod tls_tests;
 mod tokens;
+mod vectors;
 mod watch;
 mod workspace;
 

@@ -41,6 +41,14 @@ impl Session {
         self.write(client::put(key, value.into())).await
     }
 
+    /// Writes a vector: see [`Client::put_vector`].
+    ///
+    /// # Errors
+    /// The vector is invalid; otherwise as [`put`](Self::put).
+    pub async fn put_vector(&self, key: &str, vector: &[f32]) -> Result<wire::Receipt, ClientError> {
+        self.write(crate::vectors::put(key, vector)).await
+    }
+
     /// Deletes a key.
     ///
     /// # Errors

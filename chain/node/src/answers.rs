@@ -4,10 +4,13 @@
 use std::num::NonZeroUsize;
 
 use tensor_chain::encoding::Encode;
-use tensor_chain::{Block, ChainError, CommitReceipt, GlobalCodebook, Height, TensorChain, Transaction};
+use tensor_chain::{
+    Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, TensorChain,
+    Transaction, VectorError,
+};
 use tensor_client::text::{Data, hex};
 use tensor_client::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
-use tensor_kernels::SparseVec;
+use tensor_kernels::{Metric, SparseVec};
 
 /// Where a write went.
 #[must_use]
@@ -82,6 +85,57 @@ pub fn proof(chain: &TensorChain, key: &str) -> Result<wire::Proof, ChainError> 
     let proof = chain.prove(key)?;
     let block_hash = proof.header().hash().to_string();
     Ok(wire::Proof { key: key.to_owned(), block_hash, proof: hex(&proof.to_bytes()) })
+}
+
+/// Refuses a vector whose dimension is not the chain's. Call it before making a sparse vector dense.
+pub(crate) fn check_dimension(chain: &TensorChain, vector: &SparseVec) -> Result<(), VectorError> {
+    let expected = chain.params().map_err(VectorError::Chain)?.embedding_dim.get() as usize;
+    let got = vector.dim() as usize;
+    if got == expected { Ok(()) } else { Err(VectorError::Dimension { got, expected }) }
+}
+
+/// The `k` keys with a prefix whose vectors are nearest to `vector`, at a height or at the tip.
+pub(crate) fn nearest(
+    chain: &TensorChain,
+    vector: &SparseVec,
+    k: usize,
+    metric: Metric,
+    prefix: &str,
+    at: Option<Height>,
+) -> Result<wire::Nearest, VectorError> {
+    check_dimension(chain, vector)?;
+    let mut query = NearestQuery::new(vector.to_dense(), k).metric(metric).prefix(prefix);
+    if let Some(height) = at {
+        query = query.at(height);
+    }
+    let found = chain.nearest(&query)?;
+    let results = found.results.into_iter().map(|near| wire::NearKey {
+        key: near.key,
+        score: near.score,
+        height: near.height.0,
+    });
+    Ok(wire::Nearest { height: found.height.0, results: results.collect() })
+}
+
+/// The `k` transactions between two heights whose supplied deltas are most similar to `vector`.
+pub(crate) fn similar_transactions(
+    chain: &TensorChain,
+    vector: &SparseVec,
+    k: usize,
+    prefix: Option<&str>,
+    from: Option<u64>,
+    to: Option<u64>,
+) -> Result<wire::SimilarTransactions, VectorError> {
+    check_dimension(chain, vector)?;
+    let heights = Height(from.unwrap_or(0))..=Height(to.unwrap_or(u64::MAX));
+    let query = DeltaQuery::new(vector.to_dense(), k).prefix(prefix.unwrap_or_default()).heights(heights);
+    let transactions = chain.similar_deltas(&query)?.into_iter().map(|near| wire::NearTransaction {
+        height: near.height.0,
+        position: near.position,
+        keys: near.keys,
+        score: near.score,
+    });
+    Ok(wire::SimilarTransactions { transactions: transactions.collect() })
 }
 
 /// The `k` blocks whose change was most like a vector.
@@ -175,6 +229,15 @@ pub(crate) fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
             operation.value = transaction.written().map(|bytes| Data::of(&bytes));
         }
     }
+}
+
+/// As [`block`], with the block's delta and codes.
+pub(crate) fn block_with_delta(stored: &Block) -> Result<wire::BlockWithDelta, ChainError> {
+    Ok(wire::BlockWithDelta {
+        block: block(stored),
+        delta: (&stored.header.delta.to_sparse()?).into(),
+        quantized_codes: stored.header.quantized_codes.clone(),
+    })
 }
 
 /// A block as it is announced: with its keys and without what was written.

@@ -11,7 +11,7 @@ use tensor_chain::identity::IdentityError;
 use tensor_chain::index::IndexError;
 use tensor_chain::log::{LogError, Poison};
 use tensor_chain::replicated::SnapshotError;
-use tensor_chain::{ChainError, Rejection, StoreError, TransactionFailure};
+use tensor_chain::{ChainError, Rejection, StoreError, TransactionFailure, VectorError};
 use tensor_client::ClientError;
 use tensor_client::wire::{Problem, Refused};
 use tensor_cluster::ReplicaError;
@@ -144,6 +144,15 @@ impl Failure {
 impl From<ChainError> for Failure {
     fn from(error: ChainError) -> Self {
         Self::new(of_chain(&error), error)
+    }
+}
+
+impl From<VectorError> for Failure {
+    fn from(error: VectorError) -> Self {
+        match error {
+            VectorError::Chain(error) => error.into(),
+            error => Self::new(Exit::Failed, error),
+        }
     }
 }
 

@@ -12,7 +12,9 @@ mod past;
 mod problem;
 mod refused;
 mod requests;
+mod search;
 mod tokens;
+mod vector;
 mod version;
 
 pub use answers::{
@@ -27,7 +29,12 @@ pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
+pub use search::{
+    BlockWithDelta, DeltaQuery, MetricName, NearKey, NearTransaction, Nearest, NearestQuery, PutVector,
+    SimilarBy, SimilarTransactions, VectorValue, When,
+};
 pub use tokens::{CreatedToken, TokenInfo, TokenList};
+pub use vector::{InvalidVector, SparseVector, Vector};
 pub use version::{MemberVersion, Versions};
 
 /// Request header of a write: the session's client id.

@@ -31,6 +31,9 @@ pub enum Refused {
         /// The sequence number.
         sequence: u64,
     },
+    /// The key exists, but its value was not written as a vector.
+    #[error("the key holds a value that is not a vector")]
+    NotAVector,
 }
 
 impl Refused {
@@ -42,6 +45,7 @@ impl Refused {
             Self::Forbidden { .. } => 403,
             Self::PreconditionFailed => 412,
             Self::SequenceReused { .. } => 422,
+            Self::NotAVector => 409,
         }
     }
 
@@ -52,6 +56,7 @@ impl Refused {
         match self {
             Self::Unauthenticated => Problem::Unauthorized,
             Self::Forbidden { .. } => Problem::InvalidRequest { what: "authorization".to_owned(), reason },
+            Self::NotAVector => Problem::InvalidRequest { what: "key".to_owned(), reason },
             Self::PreconditionFailed => Problem::TransactionFailed { reason },
             Self::SequenceReused { .. } => {
                 Problem::InvalidRequest { what: super::SEQUENCE_HEADER.to_owned(), reason }
@@ -74,6 +79,7 @@ impl Refused {
             Some(Self::Unauthenticated),
             Some(Self::Forbidden { needs: field.to_owned() }),
             Some(Self::PreconditionFailed),
+            Some(Self::NotAVector),
             field.parse().ok().map(|sequence| Self::SequenceReused { sequence }),
         ];
         candidates.into_iter().flatten().find(|candidate| candidate.nearest() == *problem)
@@ -119,6 +125,7 @@ mod tests {
             Refused::Unauthenticated,
             Refused::Forbidden { needs: "admin".to_owned() },
             Refused::PreconditionFailed,
+            Refused::NotAVector,
             Refused::SequenceReused { sequence: u64::MAX },
         ] {
             let text = serde_json::to_string(&RefusedBody::from(refused.clone())).unwrap();

@@ -23,6 +23,7 @@ pub struct Batch {
     /// The delta vector of the change, with the chain's dimension. If omitted, an encoder derives one that
     /// never conflicts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<super::Vector>))]
     pub embedding: Option<Vec<f32>>,
 }
 
@@ -76,6 +77,7 @@ pub enum Operation {
         /// The key.
         key: String,
         /// Its components.
+        #[cfg_attr(feature = "openapi", schema(value_type = super::Vector))]
         vector: Vec<f32>,
     },
 }
@@ -92,7 +94,7 @@ pub struct Cas {
     pub new: Data,
 }
 
-/// Body of `POST /v1/similar`.
+/// Body of `POST /v1/similar` for blocks. [`DeltaQuery`](super::DeltaQuery) has every option.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -104,7 +106,7 @@ pub struct SimilarQuery {
     pub k: usize,
 }
 
-const fn ten() -> usize {
+pub(super) const fn ten() -> usize {
     10
 }
 

@@ -109,9 +109,11 @@ pub enum AnyCommand {
     Init(crate::commands::InitArgs),
     /// Show a chain's dimension, conflict thresholds and tip.
     Info,
-    /// Write a value. Creates the chain if needed.
+    /// Write a value or a vector. Creates the chain if needed.
     Put(PutArgs),
     /// Print the value of a key. Adds a newline only on a terminal.
+    ///
+    /// A vector is printed as a JSON array of its numbers, with a newline.
     Get(GetArgs),
     /// Delete a key. A missing key is not an error.
     Delete(DeleteArgs),
@@ -166,7 +168,16 @@ pub enum AnyCommand {
     ///
     /// It is a C2SP signed note, signed by the directory's key or by a quorum of the cluster's voters.
     Checkpoint,
-    /// Find the blocks whose deltas are most similar to a vector or to a block.
+    /// Find the keys whose vectors are nearest to a query.
+    ///
+    /// Searches the vectors that `put --vector` and `import` wrote, exactly; ties are ordered by key. Each line has the
+    /// score, the height at which the vector was written, and the key.
+    #[command(after_help = "Examples:
+  tensorchain nearest --vector '[0.6, 0.8, 0]' -k 3
+  tensorchain nearest --vector query.npy --prefix docs/ --metric l2
+  tensorchain nearest --key docs/17 --at 2026-01-31")]
+    Nearest(crate::commands::NearestArgs),
+    /// Find the blocks or transactions whose deltas are most similar to a query.
     Similar(SimilarArgs),
     /// Show how far blocks are from the typical deltas (the codebook), and the trend.
     Drift(DriftArgs),

@@ -174,10 +174,10 @@ impl From<Command> for AnyCommand {
             Command::Ready(args) => Self::Ready(args),
             Command::Snapshot(command) => Self::Snapshot(command.into()),
             Command::Put { key, value, file, embedding } => {
-                Self::Put(PutArgs { key, value, file, embedding })
+                Self::Put(PutArgs { key, value, file, embedding, vector: None })
             }
             Command::Get { key, at, freshness } => {
-                Self::Get(GetArgs { key, at: at.map(crate::at::At::Height), freshness })
+                Self::Get(GetArgs { key, at: at.map(crate::at::At::Height), raw: false, freshness })
             }
             Command::Delete { key } => Self::Delete(DeleteArgs { key }),
             Command::Cas { key, expected, new } => Self::Cas(CasArgs { key, expected, new }),
@@ -190,7 +190,7 @@ impl From<Command> for AnyCommand {
                 Self::VerifyProof(VerifyProofArgs { file, block_hash, ..Default::default() })
             }
             Command::Similar { vector, block, k, freshness } => {
-                Self::Similar(SimilarArgs { vector, block, k, freshness })
+                Self::Similar(SimilarArgs { vector, block, k, freshness, ..Default::default() })
             }
             Command::Drift { from, to, train, freshness } => {
                 Self::Drift(DriftArgs { from, to, train, freshness })

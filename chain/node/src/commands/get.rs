@@ -5,10 +5,13 @@ use std::fmt;
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::Height;
-use tensor_client::Found;
+use tensor_chain::encoding::Decode;
 use tensor_client::text::Data;
+use tensor_client::wire::{Problem, Refused};
+use tensor_client::{ClientError, Found};
+use tensor_kernels::DeltaVector;
 
-use super::source::Source;
+use super::source::{Source, reader};
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::{Config, Format};
@@ -20,11 +23,17 @@ struct Value {
     key: String,
     height: u64,
     value: Data,
+    /// The components, if the value was written as a vector.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vector: Option<Vec<f32>>,
 }
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.value.fmt(f)
+        match &self.vector {
+            Some(vector) => f.write_str(&serde_json::to_string(vector).map_err(|_| fmt::Error)?),
+            None => self.value.fmt(f),
+        }
     }
 }
 
@@ -38,13 +47,16 @@ pub struct GetArgs {
     /// the latest].
     #[arg(long, value_name = "WHEN")]
     pub at: Option<At>,
+    /// Print a vector as its stored bytes instead of its numbers.
+    #[arg(long)]
+    pub raw: bool,
     /// Read consistency.
     #[command(flatten)]
     pub freshness: Freshness,
 }
 
 pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
-    let GetArgs { key, at, freshness } = args;
+    let GetArgs { key, at, raw, freshness } = args;
     let source = Source::open(config)?;
     let at = at.map(|at| source.height(at, freshness)).transpose()?;
     let Found { value, height } = match &source {
@@ -54,15 +66,37 @@ pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
         }
         Source::Cluster(node) => node.wait(node.client().get_with(&key, at, freshness.consistency()))?,
     };
+    // Most values do not decode as a vector, and need no second request.
+    let vector = match !raw && value.as_deref().is_some_and(|bytes| DeltaVector::from_bytes(bytes).is_ok()) {
+        true => stored_vector(&source, &key, Some(height), freshness)?,
+        false => None,
+    };
     source.close()?;
     let Some(bytes) = value else {
         return Err(Failure::new(Exit::Unexpected, format!("{key:?} has no value at height {height}")));
     };
-    match config.output {
-        Format::Table => Ok(output::value(&bytes)?),
-        Format::Json => {
-            let value = Data::of(&bytes);
-            Ok(output::answer(config.output, &Value { key, height, value })?)
+    match (config.output, vector) {
+        (Format::Table, None) => Ok(output::value(&bytes)?),
+        (format, vector) => {
+            Ok(output::answer(format, &Value { key, height, value: Data::of(&bytes), vector })?)
         }
+    }
+}
+
+/// The vector that a key holds. `None` if it has no value, or one that was not written as a vector.
+pub(super) fn stored_vector(
+    source: &Source,
+    key: &str,
+    at: Option<u64>,
+    freshness: Freshness,
+) -> Result<Option<Vec<f32>>, Failure> {
+    match source {
+        Source::Dir(chain) => Ok(chain.get_vector(key, at.map(Height))?.map(|stored| stored.values)),
+        Source::Cluster(node) => match node.wait(reader(node, freshness).get_vector(key, at)) {
+            Err(error) if error.refused() == Some(Refused::NotAVector) => Ok(None),
+            // A node of release 0.1.0 serves every value as bytes.
+            Err(ClientError::Refused(Problem::NoSuchRoute)) => Ok(None),
+            found => Ok(found?),
+        },
     }
 }

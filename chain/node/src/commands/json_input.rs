@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use tensor_chain::MAX_EMBEDDING_DIM;
+use tensor_client::wire::{InvalidVector, Vector};
 use tensor_kernels::{KernelError, SparseVec};
 
 /// Reads a text file in UTF-8 or UTF-16. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16.
@@ -37,6 +38,10 @@ pub(super) enum VectorError {
     Sparse(serde_json::Error),
     #[error("{0} components: expected 1 to {MAX_EMBEDDING_DIM}")]
     Dimension(usize),
+    #[error("expected a JSON string in base64: {0}")]
+    String(serde_json::Error),
+    #[error(transparent)]
+    Base64(#[from] InvalidVector),
     #[error(transparent)]
     Vector(#[from] KernelError),
 }
@@ -50,11 +55,14 @@ struct Sparse {
     values: Vec<f32>,
 }
 
-/// Parses `[1, 0, 0]` or `{"dim": 3, "indices": [0], "values": [1]}`.
+/// Parses `[1, 0, 0]`, `{"dim": 3, "indices": [0], "values": [1]}` or, in base64, `"AACAPwAAAAAAAAAA"`.
 pub(super) fn parse_vector(text: &str) -> Result<SparseVec, VectorError> {
     if text.trim_start().starts_with('{') {
         let Sparse { dim, indices, values } = serde_json::from_str(text).map_err(VectorError::Sparse)?;
         return Ok(SparseVec::new(check_dim(dim)?, indices, values)?);
+    }
+    if text.trim_start().starts_with('"') {
+        return Ok(Vector::Base64(serde_json::from_str(text).map_err(VectorError::String)?).into_sparse()?);
     }
     let dense: Vec<f32> = serde_json::from_str(text).map_err(VectorError::Dense)?;
     Ok(SparseVec::from_dense(&dense)?)

@@ -23,6 +23,7 @@ mod join;
 mod json_input;
 mod man;
 mod migrate;
+mod nearest;
 mod node;
 mod prove;
 mod read;
@@ -36,6 +37,7 @@ mod target;
 mod token;
 mod trust;
 pub(crate) mod tx;
+mod vector_input;
 mod verify;
 mod verify_proof;
 mod watch;
@@ -53,12 +55,13 @@ pub use history::HistoryArgs;
 pub use import::{ImportArgs, ImportKind};
 pub use init::{InitArgs, Preset};
 pub use migrate::MigrateArgs;
+pub use nearest::NearestArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
 pub use prove::ProveArgs;
 pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use report::ReportArgs;
-pub use search::{DriftArgs, SimilarArgs};
+pub use search::{DriftArgs, SimilarArgs, SimilarBy};
 pub use snapshot::SnapshotAction;
 pub use token::TokenAction;
 pub use trust::TrustArgs;
@@ -115,6 +118,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::VerifyProof(args) => verify_proof::run(config, args),
         AnyCommand::Keys => checkpoint::keys(config),
         AnyCommand::Checkpoint => checkpoint::checkpoint(config),
+        AnyCommand::Nearest(args) => nearest::run(config, args),
         AnyCommand::Similar(args) => search::similar(config, args),
         AnyCommand::Drift(args) => search::drift(config, args),
         AnyCommand::Verify(args) => verify::verify(config, args),
@@ -154,6 +158,7 @@ fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Fail
         | AnyCommand::List(ListArgs { freshness, .. })
         | AnyCommand::Export(ExportArgs { freshness, .. })
         | AnyCommand::History(HistoryArgs { freshness, .. })
+        | AnyCommand::Nearest(NearestArgs { freshness, .. })
         | AnyCommand::Similar(SimilarArgs { freshness, .. })
         | AnyCommand::Drift(DriftArgs { freshness, .. }) => freshness.stale,
         _ => false,

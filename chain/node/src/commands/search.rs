@@ -1,14 +1,15 @@
-//! `similar` and `drift`: queries on the blocks' delta vectors.
+//! `similar` and `drift`: queries on the delta vectors of blocks and transactions.
 
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, ValueEnum};
 use tensor_chain::{ChainError, GlobalCodebook, Height, TensorChain};
+use tensor_client::wire::DeltaQuery;
 use tensor_kernels::Metric;
 
-use super::json_input::parse_vector;
 use super::source::{Source, reader};
+use super::vector_input;
 use crate::answers;
 use crate::cli::Freshness;
 use crate::config::Config;
@@ -18,13 +19,24 @@ use crate::output;
 /// Maximum k-means rounds for `drift --train`.
 const TRAINING_ROUNDS: usize = 100;
 
+/// What `similar` compares with the query.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum SimilarBy {
+    /// The sum of each block's deltas.
+    #[default]
+    Block,
+    /// Each delta that was supplied with a transaction. Prints score, height, position and keys.
+    Transaction,
+}
+
 /// Arguments of `similar`.
 #[derive(Debug, Default, Args)]
 #[command(group(ArgGroup::new("change").required(true)))]
 #[non_exhaustive]
 pub struct SimilarArgs {
-    /// The query vector, as a JSON array or an object with dim, indices and values.
-    #[arg(long, value_name = "JSON", group = "change")]
+    /// The query vector, as JSON, a JSON or .npy file with one vector, or - for JSON on standard input.
+    #[arg(long, value_name = "VECTOR", group = "change")]
     pub vector: Option<String>,
     /// Use this block's delta as the query.
     #[arg(long, value_name = "HEIGHT", group = "change")]
@@ -32,15 +44,32 @@ pub struct SimilarArgs {
     /// Number of results.
     #[arg(short, default_value_t = 10)]
     pub k: usize,
+    /// What to search.
+    #[arg(long, value_enum, default_value_t)]
+    pub by: SimilarBy,
+    /// With --by transaction: only those that write a key with this prefix.
+    #[arg(long)]
+    pub prefix: Option<String>,
+    /// With --by transaction: the first block [default: 0].
+    #[arg(long, value_name = "HEIGHT")]
+    pub from: Option<u64>,
+    /// With --by transaction: the last block [default: the latest].
+    #[arg(long, value_name = "HEIGHT")]
+    pub to: Option<u64>,
     /// Read consistency.
     #[command(flatten)]
     pub freshness: Freshness,
 }
 
 pub(super) fn similar(config: &Config, args: SimilarArgs) -> Result<(), Failure> {
-    let SimilarArgs { vector, block, k, freshness } = args;
-    let bad_vector = |error| Failure::new(Exit::Usage, format!("--vector: {error}"));
-    let vector = vector.map(|text| parse_vector(&text)).transpose().map_err(bad_vector)?;
+    if args.by == SimilarBy::Transaction {
+        return similar_transactions(config, args);
+    }
+    if args.prefix.is_some() || args.from.is_some() || args.to.is_some() {
+        return Err(Failure::new(Exit::Usage, "--prefix, --from and --to need --by transaction"));
+    }
+    let SimilarArgs { vector, block, k, freshness, .. } = args;
+    let vector = vector.as_deref().map(vector_input::argument).transpose()?;
     let source = Source::open(config)?;
     let similar = match (&source, vector, block) {
         (Source::Dir(chain), Some(vector), _) => answers::similar_to_vector(chain, &vector, k)?,
@@ -55,6 +84,32 @@ pub(super) fn similar(config: &Config, args: SimilarArgs) -> Result<(), Failure>
     };
     source.close()?;
     Ok(output::answer(config.output, &similar)?)
+}
+
+fn similar_transactions(config: &Config, args: SimilarArgs) -> Result<(), Failure> {
+    let SimilarArgs { vector, k, prefix, from, to, freshness, .. } = args;
+    let vector = vector.ok_or_else(|| Failure::new(Exit::Usage, "--by transaction needs --vector"))?;
+    let vector = vector_input::argument(&vector)?;
+    check_range(from, to)?;
+    let source = Source::open(config)?;
+    let similar = match &source {
+        Source::Dir(chain) => answers::similar_transactions(chain, &vector, k, prefix.as_deref(), from, to)?,
+        Source::Cluster(node) => {
+            let query = DeltaQuery::new(&vector.to_dense(), k).prefix(prefix.unwrap_or_default());
+            node.wait(reader(node, freshness).similar_transactions(&query.heights(from, to)))?
+        }
+    };
+    source.close()?;
+    Ok(output::answer(config.output, &similar)?)
+}
+
+fn check_range(from: Option<u64>, to: Option<u64>) -> Result<(), Failure> {
+    match (from, to) {
+        (Some(from), Some(to)) if from > to => {
+            Err(Failure::new(Exit::Usage, format!("--from {from} is greater than --to {to}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Arguments of `drift`.
@@ -77,11 +132,7 @@ pub struct DriftArgs {
 
 pub(super) fn drift(config: &Config, args: DriftArgs) -> Result<(), Failure> {
     let DriftArgs { from, to, train, freshness } = args;
-    if let (Some(from), Some(to)) = (from, to)
-        && from > to
-    {
-        return Err(Failure::new(Exit::Usage, format!("--from {from} is greater than --to {to}")));
-    }
+    check_range(from, to)?;
     let source = Source::open(config)?;
     let drift = match &source {
         Source::Dir(chain) => {

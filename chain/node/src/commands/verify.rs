@@ -8,7 +8,6 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::audit::audit_dir;
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
-use tensor_client::wire;
 
 use super::trust::{TrustArgs, read_checkpoint};
 use crate::answers;
@@ -126,25 +125,6 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     Ok(output::answer(config.output, &verified)?)
 }
 
-/// One block, for programs: as the HTTP API has it, and what its header says of its change.
-#[derive(Serialize)]
-struct Dumped {
-    #[serde(flatten)]
-    block: wire::Block,
-    /// Sum of the deltas of its changesets, each component rounded to f32.
-    delta: Delta,
-    /// Entries of the codebook nearest to it; none without a codebook.
-    quantized_codes: Vec<u16>,
-}
-
-/// A vector by its components that are not zero.
-#[derive(Serialize)]
-struct Delta {
-    dim: u32,
-    indices: Vec<u32>,
-    values: Vec<f32>,
-}
-
 /// Arguments of `dump`.
 #[derive(Debug, Default, Args)]
 #[non_exhaustive]
@@ -172,14 +152,6 @@ fn write_line(format: Format, block: &Block) -> Result<(), Failure> {
             let (height, time, operations) = (header.height.0, header.timestamp_ms, operations.join("; "));
             Ok(output::bytes(format!("{height:>8} {hash} {time} {operations}\n").as_bytes())?)
         }
-        Format::Json => {
-            let delta = header.delta.to_sparse()?;
-            let (indices, values) = (delta.indices().to_vec(), delta.values().to_vec());
-            Ok(output::json_line(&Dumped {
-                block: answers::block(block),
-                delta: Delta { dim: delta.dim(), indices, values },
-                quantized_codes: header.quantized_codes.clone(),
-            })?)
-        }
+        Format::Json => Ok(output::json_line(&answers::block_with_delta(block)?)?),
     }
 }

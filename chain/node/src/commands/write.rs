@@ -11,12 +11,10 @@ use clap::Args;
 use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, TensorChain, Transaction};
 use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Operation, Receipt};
-use tensor_datasets::files::write::FileFormat;
-use tensor_datasets::files::{ReadOptions, Rows, load};
 use tensor_kernels::{DeltaVector, SparseVec};
 
-use super::json_input::{check_dim, parse_vector, read_text};
 use super::source;
+use super::vector_input::{self, read_vector};
 use crate::answers;
 use crate::chain_dir;
 use crate::config::Config;
@@ -30,11 +28,15 @@ pub struct PutArgs {
     /// The key.
     pub key: String,
     /// The value. For binary data, use --file.
-    #[arg(required_unless_present = "file")]
+    #[arg(required_unless_present_any = ["file", "vector"])]
     pub value: Option<String>,
     /// Read the value from this file; - means standard input.
     #[arg(long, value_name = "FILE", conflicts_with = "value")]
     pub file: Option<PathBuf>,
+    /// Write a vector as the value, for `nearest` to find: JSON, a JSON or .npy file with one vector, or - for JSON on
+    /// standard input. It must have the chain's dimension, and is stored in 16-bit fixed point.
+    #[arg(long, value_name = "VECTOR", conflicts_with_all = ["value", "file", "embedding"])]
+    pub vector: Option<String>,
     /// The embedding of this write: a .npy with one vector, a JSON array, or a JSON object with dim, indices and
     /// values. Open transactions are checked against it for conflicts; this put never conflicts itself. By default
     /// the vector is derived from the write and causes no conflicts.
@@ -43,11 +45,14 @@ pub struct PutArgs {
 }
 
 pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
-    let PutArgs { key, value, file, embedding } = args;
+    let PutArgs { key, value, file, vector, embedding } = args;
+    if let Some(vector) = vector {
+        return put_vector(config, key, &vector_input::argument(&vector)?);
+    }
     let data = match (value, file) {
         (Some(value), _) => value.into_bytes(),
         (None, Some(file)) => read_value(&file)?,
-        (None, None) => return Err(Failure::new(Exit::Usage, "either a value or --file is required")),
+        (None, None) => return Err(Failure::new(Exit::Usage, "a value, --file or --vector is required")),
     };
     let vector = embedding.as_deref().map(read_vector).transpose()?;
     // A chain that is made now takes the dimension of the vector that it is to hold.
@@ -62,6 +67,16 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
         }
         (None, _) => commit(config, chain_dir::open_or_create(config, dim)?, changeset),
     }
+}
+
+fn put_vector(config: &Config, key: String, vector: &SparseVec) -> Result<(), Failure> {
+    if let Some(node) = source::cluster(config)? {
+        return acknowledge(config, &node.wait(node.client().put_vector(&key, &vector.to_dense()))?);
+    }
+    let changeset = changeset(Transaction::Embed { key, vector: DeltaVector::from_sparse(vector)? }, None)?;
+    let chain = chain_dir::open_or_create(config, NonZeroU32::new(vector.dim()))?;
+    answers::check_dimension(&chain, vector)?;
+    commit(config, chain, changeset)
 }
 
 /// Arguments of `delete`.
@@ -146,26 +161,4 @@ fn read_value(path: &Path) -> Result<Vec<u8>, Failure> {
         0..=MAX_VALUE_BYTES => Ok(value),
         _ => Err(failed(&format!("too long: a value has at most {MAX_VALUE_BYTES} bytes"))),
     }
-}
-
-/// Reads an embedding from a JSON file, or from a NumPy file with one row.
-fn read_vector(path: &Path) -> Result<SparseVec, Failure> {
-    let failed =
-        |error: &dyn fmt::Display| Failure::new(Exit::Failed, format!("{}: {error}", path.display()));
-    let vector = if matches!(FileFormat::of(path), Some(FileFormat::Npy | FileFormat::Npz)) {
-        let rows =
-            load(path, &ReadOptions::default()).map_err(|error| Failure::new(Exit::Failed, error))?.rows;
-        match (&rows, rows.dense()) {
-            (_, Some(dense)) if dense.rows() == 1 => SparseVec::from_dense(dense.row(0))?,
-            (Rows::Sparse(sparse), _) if sparse.rows() == 1 => {
-                SparseVec::new(sparse.dim(), sparse.indices().to_vec(), sparse.values().to_vec())?
-            }
-            _ => return Err(failed(&format!("expected one vector, found {} rows", rows.rows()))),
-        }
-    } else {
-        let text = read_text(path).map_err(|error| failed(&error))?;
-        parse_vector(&text).map_err(|error| failed(&error))?
-    };
-    check_dim(vector.dim() as usize).map_err(|error| failed(&error))?;
-    Ok(vector)
 }

@@ -8,13 +8,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS};
+use tensor_chain::MAX_BLOCK_TRANSACTIONS;
 use tensor_client::text::Data;
 use tensor_client::wire::{self, Kind, Problem};
 use tensor_cluster::api::{Committed, SessionRequest, Write};
 
+use super::batch_body::{Batch, Batches};
 use super::body::Json;
-use super::refusal::{AsProblem, Refusal, of_write};
+use super::refusal::{Refusal, of_write};
 use super::request::{Consistency, Params, Session};
 use super::service::Service;
 use super::{conflict, kv};
@@ -71,9 +72,9 @@ pub(super) async fn begin(
 pub(super) async fn batch(
     State(service): State<Arc<Service>>,
     session: Session,
-    Json(batch): Json<wire::Batch>,
+    Json(batch): Json<Batch>,
 ) -> Result<Response, Refusal> {
-    let changeset = changeset(batch)?;
+    let changeset = batch.into_changeset()?;
     let delta = conflict::delta_at_risk(&changeset);
     match kv::commit(&service, session, changeset).await {
         Err(Refusal(problem @ Problem::DeltaConflict { .. })) => {
@@ -82,14 +83,6 @@ pub(super) async fn batch(
         }
         outcome => outcome.map(kv::receipt),
     }
-}
-
-fn changeset(batch: wire::Batch) -> Result<Changeset, Problem> {
-    if batch.begin_height.is_none() && !batch.reads.is_empty() {
-        let reason = "needs begin_height, the height at which the keys were read".to_owned();
-        return Err(Problem::InvalidRequest { what: "reads".to_owned(), reason });
-    }
-    batch.into_changeset().map_err(AsProblem::problem)
 }
 
 /// Commits several independent batches, each with its own result.
@@ -106,7 +99,7 @@ fn changeset(batch: wire::Batch) -> Result<Changeset, Problem> {
 pub(super) async fn batches(
     State(service): State<Arc<Service>>,
     Session(session): Session,
-    Json(wire::Batches { batches }): Json<wire::Batches>,
+    Json(Batches { batches }): Json<Batches>,
 ) -> Result<Answer<wire::Outcomes>, Refusal> {
     let count = batches.len();
     if !(1..=MAX_BLOCK_TRANSACTIONS).contains(&count) {
@@ -121,8 +114,8 @@ pub(super) async fn batches(
         return Err(Problem::InvalidRequest { what, reason }.into());
     }
     let mut writes: Vec<Write> = Vec::with_capacity(count);
-    let mut parse = |(number, batch): (u64, wire::Batch)| {
-        let changeset = changeset(batch)?;
+    let mut parse = |(number, batch): (u64, Batch)| {
+        let changeset = batch.into_changeset()?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
         let delta = conflict::delta_at_risk(&changeset);
         writes.push(Write { changeset, session });

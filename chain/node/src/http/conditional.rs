@@ -29,7 +29,7 @@ enum Condition {
     Value(Vec<u8>),
 }
 
-/// Commits a put or a delete if the request's preconditions hold.
+/// Commits a write or a delete of one key if the request's preconditions hold.
 pub(super) async fn write(
     service: &Service,
     session: Session,

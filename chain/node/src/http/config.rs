@@ -45,7 +45,7 @@ pub struct HttpConfig {
     pub max_outgoing_bytes: usize,
     /// Maximum concurrent lookups. Further ones are queued. Default 64.
     pub max_lookups: usize,
-    /// Maximum concurrent searches of the whole chain. Further ones get a 429. Default 2.
+    /// Maximum concurrent scans of the whole chain, as for drift. Further ones get a 429. Default 2.
     pub max_searches: usize,
 }
 

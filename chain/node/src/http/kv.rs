@@ -35,10 +35,10 @@ const FULL_PAGE_BYTES: usize = 1 << 20;
 pub(super) struct GetParams {
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
-    consistency: Consistency,
+    pub(super) consistency: Consistency,
     /// Read an earlier value: at a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC.
     #[param(value_type = Option<String>)]
-    at: Option<At>,
+    pub(super) at: Option<At>,
 }
 
 /// Returns the value of a key as raw bytes.
@@ -70,6 +70,16 @@ pub(super) async fn get(
         Some(_) => service.look_up(question).await?,
     };
     let (tag, value) = found.ok_or(Problem::NoValue { key, height: height.0 })?;
+    tagged(ReadPoint { height, ..point }, tag, &preconditions, value)
+}
+
+/// The response to a read of a value with this entity tag, under the request's conditions.
+pub(super) fn tagged(
+    point: ReadPoint,
+    tag: String,
+    preconditions: &Preconditions,
+    value: impl IntoResponse,
+) -> Result<Response, Refusal> {
     if !preconditions.match_holds(Some(&tag)) {
         return Err(Refused::PreconditionFailed.into());
     }
@@ -78,7 +88,7 @@ pub(super) async fn get(
         false => StatusCode::NOT_MODIFIED.into_response(),
     };
     // A cache must revalidate, or reads through it would not be linearizable.
-    Ok(as_read_at(ReadPoint { height, ..point }, ([(ETAG, tag)], [(CACHE_CONTROL, "no-cache")], answer)))
+    Ok(as_read_at(point, ([(ETAG, tag)], [(CACHE_CONTROL, "no-cache")], answer)))
 }
 
 /// An answer with what its read saw, as headers.

@@ -9,7 +9,7 @@ use super::auth::Roles;
 use super::refusal::Refusal;
 use super::request::Consistency;
 use super::statuses;
-use super::{admin, audit, batch, cluster, export, health, kv, search, watch};
+use super::{admin, audit, batch, cluster, export, health, kv, search, vectors, watch};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -22,6 +22,7 @@ use super::{admin, audit, batch, cluster, export, health, kv, search, watch};
         audit::keys, audit::checkpoint, audit::proof, audit::consistency,
         health::live, health::ready, health::health, health::metrics, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
+        vectors::get, vectors::put, vectors::nearest,
         super::version::version,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,

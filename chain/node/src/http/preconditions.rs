@@ -23,7 +23,7 @@ const NEVER_ON_A_WRITE: [&str; 6] =
 pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(), Refusal> {
     let is_write = matches!(*request.method(), Method::PUT | Method::POST | Method::DELETE);
     // A search is posted only for the size of its vector.
-    if !is_write || route == "/v1/similar" {
+    if !is_write || matches!(route, "/v1/similar" | "/v1/nearest") {
         return Ok(());
     }
     if let Some(query) = request.uri().query().filter(|query| !query.is_empty()) {
@@ -34,7 +34,9 @@ pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(),
         if NEVER_ON_A_WRITE.contains(&name.as_str()) {
             return Err(invalid(name.as_str(), "not supported on a write"));
         }
-        if (name == IF_MATCH || name == IF_NONE_MATCH) && route != "/v1/kv/{key}" {
+        if (name == IF_MATCH || name == IF_NONE_MATCH)
+            && !matches!(route, "/v1/kv/{key}" | "/v1/vectors/{key}")
+        {
             return Err(invalid(
                 name.as_str(),
                 "the only writes that support it are PUT and DELETE of a key",

@@ -19,7 +19,7 @@ use super::service::Service;
 use super::tokens;
 use super::{
     admin, audit, batch, cluster, export, forward, health, kv, openapi, outgoing, preconditions, search,
-    watch,
+    vectors, watch,
 };
 
 /// Paths and their handlers. `auth::roles` states the role that each needs.
@@ -39,6 +39,8 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/kv", get(kv::list)),
         ("/v1/kv/{key}", get(kv::get).put(kv::put).delete(kv::delete)),
         ("/v1/kv/{key}/cas", post(kv::cas)),
+        ("/v1/vectors/{key}", get(vectors::get).put(vectors::put)),
+        ("/v1/nearest", post(vectors::nearest)),
         ("/v1/session", post(batch::session)),
         ("/v1/begin", get(batch::begin)),
         ("/v1/batch", post(batch::batch)),

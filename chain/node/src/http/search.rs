@@ -7,14 +7,14 @@ use axum::Json as Answer;
 use axum::extract::State;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use tensor_chain::{ChainError, Height};
-use tensor_client::wire::{self, BatchError};
+use tensor_chain::{ChainError, Height, VectorError};
+use tensor_client::wire::{self, SimilarBy};
 
 use super::body::Json;
-use super::kv;
 use super::refusal::Refusal;
-use super::request::{Consistency, HeightPath, Key, Params};
+use super::request::{Consistency, HeightPath, Key, Params, invalid};
 use super::service::{ReadPoint, Service};
+use super::{kv, outgoing, vectors};
 use crate::answers;
 
 /// Most blocks of one answer to a search.
@@ -26,12 +26,17 @@ const MAX_NEAR: usize = 1_000;
 pub(super) struct ReadParams {
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
-    consistency: Consistency,
+    pub(super) consistency: Consistency,
 }
 
 /// An answer, and the applied state that it reflects at least.
 fn as_of(point: ReadPoint, answer: impl Serialize) -> Response {
     kv::as_read_at(point, Answer(answer))
+}
+
+/// The response to a posted search. Its keys can make it large, so it counts against the budget for responses.
+pub(super) fn search_results(service: &Service, point: ReadPoint, results: impl Serialize) -> Response {
+    outgoing::hold(&service.outgoing_bytes, as_of(point, results))
 }
 
 /// Returns a proof of a key's value or absence, which can be verified with only a block hash.
@@ -115,9 +120,9 @@ pub(super) struct BlockParams {
     consistency: Consistency,
 }
 
-/// Returns a block with its operations.
+/// Returns a block with its operations, delta and codes.
 #[utoipa::path(get, path = "/v1/blocks/{height}", params(("height" = u64, Path), BlockParams), responses(
-    (status = 200, description = "The block", body = wire::Block,
+    (status = 200, description = "The block", body = wire::BlockWithDelta,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
     (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
 ))]
@@ -130,9 +135,9 @@ pub(super) async fn block(
     let height = Height(height);
     let read = move |chain: &tensor_chain::TensorChain| {
         let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-        let mut answer = answers::block(&block);
+        let mut answer = answers::block_with_delta(&block)?;
         if params.vectors {
-            answers::add_vectors(&block, &mut answer.operations);
+            answers::add_vectors(&block, &mut answer.block.operations);
         }
         Ok(answer)
     };
@@ -153,12 +158,11 @@ pub(super) struct SimilarParams {
     consistency: Consistency,
 }
 
-/// Finds the blocks whose deltas are most similar to that of a given block. Scans every block that this node
-/// has applied.
+/// Finds the blocks whose deltas are most similar to that of a given block.
 #[utoipa::path(get, path = "/v1/similar", params(SimilarParams), responses(
     (status = 200, description = "The nearest blocks", body = wire::Similar,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
+    (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
 ))]
 pub(super) async fn similar_to_block(
     State(service): State<Arc<Service>>,
@@ -166,26 +170,50 @@ pub(super) async fn similar_to_block(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let (height, k) = (Height(params.block), params.k.unwrap_or(10).min(MAX_NEAR));
-    let similar = service.search(move |chain| answers::similar_to_block(chain, height, k)).await?;
+    let similar = service.search_index(move |chain| answers::similar_to_block(chain, height, k)).await?;
     Ok(as_of(point, similar))
 }
 
-/// Finds the blocks whose deltas are most similar to a vector. Scans every block that this node has applied.
-#[utoipa::path(post, path = "/v1/similar", params(ReadParams), request_body = wire::SimilarQuery, responses(
-    (status = 200, description = "The nearest blocks", body = wire::Similar,
+/// Blocks or transactions, as `by` asked.
+#[derive(Debug, Serialize, utoipa::ToSchema)]
+#[serde(untagged)]
+enum SimilarResults {
+    Blocks(wire::Similar),
+    Transactions(wire::SimilarTransactions),
+}
+
+/// Finds the blocks, or the transactions, whose deltas are most similar to a vector.
+#[utoipa::path(post, path = "/v1/similar", params(ReadParams), request_body = wire::DeltaQuery, responses(
+    (status = 200, description = "The nearest blocks or transactions", body = SimilarResults,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
-    (status = 429, description = "Too many searches are running", body = wire::ProblemBody),
+    (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
 ))]
 pub(super) async fn similar_to_vector(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadParams>,
-    Json(wire::SimilarQuery { vector, k }): Json<wire::SimilarQuery>,
+    Json(wire::DeltaQuery { vector, k, by, prefix, from, to, .. }): Json<wire::DeltaQuery>,
 ) -> Result<Response, Refusal> {
-    let vector = tensor_kernels::SparseVec::from_dense(&vector).map_err(BatchError::from)?;
+    if by == SimilarBy::Block && (prefix.is_some() || from.is_some() || to.is_some()) {
+        return Err(invalid("by", "prefix, from and to need \"by\": \"transaction\""));
+    }
+    if let (Some(from), Some(to)) = (from, to)
+        && from > to
+    {
+        return Err(invalid("from", format!("from {from} is greater than to {to}")));
+    }
+    let vector = vectors::validated(&service, vector)?;
     let point = service.read_point(params.consistency).await?;
-    let k = k.min(MAX_NEAR);
-    let similar = service.search(move |chain| answers::similar_to_vector(chain, &vector, k)).await?;
-    Ok(as_of(point, similar))
+    let results = service.search_index(move |chain| match by {
+        SimilarBy::Transaction => {
+            answers::similar_transactions(chain, &vector, k, prefix.as_deref(), from, to)
+                .map(SimilarResults::Transactions)
+        }
+        _ => answers::similar_to_vector(chain, &vector, k.min(MAX_NEAR))
+            .map(SimilarResults::Blocks)
+            .map_err(VectorError::Chain),
+    });
+    let results = results.await?;
+    Ok(search_results(&service, point, results))
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]

@@ -120,6 +120,8 @@ impl Server {
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
         super::peers::serve(&router);
+        let mut indexing = JoinSet::new();
+        indexing.spawn(super::indexing::keep_current(Arc::clone(&service)));
         let mut samples = interval(SAMPLE_INTERVAL);
         loop {
             tokio::select! {
@@ -148,7 +150,7 @@ impl Server {
                 () = stopped(&mut stop) => break,
             }
         }
-        drop(listener);
+        drop((listener, indexing));
         let drained = async { while connections.join_next().await.is_some() {} };
         if timeout(shutdown_deadline, drained).await.is_err() {
             tracing::warn!(

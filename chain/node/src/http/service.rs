@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use tensor_chain::{ChainError, Height, TensorChain};
@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use super::config::HttpConfig;
 use super::evaluator::{Seen, SlidingWindow};
 use super::metrics::{Fallbacks, Metrics};
-use super::refusal::Refusal;
+use super::refusal::{AsProblem, Refusal};
 use super::request::Consistency;
 use super::security::Security;
 use crate::upstream::Upstream;
@@ -38,6 +38,12 @@ pub(super) struct Service {
     recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
     searches: Arc<Semaphore>,
+    /// One permit for each search of the vector index that runs.
+    index_searches: Arc<Semaphore>,
+    /// One permit for each that runs or waits.
+    index_queue: Semaphore,
+    /// Whether the vector index is worth keeping up to date.
+    pub(super) is_index_used: AtomicBool,
     /// Number of point reads that still go to another thread after a slow one.
     detours: AtomicU32,
 }
@@ -46,6 +52,10 @@ pub(super) struct Service {
 const SLOW: Duration = Duration::from_millis(1);
 /// Questions after a slow one that are asked on another thread.
 const DETOURS: u32 = 256;
+/// Searches of the vector index that run at once. The kernels batch small concurrent searches.
+const INDEX_SEARCHES: usize = 16;
+/// Searches of the vector index that run or wait. Further ones get a 429.
+const INDEX_QUEUE: usize = 1_024;
 
 /// Which applied state a read saw.
 #[derive(Debug, Clone, Copy)]
@@ -74,6 +84,9 @@ impl Service {
             outgoing_bytes: Arc::new(Semaphore::new(config.max_outgoing_bytes)),
             lookups: Arc::new(Semaphore::new(config.max_lookups)),
             searches: Arc::new(Semaphore::new(config.max_searches)),
+            index_searches: Arc::new(Semaphore::new(INDEX_SEARCHES)),
+            index_queue: Semaphore::new(INDEX_QUEUE),
+            is_index_used: AtomicBool::new(false),
             detours: AtomicU32::new(0),
             config,
         }
@@ -148,11 +161,22 @@ impl Service {
         self.ask(turn, question).await
     }
 
+    /// Searches the vector index, after waiting in a bounded queue.
+    pub(super) async fn search_index<T: Send + 'static, E: AsProblem + Send + 'static>(
+        &self,
+        search: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let _queued = self.index_queue.try_acquire().map_err(|_| Problem::Busy)?;
+        let turn = Arc::clone(&self.index_searches).acquire_owned().await.map_err(|_| Problem::Stopping)?;
+        self.is_index_used.store(true, Relaxed);
+        self.ask(turn, search).await
+    }
+
     /// The turn goes with the work: it is not over when the client hangs up.
-    async fn ask<T: Send + 'static>(
+    async fn ask<T: Send + 'static, E: AsProblem + Send + 'static>(
         &self,
         turn: OwnedSemaphorePermit,
-        question: impl FnOnce(&TensorChain) -> Result<T, ChainError> + Send + 'static,
+        question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
         let chain = self.upstream.chain();
         let span = tracing::Span::current();

@@ -13,4 +13,5 @@ mod inputs;
 mod ledger;
 mod parameters;
 mod tx;
+mod vectors;
 mod workdir;

@@ -67,7 +67,7 @@ fn needs(path: &str, method: &str) -> usize {
         ("/livez" | "/readyz" | "/v1/join", _) => 0,
         ("/v1/conflict", _) => 1,
         _ if path.starts_with("/v1/admin/") => 3,
-        (_, "get") | ("/v1/similar", _) => 1,
+        (_, "get") | ("/v1/similar" | "/v1/nearest", _) => 1,
         _ => 2,
     }
 }

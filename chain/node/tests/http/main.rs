@@ -15,6 +15,7 @@ mod routes;
 mod solo;
 mod tls;
 mod token_store;
+mod vectors;
 mod watch;
 
 use std::net::{Ipv4Addr, SocketAddr};

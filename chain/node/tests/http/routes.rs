@@ -416,7 +416,7 @@ fn the_description_is_true() {
                 "/v1/batch" => json!({"ops": [{"op": "put", "key": "b", "value": {"text": "v"}}]}),
                 "/v1/batches" => json!({"batches": [{"ops": [{"op": "delete", "key": "b"}]}]}),
                 "/v1/kv/{key}/cas" => json!({"new": {"text": "v"}}),
-                "/v1/similar" => json!({"vector": vec![1.0; 128]}),
+                "/v1/similar" | "/v1/nearest" | "/v1/vectors/{key}" => json!({"vector": vec![1.0; 128]}),
                 "/v1/admin/learners" => member,
                 "/v1/admin/tickets" => json!({"valid_for_s": 60}),
                 "/v1/join" => json!({"ticket": ticket, "peer": member}),

@@ -23,6 +23,8 @@ const TABLE: &[(&str, &[(&str, Need)])] = &[
     ("/v1/kv/{key}", &[("GET", READ), ("PUT", WRITE), ("DELETE", WRITE)]),
     ("/v1/kv/{key}/cas", &[("POST", WRITE)]),
     ("/v1/kv", &[("GET", READ)]),
+    ("/v1/vectors/{key}", &[("GET", READ), ("PUT", WRITE)]),
+    ("/v1/nearest", &[("POST", READ)]),
     ("/v1/session", &[("POST", WRITE)]),
     ("/v1/begin", &[("GET", READ)]),
     ("/v1/batch", &[("POST", WRITE)]),

@@ -1,0 +1,135 @@
+//! The routes of vectors as values: `/v1/vectors/{key}` and `/v1/nearest`.
+
+use std::sync::Arc;
+
+use axum::Json as Answer;
+use axum::extract::State;
+use axum::http::header::ETAG;
+use axum::response::{IntoResponse, Response};
+use tensor_chain::{TensorChain, Transaction, VectorError};
+use tensor_client::wire::{self, InvalidVector, Problem, Refused, When};
+use tensor_kernels::{DeltaVector, SparseVec};
+
+use super::body::Json;
+use super::conditional;
+use super::kv::{self, GetParams};
+use super::preconditions::{Fingerprint, Preconditions};
+use super::refusal::{AsProblem, Refusal};
+use super::request::{Key, Params, Session, invalid};
+use super::search::{ReadParams, search_results};
+use super::service::{ReadPoint, Service};
+use crate::answers;
+use crate::at::At;
+
+/// Returns the vector that a key holds.
+#[utoipa::path(get, path = "/v1/vectors/{key}", operation_id = "get_vector", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
+    GetParams), responses(
+    (status = 200, description = "The vector", body = wire::VectorValue,
+        headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 304, description = "The value has an entity tag of if-none-match",
+        headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 404, description = "The key does not exist, or the height is above the tip", body = wire::ProblemBody),
+    (status = 409, description = "The key holds a value that is not a vector", body = wire::RefusedBody),
+))]
+pub(super) async fn get(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    Params(GetParams { consistency, at }): Params<GetParams>,
+    preconditions: Preconditions,
+) -> Result<Response, Refusal> {
+    let point = service.read_point(consistency).await?;
+    let read = move |chain: &TensorChain| {
+        let height = at.map_or(Ok(point.height), |at| at.height(chain))?;
+        let found = chain.get_with_height(&key, height)?;
+        let tag = found.map(|(written, value)| Fingerprint::of(&value).tag(written));
+        let vector = chain.get_vector(&key, Some(height));
+        Ok((key, height, tag, vector))
+    };
+    let (key, height, tag, vector) = service.look_up(read).await?;
+    let tag = tag.ok_or(Problem::NoValue { key, height: height.0 })?;
+    let vector = vector?.ok_or(Refused::NotAVector)?.values;
+    kv::tagged(ReadPoint { height, ..point }, tag, &preconditions, Answer(wire::VectorValue { vector }))
+}
+
+/// Writes a vector as the key's value, in 16-bit fixed point. Responds when the write is durable.
+#[utoipa::path(put, path = "/v1/vectors/{key}", operation_id = "put_vector", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
+    ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
+    request_body = wire::PutVector, responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
+    (status = 400, description = "The vector has another dimension than the chain, or an invalid component", body = wire::ProblemBody),
+))]
+pub(super) async fn put(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    session: Session,
+    preconditions: Preconditions,
+    Json(wire::PutVector { vector }): Json<wire::PutVector>,
+) -> Result<Response, Refusal> {
+    let vector = DeltaVector::from_sparse(&validated(&service, vector)?).map_err(InvalidVector::from)?;
+    let embed = Transaction::Embed { key, vector };
+    let fingerprint = Fingerprint::of(&embed.written().unwrap_or_default());
+    let committed = conditional::write(&service, session, preconditions, embed).await?;
+    Ok(([(ETAG, fingerprint.tag(committed.height))], kv::receipt(committed)).into_response())
+}
+
+/// Finds the keys whose vectors are nearest to a query: the exact k best, ties by key.
+#[utoipa::path(post, path = "/v1/nearest", params(ReadParams), request_body = wire::NearestQuery, responses(
+    (status = 200, description = "The nearest keys", body = wire::Nearest,
+        headers(("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 400, description = "Another dimension than the chain's, an invalid component, or k above the limit", body = wire::ProblemBody),
+    (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
+    (status = 429, description = "The queue of searches is full", body = wire::ProblemBody),
+))]
+pub(super) async fn nearest(
+    State(service): State<Arc<Service>>,
+    Params(params): Params<ReadParams>,
+    Json(wire::NearestQuery { vector, k, metric, prefix, at, .. }): Json<wire::NearestQuery>,
+) -> Result<Response, Refusal> {
+    let vector = validated(&service, vector)?;
+    let at = at.map(point_in_past).transpose()?;
+    let point = service.read_point(params.consistency).await?;
+    let search = move |chain: &TensorChain| {
+        let at = at.map(|at| at.height(chain)).transpose().map_err(VectorError::Chain)?;
+        answers::nearest(chain, &vector, k, metric.into(), &prefix, at)
+    };
+    let nearest = service.search_index(search).await?;
+    let height = tensor_chain::Height(nearest.height);
+    Ok(search_results(&service, ReadPoint { height, ..point }, nearest))
+}
+
+/// Checks a vector against the chain's dimension, before the request waits for anything.
+pub(super) fn validated(service: &Service, vector: wire::Vector) -> Result<SparseVec, Refusal> {
+    let vector = vector.into_sparse()?;
+    answers::check_dimension(&service.upstream.chain(), &vector)?;
+    Ok(vector)
+}
+
+fn point_in_past(when: When) -> Result<At, Refusal> {
+    match when {
+        When::Height(height) => Ok(At::Height(height)),
+        When::Time(text) => text.parse().map_err(|reason| invalid("at", reason)),
+        _ => Err(invalid("at", "expected a height, a date or a time")),
+    }
+}
+
+impl AsProblem for InvalidVector {
+    fn problem(self) -> Problem {
+        invalid("vector", self).0
+    }
+}
+
+impl AsProblem for VectorError {
+    fn problem(self) -> Problem {
+        match self {
+            Self::Chain(error) => error.problem(),
+            Self::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
+            Self::TooMany { .. } => invalid("k", self).0,
+            _ => invalid("vector", self).0,
+        }
+    }
+}
