@@ -22,8 +22,8 @@ const NEVER_ON_A_WRITE: [&str; 6] =
 /// not hold. Every route is covered unless it is excepted here.
 pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(), Refusal> {
     let is_write = matches!(*request.method(), Method::PUT | Method::POST | Method::DELETE);
-    // A search is posted only for the size of its vector.
-    if !is_write || matches!(route, "/v1/similar" | "/v1/nearest") {
+    // A query is posted only for the size of its vector.
+    if !is_write || matches!(route, "/v1/similar" | "/v1/nearest" | "/v1/conflict") {
         return Ok(());
     }
     if let Some(query) = request.uri().query().filter(|query| !query.is_empty()) {
