@@ -26,7 +26,7 @@ class BenchError(Exception):
 
 def run(command: list[str | Path], **options: Any) -> None:
     """Runs a program to its end. Its output is shown only if it fails."""
-    done = subprocess.run(command, capture_output=True, text=True, check=False, **options)
+    done = subprocess.run(command, capture_output=True, errors="replace", check=False, **options)
     if done.returncode != 0:
         raise BenchError(f"{' '.join(map(str, command))} exited with {done.returncode}: {done.stderr.strip()}")
 
