@@ -151,6 +151,8 @@ fn a_bad_row_is_named_before_anything_is_written() {
         ("_codebook:global,1,2", "", "row 1: the key \"_codebook:global\" is reserved"),
         ("b,1,2", " --prefix _import:", "row 0: the key \"_import:a\" is reserved"),
         ("b,0,2", " --series --log-returns", "row 1: column `x` is 0"),
+        ("x,1,2", " --series", "row 1: the key \"x\" would also hold"),
+        ("value/a,1,2", " --value-column y", "row 1: the key \"value/a\" would also hold"),
     ] {
         dir.write("t.csv", format!("key,x,y\na,1.5,2.5\n{row}\nc,3.5,4.5\n"));
         dir.fails(&format!("import t.csv --key-column key --data-dir c{flags}"), 1, message);

@@ -140,6 +140,7 @@ impl<'a> Table<'a> {
             }
         }
         drop(progress);
+        self.check_overwrites().map_err(|failure| untouched(&failure))?;
         self.warn_of_repeated_keys(config);
         Ok(hash.digest128())
     }
@@ -174,6 +175,25 @@ impl<'a> Table<'a> {
         }
         if block_bytes + marker::MAX_BYTES > MAX_BLOCK_BYTES {
             let reason = format!("it takes about {block_bytes} bytes, but a block holds {MAX_BLOCK_BYTES}");
+            return Err(self.failure(row, reason));
+        }
+        Ok(())
+    }
+
+    /// Refuses a row whose vector would share its key with a column of a series or with another row's value.
+    fn check_overwrites(&self) -> Result<(), Failure> {
+        let mut taken: HashSet<String> = self.column_keys.iter().cloned().collect();
+        if self.loaded.values.is_some() && self.mode() != Mode::Deltas {
+            taken.extend((0..self.rows()).map(|row| format!("{VALUE_PREFIX}{}", self.key(row))));
+        }
+        if !taken.is_empty()
+            && let Some(row) = (0..self.rows()).find(|&row| taken.contains(&self.key(row)))
+        {
+            let key = self.key(row);
+            let reason = format!(
+                "the key {key:?} would also hold a column's number or another row's value; change the key or \
+                 the --key-column"
+            );
             return Err(self.failure(row, reason));
         }
         Ok(())
