@@ -10,6 +10,7 @@ use tensor_chain::{Changeset, Height};
 use tensor_client::wire::{self, Problem, ProblemBody};
 use tensor_kernels::DeltaVector;
 
+use super::batch_body::Batch;
 use super::body::Json;
 use super::refusal::Refusal;
 use super::request::{Consistency, Params, invalid};
@@ -62,7 +63,7 @@ pub(super) struct ConflictParams {
 pub(super) async fn explain(
     State(service): State<Arc<Service>>,
     Params(ConflictParams { with, consistency }): Params<ConflictParams>,
-    Json(batch): Json<wire::Batch>,
+    Json(batch): Json<Batch>,
 ) -> Result<Answer<wire::Conflict>, Refusal> {
     let delta = batch.into_changeset()?.supplied_delta().cloned();
     let delta = delta.ok_or_else(|| invalid("embedding", "missing; only supplied deltas conflict"))?;
