@@ -50,7 +50,9 @@ impl<T: DeserializeOwned> FromRequest<Arc<Service>> for Json<T> {
             return Err(invalid("content-type", "expected application/json".to_owned()));
         }
         let bytes = receive(request, service, MAX_JSON_BYTES).await?;
-        serde_json::from_slice(&bytes).map(Self).map_err(|error| invalid("body", error.to_string()))
+        serde_json::from_slice(&bytes)
+            .map(Self)
+            .map_err(|error| invalid("body", shortened(error.to_string())))
     }
 }
 
@@ -88,6 +90,28 @@ async fn collect(mut body: Body, service: &Service, limit: usize) -> Result<Opti
     Ok(Some(bytes))
 }
 
+/// A parser's message quotes the offending value, which may be the whole body. Its end says what was expected, and where.
+fn shortened(message: String) -> String {
+    const KEPT: usize = 400;
+    if message.len() <= 2 * KEPT {
+        return message;
+    }
+    let (head, tail) = (message.floor_char_boundary(KEPT), message.ceil_char_boundary(message.len() - KEPT));
+    format!("{}…{}", &message[..head], &message[tail..])
+}
+
 fn invalid(what: &str, reason: String) -> Refusal {
     Refusal(Problem::InvalidRequest { what: what.to_owned(), reason })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shortened;
+
+    #[test]
+    fn an_error_does_not_echo_a_large_value() {
+        let error = serde_json::from_str::<u8>(&format!("\"{}\"", "é".repeat(100_000))).unwrap_err();
+        let message = shortened(error.to_string());
+        assert!(message.len() < 1_000 && message.contains("expected u8 at line 1"), "{message}");
+    }
 }
