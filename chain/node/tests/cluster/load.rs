@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
@@ -15,13 +15,14 @@ use tensor_client::wire::Problem;
 use tensor_tests::register::{Effect, Operation, Value};
 
 use crate::history::{Done, History};
-use crate::process::{Cluster, client};
+use crate::process::{Cluster, await_that, client};
 
 const CLIENTS: u64 = 4;
 const KEYS: u64 = 6;
 
 pub struct Load {
     stop: Arc<AtomicBool>,
+    acknowledged: Arc<AtomicUsize>,
     clients: Vec<JoinHandle<History>>,
     pub clock: Clock,
 }
@@ -54,20 +55,24 @@ impl Load {
     /// Lets the clients loose on a cluster.
     pub fn on(cluster: &Cluster, random: &mut ChaCha8Rng) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
+        let acknowledged = Arc::new(AtomicUsize::new(0));
         let clock = Clock { start: Instant::now(), next: Arc::new(AtomicU64::new(1)) };
         let clients = (0..CLIENTS as usize).map(|n| {
             let mut endpoints = cluster.endpoints();
             let count = endpoints.len();
             endpoints.rotate_left(n % count);
-            let (stop, clock) = (Arc::clone(&stop), clock.clone());
+            let (stop, acknowledged, clock) = (Arc::clone(&stop), Arc::clone(&acknowledged), clock.clone());
             let random = ChaCha8Rng::seed_from_u64(random.next_u64());
-            thread::spawn(move || work(&client(&endpoints), &stop, &clock, random))
+            thread::spawn(move || work(&client(&endpoints), &stop, &acknowledged, &clock, random))
         });
-        Self { clients: clients.collect(), stop, clock }
+        Self { clients: clients.collect(), stop, acknowledged, clock }
     }
 
-    /// Ends it, and says what was done. Too little would prove nothing.
+    /// Stops the clients once `at_least` writes are acknowledged, since fewer would prove nothing, and returns what they did.
     pub fn finish(self, at_least: usize) -> History {
+        await_that("enough writes are acknowledged", || {
+            self.acknowledged.load(Ordering::Relaxed) >= at_least
+        });
         self.stop.store(true, Ordering::Relaxed);
         let mut history = History::default();
         self.clients.into_iter().for_each(|client| history.merge(client.join().unwrap()));
@@ -95,7 +100,13 @@ fn changes(node: &Client, key: &str) -> Vec<(u64, u64)> {
     changes
 }
 
-fn work(node: &Client, stop: &AtomicBool, clock: &Clock, mut random: ChaCha8Rng) -> History {
+fn work(
+    node: &Client,
+    stop: &AtomicBool,
+    acknowledged: &AtomicUsize,
+    clock: &Clock,
+    mut random: ChaCha8Rng,
+) -> History {
     let session = loop {
         match node.wait(node.client().session()) {
             Ok(session) => break session,
@@ -124,7 +135,10 @@ fn work(node: &Client, stop: &AtomicBool, clock: &Clock, mut random: ChaCha8Rng)
                 written(Effect::Write(Some(new)), outcome.map(|receipt| receipt.height), time)
             }
         };
-        done.into_iter().for_each(|done| history.push(&key, done));
+        if let Some(done) = done {
+            acknowledged.fetch_add(done.height.is_some().into(), Ordering::Relaxed);
+            history.push(&key, done);
+        }
     }
     history
 }

@@ -142,8 +142,9 @@ fn a_gpu_builds_the_same_chain() {
     let (same, device) = answer(dir.path(), "", &["--device", "gpu"]);
     let gpu = device["gpu"].as_str().unwrap();
     assert!(gpu.contains(adapter["name"].as_str().unwrap()), "{gpu}");
-    // All windows but the last are large enough.
-    assert!(gpu.contains(" computed 111 of "), "{gpu}");
+    // All windows of deltas but the last are large enough. Searches may add to them.
+    let computed = gpu.split_once(" computed ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+    assert!(computed.is_some_and(|count: u32| count >= 111), "{gpu}");
     assert_eq!(same.to_string(), expected.to_string());
 
     let absent = tensorchain(dir.path(), "", &["caps", "--device", "gpu:99"]);
