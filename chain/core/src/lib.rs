@@ -27,6 +27,7 @@
 #![forbid(unsafe_code)]
 
 pub mod audit;
+pub mod contract;
 pub mod replicated;
 
 mod apply;
@@ -44,7 +45,9 @@ mod transaction;
 mod vectors;
 mod verify;
 
+pub use model::{addition, verdict};
 pub use primitives::{atomic_io, encoding, hash, identity, ids, merkle};
+pub use query::codebooks;
 pub use storage::{dir, index, log, state_tree};
 
 pub use apply::active_codebook::CODEBOOK_KEY;

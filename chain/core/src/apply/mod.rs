@@ -8,6 +8,7 @@ mod abort;
 pub(crate) mod active_codebook;
 pub(crate) mod batch;
 mod codebook_rules;
+pub(crate) mod contracts;
 mod delta_conflicts;
 mod effects;
 pub(crate) mod head;

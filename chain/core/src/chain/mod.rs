@@ -1,9 +1,11 @@
 //! [`TensorChain`], the entry point of the crate: opening a chain and committing to it.
 
+mod additions;
 mod backup;
 pub(crate) mod block_builder;
 mod bulk;
 mod codebooks;
+mod contracts;
 mod large_swap;
 mod transition_check;
 

@@ -1,6 +1,8 @@
 //! Read queries: blocks, current and past values, and key history.
 
+pub mod codebooks;
 pub(crate) mod conflict;
+pub(crate) mod contracts;
 pub(crate) mod dir_watch;
 pub(crate) mod drift;
 mod list;

@@ -1,9 +1,12 @@
 //! The embedded chain through its public API. One executable, since each takes seconds to link.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+mod additions;
 mod audit;
 mod blocks;
+mod codebooks;
 mod common;
+mod contracts;
 mod control;
 mod deltas;
 mod examples_chain;
@@ -18,3 +21,4 @@ mod reopen;
 mod replicated;
 mod transactions;
 mod vectors;
+mod verdicts;

@@ -1,0 +1,1 @@
+//! Evaluates the contract in force for a batch.

@@ -1,0 +1,1 @@
+//! Adding to the vector that a key holds.

@@ -1,0 +1,1 @@
+//! Installs and reads the contract of a chain.

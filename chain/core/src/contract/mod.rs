@@ -1,0 +1,1 @@
+//! Contracts: geometric rules on vectors that every commit must satisfy.

@@ -1,0 +1,1 @@
+//! Verdicts in full: why a changeset was refused, or what became of its additions.

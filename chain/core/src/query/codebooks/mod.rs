@@ -1,0 +1,1 @@
+//! Training codebooks on the history, and reports on how well they fit it.

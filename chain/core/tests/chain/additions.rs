@@ -1,0 +1,1 @@
+//! Tests of additions through the public API.

@@ -1,0 +1,1 @@
+//! Tests of codebooks through the public API.

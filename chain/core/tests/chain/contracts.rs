@@ -1,0 +1,1 @@
+//! Tests of contracts through the public API.

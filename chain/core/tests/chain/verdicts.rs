@@ -1,0 +1,1 @@
+//! Tests of verdicts through the public API.
