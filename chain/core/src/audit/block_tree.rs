@@ -9,7 +9,7 @@ use super::error::AuditError;
 use super::tree::Tree;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
-use crate::model::block::digests;
+use crate::model::block::leaves;
 use crate::model::block_check::BlockFault;
 use crate::primitives::hash::Hash;
 use crate::primitives::identity::Identity;
@@ -111,7 +111,7 @@ impl BlockTree {
         height: Height,
     ) -> Result<Unsigned<BlockProof>, AuditError> {
         let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-        let (leaves, mut tree) = (digests(&block.changesets), Tree::default());
+        let (leaves, mut tree) = (leaves(&block.changesets), Tree::default());
         leaves.iter().for_each(|&leaf| tree.push(leaf));
         let leaf = |index: u64| Ok::<_, ChainError>(leaves[index as usize]);
         let mut changesets = Vec::new();

@@ -4,10 +4,12 @@
 //! `prev_hash`, the changesets, the resulting state and all earlier blocks. The proposer signs only what it chose (the
 //! changesets, their order and the timestamp), not what every node derives from that. In a cluster, some changesets of
 //! a signed batch can be rejected when it is applied. The block then holds the accepted changesets and the digests of
-//! the rejected ones, which are needed to check the signature.
+//! the rejected ones, which are needed to check the signature. The results of additions are derived too: `tx_root`
+//! covers them, and the signature does not.
 
 use tensor_kernels::DeltaSum;
 
+use crate::model::addition::Addition;
 use crate::model::changeset::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use crate::model::operation::Transaction;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
@@ -70,7 +72,7 @@ pub struct Block {
 pub struct Omitted {
     /// Its position in the batch.
     pub position: u32,
-    /// The leaf hash that it would have had under `tx_root`.
+    /// The leaf hash of the changeset as it was proposed.
     pub digest: Hash,
 }
 
@@ -135,9 +137,14 @@ impl Stamp {
     }
 }
 
-/// The leaf of each changeset under `tx_root`.
+/// What a proposer signs of each changeset.
 pub(crate) fn digests(changesets: &[Changeset]) -> Vec<Hash> {
     changesets.iter().map(Changeset::digest).collect()
+}
+
+/// The leaf of each changeset under `tx_root`.
+pub(crate) fn leaves(changesets: &[Changeset]) -> Vec<Hash> {
+    changesets.iter().map(Changeset::leaf).collect()
 }
 
 /// Chain id, then the digest of the time and the changesets' digests.
@@ -170,6 +177,11 @@ impl Block {
     /// All operations, in the order they are applied.
     pub fn transactions(&self) -> impl Iterator<Item = &Transaction> {
         self.changesets.iter().flat_map(Changeset::transactions)
+    }
+
+    /// Like [`transactions`](Self::transactions), each with the addition that it is the result of, if any.
+    pub fn operations(&self) -> impl Iterator<Item = (&Transaction, Option<&Addition>)> {
+        self.changesets.iter().flat_map(Changeset::operations)
     }
 
     /// Bytes that the changesets encode to.
@@ -234,7 +246,7 @@ impl Block {
 
 /// Root of the Merkle tree whose leaves are the canonical changesets.
 pub(crate) fn tx_root(changesets: &[Changeset]) -> TxRoot {
-    TxRoot(merkle::root_of_hashes(digests(changesets)))
+    TxRoot(merkle::root_of_hashes(leaves(changesets)))
 }
 
 /// Encodes the fields in declaration order.
@@ -305,6 +317,9 @@ impl Decode for Block {
             omitted: decode_list(reader)?,
             signatures: decode_list(reader)?,
         };
+        if block.changesets.iter().any(Changeset::lacks_results) {
+            return Err(DecodeError::Invalid { what: "addition without a result" });
+        }
         match block.omits_in_order() {
             true => Ok(block),
             false => Err(DecodeError::Invalid { what: "omitted changesets" }),

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tensor_kernels::DeltaVector;
 
+use crate::model::addition::MAX_ADDITION_DIM;
 use crate::model::changeset::MAX_BLOCK_BYTES;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
@@ -81,12 +82,19 @@ pub enum TransactionError {
         /// Its length in bytes.
         got: usize,
     },
-    /// The vector's dimension is too large.
-    #[error("vector of {got} components: at most {MAX_EMBED_DIM} are allowed")]
+    /// The vector's dimension is too large: above [`MAX_EMBED_DIM`], or above [`MAX_ADDITION_DIM`] in an addition.
+    #[error("vector of {got} components: {}", dimension_limit(*got))]
     VectorDim {
         /// Its dimension.
         got: u32,
     },
+}
+
+fn dimension_limit(got: u32) -> String {
+    match got > MAX_EMBED_DIM {
+        true => format!("at most {MAX_EMBED_DIM} are allowed"),
+        false => format!("at most {MAX_ADDITION_DIM} are allowed in an addition"),
+    }
 }
 
 impl Transaction {

@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use super::MAX_HISTORY_PER_CALL;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
+use crate::model::addition::Addition;
 use crate::model::block::Block;
 use crate::model::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::model::operation::Transaction;
@@ -30,8 +31,10 @@ pub struct TimedChange {
     pub height: Height,
     /// Timestamp of the block, in milliseconds since 1970-01-01 UTC.
     pub timestamp_ms: u64,
-    /// The operation.
+    /// The operation. For an addition it is an `Embed` of the result.
     pub operation: Transaction,
+    /// The addition, if the operation is one.
+    pub addition: Option<Addition>,
 }
 
 impl TensorChain {
@@ -80,12 +83,13 @@ impl TensorChain {
             }
             let block = self.stored_block(height)?;
             let timestamp_ms = block.header.timestamp_ms;
-            let mut operations = block.transactions().zip(0..);
+            let mut operations = block.operations().zip(0..);
             for place in in_block {
                 let found = operations.find(|(_, position)| *position == place.position);
-                let (operation, _) = found.ok_or(StoreError::Misplaced { height })?;
+                let ((operation, addition), _) = found.ok_or(StoreError::Misplaced { height })?;
                 bytes += operation.written().map_or(0, |value| value.len());
-                changes.push(TimedChange { height, timestamp_ms, operation: operation.clone() });
+                let (operation, addition) = (operation.clone(), addition.cloned());
+                changes.push(TimedChange { height, timestamp_ms, operation, addition });
             }
         }
         Ok(TimedHistoryPage { changes, next: None })

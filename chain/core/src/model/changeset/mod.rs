@@ -1,12 +1,16 @@
 //! The unit of commit: a write batch with its read set, begin height and optional delta.
 
+mod additions;
+mod encoding;
+
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use tensor_kernels::DeltaVector;
 
+use crate::model::addition::{Addition, MAX_ADDITION_DIM};
 use crate::model::operation::{Transaction, TransactionError, is_key};
-use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::encoding::Encode;
 use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
 use crate::primitives::merkle;
@@ -24,14 +28,20 @@ pub const MAX_BLOCK_BYTES: usize = 1 << 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changeset(Arc<Parts>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Parts {
     begin_height: Option<Height>,
     reads: BTreeSet<String>,
     transactions: Vec<Transaction>,
+    /// The operations that are additions, by ascending position. `transactions` has an `Embed` in each such position.
+    additions: Vec<(usize, Addition)>,
+    /// Whether there are additions and those `Embed`s are their results, as in a block.
+    has_results: bool,
     delta: Option<DeltaVector>,
     encoded_len: usize,
-    /// Of the canonical bytes, once it has been asked for.
+    /// The encoded length with the longest possible results.
+    block_len: usize,
+    /// Of the canonical bytes without results, once it has been asked for.
     digest: OnceLock<Hash>,
     /// What an encoder makes of the operations, where somebody has had it made.
     encoded_delta: OnceLock<DeltaVector>,
@@ -43,6 +53,7 @@ impl PartialEq for Parts {
         self.begin_height == other.begin_height
             && self.reads == other.reads
             && self.transactions == other.transactions
+            && (&self.additions, self.has_results) == (&other.additions, other.has_results)
             && self.delta == other.delta
     }
 }
@@ -61,7 +72,7 @@ pub enum ChangesetError {
     /// The changeset is larger than a block.
     #[error("changeset of {got} bytes: at most {MAX_BLOCK_BYTES} fit in a block")]
     TooLarge {
-        /// Its encoded length.
+        /// Its [length in a block](Changeset::block_len).
         got: usize,
     },
     /// An operation, or a key in the read set, exceeds a limit.
@@ -82,36 +93,24 @@ impl Changeset {
         transactions: Vec<Transaction>,
         delta: Option<DeltaVector>,
     ) -> Result<Self, ChangesetError> {
-        let mut parts = Self::checked(begin_height, reads, transactions, delta)?;
+        Self::request(Parts { begin_height, reads, transactions, delta, ..Parts::default() })
+    }
+
+    /// Checks and measures a new changeset.
+    fn request(mut parts: Parts) -> Result<Self, ChangesetError> {
+        parts.check()?;
         let bytes = parts.to_bytes();
-        parts.encoded_len = bytes.len();
-        // Whoever makes one means to commit it; this is not the time of the one thread that writes for all.
+        // The caller hashes, so that the single block writer need not.
         parts.digest = merkle::leaf_hash(&bytes).into();
-        Self::fitting(parts)
+        Self::fitting(parts, bytes.len(), bytes.len())
     }
 
-    /// Everything but the length, which is still to be known.
-    fn checked(
-        begin_height: Option<Height>,
-        reads: BTreeSet<String>,
-        transactions: Vec<Transaction>,
-        delta: Option<DeltaVector>,
-    ) -> Result<Parts, ChangesetError> {
-        if transactions.is_empty() || transactions.len() > MAX_BLOCK_TRANSACTIONS {
-            return Err(ChangesetError::TransactionCount { got: transactions.len() });
-        }
-        transactions.iter().try_for_each(Transaction::check)?;
-        if let Some(key) = reads.iter().find(|key| !is_key(key)) {
-            return Err(TransactionError::KeyLength { got: key.len() }.into());
-        }
-        let (digest, encoded_delta) = (OnceLock::new(), OnceLock::new());
-        Ok(Parts { begin_height, reads, transactions, delta, encoded_len: 0, digest, encoded_delta })
-    }
-
-    fn fitting(parts: Parts) -> Result<Self, ChangesetError> {
-        match parts.encoded_len {
+    /// Takes the encoded length with and without the results that the changeset has.
+    fn fitting(parts: Parts, encoded_len: usize, request_len: usize) -> Result<Self, ChangesetError> {
+        let results: usize = parts.additions.iter().map(|(_, addition)| addition.max_result_len()).sum();
+        match request_len + results {
             got if got > MAX_BLOCK_BYTES => Err(ChangesetError::TooLarge { got }),
-            _ => Ok(Self(Arc::new(parts))),
+            block_len => Ok(Self(Arc::new(Parts { encoded_len, block_len, ..parts }))),
         }
     }
 
@@ -141,7 +140,8 @@ impl Changeset {
         self.0.transactions.iter().map(Transaction::key).collect()
     }
 
-    /// The operations, in order.
+    /// The operations, in order. An addition shows as an [`Embed`](Transaction::Embed): of its result in a block, and of
+    /// its delta before that. [`operations`](Self::operations) tells them apart.
     #[must_use]
     pub fn transactions(&self) -> &[Transaction] {
         &self.0.transactions
@@ -170,98 +170,40 @@ impl Changeset {
         self.0.encoded_len
     }
 
-    /// As `encode`, and says where each operation ends.
-    pub(crate) fn encode_noting(&self, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
-        self.0.encode_noting(writer, note);
+    /// The bytes to reserve for it in a block: its encoding, and three bytes a dimension for the result of each addition.
+    /// A batch is chosen before the results are known.
+    #[must_use]
+    pub fn block_len(&self) -> usize {
+        self.0.block_len
     }
 
-    /// As `decode`, for one whose digest will be asked for: its bytes are at hand only now.
-    pub(crate) fn decode_and_digest(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut again = reader.clone();
-        let changeset = Self::decode(reader)?;
-        let bytes = again.raw(changeset.encoded_len())?;
-        changeset.0.digest.get_or_init(|| merkle::leaf_hash(bytes));
-        Ok(changeset)
-    }
-
-    /// The leaf that it is under a block's root of transactions. Computed once for all clones.
+    /// What a proposer signs: the leaf hash of the request, without results. Computed once for all clones.
     #[must_use]
     pub(crate) fn digest(&self) -> Hash {
-        *self.0.digest.get_or_init(|| merkle::leaf_hash(&self.to_bytes()))
-    }
-}
-
-/// Begin height (or its absence), reads, operations, delta (or its absence).
-impl Encode for Changeset {
-    fn encode(&self, writer: &mut Writer) {
-        self.0.encode(writer);
+        *self.0.digest.get_or_init(|| merkle::leaf_hash(&self.0.request_bytes()))
     }
 
-    fn size_hint(&self) -> usize {
-        self.encoded_len()
-    }
-}
-
-impl Encode for Parts {
-    fn encode(&self, writer: &mut Writer) {
-        self.encode_noting(writer, &mut |_| ());
-    }
-
-    fn size_hint(&self) -> usize {
-        self.transactions.iter().map(Transaction::size_hint).sum()
+    /// Its leaf under a block's transaction root, which covers the results too.
+    pub(crate) fn leaf(&self) -> Hash {
+        if self.0.has_results { merkle::leaf_hash(&self.to_bytes()) } else { self.digest() }
     }
 }
 
 impl Parts {
-    fn encode_noting(&self, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
-        writer.bool(self.begin_height.is_some());
-        if let Some(height) = self.begin_height {
-            height.encode(writer);
+    /// Checks every limit but the length.
+    fn check(&self) -> Result<(), ChangesetError> {
+        if self.transactions.is_empty() || self.transactions.len() > MAX_BLOCK_TRANSACTIONS {
+            return Err(ChangesetError::TransactionCount { got: self.transactions.len() });
         }
-        writer.varint(self.reads.len() as u64);
-        self.reads.iter().for_each(|key| writer.str(key));
-        writer.varint(self.transactions.len() as u64);
-        for transaction in &self.transactions {
-            transaction.encode(writer);
-            note(writer.as_bytes().len());
+        self.transactions.iter().try_for_each(Transaction::check)?;
+        let mut dims = self.additions.iter().map(|(_, addition)| addition.delta().dim());
+        if let Some(got) = dims.find(|&dim| dim > MAX_ADDITION_DIM) {
+            return Err(TransactionError::VectorDim { got }.into());
         }
-        writer.bool(self.delta.is_some());
-        if let Some(delta) = &self.delta {
-            delta.encode(writer);
+        match self.reads.iter().find(|key| !is_key(key)) {
+            Some(key) => Err(TransactionError::KeyLength { got: key.len() }.into()),
+            None => Ok(()),
         }
-    }
-}
-
-impl Decode for Changeset {
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let before = reader.remaining();
-        let begin_height = match reader.bool()? {
-            true => Some(Height::decode(reader)?),
-            false => None,
-        };
-        let mut reads = BTreeSet::new();
-        for _ in 0..reader.count(1)? {
-            let key = reader.str()?.to_owned();
-            if reads.last().is_some_and(|last| *last >= key) {
-                return Err(DecodeError::Invalid { what: "order of the keys read" });
-            }
-            reads.insert(key);
-        }
-        let count = reader.count(2)?;
-        // Most have one operation; room for more is made as they come.
-        let mut transactions = Vec::with_capacity(1);
-        for _ in 0..count {
-            transactions.push(Transaction::decode(reader)?);
-        }
-        let delta = match reader.bool()? {
-            true => Some(DeltaVector::decode(reader)?),
-            false => None,
-        };
-        let changeset = Self::checked(begin_height, reads, transactions, delta).and_then(|parts| {
-            // Every changeset has one encoding: this one.
-            Self::fitting(Parts { encoded_len: before - reader.remaining(), ..parts })
-        });
-        changeset.map_err(|_| DecodeError::Invalid { what: "changeset" })
     }
 }
 
@@ -269,6 +211,7 @@ impl Decode for Changeset {
 mod tests {
     use super::*;
     use crate::model::operation::tests::any_transaction;
+    use crate::primitives::encoding::{Decode, Writer};
     use proptest::prelude::*;
     use tensor_kernels::SparseVec;
 

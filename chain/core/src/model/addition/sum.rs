@@ -1,0 +1,147 @@
+//! The sum of a stored vector and a delta: exact in integers, then rounded once.
+
+use tensor_kernels::{DeltaVector, MIN_EXPONENT};
+
+use crate::model::addition::{Addition, Fault};
+
+/// The vector that an addition leaves.
+#[derive(Debug)]
+pub(crate) struct Sum {
+    pub(crate) vector: DeltaVector,
+    /// Whether it differs from the exact sum.
+    pub(crate) rounded: bool,
+}
+
+impl Sum {
+    /// Adds to the vector that the key holds; `None` if the key is absent.
+    pub(crate) fn of(held: Option<&DeltaVector>, addition: &Addition) -> Result<Self, Fault> {
+        let (delta, key) = (addition.delta(), || addition.key().to_owned());
+        match held {
+            None => Ok(Self { vector: delta.clone(), rounded: false }),
+            Some(held) if held.dim() != delta.dim() => {
+                Err(Fault::Dimension { key: key(), got: delta.dim(), expected: held.dim() })
+            }
+            Some(held) => {
+                Self::round(held.dim(), &exact_sum(held, delta)).ok_or_else(|| Fault::Overflow { key: key() })
+            }
+        }
+    }
+
+    /// The nearest vector to these components; `None` if they are out of its range.
+    fn round(dim: u32, exact: &[(u32, i128)]) -> Option<Self> {
+        let largest = exact.iter().map(|(_, value)| value.unsigned_abs()).max().unwrap_or(0);
+        // A code has 15 bits, but not all of their values.
+        let mut shift = (u128::BITS - largest.leading_zeros()).saturating_sub(15);
+        if shift_rounding(largest, shift) > u128::from(DeltaVector::MAX_CODE.unsigned_abs()) {
+            shift += 1;
+        }
+        let (mut indices, mut codes) = (Vec::with_capacity(exact.len()), Vec::with_capacity(exact.len()));
+        let mut rounded = false;
+        for &(index, value) in exact {
+            let magnitude = shift_rounding(value.unsigned_abs(), shift);
+            rounded |= magnitude << shift != value.unsigned_abs();
+            if magnitude != 0 {
+                let code = i16::try_from(magnitude).ok()?;
+                indices.push(index);
+                codes.push(if value < 0 { -code } else { code });
+            }
+        }
+        let exponent = MIN_EXPONENT.checked_add(i8::try_from(shift).ok()?)?;
+        let vector = DeltaVector::from_canonical(dim, indices, codes, exponent).ok()?;
+        Some(Self { vector, rounded })
+    }
+}
+
+/// The components of `a + b` by ascending index, in units of 2^`MIN_EXPONENT`. Each is below 2^96.
+fn exact_sum(a: &DeltaVector, b: &DeltaVector) -> Vec<(u32, i128)> {
+    let mut sum = Vec::with_capacity(a.nnz() + b.nnz());
+    let mut others = components(b).peekable();
+    for (index, value) in components(a) {
+        while let Some(before) = others.next_if(|&(other, _)| other < index) {
+            sum.push(before);
+        }
+        sum.push((index, value + others.next_if(|&(other, _)| other == index).map_or(0, |(_, value)| value)));
+    }
+    sum.extend(others);
+    sum
+}
+
+fn components(vector: &DeltaVector) -> impl Iterator<Item = (u32, i128)> {
+    let shift = vector.exponent().abs_diff(MIN_EXPONENT);
+    vector.indices().iter().zip(vector.codes()).map(move |(&index, &code)| (index, i128::from(code) << shift))
+}
+
+/// `magnitude / 2^shift`, rounded to the nearest integer, ties to even.
+const fn shift_rounding(magnitude: u128, shift: u32) -> u128 {
+    match shift {
+        0 => magnitude,
+        _ => (magnitude + (1 << (shift - 1)) - 1 + (magnitude >> shift & 1)) >> shift,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use tensor_kernels::SparseVec;
+
+    fn vector(dense: &[f32]) -> DeltaVector {
+        DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap()
+    }
+
+    fn add(held: &[f32], delta: &[f32]) -> Result<(Vec<f32>, bool), Fault> {
+        let sum = Sum::of(Some(&vector(held)), &Addition::new("k", vector(delta)))?;
+        Ok((sum.vector.to_sparse().to_dense(), sum.rounded))
+    }
+
+    #[test]
+    fn integers_are_exact_up_to_the_largest_code_and_ties_go_to_even() {
+        assert_eq!(add(&[32_638.0, 1.0], &[1.0, -4.0]), Ok((vec![32_639.0, -3.0], false)));
+        // The step is now 2.
+        assert_eq!(
+            add(&[32_639.0, 1.0, 3.0, -5.0], &[1.0, 0.0, 0.0, 0.0]),
+            Ok((vec![32_640.0, 0.0, 4.0, -4.0], true))
+        );
+        assert_eq!(add(&[32_639.0], &[0.25]), Ok((vec![32_639.0], true)));
+        assert_eq!(add(&[32_639.0], &[0.5]), Ok((vec![32_640.0], true)));
+    }
+
+    #[test]
+    fn cancellation_leaves_the_rest_exact() {
+        assert_eq!(add(&[1_000.0, 0.0625], &[-1_000.0, 0.0]), Ok((vec![0.0, 0.0625], false)));
+        assert_eq!(add(&[1.5, -2.0], &[-1.5, 2.0]), Ok((vec![0.0, 0.0], false)));
+    }
+
+    #[test]
+    fn a_sum_out_of_range_or_of_two_dimensions_is_refused() {
+        let largest = 2_139_029_504.0;
+        assert_eq!(add(&[largest], &[1.0]), Ok((vec![largest], true)));
+        assert_eq!(add(&[-largest], &[-32_768.0]), Err(Fault::Overflow { key: "k".to_owned() }));
+        assert_eq!(
+            add(&[1.0], &[1.0, 1.0]),
+            Err(Fault::Dimension { key: "k".to_owned(), got: 2, expected: 1 })
+        );
+    }
+
+    fn any_vector() -> impl Strategy<Value = DeltaVector> {
+        let component = prop_oneof![Just(0f32), -1f32..1.0];
+        (proptest::collection::vec(component, 6), -10..10).prop_map(|(dense, scale)| {
+            vector(&dense.iter().map(|value| value * 2f32.powi(scale)).collect::<Vec<_>>())
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn the_sum_is_the_nearest_vector_in_either_order(a in any_vector(), b in any_vector()) {
+            let sum = Sum::of(Some(&a), &Addition::new("k", b.clone())).unwrap();
+            prop_assert_eq!(&sum.vector, &Sum::of(Some(&b), &Addition::new("k", a.clone())).unwrap().vector);
+            // At these scales f64 holds the exact sum.
+            let dense = |vector: &DeltaVector| vector.to_sparse().to_dense().into_iter().map(f64::from);
+            let exact: Vec<f64> = dense(&a).zip(dense(&b)).map(|(a, b)| a + b).collect();
+            let step = 2f64.powi(sum.vector.exponent().into());
+            let nearest: Vec<f64> = exact.iter().map(|value| (value / step).round_ties_even() * step).collect();
+            prop_assert_eq!(&dense(&sum.vector).collect::<Vec<_>>(), &nearest);
+            prop_assert_eq!(sum.rounded, nearest != exact);
+        }
+    }
+}

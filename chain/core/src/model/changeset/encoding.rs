@@ -1,0 +1,123 @@
+//! The canonical encoding of a changeset: optional begin height, reads, operations, optional delta.
+
+use tensor_kernels::DeltaVector;
+
+use super::{Changeset, Parts};
+use crate::model::addition::Addition;
+use crate::model::operation::Transaction;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::Height;
+use crate::primitives::merkle;
+
+impl Changeset {
+    /// Like `encode`, and reports where each operation ends.
+    pub(crate) fn encode_noting(&self, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
+        self.0.encode_noting(self.0.has_results, writer, note);
+    }
+
+    /// Like `decode`, and computes the digest while the bytes are at hand.
+    pub(crate) fn decode_and_digest(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut again = reader.clone();
+        let changeset = Self::decode(reader)?;
+        if !changeset.0.has_results {
+            let bytes = again.raw(changeset.encoded_len())?;
+            changeset.0.digest.get_or_init(|| merkle::leaf_hash(bytes));
+        }
+        Ok(changeset)
+    }
+}
+
+impl Encode for Changeset {
+    fn encode(&self, writer: &mut Writer) {
+        self.0.encode(writer);
+    }
+
+    fn size_hint(&self) -> usize {
+        self.encoded_len()
+    }
+}
+
+impl Encode for Parts {
+    fn encode(&self, writer: &mut Writer) {
+        self.encode_noting(self.has_results, writer, &mut |_| ());
+    }
+
+    fn size_hint(&self) -> usize {
+        self.transactions.iter().map(Transaction::size_hint).sum()
+    }
+}
+
+impl Parts {
+    /// The encoding without the results of additions.
+    pub(super) fn request_bytes(&self) -> Vec<u8> {
+        let mut writer = Writer::with_capacity(self.encoded_len);
+        self.encode_noting(false, &mut writer, &mut |_| ());
+        writer.into_bytes()
+    }
+
+    fn encode_noting(&self, with_results: bool, writer: &mut Writer, note: &mut dyn FnMut(usize)) {
+        writer.bool(self.begin_height.is_some());
+        if let Some(height) = self.begin_height {
+            height.encode(writer);
+        }
+        writer.varint(self.reads.len() as u64);
+        self.reads.iter().for_each(|key| writer.str(key));
+        writer.varint(self.transactions.len() as u64);
+        for operation in self.operations() {
+            match operation {
+                (Transaction::Embed { vector, .. }, Some(addition)) => {
+                    addition.encode(with_results.then_some(vector), writer);
+                }
+                (transaction, _) => transaction.encode(writer),
+            }
+            note(writer.as_bytes().len());
+        }
+        writer.bool(self.delta.is_some());
+        if let Some(delta) = &self.delta {
+            delta.encode(writer);
+        }
+    }
+
+    fn decode_operation(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        let Some((addition, result)) = Addition::decode(reader)? else {
+            self.transactions.push(Transaction::decode(reader)?);
+            return Ok(());
+        };
+        if !self.additions.is_empty() && self.has_results != result.is_some() {
+            return Err(DecodeError::Invalid { what: "additions with and without results" });
+        }
+        self.has_results = result.is_some();
+        let transaction = match result {
+            Some(vector) => Transaction::Embed { key: addition.key().to_owned(), vector },
+            None => addition.placeholder(),
+        };
+        self.additions.push((self.transactions.len(), addition));
+        self.transactions.push(transaction);
+        Ok(())
+    }
+}
+
+impl Decode for Changeset {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let before = reader.remaining();
+        // Most have one operation; room for more is made as they come.
+        let mut parts = Parts { transactions: Vec::with_capacity(1), ..Parts::default() };
+        parts.begin_height = reader.bool()?.then(|| Height::decode(reader)).transpose()?;
+        for _ in 0..reader.count(1)? {
+            let key = reader.str()?.to_owned();
+            if parts.reads.last().is_some_and(|last| *last >= key) {
+                return Err(DecodeError::Invalid { what: "order of the keys read" });
+            }
+            parts.reads.insert(key);
+        }
+        for _ in 0..reader.count(2)? {
+            parts.decode_operation(reader)?;
+        }
+        parts.delta = reader.bool()?.then(|| DeltaVector::decode(reader)).transpose()?;
+        // Every changeset has one encoding: this one.
+        let encoded_len = before - reader.remaining();
+        let request_len = if parts.has_results { parts.request_bytes().len() } else { encoded_len };
+        let changeset = parts.check().and_then(|()| Self::fitting(parts, encoded_len, request_len));
+        changeset.map_err(|_| DecodeError::Invalid { what: "changeset" })
+    }
+}
