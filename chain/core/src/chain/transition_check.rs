@@ -1,9 +1,10 @@
 //! The codebooks of a running chain, and the check of a commit's state transition against them.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use tensor_kernels::SparseVec;
 
+use crate::codebook::by_prefix::PrefixCodebooks;
 use crate::codebook::validator::{TransitionValidator, ValidationConfig};
 use crate::codebook::{CodebookConfig, CodebookManager, GlobalCodebook};
 use crate::error::ChainError;
@@ -21,6 +22,8 @@ pub(crate) struct CodebookSetup {
 pub(crate) struct Codebooks {
     pub(crate) manager: Arc<CodebookManager>,
     pub(crate) validator: TransitionValidator,
+    /// Learned from the log on demand; `None` until then.
+    pub(crate) by_prefix: Mutex<Option<PrefixCodebooks>>,
     /// Whether commits are held against the validator.
     enforced: bool,
 }
@@ -43,7 +46,7 @@ impl Codebooks {
         };
         let manager = Arc::new(CodebookManager::new(global, config)?);
         let validator = TransitionValidator::new(Arc::clone(&manager), validation);
-        Ok(Self { manager, validator, enforced })
+        Ok(Self { manager, validator, by_prefix: Mutex::default(), enforced })
     }
 
     /// Holds the step from one state to another against the global codebook, where the caller asked for that. Local

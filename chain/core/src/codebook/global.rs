@@ -125,7 +125,11 @@ impl GlobalCodebook {
         Self::build(Codebook::new(Metric::Cosine, 0, dim, Vec::new())?, Vec::new(), shared_kernels()?)
     }
 
-    fn build(book: Codebook, labels: Vec<Option<String>>, kernels: Kernels) -> Result<Self, CodebookError> {
+    pub(crate) fn build(
+        book: Codebook,
+        labels: Vec<Option<String>>,
+        kernels: Kernels,
+    ) -> Result<Self, CodebookError> {
         let (got, limit) = (book.len(), MAX_ENTRIES);
         if got > limit {
             return Err(CodebookError::TooManyEntries { got, limit });

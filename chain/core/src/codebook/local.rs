@@ -234,6 +234,12 @@ impl LocalCodebook {
         self.entries.is_empty()
     }
 
+    /// The id, use count and centroid of each entry, oldest first.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (u64, u64, &[f32])> {
+        let entries = self.entries.iter().zip(self.centroids.chunks_exact(self.dim));
+        entries.map(|(entry, centroid)| (entry.id, entry.usage.uses, centroid))
+    }
+
     fn insert(&mut self, centroid: &[f32]) -> u64 {
         if self.entries.len() >= self.max_entries {
             self.prune();

@@ -1,12 +1,14 @@
 //! Codebooks for vector quantization: short lists of typical vectors. A vector's *code* is the id of its nearest entry.
 //!
 //! Block headers use a codebook to quantize deltas (`apply/codebook_rules.rs`), and the validator checks states against
-//! one (`validator.rs`). `save_global_codebook` makes the validator's codebook the one used for headers.
+//! one (`validator.rs`). `query/codebooks/` trains and installs the one that headers and contracts use.
 //!
 //! The *global* codebook is immutable and shared by all nodes. Only its integer form is used for anything that nodes
 //! must agree on. A *local* codebook per domain learns the residuals of the global one on a single node. It refines
 //! that node's results and never affects consensus.
 
+pub(crate) mod by_prefix;
+pub(crate) mod fit;
 mod global;
 mod integer_form;
 mod local;

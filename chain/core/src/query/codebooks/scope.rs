@@ -1,0 +1,183 @@
+//! Which vectors of the history a codebook is trained on or compared with.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use tensor_kernels::DeltaVector;
+
+use super::Error;
+use crate::chain::TensorChain;
+use crate::error::ChainError;
+use crate::model::block::Block;
+use crate::model::changeset::Changeset;
+use crate::model::operation::Transaction;
+use crate::primitives::ids::Height;
+
+/// The default kind is chosen from this many of the latest vectors.
+const KIND_SAMPLE: usize = 1_000;
+/// Keys that configure the chain. A block that writes only these says nothing about the data.
+const SETTINGS_PREFIXES: [&str; 2] = ["_codebook:", "_contract:"];
+
+/// A kind of vector in the history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum VectorKind {
+    /// Each vector of the chain's dimension that was written to a key.
+    Keys,
+    /// Each delta that was supplied with a transaction.
+    Deltas,
+    /// The sum of each block's deltas, including those that the encoder computed.
+    Blocks,
+}
+
+impl fmt::Display for VectorKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Keys => "keys",
+            Self::Deltas => "deltas",
+            Self::Blocks => "blocks",
+        })
+    }
+}
+
+/// A selection of vectors from the history. The default is the whole chain.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scope {
+    /// The first block; genesis by default.
+    pub from: Option<Height>,
+    /// The last block; the tip by default.
+    pub to: Option<Height>,
+    /// Only keys with this prefix, or the transactions or blocks that write one.
+    pub prefix: String,
+    /// By default, keys or deltas, whichever are more common among the range's last 1,000 vectors (keys on a tie), and
+    /// blocks if it has neither.
+    pub kind: Option<VectorKind>,
+}
+
+impl Scope {
+    /// The blocks `from..=to`; a missing bound is that end of the chain.
+    #[must_use]
+    pub fn heights(from: Option<u64>, to: Option<u64>) -> Self {
+        Self { from: from.map(Height), to: to.map(Height), ..Self::default() }
+    }
+
+    /// Sets [`prefix`](Self#structfield.prefix).
+    #[must_use]
+    pub fn prefix(self, prefix: impl Into<String>) -> Self {
+        Self { prefix: prefix.into(), ..self }
+    }
+
+    /// Sets [`kind`](Self#structfield.kind).
+    #[must_use]
+    pub fn kind(self, kind: impl Into<Option<VectorKind>>) -> Self {
+        Self { kind: kind.into(), ..self }
+    }
+}
+
+/// What was read for a [`Scope`], with its defaults filled in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scanned {
+    /// The first block.
+    pub from: Height,
+    /// The last block.
+    pub to: Height,
+    /// The key prefix; empty for all keys.
+    pub prefix: String,
+    /// The kind of vector.
+    pub kind: VectorKind,
+}
+
+impl TensorChain {
+    pub(super) fn resolve(&self, scope: &Scope) -> Result<Scanned, Error> {
+        let tip = self.ledger()?.tip().height;
+        let (from, to) = (scope.from.unwrap_or(Height::GENESIS), scope.to.unwrap_or(tip));
+        if from.max(to) > tip {
+            return Err(Error::AboveTip { at: from.max(to), tip });
+        }
+        if from > to {
+            return Err(Error::Invalid(format!("the first height, {from}, is greater than the last, {to}")));
+        }
+        let kind = match scope.kind {
+            Some(kind) => kind,
+            None => self.common_kind(from, to, &scope.prefix)?,
+        };
+        Ok(Scanned { from, to, prefix: scope.prefix.clone(), kind })
+    }
+
+    /// Calls `visit` with the non-zero vectors of each block that has any, in log order.
+    pub(super) fn scan(
+        &self,
+        scanned: &Scanned,
+        mut visit: impl FnMut(Height, &[&DeltaVector]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        for block in self.blocks_between(scanned.from, scanned.to) {
+            let block = block?;
+            let vectors = vectors(&block, scanned.kind, &scanned.prefix);
+            if !vectors.is_empty() {
+                visit(block.header.height, &vectors.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn blocks_between(
+        &self,
+        from: Height,
+        to: Height,
+    ) -> impl DoubleEndedIterator<Item = Result<Block, ChainError>> {
+        (from.0..=to.0).map(Height).map(|at| self.get_block(at)?.ok_or(ChainError::BlockNotFound(at)))
+    }
+
+    fn common_kind(&self, from: Height, to: Height, prefix: &str) -> Result<VectorKind, ChainError> {
+        let (mut keys, mut deltas) = (0, 0);
+        for block in self.blocks_between(from, to).rev() {
+            let block = block?;
+            keys += vectors(&block, VectorKind::Keys, prefix).len();
+            deltas += vectors(&block, VectorKind::Deltas, prefix).len();
+            if keys + deltas >= KIND_SAMPLE {
+                break;
+            }
+        }
+        Ok(match (keys, deltas) {
+            (0, 0) => VectorKind::Blocks,
+            _ if keys >= deltas => VectorKind::Keys,
+            _ => VectorKind::Deltas,
+        })
+    }
+}
+
+/// The key and vector of an operation that stores a vector of dimension `dim`.
+pub(super) fn stored_vector(operation: &Transaction, dim: u32) -> Option<(&str, &DeltaVector)> {
+    match operation {
+        Transaction::Embed { key, vector } if vector.dim() == dim => Some((key, vector)),
+        _ => None,
+    }
+}
+
+fn vectors<'b>(block: &'b Block, kind: VectorKind, prefix: &str) -> Vec<Cow<'b, DeltaVector>> {
+    let is_selected = |operation: &Transaction| {
+        let key = operation.key();
+        key.starts_with(prefix) && !SETTINGS_PREFIXES.iter().any(|settings| key.starts_with(settings))
+    };
+    let mut vectors: Vec<_> = match kind {
+        VectorKind::Keys => {
+            let selected = block.transactions().filter(|operation| is_selected(operation));
+            let stored = selected.filter_map(|operation| stored_vector(operation, block.header.delta.dim()));
+            stored.map(|(_, vector)| Cow::Borrowed(vector)).collect()
+        }
+        VectorKind::Deltas => {
+            let selected = block.changesets.iter().filter(|set| set.transactions().iter().any(is_selected));
+            selected.filter_map(Changeset::supplied_delta).map(Cow::Borrowed).collect()
+        }
+        // A sum beyond the range of deltas is skipped; its header has no code either.
+        VectorKind::Blocks if block.transactions().any(is_selected) => {
+            let sum = block.header.delta.to_sparse().and_then(|sum| DeltaVector::from_sparse(&sum));
+            sum.into_iter().map(Cow::Owned).collect()
+        }
+        VectorKind::Blocks => Vec::new(),
+    };
+    vectors.retain(|vector| !vector.is_zero());
+    vectors
+}
