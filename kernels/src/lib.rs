@@ -62,6 +62,7 @@ pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
 pub use shared::independent_set::independent_set;
 pub use shared::kmeans_stream::{KMeansStream, StreamRate};
 pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
+pub use shared::regions::{Outside, Point, RecentEntries, Region, check_regions};
 pub use shared::sparse_search::SparseCorpus;
 pub use simd::variant::{Explanation, Variant};
 pub use types::SparseMetric;

@@ -1,0 +1,203 @@
+//! Whether a codebook has an entry close enough to a point. Any such entry proves it, so recent matches are tried first.
+
+use super::point::unit;
+use super::{DECIMAL_SQUARED, Outside, Pair, Point, root, signed_square};
+use crate::exact::{DeltaRow, product_at_most};
+use crate::types::{ConsensusCodebook, Decimal, DeltaVector, KernelError, Metric, exact_power_of_two};
+
+/// 1 as a [`Decimal`].
+const ONE: i64 = 10_000;
+/// Products that an i32 can add up: 512 · 32,639 · 127 < 2^31.
+const SAFE_TERMS: usize = 512;
+/// A vector with at least one non-zero component in this many is multiplied in dense form, which uses SIMD lanes.
+const DENSE_FROM_ONE_IN: usize = 8;
+
+/// The codebook entries that matched last: the fast path of [`check_regions`](super::check_regions).
+///
+/// They are tested as exactly as any other entry, so stale ones, even of another codebook, can only cost time.
+#[derive(Debug, Clone)]
+pub struct RecentEntries {
+    /// The latest first.
+    ids: Vec<usize>,
+    capacity: usize,
+    hits: u64,
+    misses: u64,
+}
+
+/// Remembers 32 entries.
+impl Default for RecentEntries {
+    fn default() -> Self {
+        Self::with_capacity(32)
+    }
+}
+
+impl RecentEntries {
+    /// Remembers up to `capacity` entries. With 0, every check is a full search.
+    #[must_use]
+    pub const fn with_capacity(capacity: usize) -> Self {
+        Self { ids: Vec::new(), capacity, hits: 0, misses: 0 }
+    }
+
+    /// Checks that a remembered entry decided.
+    #[must_use]
+    pub const fn hits(&self) -> u64 {
+        self.hits
+    }
+
+    /// Checks that searched the codebook, up to its first entry that is close enough.
+    #[must_use]
+    pub const fn misses(&self) -> u64 {
+        self.misses
+    }
+
+    pub(super) fn search(
+        &mut self,
+        point: Point<'_>,
+        book: &ConsensusCodebook,
+        metric: Metric,
+        reach: Reach,
+    ) -> Result<Option<Outside>, KernelError> {
+        let test = EntryTest::new(point, book, metric, reach)?;
+        if let Some(position) = self.ids.iter().position(|&id| id < book.len() && test.passes(id)) {
+            self.hits += 1;
+            self.ids[..=position].rotate_right(1);
+            return Ok(None);
+        }
+        self.misses += 1;
+        let Some(id) = (0..book.len()).find(|&id| test.passes(id)) else { return Ok(test.nearest()) };
+        self.ids.insert(0, id);
+        self.ids.truncate(self.capacity);
+        Ok(None)
+    }
+}
+
+/// How close an entry must be.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Reach {
+    Distance(Decimal),
+    /// Relative to the norm of the point.
+    Error(Decimal),
+}
+
+impl Reach {
+    const fn bound(self) -> Decimal {
+        let (Self::Distance(bound) | Self::Error(bound)) = self;
+        bound
+    }
+}
+
+/// A point prepared for comparison with the entries of a codebook.
+struct EntryTest<'a> {
+    book: &'a ConsensusCodebook,
+    by_cosine: bool,
+    reach: Reach,
+    to: Multiplier<'a>,
+    from: Multiplier<'a>,
+    norm: [f64; 3],
+    /// The value of one code of an entry.
+    unit: f64,
+}
+
+impl<'a> EntryTest<'a> {
+    fn new(
+        point: Point<'a>,
+        book: &'a ConsensusCodebook,
+        metric: Metric,
+        reach: Reach,
+    ) -> Result<Self, KernelError> {
+        point.check_dim(book.dim() as usize)?;
+        if book.is_empty() {
+            return Err(KernelError::NoSuchEntry { got: 0, entries: 0 });
+        }
+        let by_cosine = match metric {
+            Metric::Cosine => true,
+            Metric::L2 => false,
+            Metric::Dot => {
+                return Err(KernelError::UnsupportedMetric { operation: "check_regions", got: metric });
+            }
+        };
+        let (to, from) = (Multiplier::new(point.to), Multiplier::new(point.from));
+        let unit = f64::from(exact_power_of_two(book.exponent()));
+        Ok(Self { book, by_cosine, reach, to, from, norm: point.squared_norm(), unit })
+    }
+
+    #[inline]
+    fn pair(&self, id: usize) -> Pair {
+        let entry = self.book.codes_of(id);
+        let dot = [self.to.dot(entry) * self.unit, -self.from.dot(entry) * self.unit];
+        Pair {
+            dot,
+            norm: self.norm,
+            other_norm: f64::from(self.book.squared_norms()[id]) * self.unit * self.unit,
+        }
+    }
+
+    fn passes(&self, id: usize) -> bool {
+        let (pair, bound) = (self.pair(id), i64::from(self.reach.bound().ten_thousandths()));
+        let scaled = [bound as f64];
+        let distance_at_most =
+            |square| product_at_most(&[&[DECIMAL_SQUARED], &pair.squared_distance()], square);
+        match (self.by_cosine, self.reach) {
+            _ if bound < 0 => false,
+            (true, Reach::Distance(_)) => pair.cosine_at_least(signed_square(ONE - bound)),
+            // The error is the sine of an acute angle, and otherwise 1.
+            (true, Reach::Error(_)) => {
+                bound >= ONE || pair.cosine_at_least((ONE * ONE - bound * bound) as f64)
+            }
+            (false, Reach::Distance(_)) => distance_at_most(&[&scaled, &scaled]),
+            (false, Reach::Error(_)) => distance_at_most(&[&scaled, &scaled, &self.norm]),
+        }
+    }
+
+    /// The entry that misses by the least, if none passes.
+    fn nearest(&self) -> Option<Outside> {
+        let remoteness =
+            |pair: Pair| if self.by_cosine { -pair.cosine() } else { root(&pair.squared_distance()) };
+        let all = (0_u32..).zip((0..self.book.len()).map(|id| remoteness(self.pair(id))));
+        let (id, least) = all.reduce(|best, next| if next.1 < best.1 { next } else { best })?;
+        let (bound, norm) = (self.reach.bound().to_f64(), root(&self.norm));
+        let value = match (self.by_cosine, self.reach) {
+            (true, Reach::Distance(_)) => 1.0 + least,
+            (true, Reach::Error(_)) if least < 0.0 => root(&[1.0, -least * least]),
+            (true, Reach::Error(_)) => 1.0,
+            (false, Reach::Distance(_)) => least,
+            (false, Reach::Error(_)) if norm > 0.0 => least / norm,
+            (false, Reach::Error(_)) => bound.next_up().max(1.0),
+        };
+        Some(Outside { value, bound, index: Some(id) })
+    }
+}
+
+/// A vector in the form in which it is multiplied with many entries fastest.
+struct Multiplier<'a> {
+    sparse: DeltaRow<'a>,
+    /// Empty if the vector is too sparse to gain from it.
+    dense: Vec<i16>,
+    unit: f64,
+}
+
+impl<'a> Multiplier<'a> {
+    fn new(vector: &'a DeltaVector) -> Self {
+        let sparse =
+            DeltaRow { indices: vector.indices(), codes: vector.codes(), exponent: vector.exponent() };
+        let mut dense = Vec::new();
+        if vector.nnz() * DENSE_FROM_ONE_IN >= vector.dim() as usize {
+            dense.resize(vector.dim() as usize, 0);
+            sparse.indices.iter().zip(sparse.codes).for_each(|(&index, &code)| dense[index as usize] = code);
+        }
+        Self { sparse, dense, unit: unit(vector) }
+    }
+
+    /// The dot product with an entry's codes, exactly.
+    #[inline]
+    fn dot(&self, entry: &[i8]) -> f64 {
+        let part = |(codes, entry): (&[i16], &[i8])| {
+            i64::from(codes.iter().zip(entry).map(|(&a, &b)| i32::from(a) * i32::from(b)).sum::<i32>())
+        };
+        let sum = match self.dense.is_empty() {
+            true => self.sparse.dot(entry),
+            false => self.dense.chunks(SAFE_TERMS).zip(entry.chunks(SAFE_TERMS)).map(part).sum(),
+        };
+        sum as f64 * self.unit
+    }
+}
