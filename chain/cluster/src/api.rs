@@ -7,8 +7,10 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use tensor_chain::addition::Merge;
 use tensor_chain::replicated::Checkpoint;
 pub use tensor_chain::replicated::{SessionRequest, Write};
+use tensor_chain::verdict::Refusal;
 use tensor_chain::{BlockHash, Height, NodeId, Rejection, StateRoot};
 
 use crate::Timing;
@@ -129,6 +131,78 @@ fn unusable_sequence(oldest: u64) -> String {
         0 => "the session has already sent a different request with this sequence number".to_owned(),
         _ => format!("the sequence number is too old: results are kept only from number {oldest} on"),
     }
+}
+
+/// The result of a write in full, from the calls whose names end in `_detailed`.
+pub type WriteResult = Result<Applied, WriteError>;
+
+/// A committed write, and what became of its additions.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Applied {
+    /// Its location. If deduplication left nothing to write, that of the tip after its batch.
+    pub committed: Committed,
+    /// One for each addition, in order.
+    pub merges: Vec<Merge>,
+}
+
+impl Applied {
+    /// Joins a location and its merges.
+    #[must_use]
+    pub const fn new(committed: Committed, merges: Vec<Merge>) -> Self {
+        Self { committed, merges }
+    }
+}
+
+impl From<Committed> for Applied {
+    fn from(committed: Committed) -> Self {
+        Self::new(committed, Vec::new())
+    }
+}
+
+/// Why a write did not commit, with refusals in full. It converts from and into [`SubmitError`].
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum WriteError {
+    /// The write was refused and changed nothing.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// Any other failure; never [`SubmitError::Rejected`].
+    #[error(transparent)]
+    Submit(SubmitError),
+}
+
+impl WriteError {
+    /// The error, unless it is a verdict: one that was reached in log order, so that later writes may follow.
+    pub(crate) const fn undecided(&self) -> Option<&SubmitError> {
+        match self {
+            Self::Refused(_)
+            | Self::Submit(SubmitError::SequenceTooOld { .. } | SubmitError::SessionExpired) => None,
+            Self::Submit(error) => Some(error),
+        }
+    }
+}
+
+impl From<SubmitError> for WriteError {
+    fn from(error: SubmitError) -> Self {
+        match error {
+            SubmitError::Rejected(rejection) => Self::Refused(rejection.into()),
+            error => Self::Submit(error),
+        }
+    }
+}
+
+impl From<WriteError> for SubmitError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Refused(refusal) => Self::Rejected(refusal.to_rejection()),
+            WriteError::Submit(error) => error,
+        }
+    }
+}
+
+pub(crate) fn without_details(result: WriteResult) -> Result<Committed, SubmitError> {
+    Ok(result?.committed)
 }
 
 /// Why a linearizable read failed.

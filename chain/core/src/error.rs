@@ -11,6 +11,7 @@ use crate::delta::embedding::EmbeddingError;
 use crate::model::block_check::BlockFault;
 use crate::model::changeset::{ChangesetError, MAX_BLOCK_TRANSACTIONS};
 use crate::model::rejection::{ConflictCause, Rejection};
+use crate::model::verdict::Refusal;
 use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::{Height, NodeId};
 use crate::storage::error::StoreError;
@@ -88,6 +89,33 @@ pub enum ChainError {
     /// The kernels rejected their input or could not be started.
     #[error("kernels: {0}")]
     Kernel(#[from] KernelError),
+}
+
+/// Why a commit failed, with refusals in full. It converts into the nearest [`ChainError`].
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum CommitError {
+    /// The changeset was validated and refused.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The changeset did not reach validation, or its block could not be written.
+    #[error(transparent)]
+    Failed(#[from] ChainError),
+}
+
+impl From<ChangesetError> for CommitError {
+    fn from(error: ChangesetError) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<CommitError> for ChainError {
+    fn from(error: CommitError) -> Self {
+        match error {
+            CommitError::Refused(refusal) => refusal.to_rejection().into(),
+            CommitError::Failed(error) => error,
+        }
+    }
 }
 
 /// Why a transaction cannot be committed.

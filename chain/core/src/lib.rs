@@ -69,7 +69,7 @@ pub use delta::merge::manager::{
     BatchConflict, ConflictDetector, ConflictResult, ConsensusError, ConsensusManager, MergeAction,
 };
 pub use delta::merge::{MergeRejection, MergeResult, RejectedPair};
-pub use error::{ApplyError, ChainError, TransactionFailure, WorkspaceState};
+pub use error::{ApplyError, ChainError, CommitError, TransactionFailure, WorkspaceState};
 pub use ledger::store::TensorStore;
 pub use model::block::{
     BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, ProposerSignature, RejectedDigest, Stamp, Tip,

@@ -1,11 +1,16 @@
 //! The frames of forwarding: a version byte, then a list of requests or of their responses, in order.
+//!
+//! Merges, and refusals by contracts or additions, have tags that cluster version 2 lacks. They occur only once every
+//! member has version 3.
 
 use bytes::Bytes;
+use tensor_chain::addition::Merge;
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use tensor_chain::verdict::Refusal;
 use tensor_chain::{BlockHash, CodebookFault, ConflictCause, Height, Rejection};
 
 use super::Caller;
-use crate::api::{Committed, SubmitError, Write};
+use crate::api::{Applied, Committed, SubmitError, Write, WriteError, WriteResult};
 
 const VERSION: u8 = 1;
 
@@ -19,8 +24,6 @@ const MAX_ITEMS: usize = FULL_FRAME_BYTES / OVERHEAD_BYTES;
 /// rejection is short or repeats the request, so a response always fits a frame.
 const MAX_SHOWN_BYTES: usize = 3 << 19;
 
-pub(super) type Outcome = Result<Committed, SubmitError>;
-
 #[derive(Debug, PartialEq)]
 pub(super) enum Request {
     /// Writes that are applied in order.
@@ -30,7 +33,7 @@ pub(super) enum Request {
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Response {
-    Writes(Vec<Outcome>),
+    Writes(Vec<WriteResult>),
     Session(Result<u64, SubmitError>),
     /// The cluster does not accept the caller. Nothing was done.
     Denied,
@@ -81,7 +84,7 @@ pub(super) fn encode_responses(mut responses: Vec<Response>) -> Bytes {
     for response in &mut responses {
         let Response::Writes(outcomes) = response else { continue };
         for outcome in outcomes {
-            let Err(SubmitError::Rejected(rejection)) = outcome else { continue };
+            let Err(WriteError::Refused(Refusal::Rejected(rejection))) = outcome else { continue };
             let Rejection::ValueDiffers { key, found: Some(found), .. } = rejection else { continue };
             match room.checked_sub(found.len()) {
                 Some(left) => room = left,
@@ -173,24 +176,49 @@ impl Decode for Response {
     }
 }
 
-fn encode_outcome(outcome: &Outcome, writer: &mut Writer) {
-    writer.bool(outcome.is_ok());
+const FAILED: u8 = 0;
+const COMMITTED: u8 = 1;
+const MERGED: u8 = 2;
+const REFUSED: u8 = 3;
+
+fn encode_outcome(outcome: &WriteResult, writer: &mut Writer) {
     match outcome {
-        Ok(Committed { height, block_hash, log_index }) => {
+        Ok(Applied { committed: Committed { height, block_hash, log_index }, merges }) => {
+            writer.u8(if merges.is_empty() { COMMITTED } else { MERGED });
             height.encode(writer);
             block_hash.encode(writer);
             writer.varint(*log_index);
+            if !merges.is_empty() {
+                encode_list(merges, writer, Merge::encode);
+            }
         }
-        Err(error) => encode_error(error, writer),
+        // Only an older member forwards what the cluster does not support, and it cannot decode that refusal.
+        Err(
+            error @ (WriteError::Submit(_)
+            | WriteError::Refused(Refusal::Rejected(_) | Refusal::ClusterTooOld { .. })),
+        ) => {
+            writer.u8(FAILED);
+            encode_error(&error.clone().into(), writer);
+        }
+        Err(WriteError::Refused(refusal)) => {
+            writer.u8(REFUSED);
+            refusal.encode(writer);
+        }
     }
 }
 
-fn decode_outcome(reader: &mut Reader<'_>) -> Result<Outcome, DecodeError> {
-    if !reader.bool()? {
-        return decode_error(reader).map(Err);
-    }
-    let (height, block_hash) = (Height::decode(reader)?, BlockHash::decode(reader)?);
-    Ok(Ok(Committed { height, block_hash, log_index: reader.varint()? }))
+fn decode_outcome(reader: &mut Reader<'_>) -> Result<WriteResult, DecodeError> {
+    Ok(match reader.u8()? {
+        FAILED => Err(decode_error(reader)?.into()),
+        REFUSED => Err(Refusal::decode(reader)?.into()),
+        tag @ (COMMITTED | MERGED) => {
+            let (height, block_hash) = (Height::decode(reader)?, BlockHash::decode(reader)?);
+            let committed = Committed { height, block_hash, log_index: reader.varint()? };
+            let merges = if tag == MERGED { decode_list(reader, Merge::decode)? } else { Vec::new() };
+            Ok(Applied { committed, merges })
+        }
+        got => return Err(DecodeError::UnknownTag { what: "forwarded outcome", got }),
+    })
 }
 
 const RETRY: u8 = 0;
@@ -321,7 +349,7 @@ mod tests {
         let committed = Committed { height: Height(1), block_hash: BlockHash([2; 32]), log_index: 3 };
         let errors = errors.into_iter().chain(rejections.map(SubmitError::Rejected));
         let responses = vec![
-            Response::Writes(errors.map(Err).chain([Ok(committed)]).collect()),
+            Response::Writes(errors.map(|error| Err(error.into())).chain([Ok(committed.into())]).collect()),
             Response::Session(Ok(u64::MAX)),
             Response::Session(Err(SubmitError::Busy)),
             Response::Denied,
@@ -332,7 +360,10 @@ mod tests {
     #[test]
     fn the_format_is_stable_and_a_cut_or_later_frame_is_refused() {
         assert_eq!(encode_frame(&[Request::Session(Caller::Anonymous)])[..], [1, 1, 1, 1]);
-        assert_eq!(encode_frame(&[Response::Writes(vec![Err(SubmitError::Busy)])])[..], [1, 1, 0, 1, 0, 2]);
+        assert_eq!(
+            encode_frame(&[Response::Writes(vec![Err(SubmitError::Busy.into())])])[..],
+            [1, 1, 0, 1, 0, 2]
+        );
         let changeset = Changeset::single(Transaction::Delete { key: "k".to_owned() }).unwrap();
         let write = Write { changeset, session: Some(SessionRequest { client: 1, sequence: 2 }) };
         let requests = vec![
@@ -351,7 +382,7 @@ mod tests {
         let differs =
             Rejection::ValueDiffers { key: key(), expected: None, found: Some(vec![0; MAX_TOLD_BYTES]) };
         let count = 2 * MAX_FRAME_BYTES / MAX_TOLD_BYTES;
-        let failed = |rejection| -> Outcome { Err(SubmitError::Rejected(rejection)) };
+        let failed = |rejection| -> WriteResult { Err(SubmitError::Rejected(rejection).into()) };
         let frame = encode_responses(vec![Response::Writes(vec![failed(differs.clone()); count])]);
         assert!(frame.len() < MAX_FRAME_BYTES);
         let responses: Vec<Response> = decode_frame(&frame).unwrap();

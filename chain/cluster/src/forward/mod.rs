@@ -17,15 +17,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tensor_chain::replicated::check_supported;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::batcher::{Batcher, Job, Undelivered};
 pub use self::caller::Caller;
-use self::messages::{FULL_FRAME_BYTES, Outcome, Request, Response, cost};
+use self::messages::{FULL_FRAME_BYTES, Request, Response, cost};
 use self::service::Service;
 use crate::Replica;
-use crate::api::{Committed, Peer, SubmitError, Write};
+use crate::api::{Committed, Peer, SubmitError, Write, WriteError, WriteResult, without_details};
 use crate::multiplexer::ServiceId;
 
 /// How long a request waits for a leader. It covers an election with the default timing, and is well below a
@@ -155,14 +156,27 @@ impl Forwarder {
     /// [`NotLeader`](SubmitError::NotLeader) without a leader if none took the write within [`LEADER_WAIT`].
     /// It names the leader only if that node does not accept forwarded writes.
     pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
-        self.submit_many(vec![write]).await.pop().unwrap_or(Err(SubmitError::Unknown))
+        without_details(self.submit_detailed(write).await)
+    }
+
+    /// Like [`Replica::submit_detailed`], on any member.
+    ///
+    /// # Errors
+    /// As [`submit`](Self::submit), with refusals in full.
+    pub async fn submit_detailed(&self, write: Write) -> WriteResult {
+        self.submit_many_detailed(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown.into()))
     }
 
     /// Like [`Replica::submit_many`], on any member. The errors are those of [`submit`](Self::submit).
     pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
+        self.submit_many_detailed(writes).await.into_iter().map(without_details).collect()
+    }
+
+    /// Like [`Replica::submit_many_detailed`], on any member.
+    pub async fn submit_many_detailed(&self, writes: Vec<Write>) -> Vec<WriteResult> {
         let count = writes.len();
-        let outcomes = self.submit_for(Caller::Trusted, writes).await;
-        outcomes.unwrap_or_else(|Denied| vec![Err(SubmitError::Retry); count])
+        let outcomes = self.submit_for_detailed(Caller::Trusted, writes).await;
+        outcomes.unwrap_or_else(|Denied| vec![Err(SubmitError::Retry.into()); count])
     }
 
     /// Like [`submit_many`](Self::submit_many), if the leader accepts the caller. If its token is revoked after some
@@ -175,23 +189,36 @@ impl Forwarder {
         caller: Caller,
         writes: Vec<Write>,
     ) -> Result<Vec<Result<Committed, SubmitError>>, Denied> {
+        Ok(self.submit_for_detailed(caller, writes).await?.into_iter().map(without_details).collect())
+    }
+
+    /// Like [`submit_for`](Self::submit_for), with the results of [`submit_detailed`](Self::submit_detailed).
+    ///
+    /// # Errors
+    /// The leader does not accept the caller.
+    pub async fn submit_for_detailed(
+        &self,
+        caller: Caller,
+        writes: Vec<Write>,
+    ) -> Result<Vec<WriteResult>, Denied> {
         let mut attempts = Attempts::of(writes.iter().map(cost).sum());
-        let mut outcomes: Vec<Outcome> = Vec::with_capacity(writes.len());
+        let mut outcomes: Vec<WriteResult> = Vec::with_capacity(writes.len());
         while outcomes.len() < writes.len() {
             let mut results = match self.try_writes(caller, &writes[outcomes.len()..], &mut attempts).await {
                 Ok(results) => results,
                 Err(Denied) if outcomes.is_empty() => return Err(Denied),
                 Err(Denied) => {
-                    outcomes.resize(writes.len(), Err(SubmitError::Retry));
+                    outcomes.resize(writes.len(), Err(SubmitError::Retry.into()));
                     break;
                 }
             };
             // No write is applied after one that has no verdict, so the rest can be retried in order.
-            let failed = results.split_off(results.iter().take_while(|result| has_verdict(result)).count());
+            let failed =
+                results.split_off(results.iter().take_while(|result| undecided(result).is_none()).count());
             outcomes.append(&mut results);
-            let Some(Err(error)) = failed.first() else { continue };
+            let Some(error) = failed.first().and_then(undecided) else { continue };
             if let Err(error) = self.pause_for_retry(error.clone(), &mut attempts).await {
-                outcomes.resize(writes.len(), Err(error));
+                outcomes.resize(writes.len(), Err(error.into()));
             }
         }
         Ok(outcomes)
@@ -261,23 +288,38 @@ impl Forwarder {
         caller: Caller,
         writes: &[Write],
         attempts: &mut Attempts,
-    ) -> Result<Vec<Outcome>, Denied> {
+    ) -> Result<Vec<WriteResult>, Denied> {
+        // An older leader would not refuse what it does not support, so that is never sent.
+        let version = match self.0.replica.version_for(writes).await {
+            Ok(version) => version,
+            Err(error) => return Ok(vec![Err(without_leader(error).into())]),
+        };
+        let supported = |write: &Write| check_supported(&write.changeset, version);
+        let refusals = writes.iter().map_while(|write| supported(write).err());
+        let refused: Vec<WriteResult> = refusals.map(|refusal| Err(refusal.into())).collect();
+        if !refused.is_empty() {
+            return Ok(refused);
+        }
         let route = self.0.replica.route();
         let (is_local, mut bytes) = (matches!(route, Route::Local), 0);
         let fits = |write: &&Write| {
             let has_room = is_local || bytes < FULL_FRAME_BYTES;
             bytes += cost(write);
-            has_room
+            has_room && supported(write).is_ok()
         };
         let part: Vec<Write> = writes.iter().take_while(fits).cloned().collect();
         let count = part.len();
         match self.send(route, Request::Writes(caller, part), attempts).await {
             Ok(Response::Writes(results)) if results.len() == count => {
-                Ok(results.into_iter().map(|result| result.map_err(without_leader)).collect())
+                let own_error = |error| match error {
+                    WriteError::Submit(error) => without_leader(error).into(),
+                    refused @ WriteError::Refused(_) => refused,
+                };
+                Ok(results.into_iter().map(|result| result.map_err(own_error)).collect())
             }
             Ok(Response::Denied) => Err(Denied),
-            Ok(_) => Ok(vec![Err(SubmitError::Unknown)]),
-            Err(error) => Ok(vec![Err(error)]),
+            Ok(_) => Ok(vec![Err(SubmitError::Unknown.into())]),
+            Err(error) => Ok(vec![Err(error.into())]),
         }
     }
 
@@ -326,10 +368,9 @@ impl Forwarder {
     }
 }
 
-/// Whether the write was decided in log order.
-fn has_verdict(outcome: &Outcome) -> bool {
-    use SubmitError::{Rejected, SequenceTooOld, SessionExpired};
-    matches!(outcome, Ok(_) | Err(Rejected(_) | SequenceTooOld { .. } | SessionExpired))
+/// The error of a write that was not decided in log order.
+fn undecided(result: &WriteResult) -> Option<&SubmitError> {
+    result.as_ref().err()?.undecided()
 }
 
 /// A leader that was replaced names its successor. The forwarder goes there itself.

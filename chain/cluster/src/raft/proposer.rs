@@ -21,12 +21,12 @@ use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftErr
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tensor_chain::Changeset;
-use tensor_chain::replicated::{EntryOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, WriteOutcome};
+use tensor_chain::replicated::{DetailedOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, WriteOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::{Committed, Peer, SubmitError, Write};
+use crate::api::{Applied, Committed, Peer, SubmitError, Write, WriteResult};
 use crate::raft::command::Command;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Answer, TypeConfig, peer};
@@ -44,8 +44,6 @@ const WAITING_BYTES: usize = 64 << 20;
 const OVERHEAD_BYTES: usize = 256;
 /// Requests that may wait, each of one write or of many.
 const WAITING: usize = 65_536;
-
-type Outcome = Result<Committed, SubmitError>;
 
 /// Where writes wait.
 #[derive(Debug, Clone)]
@@ -67,7 +65,7 @@ struct Waiting {
 /// Whoever wants to know what became of a write.
 #[derive(Debug)]
 struct Caller {
-    answer: oneshot::Sender<Outcome>,
+    answer: oneshot::Sender<WriteResult>,
     /// What it was asked for with, unless it was alone.
     request: Option<Arc<Request>>,
     _room: OwnedSemaphorePermit,
@@ -102,7 +100,7 @@ impl Caller {
     }
 
     /// Notes what became of the write that was under way, and tells it.
-    fn end(self, outcome: Outcome) {
+    fn end(self, outcome: WriteResult) {
         if let Some(request) = &self.request {
             self.note(&outcome);
             request.in_flight.fetch_sub(1, Ordering::Release);
@@ -111,16 +109,15 @@ impl Caller {
     }
 
     /// What was not judged breaks its request.
-    fn note(&self, outcome: &Outcome) {
-        use SubmitError::{Rejected, SequenceTooOld, SessionExpired};
+    fn note(&self, outcome: &WriteResult) {
         if let (Some(request), Err(error)) = (&self.request, outcome)
-            && !matches!(error, Rejected(_) | SequenceTooOld { .. } | SessionExpired)
+            && let Some(error) = error.undecided()
         {
             let _ = request.broken.set(error.clone()); // the first says why
         }
     }
 
-    fn tell(self, outcome: Outcome) {
+    fn tell(self, outcome: WriteResult) {
         // Whoever has given up waiting does not hear it.
         drop(self.answer.send(outcome));
     }
@@ -137,7 +134,10 @@ impl Queue {
 
     /// Lets the writes of a request wait, from the first on as many as there is room for. The receivers fail only when
     /// the node stops.
-    pub(super) fn push(&self, writes: Vec<Write>) -> Vec<Result<oneshot::Receiver<Outcome>, SubmitError>> {
+    pub(super) fn push(
+        &self,
+        writes: Vec<Write>,
+    ) -> Vec<Result<oneshot::Receiver<WriteResult>, SubmitError>> {
         let request = (writes.len() > 1).then(Arc::<Request>::default);
         let (mut taken, mut outcomes) = (Vec::with_capacity(writes.len()), Vec::with_capacity(writes.len()));
         for write in writes {
@@ -199,8 +199,8 @@ impl QueueEnd {
     fn turn_away(&self, waiting: &mut Vec<Waiting>, error: &SubmitError) {
         self.waiting.fetch_sub(waiting.len(), Ordering::Relaxed);
         for Waiting { caller, .. } in waiting.drain(..) {
-            caller.note(&Err(error.clone()));
-            caller.tell(Err(error.clone()));
+            caller.note(&Err(error.clone().into()));
+            caller.tell(Err(error.clone().into()));
         }
     }
 
@@ -211,7 +211,7 @@ impl QueueEnd {
         self.waiting.fetch_sub(broken.len(), Ordering::Relaxed);
         for Waiting { caller, .. } in broken {
             let error = caller.broken().cloned().unwrap_or(SubmitError::Retry);
-            caller.tell(Err(error));
+            caller.tell(Err(error.into()));
         }
     }
 
@@ -331,7 +331,7 @@ pub(super) async fn run(
             _ => Some(SubmitError::Retry),
         };
         if let Some(error) = refused {
-            callers.into_iter().for_each(|caller| caller.end(Err(error.clone())));
+            callers.into_iter().for_each(|caller| caller.end(Err(error.clone().into())));
             continue;
         }
         in_flight.writes += callers.len();
@@ -339,9 +339,9 @@ pub(super) async fn run(
             let writes = callers.len();
             let mut outcomes = outcomes(result.await.ok(), writes).into_iter();
             // Each ends: a write that stayed under way would keep the rest of its request for ever.
-            callers
-                .into_iter()
-                .for_each(|caller| caller.end(outcomes.next().unwrap_or(Err(SubmitError::Unknown))));
+            callers.into_iter().for_each(|caller| {
+                caller.end(outcomes.next().unwrap_or_else(|| Err(SubmitError::Unknown.into())))
+            });
             writes
         });
     }
@@ -370,30 +370,29 @@ fn other_leader(raft: &Raft<TypeConfig, StateMachine>) -> Option<Peer> {
 }
 
 /// What each writer of an entry is told.
-fn outcomes(result: Option<ClientWriteResult<TypeConfig>>, count: usize) -> Vec<Outcome> {
-    match result {
-        Some(Ok(response)) => match response.data.outcome {
-            Some(EntryOutcome::Writes(outcomes)) => outcomes.into_iter().map(outcome).collect(),
-            _ => vec![Err(SubmitError::Unknown); count],
-        },
-        Some(Err(error)) => vec![Err(submit_error(error)); count],
+fn outcomes(result: Option<ClientWriteResult<TypeConfig>>, count: usize) -> Vec<WriteResult> {
+    let error = match result.map(|result| result.map(|response| response.data.writes)) {
+        Some(Ok(Some(outcomes))) => return outcomes.into_iter().map(outcome).collect(),
+        Some(Err(error)) => submit_error(error),
         // The node stopped with the entry under way.
-        None => vec![Err(SubmitError::Unknown); count],
-    }
+        Some(Ok(None)) | None => SubmitError::Unknown,
+    };
+    vec![Err(error.into()); count]
 }
 
-fn outcome(outcome: WriteOutcome) -> Outcome {
-    match outcome {
+fn outcome(DetailedOutcome { outcome, merges, refusal, .. }: DetailedOutcome) -> WriteResult {
+    Err(match outcome {
         WriteOutcome::Committed { receipt, log_index } => {
-            Ok(Committed { height: receipt.height, block_hash: receipt.hash, log_index })
+            let committed = Committed { height: receipt.height, block_hash: receipt.hash, log_index };
+            return Ok(Applied { committed, merges });
         }
-        WriteOutcome::Rejected(rejection) => Err(SubmitError::Rejected(rejection)),
-        WriteOutcome::SessionExpired => Err(SubmitError::SessionExpired),
+        WriteOutcome::Rejected(rejection) => refusal.unwrap_or_else(|| rejection.into()).into(),
+        WriteOutcome::SessionExpired => SubmitError::SessionExpired.into(),
         // Also turns one `SEQUENCE_REUSED` into the other.
-        WriteOutcome::SequenceTooOld { oldest } => Err(SubmitError::SequenceTooOld { oldest }),
+        WriteOutcome::SequenceTooOld { oldest } => SubmitError::SequenceTooOld { oldest }.into(),
         // A new leader whose clock is behind stamped it before it had applied everything: nothing was changed.
-        WriteOutcome::BadStamp => Err(SubmitError::Retry),
-    }
+        WriteOutcome::BadStamp => SubmitError::Retry.into(),
+    })
 }
 
 /// What an error of the consensus library says about a write.
@@ -511,7 +510,8 @@ mod tests {
     /// Of 1,001 writes of one request one is left for a second entry: it goes only when the first has been judged.
     #[test]
     fn nothing_of_a_request_goes_before_what_is_before_it_was_judged() {
-        for (outcome, goes) in [(Err(SubmitError::SessionExpired), true), (Err(SubmitError::Retry), false)] {
+        for (error, goes) in [(SubmitError::SessionExpired, true), (SubmitError::Retry, false)] {
+            let outcome: WriteResult = Err(error.into());
             let chain = begun_chain();
             let (queue, mut end) = Queue::new();
             let (mut waiting, mut kept) = (Vec::new(), Vec::new());
@@ -529,8 +529,8 @@ mod tests {
             end.gather(other, &mut waiting);
             let other = end.take_batch(&mut waiting, &mut kept, &chain).unwrap();
             assert_eq!((other.len(), waiting.len(), kept.len()), (1, 0, 1));
-            other.into_iter().for_each(|waiting| waiting.caller.tell(Err(SubmitError::Busy)));
-            assert_eq!(alone.remove(0).unwrap().try_recv(), Ok(Err(SubmitError::Busy)));
+            other.into_iter().for_each(|waiting| waiting.caller.tell(Err(SubmitError::Busy.into())));
+            assert_eq!(alone.remove(0).unwrap().try_recv(), Ok(Err(SubmitError::Busy.into())));
 
             first.into_iter().for_each(|waiting| waiting.caller.end(outcome.clone()));
             waiting.append(&mut kept);

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
-use tensor_chain::replicated::{ControlOutcome, EntryOutcome, LogPosition};
+use tensor_chain::replicated::{ControlOutcome, DetailedOutcome, EntryOutcome, LogPosition};
 
 use crate::api::Peer;
 use crate::raft::command::Command;
@@ -91,6 +91,8 @@ pub(super) struct Answer {
     pub(super) outcome: Option<EntryOutcome>,
     #[serde(skip)]
     pub(super) control: Option<ControlOutcome>,
+    #[serde(skip)]
+    pub(super) writes: Option<Vec<DetailedOutcome>>,
 }
 
 impl fmt::Display for Answer {

@@ -26,6 +26,7 @@ use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, tx_
 use crate::model::changeset::{BEGIN_WINDOW, Changeset};
 use crate::model::operation::Transaction;
 use crate::model::rejection::{ConflictCause, Rejection};
+use crate::model::verdict::{Accepted, Refusal, Verdict};
 use crate::primitives::ids::{Height, TxRoot};
 use crate::storage::index::{IndexOp, Lookup};
 use crate::storage::state_tree::StateTree;
@@ -36,7 +37,7 @@ use crate::storage::tables::state::State;
 #[derive(Debug)]
 pub(crate) struct Validated {
     /// One verdict for each changeset of the batch, in its order.
-    pub(crate) verdicts: Vec<Result<(), Rejection>>,
+    pub(crate) verdicts: Vec<Verdict>,
     /// The accepted changesets.
     pub(crate) accepted: Vec<Changeset>,
     /// Digests of rejected changesets that the proposer signed. Empty unless the caller fills it in.
@@ -46,8 +47,8 @@ pub(crate) struct Validated {
 }
 
 impl Validated {
-    /// The first rejection, with its position.
-    pub(crate) fn first_rejection(&self) -> Option<(usize, &Rejection)> {
+    /// The first refusal, with its position.
+    pub(crate) fn first_refusal(&self) -> Option<(usize, &Refusal)> {
         self.verdicts
             .iter()
             .enumerate()
@@ -86,9 +87,9 @@ pub(crate) fn validate(
         verdicts.push(match validate_one() {
             Ok(()) => {
                 is_accepted[row] = true;
-                Ok(())
+                Ok(Accepted::default())
             }
-            Err(Abort::Rejected(rejection)) => Err(rejection),
+            Err(Abort::Refused(refusal)) => Err(refusal),
             Err(Abort::Failed(error)) => return Err(error),
         });
     }
@@ -243,13 +244,16 @@ mod tests {
         ];
         let validated =
             validate(&rules, &head, State { index: &index, blocks: &log }, batch.clone()).unwrap();
-        assert!(matches!(validated.verdicts[0], Err(Rejection::KeyAbsent { .. })));
-        assert_eq!(validated.verdicts[1], Ok(()));
+        assert!(matches!(validated.verdicts[0], Err(Refusal::Rejected(Rejection::KeyAbsent { .. }))));
+        assert_eq!(validated.verdicts[1], Ok(Accepted::default()));
         assert!(matches!(
             validated.verdicts[2],
-            Err(Rejection::Conflict { cause: ConflictCause::Delta { .. }, with: Height(1) })
+            Err(Refusal::Rejected(Rejection::Conflict {
+                cause: ConflictCause::Delta { .. },
+                with: Height(1)
+            }))
         ));
-        assert_eq!(validated.verdicts[3], Ok(()));
+        assert_eq!(validated.verdicts[3], Ok(Accepted::default()));
         assert_eq!(validated.accepted, [batch[1].clone(), batch[3].clone()]);
     }
 

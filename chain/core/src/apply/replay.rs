@@ -51,8 +51,8 @@ pub(crate) fn replay(
     block: &Block,
 ) -> Result<Applied, ReplayError> {
     let validated = apply::validate(rules, head, state, block.changesets.clone())?;
-    if let Some((position, rejection)) = validated.first_rejection() {
-        return Err(BlockFault::Rejected { position, rejection: rejection.clone() }.into());
+    if let Some((position, refusal)) = validated.first_refusal() {
+        return Err(BlockFault::Rejected { position, rejection: refusal.to_rejection() }.into());
     }
     let summary = |accepted: &_| Summary::of(rules, block.stamp(), accepted);
     let applied = apply::link(rules, head, state.index, validated, summary, tree)?;

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::Height;
-use crate::storage::dir::{DataDir, holds_chain};
+use crate::storage::dir::{DataDir, format_for, holds_chain};
 use crate::storage::error::StoreError;
 use crate::storage::log::{BlockLog, FileLog, LogError, Scan};
 use crate::storage::tables::blocks;
@@ -28,9 +28,15 @@ impl TensorChain {
             let (file, source) = (dir.path().to_owned(), io::ErrorKind::AlreadyExists.into());
             return Err(StoreError::from(LogError::Io { file, source }).into());
         }
+        // The format comes first, so that no older program finds blocks there that it must not open.
         let mut last = log.start();
-        let frames =
-            Scan::new(log, last).inspect(|frame| last = frame.as_ref().map_or(last, |frame| frame.offset));
+        for block in self.store().blocks() {
+            let (offset, block) = block?;
+            dir.raise_format(format_for(&block.changesets)).map_err(StoreError::from)?;
+            last = offset;
+        }
+        let frames = Scan::new(log, log.start());
+        let frames = frames.take_while(|frame| !frame.as_ref().is_ok_and(|frame| frame.offset > last));
         let copy = FileLog::create_with(dir.path(), log.params(), frames).map_err(StoreError::from)?;
         let tip = blocks::decode(&log.read(last).map_err(StoreError::from)?)?;
         copy.close(tip.hash()).map_err(StoreError::from)?;

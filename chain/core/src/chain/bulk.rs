@@ -1,10 +1,11 @@
 //! Commits for a single caller with many changesets, such as an import.
 
 use crate::chain::TensorChain;
-use crate::error::{ChainError, TransactionFailure};
+use crate::error::{ChainError, CommitError, TransactionFailure};
 use crate::ledger::group_commit::BlockWriter;
 use crate::model::block::CommitReceipt;
 use crate::model::changeset::Changeset;
+use crate::model::verdict::Commit;
 
 impl TensorChain {
     /// Does the part of a commit that does not depend on the state: computes the delta of a changeset that has none.
@@ -26,6 +27,19 @@ impl TensorChain {
         &self,
         changesets: &[Changeset],
     ) -> Result<Vec<Result<CommitReceipt, ChainError>>, ChainError> {
+        let outcomes = self.commit_changesets_detailed(changesets)?;
+        Ok(outcomes.into_iter().map(|outcome| Ok(outcome?.receipt)).collect())
+    }
+
+    /// Like [`commit_changesets`](Self::commit_changesets), with the results of
+    /// [`commit_detailed`](Self::commit_detailed).
+    ///
+    /// # Errors
+    /// Same as [`commit_changesets`](Self::commit_changesets).
+    pub fn commit_changesets_detailed(
+        &self,
+        changesets: &[Changeset],
+    ) -> Result<Vec<Result<Commit, CommitError>>, ChainError> {
         self.refuse_replicated()?;
         let (ledger, limit) = (self.ledger()?, self.config.max_txs_per_block);
         if let Some(got) = changesets.iter().map(|each| each.transactions().len()).find(|&got| got > limit) {
@@ -41,7 +55,7 @@ impl TensorChain {
                     let count = chosen.iter().enumerate().take_while(|&(at, &row)| at == row).count();
                     outcomes.extend(ledger.write(changesets[next..next + count.max(1)].to_vec()));
                 }
-                Err(error) => outcomes.resize(waiting.len(), Err(error)),
+                Err(error) => outcomes.resize(waiting.len(), Err(error.into())),
             }
         }
         Ok(outcomes)

@@ -19,7 +19,7 @@ use crate::apply::batch::BatchLimits;
 use crate::apply::head::Rules;
 use crate::chain::transition_check::{CodebookSetup, Codebooks};
 use crate::config::ChainConfig;
-use crate::error::{ChainError, TransactionFailure};
+use crate::error::{ChainError, CommitError, TransactionFailure};
 use crate::ledger::Ledger;
 use crate::ledger::group_commit::Committer;
 use crate::ledger::recovery::{open_head, open_params};
@@ -28,6 +28,7 @@ use crate::model::block::{CommitReceipt, Tip};
 use crate::model::changeset::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use crate::model::genesis::ChainParams;
 use crate::model::operation::Transaction;
+use crate::model::verdict::Commit;
 use crate::primitives::ids::{BlockHash, Height, StateRoot};
 use crate::primitives::kernels::shared_kernels;
 use crate::transaction::manager::TransactionManager;
@@ -122,6 +123,15 @@ impl TensorChain {
     /// - [`InvalidTransition`](ChainError::InvalidTransition): the embeddings failed the codebook check.
     /// - [`StorageError`](ChainError::StorageError): the block could not be written.
     pub fn commit(&self, workspace: Arc<TransactionWorkspace>) -> Result<CommitReceipt, ChainError> {
+        Ok(self.commit_detailed(workspace)?.receipt)
+    }
+
+    /// Like [`commit`](Self::commit), and also reports what became of each addition, or which rule refused the
+    /// transaction and by what margin.
+    ///
+    /// # Errors
+    /// [`Refused`](CommitError::Refused) with the reason. Otherwise the same as [`commit`](Self::commit).
+    pub fn commit_detailed(&self, workspace: Arc<TransactionWorkspace>) -> Result<Commit, CommitError> {
         let running = self.running()?;
         workspace.start_commit(&running.ledger)?;
         let outcome = self.commit_started(running, &workspace);
@@ -149,7 +159,7 @@ impl TensorChain {
         {
             return self.swap_large(key, expected, new);
         }
-        self.submit(self.running()?, Changeset::single(transaction)?)
+        Ok(self.submit(self.running()?, Changeset::single(transaction)?)?.receipt)
     }
 
     /// Commits a changeset that was built elsewhere, for example by a remote client that was given a begin height.
@@ -157,6 +167,14 @@ impl TensorChain {
     /// # Errors
     /// Same as [`commit`](Self::commit).
     pub fn commit_changeset(&self, changeset: Changeset) -> Result<CommitReceipt, ChainError> {
+        Ok(self.commit_changeset_detailed(changeset)?.receipt)
+    }
+
+    /// Like [`commit_changeset`](Self::commit_changeset), with the result of [`commit_detailed`](Self::commit_detailed).
+    ///
+    /// # Errors
+    /// Same as [`commit_detailed`](Self::commit_detailed).
+    pub fn commit_changeset_detailed(&self, changeset: Changeset) -> Result<Commit, CommitError> {
         self.submit(self.running()?, changeset)
     }
 
@@ -290,9 +308,9 @@ impl TensorChain {
         &self,
         running: &Running,
         workspace: &TransactionWorkspace,
-    ) -> Result<CommitReceipt, ChainError> {
+    ) -> Result<Commit, CommitError> {
         let Some(changeset) = workspace.changeset()? else {
-            return Ok(running.ledger.receipt()); // nothing to commit, no block
+            return Ok(running.ledger.receipt().into()); // nothing to commit, no block
         };
         if let Some((before, after)) = workspace.transition() {
             running.codebooks.check(&before, &after)?;
@@ -300,13 +318,13 @@ impl TensorChain {
         self.submit(running, changeset)
     }
 
-    fn submit(&self, running: &Running, changeset: Changeset) -> Result<CommitReceipt, ChainError> {
+    fn submit(&self, running: &Running, changeset: Changeset) -> Result<Commit, CommitError> {
         self.refuse_replicated()?;
         let (got, limit) = (changeset.transactions().len(), self.config.max_txs_per_block);
         if got > limit {
-            return Err(TransactionFailure::TooManyOperations { got, limit }.into());
+            return Err(ChainError::from(TransactionFailure::TooManyOperations { got, limit }).into());
         }
-        running.ledger.rules().prepare(&changeset)?;
+        running.ledger.rules().prepare(&changeset).map_err(ChainError::from)?;
         running.committer.commit(changeset, &*running.ledger)
     }
 

@@ -16,12 +16,12 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
-use crate::error::{ChainError, TransactionFailure};
-use crate::model::block::CommitReceipt;
+use crate::error::{ChainError, CommitError, TransactionFailure};
 use crate::model::changeset::Changeset;
+use crate::model::verdict::Commit;
 
 /// What became of one commit.
-pub(crate) type Outcome = Result<CommitReceipt, ChainError>;
+pub(crate) type Outcome = Result<Commit, CommitError>;
 
 /// Chooses and writes batches. Outside tests this is the [`Ledger`](crate::ledger::Ledger).
 pub(crate) trait BlockWriter {
@@ -204,7 +204,7 @@ impl Committer {
         let changesets: Vec<&Changeset> = waiting.iter().map(|waiting| &waiting.changeset).collect();
         let chosen = match writer.choose(&changesets) {
             Ok(chosen) => chosen,
-            Err(error) => return end.decisions.fill(Decision::Answer(Err(error))),
+            Err(error) => return end.decisions.fill(Decision::Answer(Err(error.into()))),
         };
         let (mut chosen, mut left) = (chosen.into_iter().peekable(), Vec::new());
         let (mut seats, mut batch) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
@@ -233,7 +233,7 @@ impl Committer {
 
 /// What those learn whose writer did not come to an end.
 fn lost() -> Decision {
-    Decision::Answer(Err(ChainError::TransactionFailed(TransactionFailure::WriterLost)))
+    Decision::Answer(Err(ChainError::from(TransactionFailure::WriterLost).into()))
 }
 
 /// The end of a group: told when dropped, even where the writer panicked.
@@ -252,6 +252,7 @@ impl Drop for End {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::block::CommitReceipt;
     use crate::model::operation::Transaction;
     use crate::primitives::ids::{BlockHash, Height};
     use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -262,8 +263,8 @@ mod tests {
         Changeset::single(Transaction::Delete { key: key.to_owned() }).unwrap()
     }
 
-    fn receipt(height: usize) -> CommitReceipt {
-        CommitReceipt { height: Height(height as u64), hash: BlockHash::default() }
+    fn receipt(height: usize) -> Commit {
+        CommitReceipt { height: Height(height as u64), hash: BlockHash::default() }.into()
     }
 
     /// Notes the size of each batch, and writes the first one only when told to.
@@ -356,8 +357,12 @@ mod tests {
     fn a_waiter_whose_writer_panics_is_told_and_the_next_one_goes_on() {
         let committer = Committer::new(Duration::from_secs(3600), 2);
         let (writer, starts, go) = slow();
-        let lost =
-            |outcome| matches!(outcome, Err(ChainError::TransactionFailed(TransactionFailure::WriterLost)));
+        let lost = |outcome| {
+            matches!(
+                outcome,
+                Err(CommitError::Failed(ChainError::TransactionFailed(TransactionFailure::WriterLost)))
+            )
+        };
         thread::scope(|scope| {
             // Two fill a batch; one of them writes and panics, the other waits.
             let commit = |key| catch_unwind(AssertUnwindSafe(|| committer.commit(changeset(key), &writer)));
@@ -437,7 +442,10 @@ mod tests {
                 })
             });
             let commits: Vec<_> = commits.collect();
-            commits.into_iter().map(|commit| commit.join().unwrap().unwrap().height.0).collect::<Vec<_>>()
+            commits
+                .into_iter()
+                .map(|commit| commit.join().unwrap().unwrap().receipt.height.0)
+                .collect::<Vec<_>>()
         });
         heights.sort_unstable();
         assert_eq!(heights, [1, 2, 3, 4, 5, 6, 7, 8]);

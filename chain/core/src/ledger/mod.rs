@@ -21,10 +21,11 @@ use crate::model::block::{Block, BlockHeader, CommitReceipt, Stamp, Tip};
 use crate::model::block_check;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Transaction;
-use crate::model::rejection::Rejection;
+use crate::model::verdict::{Accepted, Commit, Verdict};
 use crate::primitives::encoding::Encode;
 use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::Height;
+use crate::storage::dir::format_for;
 use crate::storage::error::StoreError;
 use crate::storage::log::BlockLog;
 use crate::storage::state_tree::{StateProof, StateTree};
@@ -141,7 +142,7 @@ impl Ledger {
     }
 
     /// Writes a block that another node has proposed, after checking everything about it.
-    pub(crate) fn append(&self, block: &Block) -> Outcome {
+    pub(crate) fn append(&self, block: &Block) -> Result<CommitReceipt, ChainError> {
         let mut head = self.writable_head()?;
         // A block that is wrong spoils the tree at hand, and must not cost more than reading it again.
         self.store.save_tree(&mut head)?;
@@ -155,6 +156,7 @@ impl Ledger {
         let mut head = self.writable_head()?;
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
         let tip = Tip::of(block);
+        self.store.raise_format(format_for(&block.changesets))?;
         self.store.append_replicated(&block.to_bytes(), tip, ops)?;
         self.advance(&mut head, block, tip, tree);
         Ok(())
@@ -173,8 +175,8 @@ impl Ledger {
     pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
         let mut head = self.writable_head()?;
         let validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;
-        if let Some((_, rejection)) = validated.first_rejection() {
-            return Err(rejection.clone().into());
+        if let Some((_, refusal)) = validated.first_refusal() {
+            return Err(refusal.to_rejection().into());
         }
         let summary = self.summarize(&head, &validated.accepted)?;
         // The head keeps its tree: the block is linked on another, read from the index.
@@ -195,19 +197,20 @@ impl Ledger {
         let mut head = self.writable_head()?;
         let mut validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;
         let verdicts = std::mem::take(&mut validated.verdicts);
-        if validated.accepted.is_empty() {
-            return Ok(verdicts
-                .into_iter()
-                .filter_map(Result::err)
-                .map(|rejection| Err(rejection.into()))
-                .collect());
-        }
-        let summary = self.summarize(&head, &validated.accepted)?;
-        let tree = self.store.take_tree(&mut head)?;
-        let applied = apply::link(&self.rules, &head, self.store.index(), validated, |_| summary(), tree)?;
-        // Where that fails no verdict counts: those against one of the batch may be for the sake of another.
-        let receipt = self.write_block(&mut head, applied)?;
-        let answer = |verdict: Result<(), Rejection>| verdict.map(|()| receipt).map_err(Into::into);
+        let receipt = if validated.accepted.is_empty() {
+            self.receipt()
+        } else {
+            let summary = self.summarize(&head, &validated.accepted)?;
+            let tree = self.store.take_tree(&mut head)?;
+            let applied =
+                apply::link(&self.rules, &head, self.store.index(), validated, |_| summary(), tree)?;
+            // Where that fails no verdict counts: those against one of the batch may be for the sake of another.
+            self.write_block(&mut head, applied)?
+        };
+        let answer = |verdict: Verdict| {
+            let Accepted { merges, .. } = verdict?;
+            Ok(Commit { receipt, merges })
+        };
         Ok(verdicts.into_iter().map(answer).collect())
     }
 
@@ -231,11 +234,16 @@ impl Ledger {
 
     /// Writes a block to log and index, and shows it. Where that fails, the log may hold the block or not: no other is
     /// written until the chain is opened again.
-    fn write_block(&self, head: &mut Head, Applied { block, bytes, ops, tree }: Applied) -> Outcome {
+    fn write_block(
+        &self,
+        head: &mut Head,
+        Applied { block, bytes, ops, tree }: Applied,
+    ) -> Result<CommitReceipt, ChainError> {
         let tip = Tip::of(&block);
         // Said beforehand, in case this does not come to an end.
         *self.lock_failure() = Some(TransactionFailure::WriterLost.into());
-        let written = self.store.append(&bytes, tip, ops).map_err(ChainError::from);
+        let raised = self.store.raise_format(format_for(&block.changesets));
+        let written = raised.and_then(|()| self.store.append(&bytes, tip, ops)).map_err(ChainError::from);
         *self.lock_failure() = written.as_ref().err().cloned();
         written?;
         self.advance(head, &block, tip, tree);
@@ -308,7 +316,8 @@ impl BlockWriter for Ledger {
 
     fn write(&self, batch: Vec<Changeset>) -> Vec<Outcome> {
         let count = batch.len();
-        self.write_batch(batch).unwrap_or_else(|error| (0..count).map(|_| Err(error.clone())).collect())
+        self.write_batch(batch)
+            .unwrap_or_else(|error| (0..count).map(|_| Err(error.clone().into())).collect())
     }
 }
 

@@ -70,8 +70,12 @@ pub enum Rejection {
         /// Dimension of the chain.
         expected: u32,
     },
-    /// Returned for a retried request whose original rejection was too large to cache.
-    #[error("the request was rejected earlier; the details were too large to cache")]
+    /// Returned for a retried request whose original rejection was too large to cache, and in place of a
+    /// [`Refusal`](crate::verdict::Refusal) that has no variant here, such as a broken rule of the contract.
+    #[error(
+        "the write was rejected, either by the contract or the cluster version (the `_detailed` calls say why), or \
+         earlier, with details too large to cache"
+    )]
     DetailsForgotten,
 }
 

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
-use super::outcome::{Remembered, WriteOutcome};
+use super::outcome::{DetailedOutcome, Remembered, WriteOutcome};
 use super::sessions::{Admission, RequestDigest, Sessions, request_digest};
-use super::version::REQUEST_DIGESTS;
+use super::version::{REQUEST_DIGESTS, check_supported};
 use crate::apply::{self, Applied, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::block::{CommitReceipt, Omitted, Tip};
 use crate::model::changeset::Changeset;
+use crate::model::verdict::Accepted;
 use crate::primitives::encoding::Encode;
 use crate::storage::error::StoreError;
 use crate::storage::index::{IndexOp, Space};
@@ -30,12 +31,12 @@ pub(super) fn apply_batch(
     position: LogPosition,
     batch: &ReplicatedBatch,
     version: u32,
-) -> Result<Vec<WriteOutcome>, ChainError> {
+) -> Result<Vec<DetailedOutcome>, ChainError> {
     let mut head = ledger.writable_head()?;
     let (store, rules, stamp) = (ledger.store(), ledger.rules(), batch.stamp());
     if stamp.timestamp_ms < head.tip.timestamp_ms || !batch.is_signed(rules.params.chain_id) {
         store.write(vec![applied_op(position)])?;
-        return Ok(vec![WriteOutcome::BadStamp; batch.writes().len()]);
+        return Ok(vec![DetailedOutcome::skipped(WriteOutcome::BadStamp); batch.writes().len()]);
     }
     let mut sessions = Sessions::new(store.index(), position.index);
     let Admitted { fresh, mut outcomes, repeats } = admit(ledger, batch, version, &mut sessions)?;
@@ -43,13 +44,15 @@ pub(super) fn apply_batch(
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
     let mut validated = apply::validate(rules, &head, store.state()?, changesets)?;
     let verdicts = std::mem::take(&mut validated.verdicts);
-    let mut is_accepted = vec![false; batch.writes().len()];
-    fresh.iter().zip(&verdicts).for_each(|((row, _), verdict)| is_accepted[*row] = verdict.is_ok());
+    let mut is_in_block = vec![false; batch.writes().len()];
+    for ((row, _), verdict) in fresh.iter().zip(&verdicts) {
+        is_in_block[*row] = verdict.as_ref().is_ok_and(|accepted| !accepted.left_out);
+    }
     let (mut ops, mut written) = (Vec::new(), None);
     if !validated.accepted.is_empty() {
         validated.omitted = (0..) // of at most 1,000 writes
             .zip(batch.writes())
-            .filter(|(row, _)| !is_accepted[*row as usize])
+            .filter(|(row, _)| !is_in_block[*row as usize])
             .map(|(position, write)| Omitted { position, digest: write.changeset.digest() })
             .collect();
         let tree = store.take_tree(&mut head)?;
@@ -60,16 +63,16 @@ pub(super) fn apply_batch(
         let tip = Tip::of(&block);
         written = Some((block, bytes, tip, tree));
     }
-    // Where nothing stands, no write is told of a block.
+    // Without a new block, a deduplicated write gets the tip.
     let Tip { height, hash, .. } = written.as_ref().map_or(head.tip, |(_, _, tip, _)| *tip);
     for ((row, write), verdict) in fresh.into_iter().zip(verdicts) {
         let (outcome, remembered) = match verdict {
-            Ok(()) => {
+            Ok(Accepted { merges, .. }) => {
                 let (receipt, log_index) = (CommitReceipt { height, hash }, position.index);
-                let outcome = WriteOutcome::Committed { receipt, log_index };
-                (outcome, Remembered::Committed { height, log_index })
+                let outcome = DetailedOutcome::committed(receipt, log_index, merges.clone());
+                (outcome, Remembered::Committed { height, log_index, merges })
             }
-            Err(rejection) => (WriteOutcome::Rejected(rejection.clone()), Remembered::Rejected(rejection)),
+            Err(refusal) => (DetailedOutcome::refused(refusal.clone()), Remembered::Refused(refusal)),
         };
         if let Some(request) = write.session {
             sessions.remember(request, digest(write, version), remembered);
@@ -101,7 +104,7 @@ struct Admitted<'b> {
     /// Rows to be validated, ascending.
     fresh: Vec<(usize, &'b Write)>,
     /// By row.
-    outcomes: Vec<Option<WriteOutcome>>,
+    outcomes: Vec<Option<DetailedOutcome>>,
     /// Rows that ask the same as an earlier, fresh row, with that row.
     repeats: Vec<(usize, usize)>,
 }
@@ -118,6 +121,11 @@ fn admit<'b>(
     let mut asked = BTreeMap::<SessionRequest, usize>::new();
     let mut told = None;
     for (row, write) in batch.writes().iter().enumerate() {
+        // Before the session is asked, so that the request can be sent again after an upgrade.
+        if let Err(refusal) = check_supported(&write.changeset, version) {
+            admitted.outcomes[row] = Some(DetailedOutcome::refused(refusal));
+            continue;
+        }
         let Some(request) = write.session else {
             admitted.fresh.push((row, write));
             continue;
@@ -125,7 +133,9 @@ fn admit<'b>(
         if let Some(&first) = asked.get(&request) {
             match digest(write, version) == digest(&batch.writes()[first], version) {
                 true => admitted.repeats.push((row, first)),
-                false => admitted.outcomes[row] = Some(WriteOutcome::SEQUENCE_REUSED),
+                false => {
+                    admitted.outcomes[row] = Some(DetailedOutcome::skipped(WriteOutcome::SEQUENCE_REUSED))
+                }
             }
             continue;
         }
@@ -136,9 +146,9 @@ fn admit<'b>(
                 continue;
             }
             Admission::Known(remembered) => recall(ledger, remembered, &mut told)?,
-            Admission::Reused => WriteOutcome::SEQUENCE_REUSED,
-            Admission::Expired => WriteOutcome::SessionExpired,
-            Admission::TooOld { oldest } => WriteOutcome::SequenceTooOld { oldest },
+            Admission::Reused => DetailedOutcome::skipped(WriteOutcome::SEQUENCE_REUSED),
+            Admission::Expired => DetailedOutcome::skipped(WriteOutcome::SessionExpired),
+            Admission::TooOld { oldest } => DetailedOutcome::skipped(WriteOutcome::SequenceTooOld { oldest }),
         };
         admitted.outcomes[row] = Some(outcome);
     }
@@ -151,9 +161,9 @@ fn recall(
     ledger: &Ledger,
     remembered: Remembered,
     told: &mut Option<CommitReceipt>,
-) -> Result<WriteOutcome, ChainError> {
+) -> Result<DetailedOutcome, ChainError> {
     Ok(match remembered {
-        Remembered::Committed { height, log_index } => {
+        Remembered::Committed { height, log_index, merges } => {
             let receipt = match told.filter(|receipt| receipt.height == height) {
                 Some(receipt) => receipt,
                 None => {
@@ -161,8 +171,8 @@ fn recall(
                     *told.insert(CommitReceipt { height, hash: block.hash() })
                 }
             };
-            WriteOutcome::Committed { receipt, log_index }
+            DetailedOutcome::committed(receipt, log_index, merges)
         }
-        Remembered::Rejected(rejection) => WriteOutcome::Rejected(rejection),
+        Remembered::Refused(refusal) => DetailedOutcome::refused(refusal),
     })
 }

@@ -8,7 +8,7 @@ use super::checkpoint::{Checkpoint, CheckpointVote};
 use super::control::Control;
 use super::entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
 use super::finality::{Electorate, Finality, MAX_CHECKPOINTS};
-use super::outcome::{EntryOutcome, WriteOutcome};
+use super::outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 use super::sessions;
 use crate::chain::TensorChain;
 use crate::config::ChainConfig;
@@ -148,16 +148,27 @@ impl ReplicatedChain {
                 Ok(EntryOutcome::Session { client: position.index })
             }
             ReplicatedEntry::Vote(vote) => self.count(position, vote).map(|()| EntryOutcome::Vote),
-            ReplicatedEntry::Batch(batch) => match self.chain.ledger() {
-                Ok(ledger) => {
-                    apply_batch(ledger, position, batch, self.cluster_version()).map(EntryOutcome::Writes)
-                }
-                Err(_) => {
-                    self.advance(position, None)?;
-                    Ok(EntryOutcome::Writes(vec![WriteOutcome::BadStamp; batch.writes().len()]))
-                }
-            },
+            ReplicatedEntry::Batch(batch) => {
+                let outcomes = self.apply_detailed(position, batch)?;
+                Ok(EntryOutcome::Writes(outcomes.into_iter().map(|detailed| detailed.outcome).collect()))
+            }
         }
+    }
+
+    /// Like [`apply`](Self::apply) for a batch, with each write's merges or its refusal in full.
+    ///
+    /// # Errors
+    /// As [`apply`](Self::apply).
+    pub fn apply_detailed(
+        &self,
+        position: LogPosition,
+        batch: &ReplicatedBatch,
+    ) -> Result<Vec<DetailedOutcome>, ChainError> {
+        let Ok(ledger) = self.chain.ledger() else {
+            self.advance(position, None)?;
+            return Ok(vec![DetailedOutcome::skipped(WriteOutcome::BadStamp); batch.writes().len()]);
+        };
+        apply_batch(ledger, position, batch, self.cluster_version())
     }
 
     /// Counts a vote. Where it makes a block final that this node does not have, this node is put out of use.

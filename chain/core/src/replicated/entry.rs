@@ -115,7 +115,7 @@ fn digests(writes: &[Write]) -> Vec<Hash> {
 fn fits_a_block(writes: &[Write]) -> bool {
     // A changeset is at most 1,000 operations and 1 MiB; a batch that decodes at all is within memory.
     let operations: usize = writes.iter().map(|write| write.changeset.transactions().len()).sum();
-    let bytes: usize = writes.iter().map(|write| write.changeset.encoded_len()).sum();
+    let bytes: usize = writes.iter().map(|write| write.changeset.block_len()).sum();
     !writes.is_empty() && operations <= MAX_BLOCK_TRANSACTIONS && bytes <= MAX_BLOCK_BYTES
 }
 

@@ -22,10 +22,10 @@ pub use checkpoint::{Checkpoint, CheckpointVote};
 pub use control::{ControlEntry, ControlOutcome, LogEntry};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
 pub use finality::{Electorate, Finality, VoterSet};
-pub use outcome::{EntryOutcome, WriteOutcome};
+pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader, SnapshotTip};
 pub use tokens::{
     AccessRole, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal, Tokens, UnknownRole,
 };
-pub use version::{FIRST_VERSION, NODE_VERSION};
+pub use version::{FIRST_VERSION, NODE_VERSION, VECTOR_RULES, check_supported};

@@ -1,7 +1,9 @@
 //! The outcome of applying a log entry, and the part of it that is cached for client retries.
 
-use crate::model::block::CommitReceipt;
+use crate::model::addition::Merge;
+use crate::model::block::{CommitReceipt, decode_list, encode_list};
 use crate::model::rejection::Rejection;
+use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 
@@ -54,31 +56,75 @@ impl WriteOutcome {
     pub const SEQUENCE_REUSED: Self = Self::SequenceTooOld { oldest: 0 };
 }
 
+/// The outcome of one write, with the details that [`WriteOutcome`] cannot hold.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct DetailedOutcome {
+    /// The outcome.
+    pub outcome: WriteOutcome,
+    /// For a committed write, one for each addition.
+    pub merges: Vec<Merge>,
+    /// For a rejected write, the reason in full.
+    pub refusal: Option<Refusal>,
+}
+
+impl DetailedOutcome {
+    pub(super) const fn committed(receipt: CommitReceipt, log_index: u64, merges: Vec<Merge>) -> Self {
+        Self { outcome: WriteOutcome::Committed { receipt, log_index }, merges, refusal: None }
+    }
+
+    pub(super) fn refused(refusal: Refusal) -> Self {
+        let outcome = WriteOutcome::Rejected(refusal.to_rejection());
+        Self { outcome, merges: Vec::new(), refusal: Some(refusal) }
+    }
+
+    /// Of a write that was not validated.
+    pub(super) const fn skipped(outcome: WriteOutcome) -> Self {
+        Self { outcome, merges: Vec::new(), refusal: None }
+    }
+}
+
 /// The outcome of a request, as it is kept.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Remembered {
-    Committed { height: Height, log_index: u64 },
-    Rejected(Rejection),
+    Committed { height: Height, log_index: u64, merges: Vec<Merge> },
+    Refused(Refusal),
 }
+
+const REFUSED: u8 = 0;
+const COMMITTED: u8 = 1;
+/// From cluster version 3 on.
+const MERGED: u8 = 2;
 
 impl Encode for Remembered {
     fn encode(&self, writer: &mut Writer) {
-        writer.bool(matches!(self, Self::Committed { .. }));
         match self {
-            Self::Committed { height, log_index } => {
+            Self::Committed { height, log_index, merges } => {
+                writer.u8(if merges.is_empty() { COMMITTED } else { MERGED });
                 height.encode(writer);
                 writer.varint(*log_index);
+                if !merges.is_empty() {
+                    encode_list(merges, writer);
+                }
             }
-            Self::Rejected(rejection) => rejection.encode(writer),
+            Self::Refused(refusal) => {
+                writer.u8(REFUSED);
+                refusal.encode(writer);
+            }
         }
     }
 }
 
 impl Decode for Remembered {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        match reader.bool()? {
-            true => Ok(Self::Committed { height: Height::decode(reader)?, log_index: reader.varint()? }),
-            false => Rejection::decode(reader).map(Self::Rejected),
+        match reader.u8()? {
+            REFUSED => Refusal::decode(reader).map(Self::Refused),
+            tag @ (COMMITTED | MERGED) => {
+                let (height, log_index) = (Height::decode(reader)?, reader.varint()?);
+                let merges = if tag == MERGED { decode_list(reader)? } else { Vec::new() };
+                Ok(Self::Committed { height, log_index, merges })
+            }
+            got => Err(DecodeError::UnknownTag { what: "cached outcome", got }),
         }
     }
 }

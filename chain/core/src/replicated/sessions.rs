@@ -39,9 +39,10 @@ const FIRST_OFFSET_ID: u64 = 1 << 52;
 pub(super) type RequestDigest = [u8; 16];
 
 /// The begin height of a lone operation is left out. A node sets it when it evaluates a condition such as `If-Match`,
-/// so it differs between the attempts of one request.
+/// so it differs between the attempts of one request. That of an addition is the client's own, and counts.
 pub(super) fn request_digest(changeset: &Changeset) -> RequestDigest {
-    let is_bare = changeset.reads().is_empty() && changeset.supplied_delta().is_none();
+    let is_bare =
+        changeset.reads().is_empty() && changeset.supplied_delta().is_none() && !changeset.has_additions();
     let digest = match changeset.transactions() {
         // Cannot fail: without its begin height the changeset is smaller.
         [lone] if is_bare && changeset.begin_height().is_some() => {
@@ -276,6 +277,7 @@ fn slot_key(SessionRequest { client, sequence }: SessionRequest) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::rejection::Rejection;
     use crate::primitives::ids::Height;
     use crate::storage::index::MemoryIndex;
 
@@ -285,6 +287,10 @@ mod tests {
         let index = MemoryIndex::new();
         index.write(open(&index, CLIENT).unwrap()).unwrap();
         index
+    }
+
+    const fn committed(height: u64, log_index: u64) -> Remembered {
+        Remembered::Committed { height: Height(height), log_index, merges: Vec::new() }
     }
 
     fn rows(index: &MemoryIndex) -> u64 {
@@ -297,7 +303,7 @@ mod tests {
         let mut sessions = Sessions::new(index, log_index);
         let admission = sessions.admit(request, None).unwrap();
         if admission == Admission::Fresh {
-            sessions.remember(request, None, Remembered::Committed { height: Height(sequence), log_index });
+            sessions.remember(request, None, committed(sequence, log_index));
         }
         index.write(sessions.into_ops()).unwrap();
         admission
@@ -308,9 +314,9 @@ mod tests {
         let index = index_with_client();
         assert_eq!(ask(&index, 2, CLIENT, 5), Admission::Fresh);
         assert_eq!(ask(&index, 3, CLIENT, 4), Admission::Fresh);
-        let second = Remembered::Committed { height: Height(4), log_index: 3 };
+        let second = committed(4, 3);
         assert_eq!(ask(&index, 4, CLIENT, 4), Admission::Known(second));
-        let first = Remembered::Committed { height: Height(5), log_index: 2 };
+        let first = committed(5, 2);
         assert_eq!(ask(&index, 4, CLIENT, 5), Admission::Known(first.clone()));
         // 1,024 are remembered: 5 to 1,028, and then 6 to 1,029.
         assert_eq!(ask(&index, 5, CLIENT, 1_028), Admission::Fresh);
@@ -341,15 +347,10 @@ mod tests {
         for sequence in [1, 5_121] {
             let request = SessionRequest { client: CLIENT, sequence };
             assert_eq!(sessions.admit(request, None).unwrap(), Admission::Fresh);
-            sessions.remember(
-                request,
-                None,
-                Remembered::Rejected(crate::model::rejection::Rejection::DetailsForgotten),
-            );
+            sessions.remember(request, None, Remembered::Refused(Rejection::DetailsForgotten.into()));
         }
         index.write(sessions.into_ops()).unwrap();
-        let forgotten =
-            Admission::Known(Remembered::Rejected(crate::model::rejection::Rejection::DetailsForgotten));
+        let forgotten = Admission::Known(Remembered::Refused(Rejection::DetailsForgotten.into()));
         assert_eq!(ask(&index, 3, CLIENT, 5_121), forgotten, "of the same slot as 1");
         assert_eq!(rows(&index), 4);
     }

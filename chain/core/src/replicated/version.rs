@@ -4,18 +4,37 @@
 //! version, raise [`NODE_VERSION`] and the data directory's format, name a constant here, and test for it wherever a
 //! verdict changes. A new kind of entry names its version in [`ControlEntry::since`](super::ControlEntry::since).
 
+use crate::model::changeset::Changeset;
+use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{DecodeError, Reader};
-use crate::storage::dir::NEWEST_FORMAT;
+use crate::storage::dir::{NEWEST_FORMAT, VECTOR_RULES_FORMAT, format_for};
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 2;
+pub const NODE_VERSION: u32 = 3;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
 pub(super) const REQUEST_DIGESTS: u32 = 2;
+/// From this version on, a cluster accepts additions and contracts.
+pub const VECTOR_RULES: u32 = 3;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
-const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION);
+const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
+
+/// Checks that a cluster of this version supports a changeset. Call it before proposing or forwarding one: an older
+/// member cannot decode an addition, and takes a contract for an ordinary value.
+///
+/// # Errors
+/// [`ClusterTooOld`](Refusal::ClusterTooOld).
+pub fn check_supported(changeset: &Changeset, cluster: u32) -> Result<(), Refusal> {
+    if cluster >= NODE_VERSION {
+        return Ok(());
+    }
+    match format_for(std::slice::from_ref(changeset)) {
+        needed if needed > cluster => Err(Refusal::ClusterTooOld { needed, cluster }),
+        _ => Ok(()),
+    }
+}
 
 /// Accepts a version that a cluster can be raised to. The first is never written.
 pub(super) const fn check(version: u32) -> Result<u32, DecodeError> {

@@ -14,17 +14,21 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use crate::model::changeset::Changeset;
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, settle_dir, sweep_orphans};
 use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 
 /// Name of the file that marks a directory as a chain's data directory and gives its format.
 pub const FORMAT_FILE: &str = "FORMAT";
-/// The highest format that this program opens. A directory starts at format 1, and on a cluster node it follows the
-/// cluster version.
-pub(crate) const NEWEST_FORMAT: u32 = 2;
+/// The highest format that this program opens. A directory starts at format 1 and is raised before it gets a block
+/// that [needs more](format_for). On a cluster node it follows the cluster version.
+pub(crate) const NEWEST_FORMAT: u32 = 3;
+/// From this format on, blocks may hold additions and contracts.
+pub(crate) const VECTOR_RULES_FORMAT: u32 = 3;
 const INDEX: &str = "index";
 pub(crate) const VECTORS: &str = "vectors";
 pub(crate) const IDENTITY_FILE: &str = "identity.key";
@@ -34,6 +38,8 @@ pub(crate) const IDENTITY_FILE: &str = "identity.key";
 pub struct DataDir {
     path: PathBuf,
     lock: File,
+    /// `FORMAT` is known to be at least this.
+    format: AtomicU32,
 }
 
 impl Drop for DataDir {
@@ -108,18 +114,22 @@ impl DataDir {
         if removed > 0 {
             tracing::warn!(dir = %path.display(), removed, "removed temporary files left by a crash");
         }
-        Ok(Self { path: path.to_owned(), lock })
+        Ok(Self { path: path.to_owned(), lock, format: AtomicU32::new(1) })
     }
 
     /// Raises the format in `FORMAT`, durably. A higher one stays.
     pub(crate) fn raise_format(&self, format: u32) -> Result<(), DirError> {
+        if self.format.load(Ordering::Acquire) >= format {
+            return Ok(());
+        }
         let fail = |source| DirError::Io { dir: self.path.clone(), source };
         let file = self.path.join(FORMAT_FILE);
         let content = fs::read(&file).map_err(|error| fail(error.into()))?;
-        match known_format(&content) {
-            Some(current) if current >= format => Ok(()),
-            _ => atomic_write(&file, format_line(format).as_bytes()).map_err(fail),
+        if known_format(&content).is_none_or(|current| current < format) {
+            atomic_write(&file, format_line(format).as_bytes()).map_err(fail)?;
         }
+        self.format.fetch_max(format, Ordering::Release);
+        Ok(())
     }
 
     /// Path of the directory, which is also where the block log is.
@@ -157,6 +167,13 @@ impl DataDir {
 #[must_use]
 pub fn holds_chain(path: impl AsRef<Path>) -> bool {
     [LOG_FILE_NAME, MARKER_FILE_NAME, INDEX].iter().any(|name| path.as_ref().join(name).exists())
+}
+
+/// The lowest format of a directory that holds these changesets. An older program cannot decode an addition, and would
+/// write past a contract.
+pub(crate) fn format_for(changesets: &[Changeset]) -> u32 {
+    let uses_vector_rules = |changeset: &Changeset| changeset.has_additions() || changeset.writes_contract();
+    if changesets.iter().any(uses_vector_rules) { VECTOR_RULES_FORMAT } else { 1 }
 }
 
 /// Refuses a directory in another format, without writing or locking.

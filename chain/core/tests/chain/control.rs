@@ -144,7 +144,7 @@ fn a_snapshot_keeps_its_bytes() {
         assert!(text.contains(&row.replace(' ', "")), "{row} is not in {text}");
     }
     assert!(SnapshotHeader::from_bytes(&bytes[4..]).is_err(), "version 1 must not misread it");
-    bytes[6] += 1;
+    bytes[6] = u8::try_from(NODE_VERSION + 1).unwrap();
     let newer = SnapshotHeader::read(bytes.as_slice()).unwrap_err();
     assert!(newer.to_string().contains("newer release"), "{newer}");
 }

@@ -1,4 +1,4 @@
-//! [`Replica`], one node of a cluster: start-up, writes, reads, status and shutdown.
+//! [`Replica`], one node of a cluster: start-up, sessions, reads, status and shutdown.
 
 mod admin;
 #[cfg(test)]
@@ -20,6 +20,7 @@ pub(super) mod tokens;
 mod transfer_tests;
 pub(super) mod version;
 pub(super) mod watch;
+mod writes;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -39,7 +40,7 @@ use tensor_chain::replicated::{
 use tensor_chain::{ChainError, NodeId, StoreError, TensorChain, TensorStore};
 use tokio::task::JoinSet;
 
-use crate::api::{Committed, Member, ReadError, ReplicaStatus, Role, SubmitError, Write};
+use crate::api::{Member, ReadError, ReplicaStatus, Role, SubmitError};
 use crate::link::{Channel, PeerLink, PeerService};
 use crate::multiplexer::{Multiplexer, ServiceId, ServiceLink, Services};
 use crate::raft::command::Command;
@@ -294,36 +295,6 @@ impl Replica {
     #[must_use]
     pub fn chain(&self) -> Arc<TensorChain> {
         Arc::clone(self.inner.chain.chain())
-    }
-
-    /// Replicates and applies a write. On `Ok` it is durable on a majority and applied on this node.
-    ///
-    /// # Errors
-    /// See [`SubmitError`] for whether the write may have been applied.
-    pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
-        self.submit_many(vec![write]).await.pop().unwrap_or(Err(SubmitError::Unknown))
-    }
-
-    /// Replicates and applies several writes, and returns one result for each, in order. Writes to the same
-    /// keys are applied in that order. If one fails without a verdict, no later one is applied, so they can
-    /// be retried in order.
-    pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
-        if let Err(full) = self.check_room() {
-            return vec![Err(full); writes.len()];
-        }
-        let waiting = self.inner.queue.push(writes);
-        let deadline = tokio::time::Instant::now() + self.inner.config.write_timeout;
-        let mut outcomes = Vec::with_capacity(waiting.len());
-        for outcome in waiting {
-            outcomes.push(match outcome {
-                Ok(outcome) => match tokio::time::timeout_at(deadline, outcome).await {
-                    Ok(Ok(outcome)) => outcome,
-                    _ => Err(SubmitError::Unknown),
-                },
-                Err(error) => Err(error),
-            });
-        }
-        outcomes
     }
 
     /// Opens a session and returns its unique client id. Writes in a session are idempotent: each is applied
