@@ -11,4 +11,5 @@ mod over_tls;
 mod replicas;
 mod reversion;
 mod slow_links;
+mod verdicts;
 mod versions;

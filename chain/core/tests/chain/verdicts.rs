@@ -1,1 +1,204 @@
-//! Tests of verdicts through the public API.
+//! Verdicts in full: through commits and sessions, and behind cluster version 3 and directory format 3.
+
+use std::fs;
+use std::path::Path;
+
+use tensor_chain::addition::{Addition, Fault};
+use tensor_chain::contract::{CONTRACT_KEY, Contract, Rule, Shape, Subject};
+use tensor_chain::encoding::{Decode, Encode};
+use tensor_chain::replicated::{
+    ControlEntry, DetailedOutcome, ReplicatedChain, ReplicatedEntry, SessionRequest, VECTOR_RULES, Write,
+    WriteOutcome,
+};
+use tensor_chain::verdict::Refusal;
+use tensor_chain::{
+    ChainError, Changeset, CommitError, Height, Rejection, TensorChain, TensorStore, Transaction,
+    TransactionFailure, VerifyDepth, verify_dir,
+};
+
+use crate::common::{chain, config, delta, put};
+use crate::replicated::{at, node_in, snapshot};
+
+/// The session that [`cluster_at`] opens.
+const CLIENT: u64 = 2;
+
+fn add(begin: Option<u64>, dense: &[f32]) -> Changeset {
+    Changeset::addition(begin.map(Height), Addition::new("v", delta(dense)).deduplicate(true)).unwrap()
+}
+
+fn embed(dense: &[f32]) -> Changeset {
+    Changeset::single(Transaction::Embed { key: "v".to_owned(), vector: delta(dense) }).unwrap()
+}
+
+fn plain(key: &str) -> Changeset {
+    Changeset::single(put(key, "x")).unwrap()
+}
+
+/// The first contract of a chain: `v` has a norm of at most 5.
+fn contract() -> Changeset {
+    let mut contract = Contract::default();
+    contract
+        .insert(Rule::new("short", "v", Subject::Vector, Shape::MaxNorm { limit: 5.0 }).unwrap())
+        .unwrap();
+    contract.to_changeset().unwrap()
+}
+
+fn rule_and_margin(refusal: &Refusal) -> (&str, Option<f64>) {
+    let Refusal::Contract(violation) = refusal else { panic!("{refusal:?}") };
+    (&violation.rule, violation.margin())
+}
+
+fn format_of(dir: &Path) -> u32 {
+    let line = fs::read_to_string(dir.join("FORMAT")).unwrap();
+    line.trim().rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+/// A node that has applied three entries: genesis, a session and the version.
+fn cluster_at(version: u32, dir: &Path) -> ReplicatedChain {
+    let node = node_in(dir);
+    node.apply(at(1), &node.genesis_entry().unwrap()).unwrap();
+    node.apply(at(CLIENT), &ReplicatedEntry::Session).unwrap();
+    node.apply_control(at(3), &ControlEntry::Version(version)).unwrap();
+    node
+}
+
+/// Applies one entry of these changesets, each with its sequence number.
+fn apply(node: &ReplicatedChain, requests: &[(u64, Changeset)]) -> Vec<DetailedOutcome> {
+    let write = |(sequence, changeset): &(u64, Changeset)| Write {
+        changeset: changeset.clone(),
+        session: Some(SessionRequest { client: CLIENT, sequence: *sequence }),
+    };
+    let batch = node.propose(requests.iter().map(write).collect(), 0).unwrap().unwrap();
+    node.apply_detailed(at(node.applied().unwrap().unwrap().index + 1), &batch).unwrap()
+}
+
+fn merge_names(outcome: &DetailedOutcome) -> Vec<&str> {
+    outcome.merges.iter().map(|merge| merge.name()).collect()
+}
+
+#[test]
+fn a_refusal_names_rule_and_margin_and_older_calls_get_a_rejection() {
+    let chain = chain();
+    chain.commit_changeset(contract()).unwrap();
+    let outcomes = chain.commit_changesets_detailed(&[embed(&[6.0, 8.0]), embed(&[3.0, 4.0])]).unwrap();
+    let [Err(CommitError::Refused(refusal)), Ok(commit)] = &outcomes[..] else { panic!("{outcomes:?}") };
+    assert_eq!(rule_and_margin(refusal), ("short", Some(5.0)));
+    assert_eq!((commit.receipt.hash, commit.merges.len()), (chain.tip_hash(), 0));
+
+    let workspace = chain.begin().unwrap();
+    workspace.add_operation(embed(&[6.0, 8.0]).transactions()[0].clone()).unwrap();
+    assert_eq!(chain.commit_detailed(workspace).unwrap_err().to_string(), refusal.to_string());
+    let older = chain.commit_changeset(embed(&[6.0, 8.0])).unwrap_err();
+    assert!(matches!(older, ChainError::TransactionFailed(TransactionFailure::Rejected(_))), "{older}");
+}
+
+#[test]
+fn a_duplicate_that_makes_no_block_is_answered_with_the_tip() {
+    let chain = chain();
+    let first = chain.commit_changeset_detailed(add(Some(0), &[1.0, 0.0])).unwrap();
+    let second = chain.commit_changeset_detailed(add(Some(0), &[1.0, 0.0])).unwrap();
+    assert_eq!([first.merges[0].name(), second.merges[0].name()], ["applied", "deduplicated"]);
+    assert_eq!((second.receipt, chain.height()), (first.receipt, Height(1)));
+}
+
+#[test]
+fn a_directory_and_its_copies_get_format_3_only_with_an_addition_or_a_contract() {
+    for changeset in [add(None, &[1.0]), contract()] {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = |name: &str| parent.path().join(name);
+        let open =
+            |name| TensorChain::load_or_create(TensorStore::open(dir(name)).unwrap(), config()).unwrap();
+        let chain = open("chain");
+        chain.put(CONTRACT_KEY, "a user's value").unwrap();
+        chain.put("v", "no vector").unwrap();
+        chain.commit_changeset(add(None, &[1.0])).unwrap_err();
+        chain.delete("v").unwrap();
+        chain.backup(dir("before")).unwrap();
+        assert_eq!([format_of(&dir("chain")), format_of(&dir("before"))], [1, 1]);
+
+        let block = chain.new_block().changeset(changeset.clone()).build().unwrap();
+        open("before").append_block(&block).unwrap();
+        chain.commit_changeset(changeset).unwrap();
+        assert_eq!(chain.backup(dir("after")).unwrap(), chain.height());
+        assert_eq!(["chain", "before", "after"].map(|name| format_of(&dir(name))), [3; 3]);
+        assert_eq!(open("after").tip(), chain.tip());
+    }
+}
+
+#[test]
+fn below_version_3_a_cluster_refuses_additions_and_contracts_and_takes_them_again_after() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = cluster_at(2, dir.path());
+    let requests = [(1, add(None, &[1.0])), (2, plain("a")), (3, contract())];
+    let before = apply(&node, &requests);
+    let too_old = Some(Refusal::ClusterTooOld { needed: 3, cluster: 2 });
+    assert_eq!([&before[0].refusal, &before[1].refusal, &before[2].refusal], [&too_old, &None, &too_old]);
+    assert_eq!((node.chain().get("v").unwrap(), format_of(dir.path())), (None, 2));
+
+    node.apply_control(at(5), &ControlEntry::Version(VECTOR_RULES)).unwrap();
+    let after = apply(&node, &requests);
+    assert!(after.iter().all(|each| matches!(each.outcome, WriteOutcome::Committed { .. })), "{after:?}");
+    assert_eq!((&after[1], format_of(dir.path())), (&before[1], 3));
+}
+
+#[test]
+fn a_retry_gets_its_whole_verdict_after_a_restart_and_from_a_snapshot() {
+    let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = cluster_at(VECTOR_RULES, first.path());
+    apply(&node, &[(1, contract())]);
+    let requests = [
+        (2, add(Some(1), &[3.0, 0.0])),
+        (3, add(Some(1), &[0.0, 4.0])),
+        (4, add(Some(1), &[3.0, 0.0])),
+        (5, add(None, &[3.0, 4.0])),
+    ];
+    let outcomes = apply(&node, &requests);
+    let names: Vec<_> = outcomes.iter().map(merge_names).collect();
+    assert_eq!(names, [&["applied"][..], &["orthogonal"], &["deduplicated"], &[]]);
+    assert_eq!(rule_and_margin(outcomes[3].refusal.as_ref().unwrap()), ("short", Some(5.0)));
+    // The same vector as a plain write is another request.
+    let as_embed =
+        Changeset::new(Some(Height(1)), [].into(), embed(&[3.0, 0.0]).transactions().to_vec(), None);
+    assert_eq!(apply(&node, &[(2, as_embed.unwrap())])[0].outcome, WriteOutcome::SEQUENCE_REUSED);
+    let (_, bytes) = snapshot(&node);
+    node.close().unwrap();
+    drop(node);
+    // The leader's signature covers the duplicate and the refused write too.
+    verify_dir(first.path(), VerifyDepth::Full).unwrap();
+
+    let installed = node_in(second.path());
+    installed.install_snapshot(bytes.as_slice(), Some(first.path())).unwrap();
+    for node in [installed, node_in(first.path())] {
+        assert_eq!(apply(&node, &requests), outcomes);
+        assert_eq!(node.chain().get_embedding("v").unwrap(), Some(delta(&[3.0, 4.0])));
+    }
+}
+
+#[test]
+fn refusals_keep_their_bytes() {
+    let key = || "k".to_owned();
+    let not_a_contract = tensor_chain::contract::RecordFault::NotAContract;
+    for (refusal, bytes) in [
+        (Refusal::from(Rejection::KeyAbsent { key: key() }), &[5, 1, b'k'][..]),
+        (not_a_contract.into(), &[65, 0]),
+        (Fault::NotAVector { key: key() }.into(), &[66, 1, 1, b'k']),
+        (Refusal::ClusterTooOld { needed: 3, cluster: 2 }, &[67, 3, 0, 0, 0, 2, 0, 0, 0]),
+    ] {
+        assert_eq!(refusal.to_bytes(), bytes);
+        assert_eq!(Refusal::from_bytes(bytes), Ok(refusal));
+    }
+    let bytes = [64, 1, b'r', 1, b'k', 0, 1];
+    let missing_delta = Refusal::from_bytes(&bytes).unwrap();
+    assert_eq!((rule_and_margin(&missing_delta), missing_delta.to_bytes()), (("r", None), bytes.to_vec()));
+    assert!(Refusal::from_bytes(&[68]).is_err());
+}
+
+#[test]
+fn a_cached_merge_keeps_its_bytes() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = cluster_at(VECTOR_RULES, dir.path());
+    apply(&node, &[(1, add(None, &[1.0]))]);
+    // Sequence 1, merged, height 1, log index 4, and one merge: applied, none concurrent, no class, exact.
+    let row = [1, 0, 0, 0, 0, 0, 0, 0, 2, 1, 4, 1, 1, 0, 0, 0];
+    assert!(snapshot(&node).1.windows(row.len()).any(|window| window == row));
+}

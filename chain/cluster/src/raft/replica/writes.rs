@@ -1,0 +1,80 @@
+//! Submitting writes to the leader's queue, if the cluster version supports them.
+
+use tensor_chain::replicated::check_supported;
+use tokio::time::{Instant, timeout_at};
+
+use crate::api::{Committed, ReadError, SubmitError, Write, WriteResult, without_details};
+use crate::raft::replica::Replica;
+
+impl Replica {
+    /// Replicates and applies a write. On `Ok` it is durable on a majority and applied on this node.
+    ///
+    /// # Errors
+    /// See [`SubmitError`] for whether the write may have been applied.
+    pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
+        without_details(self.submit_detailed(write).await)
+    }
+
+    /// Like [`submit`](Self::submit), and also reports what became of each addition, or which rule refused the write
+    /// and by what margin.
+    ///
+    /// # Errors
+    /// As [`submit`](Self::submit), with refusals in full.
+    pub async fn submit_detailed(&self, write: Write) -> WriteResult {
+        self.submit_many_detailed(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown.into()))
+    }
+
+    /// Replicates and applies several writes, and returns one result for each, in order. Writes to the same
+    /// keys are applied in that order. If one fails without a verdict, no later one is applied, so they can
+    /// be retried in order.
+    pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
+        self.submit_many_detailed(writes).await.into_iter().map(without_details).collect()
+    }
+
+    /// Like [`submit_many`](Self::submit_many), with the results of [`submit_detailed`](Self::submit_detailed).
+    pub async fn submit_many_detailed(&self, mut writes: Vec<Write>) -> Vec<WriteResult> {
+        let version = match self.check_room().and(self.version_for(&writes).await) {
+            Ok(version) => version,
+            Err(error) => return vec![Err(error.into()); writes.len()],
+        };
+        let mut refusals = Vec::with_capacity(writes.len());
+        writes.retain(|write| {
+            let refusal = check_supported(&write.changeset, version).err();
+            let is_supported = refusal.is_none();
+            refusals.push(refusal);
+            is_supported
+        });
+        let mut waiting = self.inner.queue.push(writes).into_iter();
+        let deadline = Instant::now() + self.write_timeout();
+        let mut results = Vec::with_capacity(refusals.len());
+        for refusal in refusals {
+            results.push(match refusal {
+                Some(refusal) => Err(refusal.into()),
+                None => match waiting.next().unwrap_or(Err(SubmitError::Unknown)) {
+                    Ok(result) => match timeout_at(deadline, result).await {
+                        Ok(Ok(result)) => result,
+                        _ => Err(SubmitError::Unknown.into()),
+                    },
+                    Err(error) => Err(error.into()),
+                },
+            });
+        }
+        results
+    }
+
+    /// The cluster version to check these writes against. If it seems too low for one of them, this node first catches
+    /// up: it may not have applied the entry that raised the version.
+    pub(crate) async fn version_for(&self, writes: &[Write]) -> Result<u32, SubmitError> {
+        let version = self.cluster_version();
+        if writes.iter().all(|write| check_supported(&write.changeset, version).is_ok()) {
+            return Ok(version);
+        }
+        match Box::pin(self.read_barrier()).await {
+            Ok(_) if self.inner.chain.has_begun() => Ok(self.cluster_version()),
+            // A new cluster gets its version before its genesis block.
+            Ok(_) | Err(ReadError::NoQuorum) => Err(SubmitError::Retry),
+            Err(ReadError::NotLeader { leader }) => Err(SubmitError::NotLeader { leader }),
+            Err(ReadError::Stopped) => Err(SubmitError::Stopped),
+        }
+    }
+}
