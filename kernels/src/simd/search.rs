@@ -174,8 +174,8 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// The int8 scan, and the f32 scan for queries that it gives up. A corpus that is not packed is packed `piece` rows
-    /// at a time, a multiple of 32.
+    /// The int8 scan, and the f32 scan for queries that it gives up or guesses wrongly. A corpus that is not packed is
+    /// packed `piece` rows at a time, a multiple of 32.
     fn by_int8(&self, queries: &[&[f32]], piece: usize) -> Vec<Vec<Neighbor>> {
         let rows = self.rows.rows();
         let mut known: Vec<_> = queries.iter().map(|_| Some(self.shortlist())).collect();
@@ -187,7 +187,10 @@ impl<'a> Search<'a> {
                 known = Scan::new(self, queries, &packed, first).run(known);
             }
         }
-        let nearest = |(query, list): (&&[f32], Option<Shortlist>)| self.nearest(query, list?);
+        let nearest = |(query, list): (&&[f32], Option<Shortlist>)| {
+            let mut list = list?;
+            list.confirms_guesses().then(|| self.nearest(query, list))?
+        };
         let answers = queries.par_iter().zip(known).map(nearest).collect();
         complete(answers, queries, |open| float::search(self, open))
     }

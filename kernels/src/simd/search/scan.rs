@@ -73,6 +73,7 @@ impl<'a> Scan<'a> {
                 let (blocks, end) = (0..self.query_terms.len(), (start + group).min(panels));
                 sink.worker.exchange(&shared);
                 products(self.search.level, &self.codes, blocks, &self.corpus.panels, start..end, &mut sink);
+                sink.worker.guess_floors((end - start) * SIDE);
                 sink.worker.cut_back(self.first + end * SIDE);
             }
         };
@@ -135,6 +136,22 @@ impl<'a> Worker<'a> {
                 shared.store(own.to_bits(), Relaxed);
             } else {
                 *own = other;
+            }
+        }
+    }
+
+    /// Raises the floors to what the lists will probably reach, after `rows` more rows.
+    fn guess_floors(&mut self, rows: usize) {
+        let Scan { search, query_terms, .. } = self.scan;
+        // A mask may leave the rows that are still to come with any share of the nearest.
+        if search.spec.only.is_some() {
+            return;
+        }
+        for (query, list) in self.shortlists.iter_mut().enumerate() {
+            if let Some(guess) = list.as_mut().and_then(|list| list.guess_floor(rows, search.rows.rows())) {
+                let (block, lane) = (query / SIDE, query % SIDE);
+                let least = query_terms[block].least_estimate(lane, guess);
+                self.floors[block][lane] = self.floors[block][lane].max(least);
             }
         }
     }

@@ -3,6 +3,9 @@
 //! A *key* grows with nearness. The int8 scan and the f64 filter use the dot product, −distance²/2, or the cosine minus 1,
 //! which keeps its precision in f32 for very near rows. The f32 scan has keys of its own ([`bounds`](super::bounds)).
 
+/// For fewer neighbours, too few rows pass the certain floor for a guess to pay.
+const GUESS_FROM_K: usize = 256;
+
 /// A row and the bounds of its key.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Entry {
@@ -26,12 +29,17 @@ pub(super) struct Shortlist {
     crowded: usize,
     /// Rows that the f64 filter has read for this list.
     pub(super) reread: usize,
+    /// Rows that the scan has passed for this list.
+    seen: usize,
+    /// The greatest floor that was [guessed](Self::guess_floor).
+    guessed: f32,
 }
 
 impl Shortlist {
     /// An empty list; `floor` is what is known by now.
     pub(super) fn new(k: Option<usize>, floor: f32) -> Self {
-        let mut list = Self { k, floor, entries: Vec::new(), full: 0, crowded: first_crowded(k), reread: 0 };
+        let (crowded, guessed) = (first_crowded(k), f32::NEG_INFINITY);
+        let mut list = Self { k, floor, entries: Vec::new(), full: 0, crowded, reread: 0, seen: 0, guessed };
         list.compact();
         list
     }
@@ -77,8 +85,35 @@ impl Shortlist {
     pub(super) fn merge(&mut self, other: Self) {
         self.floor = self.floor.max(other.floor);
         self.reread += other.reread;
+        self.seen += other.seen;
+        self.guessed = self.guessed.max(other.guessed);
         self.entries.extend(other.entries);
         self.compact();
+    }
+
+    /// Notes that the scan has passed `rows` more of `total` rows. Each time their number has doubled, returns a floor
+    /// that the list will probably reach. A scan that uses it must ask [`confirms_guesses`](Self::confirms_guesses).
+    ///
+    /// For a large `k` the certain floor rises slowly, and most rows that pass it are dropped later. The guess allows
+    /// the rows seen so far twice their share of the `k` nearest, plus four standard deviations.
+    pub(super) fn guess_floor(&mut self, rows: usize, total: usize) -> Option<f32> {
+        let k = self.k.filter(|&k| k >= GUESS_FROM_K)?;
+        let before = self.seen;
+        self.seen += rows;
+        let share = k as f64 * self.seen as f64 / total as f64;
+        let rank = (2.0 * share + 4.0 * share.sqrt()) as usize + 8;
+        (before.leading_zeros() > self.seen.leading_zeros() && rank < k.min(self.entries.len())).then(|| {
+            self.guessed = self.guessed.max(self.nth_greatest_lower(rank));
+            self.guessed
+        })
+    }
+
+    /// Whether the certain floor has reached every guess, so that no wanted row was skipped.
+    pub(super) fn confirms_guesses(&mut self) -> bool {
+        if self.floor < self.guessed {
+            self.compact();
+        }
+        self.floor >= self.guessed
     }
 
     /// Removes and returns the rows that more precision might rule out: all of them, unless only a threshold decides.
@@ -114,15 +149,20 @@ impl Shortlist {
             return;
         };
         if (1..=self.entries.len()).contains(&k) {
-            // Selection is much faster among plain integers than among entries.
-            let mut lowers: Vec<i32> =
-                self.entries.iter().map(|e| ordered(e.lower.to_bits().cast_signed())).collect();
-            let kth = *lowers.select_nth_unstable(self.entries.len() - k).1;
-            self.floor = self.floor.max(f32::from_bits(ordered(kth).cast_unsigned()));
+            self.floor = self.floor.max(self.nth_greatest_lower(k));
             self.drop_below_floor();
         }
         let len = self.entries.len().max(k);
         self.full = len.saturating_add(len / 2 + 16);
+    }
+
+    /// `n` is from 1 to the number of entries.
+    fn nth_greatest_lower(&self, n: usize) -> f32 {
+        // Selection is much faster among plain integers than among entries.
+        let mut lowers: Vec<i32> =
+            self.entries.iter().map(|e| ordered(e.lower.to_bits().cast_signed())).collect();
+        let nth = *lowers.select_nth_unstable(self.entries.len() - n).1;
+        f32::from_bits(ordered(nth).cast_unsigned())
     }
 
     /// Without a branch on each entry, which could not be predicted.
