@@ -1,0 +1,1 @@
+//! A hybrid logical clock.

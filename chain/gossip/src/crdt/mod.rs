@@ -1,0 +1,1 @@
+//! The replicated data types and their join.

@@ -1,0 +1,1 @@
+//! The bucketed Merkle tree that anti-entropy compares.

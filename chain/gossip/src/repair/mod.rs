@@ -1,0 +1,1 @@
+//! Replication: pushing writes, and finding and repairing differences.

@@ -1,0 +1,1 @@
+//! The tasks that run membership and replication over a peer link.

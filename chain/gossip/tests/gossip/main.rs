@@ -1,0 +1,5 @@
+//! Tests of gossip through its public API.
+
+mod repair;
+mod service;
+mod swarm;

@@ -1,0 +1,1 @@
+//! Gossip over an in-memory network.

@@ -1,0 +1,1 @@
+//! A hundred nodes in virtual time.
