@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use http::Method;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -158,6 +159,10 @@ impl Admin {
     }
 
     pub(crate) fn request(&self, what: &str, body: &serde_json::Value) -> Request {
-        Request { token: Some(self.token.clone()), ..json_body(format!("/v1/admin/{what}"), body) }
+        self.authorized(Method::POST, json_body(format!("/v1/admin/{what}"), body))
+    }
+
+    pub(crate) fn authorized(&self, method: Method, request: Request) -> Request {
+        Request { method, token: Some(self.token.clone()), ..request }
     }
 }

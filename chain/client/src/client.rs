@@ -15,7 +15,7 @@ use crate::request::Request;
 use crate::session::Session;
 use crate::text::Data;
 use crate::watch::Watch;
-use crate::wire::{self, Problem, ProblemBody, ProblemDetail};
+use crate::wire::{self, Problem};
 use crate::workspace::Workspace;
 
 /// Timeouts of a client.
@@ -220,25 +220,22 @@ impl Client {
         &self,
         batches: Vec<wire::Batch>,
     ) -> Result<Vec<Result<wire::Receipt, Problem>>, ClientError> {
-        self.outcomes(&commit_many(batches)).await
+        self.outcomes(&commit_many(batches)).await.map(receipts)
     }
 
-    /// Sends batches and reads what became of each.
+    /// Sends batches and returns the outcome of each.
     pub(crate) async fn outcomes(
         &self,
         request: &Request,
-    ) -> Result<Vec<Result<wire::Receipt, Problem>>, ClientError> {
+    ) -> Result<Vec<Result<wire::Commit, Problem>>, ClientError> {
         let answer = self.exchange.send(request).await?;
-        let wire::Outcomes { outcomes } = self.read(&answer)?;
-        let outcome = |outcome| match outcome {
-            wire::Outcome::Durable(receipt) => Ok(receipt),
-            // An attempt before may have been applied nonetheless, unless this is what became of it.
-            wire::Outcome::Refused(ProblemBody { error: ProblemDetail { problem, .. } })
-                if answer.may_be_done_before && !problem.is_verdict() =>
-            {
+        let wire::CommitOutcomes { outcomes } = self.read(&answer)?;
+        let outcome = |outcome: wire::CommitOutcome| match outcome.into_result() {
+            // An earlier attempt may have been applied, unless this is its verdict.
+            Err(problem) if answer.may_be_done_before && !problem.is_verdict() => {
                 Err(Problem::UnknownOutcome)
             }
-            wire::Outcome::Refused(body) => Err(body.error.problem),
+            result => result,
         };
         Ok(outcomes.into_iter().map(outcome).collect())
     }
@@ -355,7 +352,11 @@ impl Client {
     }
 
     /// A question whose answer is to be as fresh as the client says.
-    fn question<const N: usize>(&self, path: &str, params: [(&str, Option<String>); N]) -> Request {
+    pub(crate) fn question<const N: usize>(
+        &self,
+        path: &str,
+        params: [(&str, Option<String>); N],
+    ) -> Request {
         let params: Vec<_> = params.into_iter().chain([self.consistency.param()]).collect();
         Request::read(with_query(path, &params))
     }
@@ -406,6 +407,10 @@ pub(crate) fn commit(batch: &wire::Batch) -> Request {
 
 pub(crate) fn commit_many(batches: Vec<wire::Batch>) -> Request {
     json_body("/v1/batches".to_owned(), &wire::Batches { batches })
+}
+
+pub(crate) fn receipts(outcomes: Vec<Result<wire::Commit, Problem>>) -> Vec<Result<wire::Receipt, Problem>> {
+    outcomes.into_iter().map(|outcome| outcome.map(|commit| commit.receipt)).collect()
 }
 
 pub(crate) fn json_body(target: String, body: &impl Serialize) -> Request {

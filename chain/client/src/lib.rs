@@ -10,13 +10,16 @@ pub mod blocking;
 pub mod text;
 pub mod wire;
 
+mod additions;
 mod admin;
 mod audit;
 mod client;
 mod cluster;
+mod codebooks;
 mod connection;
 #[cfg(test)]
 mod connection_tests;
+mod contract;
 mod credentials;
 mod endpoint;
 mod error;

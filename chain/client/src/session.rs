@@ -3,6 +3,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use serde::de::DeserializeOwned;
+
 use crate::client::{self, Client};
 use crate::error::ClientError;
 use crate::request::Request;
@@ -38,7 +40,7 @@ impl Session {
     /// # Errors
     /// [`ClientError::Unknown`] if no node reported the result before the deadline.
     pub async fn put(&self, key: &str, value: impl Into<Vec<u8>>) -> Result<wire::Receipt, ClientError> {
-        self.write(client::put(key, value.into())).await
+        self.send(client::put(key, value.into())).await
     }
 
     /// Writes a vector: see [`Client::put_vector`].
@@ -46,7 +48,7 @@ impl Session {
     /// # Errors
     /// The vector is invalid; otherwise as [`put`](Self::put).
     pub async fn put_vector(&self, key: &str, vector: &[f32]) -> Result<wire::Receipt, ClientError> {
-        self.write(crate::vectors::put(key, vector)).await
+        self.send(crate::vectors::put(key, vector)).await
     }
 
     /// Deletes a key.
@@ -54,7 +56,7 @@ impl Session {
     /// # Errors
     /// As [`put`](Self::put).
     pub async fn delete(&self, key: &str) -> Result<wire::Receipt, ClientError> {
-        self.write(client::delete(key)).await
+        self.send(client::delete(key)).await
     }
 
     /// Compare and swap: writes `new` if the current value is `expected`. `None` means that the key must not
@@ -69,7 +71,7 @@ impl Session {
         expected: Option<&[u8]>,
         new: &[u8],
     ) -> Result<wire::Receipt, ClientError> {
-        self.write(client::cas(key, expected, new)).await
+        self.send(client::cas(key, expected, new)).await
     }
 
     /// Commits a batch of operations atomically.
@@ -77,7 +79,7 @@ impl Session {
     /// # Errors
     /// The node rejects the batch; otherwise as [`put`](Self::put).
     pub async fn commit(&self, batch: &wire::Batch) -> Result<wire::Receipt, ClientError> {
-        self.write(client::commit(batch)).await
+        self.send(client::commit(batch)).await
     }
 
     /// Commits independent batches in one request: see [`Client::commit_many`].
@@ -89,15 +91,16 @@ impl Session {
         batches: Vec<wire::Batch>,
     ) -> Result<Vec<Result<wire::Receipt, Problem>>, ClientError> {
         let count = batches.len() as u64;
-        self.client.outcomes(&self.numbered(client::commit_many(batches), count)).await
+        self.client.outcomes(&self.numbered(client::commit_many(batches), count)).await.map(client::receipts)
     }
 
-    async fn write(&self, request: Request) -> Result<wire::Receipt, ClientError> {
+    /// Sends one write with the next sequence number.
+    pub(crate) async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, ClientError> {
         self.client.json(&self.numbered(request, 1)).await
     }
 
     /// The request with the first of as many numbers as it has writes.
-    fn numbered(&self, request: Request, writes: u64) -> Request {
+    pub(crate) fn numbered(&self, request: Request, writes: u64) -> Request {
         let sequence = self.next.fetch_add(writes, Ordering::Relaxed);
         Request { session: Some((self.id.clone(), sequence)), ..request }
     }

@@ -3,32 +3,47 @@
 //!
 //! A value is sent as raw bytes when it is the whole body, and as [`Data`](crate::text::Data) inside JSON.
 
+mod additions;
 mod answers;
 mod audit;
 mod cluster;
+mod codebook;
+mod contract;
+mod drift;
+mod local_codebook;
 mod node;
 mod parameters;
 mod past;
 mod problem;
 mod refused;
 mod requests;
+mod rule;
+mod scope;
 mod search;
 mod tokens;
 mod vector;
 mod version;
+mod write_batch;
 
+pub use additions::{Add, Added, Commit, CommitOutcome, CommitOutcomes, Merge};
 pub use answers::{
     Begun, Block, BlockOperation, BlockSeen, Change, CodebookUsed, Drift, History, Keys, Near, Outcome,
     Outcomes, Proof, Receipt, Session, Similar,
 };
 pub use audit::{SignerKey, SignerKeys};
 pub use cluster::{ClusterView, MemberView};
+pub use codebook::{Codebook, CodebookEntry, CodebookFile, Installed, TrainQuery, Trained};
+pub use contract::{Contract, ContractCheck, ContractQuery, Finding, RuleTally};
+pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
+pub use local_codebook::{LocalCodebook, LocalEntry};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
 pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
 pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
+pub use rule::{InvalidRule, Rule, RuleBody, Shape, Subject};
+pub use scope::{Errors, Scanned, Scope, VectorKind};
 pub use search::{
     BlockWithDelta, DeltaQuery, MetricName, NearKey, NearTransaction, Nearest, NearestQuery, PutVector,
     SimilarBy, SimilarTransactions, VectorValue, When,
@@ -36,6 +51,7 @@ pub use search::{
 pub use tokens::{CreatedToken, TokenInfo, TokenList};
 pub use vector::{InvalidVector, SparseVector, Vector};
 pub use version::{MemberVersion, Versions};
+pub use write_batch::{WriteBatch, WriteBatches, WriteOperation};
 
 /// Request header of a write: the session's client id.
 pub const CLIENT_ID_HEADER: &str = "x-client-id";

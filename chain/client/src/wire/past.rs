@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::additions::Added;
 use super::answers::Change;
 
 /// One page of the operations on a key, oldest first, with their times.
@@ -27,6 +28,9 @@ pub struct TimedChange {
     /// Timestamp of its block, in milliseconds since 1970-01-01 UTC. Nodes of version 0.1.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp_ms: Option<u64>,
+    /// Present if the operation is an addition. Its `operation` is then `embed`, the write of the sum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addition: Option<Added>,
 }
 
 /// The response of `GET /v1/height`.

@@ -4,11 +4,12 @@
 //! therefore travels as its nearest `Problem`, with its own HTTP status and with its own code under `cause`.
 
 use serde::{Deserialize, Serialize};
+use tensor_chain::verdict::Refusal;
 
 use super::problem::{Problem, ProblemBody, ProblemDetail};
 
 /// A specific API error. It converts to a [`Problem`] and back without loss.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, thiserror::Error)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "code", rename_all = "snake_case")]
 #[non_exhaustive]
@@ -34,18 +35,70 @@ pub enum Refused {
     /// The key exists, but its value was not written as a vector.
     #[error("the key holds a value that is not a vector")]
     NotAVector,
+    /// The chain has no codebook.
+    #[error("the chain has no codebook; create one with `tensorchain codebook train -k K --install`")]
+    NoCodebook,
+    /// The contract has no rule of the given name.
+    #[error("the contract has no rule of this name; `tensorchain contract list` shows its rules")]
+    NoSuchRule,
+    /// The write breaks a rule of the contract. Nothing was applied.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    ContractViolated {
+        /// Name of the rule.
+        rule: String,
+        /// How far the vector is beyond the bound, to about seven digits. Omitted if there was nothing to measure, such
+        /// as for a missing delta.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        margin: Option<f64>,
+        /// The key, and how its write breaks the rule.
+        reason: String,
+    },
+    /// An addition conflicts with one to the same key since the begin height. Retry the transaction.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    AdditionConflict {
+        /// Height of the block that contains the other addition.
+        with: u64,
+        /// The key, and the similarity of the two additions.
+        reason: String,
+    },
 }
 
+/// A margin is finite.
+impl Eq for Refused {}
+
 impl Refused {
+    /// Returns the specific error for a refusal by the ledger, if there is one.
+    #[must_use]
+    pub fn from_refusal(refusal: &Refusal) -> Option<Self> {
+        Self::from_verdict_text(&refusal.to_string())
+    }
+
+    /// Reads the fields from the ledger's message, which is all that a [`Problem`] carries. The user's key comes between
+    /// them, so each is read from its own end of the text.
+    fn from_verdict_text(text: &str) -> Option<Self> {
+        if let Some(rest) = text.strip_prefix("rule \"") {
+            let (rule, rest) = rest.split_once('"')?;
+            let rest = rest.strip_prefix(" refuses the write to ")?;
+            let margin = rest.rsplit_once(" by a margin of ").and_then(|(_, margin)| margin.parse().ok());
+            let margin = margin.filter(|margin: &f64| margin.is_finite());
+            return Some(Self::ContractViolated { rule: rule.to_owned(), margin, reason: text.to_owned() });
+        }
+        let (_, rest) = text.strip_prefix("the addition to key ")?.rsplit_once(" at height ")?;
+        Some(Self::AdditionConflict { with: rest.split(' ').next()?.parse().ok()?, reason: text.to_owned() })
+    }
+
     /// Returns the HTTP status of this error.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
             Self::Unauthenticated => 401,
             Self::Forbidden { .. } => 403,
+            Self::NoCodebook | Self::NoSuchRule => 404,
             Self::PreconditionFailed => 412,
             Self::SequenceReused { .. } => 422,
-            Self::NotAVector => 409,
+            Self::NotAVector | Self::ContractViolated { .. } | Self::AdditionConflict { .. } => 409,
         }
     }
 
@@ -56,8 +109,12 @@ impl Refused {
         match self {
             Self::Unauthenticated => Problem::Unauthorized,
             Self::Forbidden { .. } => Problem::InvalidRequest { what: "authorization".to_owned(), reason },
+            Self::NoCodebook => Problem::InvalidRequest { what: "codebook".to_owned(), reason },
+            Self::NoSuchRule => Problem::InvalidRequest { what: "rule".to_owned(), reason },
             Self::NotAVector => Problem::InvalidRequest { what: "key".to_owned(), reason },
-            Self::PreconditionFailed => Problem::TransactionFailed { reason },
+            Self::PreconditionFailed | Self::ContractViolated { .. } | Self::AdditionConflict { .. } => {
+                Problem::TransactionFailed { reason }
+            }
             Self::SequenceReused { .. } => {
                 Problem::InvalidRequest { what: super::SEQUENCE_HEADER.to_owned(), reason }
             }
@@ -67,7 +124,12 @@ impl Refused {
     /// The inverse of [`nearest`](Self::nearest).
     #[must_use]
     pub fn from_problem(problem: &Problem) -> Option<Self> {
-        // A variant's field is the last word of its message.
+        if let Problem::TransactionFailed { reason } = problem
+            && let Some(verdict) = Self::from_verdict_text(reason)
+        {
+            return Some(verdict);
+        }
+        // Otherwise a variant's field is the last word of its message.
         let field = match problem {
             Problem::InvalidRequest { reason, .. } | Problem::TransactionFailed { reason } => {
                 reason.rsplit(' ').next()?
@@ -80,6 +142,8 @@ impl Refused {
             Some(Self::Forbidden { needs: field.to_owned() }),
             Some(Self::PreconditionFailed),
             Some(Self::NotAVector),
+            Some(Self::NoCodebook),
+            Some(Self::NoSuchRule),
             field.parse().ok().map(|sequence| Self::SequenceReused { sequence }),
         ];
         candidates.into_iter().flatten().find(|candidate| candidate.nearest() == *problem)
@@ -118,6 +182,29 @@ impl From<Refused> for RefusedBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tensor_chain::Height;
+    use tensor_chain::addition::Fault;
+
+    /// A key that imitates the parts of a message that hold fields.
+    const KEY: &str = "k\" at height 9 by a margin of 7";
+
+    /// What a client makes of a refusal, after checking that the body's `cause` says the same.
+    fn received(refusal: &Refusal) -> Refused {
+        let sent = Refused::from_refusal(refusal).unwrap();
+        let text = serde_json::to_string(&RefusedBody::from(sent)).unwrap();
+        let problem = serde_json::from_str::<ProblemBody>(&text).unwrap().error.problem;
+        assert!(problem.is_verdict());
+        let cause = serde_json::from_str::<RefusedBody>(&text).unwrap().error.cause;
+        assert_eq!(Refused::from_problem(&problem).as_ref(), Some(&cause));
+        cause
+    }
+
+    #[test]
+    fn a_conflict_of_additions_arrives_with_its_height() {
+        let refusal = Fault::Conflict { key: KEY.into(), with: Height(12), similarity: 0.8 }.into();
+        assert_eq!(received(&refusal), Refused::AdditionConflict { with: 12, reason: refusal.to_string() });
+        assert_eq!(Refused::from_refusal(&Fault::Overflow { key: KEY.into() }.into()), None);
+    }
 
     #[test]
     fn every_cause_parses_as_a_problem_and_converts_back() {
@@ -126,6 +213,8 @@ mod tests {
             Refused::Forbidden { needs: "admin".to_owned() },
             Refused::PreconditionFailed,
             Refused::NotAVector,
+            Refused::NoCodebook,
+            Refused::NoSuchRule,
             Refused::SequenceReused { sequence: u64::MAX },
         ] {
             let text = serde_json::to_string(&RefusedBody::from(refused.clone())).unwrap();

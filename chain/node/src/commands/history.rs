@@ -42,7 +42,7 @@ struct Table(TimedHistory);
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for TimedChange { change: Change { height, operation, value }, timestamp_ms } in &self.0.changes {
+        for TimedChange { change: Change { height, operation, value }, timestamp_ms, .. } in &self.0.changes {
             let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
             match value {
                 Some(value) => writeln!(f, "{height:>8}  {time}  {operation:<7} {value}")?,

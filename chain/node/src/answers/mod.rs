@@ -4,6 +4,7 @@
 use std::num::NonZeroUsize;
 
 use tensor_chain::encoding::Encode;
+use tensor_chain::verdict::Commit;
 use tensor_chain::{
     Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, TensorChain,
     Transaction, VectorError,
@@ -16,6 +17,12 @@ use tensor_kernels::{Metric, SparseVec};
 #[must_use]
 pub fn receipt(receipt: CommitReceipt) -> wire::Receipt {
     wire::Receipt { height: receipt.height.0, hash: receipt.hash.to_string() }
+}
+
+/// Where a write went, and how its additions merged.
+#[must_use]
+pub fn commit(Commit { receipt: block, merges, .. }: Commit) -> wire::Commit {
+    wire::Commit::new(receipt(block), &merges)
 }
 
 /// Keys that have a value, start with `prefix` and are above `after`: at most `limit` of them.
@@ -71,7 +78,8 @@ pub fn timed_history(
     let changes = page.changes.iter().map(|timed| {
         let (operation, value) = OperationName::of(&timed.operation);
         let change = Change { height: timed.height.0, operation, value: value.map(Data::of) };
-        wire::TimedChange { change, timestamp_ms: Some(timed.timestamp_ms) }
+        let addition = timed.addition.as_ref().map(Into::into);
+        wire::TimedChange { change, timestamp_ms: Some(timed.timestamp_ms), addition }
     });
     let next = page.next.map(|height| height.0);
     Ok(wire::TimedHistory { key: key.to_owned(), changes: changes.collect(), next })

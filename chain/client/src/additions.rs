@@ -1,0 +1,89 @@
+//! Writes that may add to vectors. An addition that is sent twice is applied twice, so prefer a [`Session`].
+
+use crate::client::{Client, json_body};
+use crate::endpoint::encoded;
+use crate::error::ClientError;
+use crate::request::Request;
+use crate::session::Session;
+use crate::wire::{Add, Commit, Problem, WriteBatch, WriteBatches};
+
+impl Client {
+    /// Adds a vector to the one that `key` holds.
+    ///
+    /// ```no_run
+    /// # async fn example(client: tensor_client::Client) -> Result<(), tensor_client::ClientError> {
+    /// use tensor_client::wire::{Add, Vector};
+    /// let commit = client.add("stock", &Add::new(Vector::base64(&[5.0, 0.0]))).await?;
+    /// assert!(commit.merges[0].applied);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The addition conflicts or violates a rule ([`ClientError::refused`]), or the key holds no vector of its
+    /// dimension; [`ClientError::Unknown`] if it may have been applied.
+    pub async fn add(&self, key: &str, addition: &Add) -> Result<Commit, ClientError> {
+        self.json(&add(key, addition)).await
+    }
+
+    /// Like [`commit`](Self::commit), for a batch that may have additions.
+    ///
+    /// # Errors
+    /// As [`commit`](Self::commit).
+    pub async fn write(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
+        self.json(&write(batch)).await
+    }
+
+    /// Like [`commit_many`](Self::commit_many), for batches that may have additions.
+    ///
+    /// # Errors
+    /// As [`commit_many`](Self::commit_many).
+    pub async fn write_many(
+        &self,
+        batches: Vec<WriteBatch>,
+    ) -> Result<Vec<Result<Commit, Problem>>, ClientError> {
+        self.outcomes(&write_many(batches)).await
+    }
+}
+
+impl Session {
+    /// Adds a vector to the one that `key` holds, exactly once.
+    ///
+    /// # Errors
+    /// As [`Client::add`].
+    pub async fn add(&self, key: &str, addition: &Add) -> Result<Commit, ClientError> {
+        self.send(add(key, addition)).await
+    }
+
+    /// Like [`commit`](Self::commit), for a batch that may have additions.
+    ///
+    /// # Errors
+    /// As [`commit`](Self::commit).
+    pub async fn write(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
+        self.send(write(batch)).await
+    }
+
+    /// Like [`commit_many`](Self::commit_many), for batches that may have additions.
+    ///
+    /// # Errors
+    /// As [`commit_many`](Self::commit_many).
+    pub async fn write_many(
+        &self,
+        batches: Vec<WriteBatch>,
+    ) -> Result<Vec<Result<Commit, Problem>>, ClientError> {
+        let count = batches.len() as u64;
+        self.client().outcomes(&self.numbered(write_many(batches), count)).await
+    }
+}
+
+fn add(key: &str, addition: &Add) -> Request {
+    json_body(format!("/v1/add/{}", encoded(key)), addition)
+}
+
+fn write(batch: &WriteBatch) -> Request {
+    json_body("/v1/batch".to_owned(), batch)
+}
+
+fn write_many(batches: Vec<WriteBatch>) -> Request {
+    json_body("/v1/batches".to_owned(), &WriteBatches { batches })
+}

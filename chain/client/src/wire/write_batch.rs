@@ -1,0 +1,224 @@
+//! Batches with every operation and every form of vector. [`Batch`] has no additions and only dense vectors, and
+//! cannot grow, because callers match its operations exhaustively.
+
+use serde::{Deserialize, Serialize};
+use tensor_chain::addition::{Addition, Step};
+use tensor_chain::{Changeset, Height, Transaction};
+use tensor_kernels::DeltaVector;
+
+use super::problem::Problem;
+use super::requests::{Batch, Operation};
+use super::vector::Vector;
+use crate::text::Data;
+
+/// Body of `POST /v1/batch`: operations that are applied atomically.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct WriteBatch {
+    /// The height returned by `/v1/begin`. The batch is rejected if a key that it writes or read has been written
+    /// since; additions to one key may merge instead. If omitted, the batch does not depend on any earlier state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begin_height: Option<u64>,
+    /// The read set: keys that the transaction read, in any order. Needs `begin_height`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reads: Vec<String>,
+    /// The operations, in order.
+    pub ops: Vec<WriteOperation>,
+    /// The delta vector of the change, with the chain's dimension. If omitted, an encoder derives one that never
+    /// conflicts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub embedding: Option<Vector>,
+}
+
+/// Body of `POST /v1/batches`: independent batches in one request. Each is committed or rejected on its own.
+/// Batches on the same keys are applied in order.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct WriteBatches {
+    /// 1 to 1,000 batches. In a session, the first has the sequence number in the header and the others count up
+    /// from it.
+    pub batches: Vec<WriteBatch>,
+}
+
+/// One operation of a batch.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum WriteOperation {
+    /// Writes a value, whether or not the key exists.
+    Put {
+        /// The key.
+        key: String,
+        /// Its new value.
+        value: Data,
+    },
+    /// Overwrites the value of an existing key. Fails if the key does not exist.
+    Update {
+        /// The key.
+        key: String,
+        /// Its new value.
+        value: Data,
+    },
+    /// Deletes a key. Succeeds even if the key does not exist.
+    Delete {
+        /// The key.
+        key: String,
+    },
+    /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
+    Cas {
+        /// The key.
+        key: String,
+        /// The expected value. If omitted, the key must not exist.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expected: Option<Data>,
+        /// Its new value.
+        new: Data,
+    },
+    /// Writes a vector as the key's value.
+    Embed {
+        /// The key.
+        key: String,
+        /// The vector.
+        vector: Vector,
+    },
+    /// Adds a vector to the one that the key holds. A key that does not exist counts as zero.
+    Add {
+        /// The key.
+        key: String,
+        /// The vector to add.
+        vector: Vector,
+        /// Leave the addition out if an identical one was accepted since `begin_height`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        deduplicate: bool,
+    },
+}
+
+impl WriteBatch {
+    /// Creates an auto-commit of these operations.
+    #[must_use]
+    pub const fn new(ops: Vec<WriteOperation>) -> Self {
+        Self { begin_height: None, reads: Vec::new(), ops, embedding: None }
+    }
+
+    /// Validates the batch and converts it to a changeset.
+    ///
+    /// # Errors
+    /// The first value that is invalid or out of range, as the API reports it.
+    pub fn into_changeset(self) -> Result<Changeset, Problem> {
+        let Self { begin_height, reads, ops, embedding } = self;
+        if begin_height.is_none() && !reads.is_empty() {
+            let reason = "needs begin_height, the height at which the keys were read".to_owned();
+            return Err(Problem::InvalidRequest { what: "reads".to_owned(), reason });
+        }
+        let steps = ops.into_iter().map(WriteOperation::into_step).collect::<Result<_, _>>()?;
+        let delta = embedding.map(fixed_point).transpose()?;
+        Changeset::from_steps(begin_height.map(Height), reads.into_iter().collect(), steps, delta)
+            .map_err(failed)
+    }
+}
+
+impl WriteOperation {
+    /// Returns the operation's key.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        match self {
+            Self::Put { key, .. }
+            | Self::Update { key, .. }
+            | Self::Delete { key }
+            | Self::Cas { key, .. }
+            | Self::Embed { key, .. }
+            | Self::Add { key, .. } => key,
+        }
+    }
+
+    /// Validates the operation and converts it to the ledger's type.
+    ///
+    /// # Errors
+    /// A value is not valid hexadecimal, or a vector is invalid.
+    pub fn into_step(self) -> Result<Step, Problem> {
+        let plain = match self {
+            Self::Add { key, vector, deduplicate } => {
+                return Ok(Addition::new(key, fixed_point(vector)?).deduplicate(deduplicate).into());
+            }
+            Self::Embed { key, vector } => {
+                return Ok(Transaction::Embed { key, vector: fixed_point(vector)? }.into());
+            }
+            Self::Put { key, value } => Operation::Put { key, value },
+            Self::Update { key, value } => Operation::Update { key, value },
+            Self::Delete { key } => Operation::Delete { key },
+            Self::Cas { key, expected, new } => Operation::Cas { key, expected, new },
+        };
+        plain.into_transaction().map(Step::from).map_err(failed)
+    }
+}
+
+impl From<Batch> for WriteBatch {
+    fn from(Batch { begin_height, reads, ops, embedding }: Batch) -> Self {
+        let ops = ops.into_iter().map(WriteOperation::from).collect();
+        Self { begin_height, reads, ops, embedding: embedding.map(Vector::Dense) }
+    }
+}
+
+impl From<Operation> for WriteOperation {
+    fn from(operation: Operation) -> Self {
+        match operation {
+            Operation::Put { key, value } => Self::Put { key, value },
+            Operation::Update { key, value } => Self::Update { key, value },
+            Operation::Delete { key } => Self::Delete { key },
+            Operation::Cas { key, expected, new } => Self::Cas { key, expected, new },
+            Operation::Embed { key, vector } => Self::Embed { key, vector: Vector::Dense(vector) },
+        }
+    }
+}
+
+fn fixed_point(vector: Vector) -> Result<DeltaVector, Problem> {
+    DeltaVector::from_sparse(&vector.into_sparse().map_err(failed)?).map_err(failed)
+}
+
+fn failed(error: impl std::error::Error) -> Problem {
+    Problem::TransactionFailed { reason: error.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn changeset(text: &str) -> Result<Changeset, Problem> {
+        serde_json::from_str::<WriteBatch>(text).unwrap().into_changeset()
+    }
+
+    #[test]
+    fn an_addition_keeps_its_position_and_its_flag() {
+        let text = r#"{"begin_height": 3, "ops": [{"op": "delete", "key": "a"},
+            {"op": "add", "key": "b", "vector": {"dim": 2, "indices": [1], "values": [4]}, "deduplicate": true}]}"#;
+        let addition = Addition::new("b", crate::wire::parse_vector(&[0.0, 4.0]).unwrap()).deduplicate(true);
+        assert_eq!(changeset(text).unwrap().additions().collect::<Vec<_>>(), [(1, &addition)]);
+    }
+
+    #[test]
+    fn a_batch_of_the_first_release_means_the_same() {
+        let text = r#"{"begin_height": 7, "reads": ["r"], "embedding": [0.5, 0], "ops": [
+            {"op": "put", "key": "a", "value": {"hex": "00ff"}}, {"op": "update", "key": "a", "value": {"text": "u"}},
+            {"op": "cas", "key": "b", "new": {"text": "n"}}, {"op": "delete", "key": "c"},
+            {"op": "embed", "key": "d", "vector": [1, 2]}]}"#;
+        let old: Batch = serde_json::from_str(text).unwrap();
+        let converted = WriteBatch::from(old.clone());
+        assert_eq!(serde_json::to_value(&converted).unwrap(), serde_json::to_value(&old).unwrap());
+        assert_eq!(converted.into_changeset().unwrap(), old.into_changeset().unwrap());
+    }
+
+    #[test]
+    fn invalid_batches_name_their_fault() {
+        for (text, expected) in [
+            (r#"{"reads": ["a"], "ops": [{"op": "delete", "key": "a"}]}"#, "needs begin_height"),
+            (r#"{"ops": [{"op": "add", "key": "a", "vector": "!"}]}"#, "not base64"),
+        ] {
+            let message = changeset(text).unwrap_err().to_string();
+            assert!(message.contains(expected), "{message}");
+        }
+    }
+}
