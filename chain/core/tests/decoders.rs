@@ -12,17 +12,20 @@ use std::sync::Arc;
 
 use common::{chain, delta, put};
 use proptest::prelude::*;
+use tensor_chain::addition::{Addition, Fault, Merge};
+use tensor_chain::contract::{Contract, RecordFault, Rule, Shape, Subject};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::{
     CheckpointVote, Electorate, LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry,
     SnapshotHeader, Write,
 };
 use tensor_chain::state_tree::StateProof;
+use tensor_chain::verdict::Refusal;
 use tensor_chain::{
     Block, BlockHeader, ChainConfig, ChainParams, Changeset, GlobalCodebook, Height, Identity, KeyProof,
     TensorStore, Transaction,
 };
-use tensor_kernels::{DeltaSum, DeltaVector};
+use tensor_kernels::{Decimal, DeltaSum, DeltaVector};
 use tensor_tests::allocation::{Counting, peak_bytes};
 
 #[global_allocator]
@@ -35,7 +38,7 @@ fn reencode<T: Decode + Encode>(bytes: &[u8]) -> Option<Vec<u8>> {
     T::from_bytes(bytes).ok().map(|value| value.to_bytes())
 }
 
-const DECODERS: [Decoder; 12] = [
+const DECODERS: [Decoder; 18] = [
     ("Block", reencode::<Block>),
     ("BlockHeader", reencode::<BlockHeader>),
     ("Changeset", reencode::<Changeset>),
@@ -48,6 +51,12 @@ const DECODERS: [Decoder; 12] = [
     ("KeyProof", reencode::<KeyProof>),
     ("CheckpointVote", reencode::<CheckpointVote>),
     ("SnapshotHeader", reencode::<SnapshotHeader>),
+    ("Changeset with an addition", reencode::<Changeset>),
+    ("Changeset with a result", reencode::<Changeset>),
+    ("Merge", reencode::<Merge>),
+    ("Refusal", reencode::<Refusal>),
+    ("Refusal of a contract", reencode::<Refusal>),
+    ("Contract", reencode::<Contract>),
 ];
 
 /// Decodes and checks what must hold for any bytes at all. Returns whether they are a value.
@@ -92,6 +101,11 @@ fn samples() -> Vec<(Decoder, Vec<u8>)> {
         vec![key("up"), key("right")],
     );
     let (vote, header) = vote_and_header();
+    let addition = Addition::new("sum", vector.clone()).deduplicate(true);
+    let request = Changeset::addition(Some(chain.height()), addition).unwrap();
+    chain.add("sum", delta(&[0.0, 1.0, 0.0, 0.0])).unwrap();
+    let merge = chain.commit_changeset_detailed(request.clone()).unwrap().merges[0];
+    let fault = Fault::Conflict { key: key("sum"), with: Height(2), similarity: 0.9 };
     let values = [
         block.to_bytes(),
         block.header.to_bytes(),
@@ -105,8 +119,33 @@ fn samples() -> Vec<(Decoder, Vec<u8>)> {
         proof.to_bytes(),
         vote.to_bytes(),
         header.to_bytes(),
+        request.to_bytes(),
+        chain.get_tip().unwrap().unwrap().changesets[0].to_bytes(),
+        merge.to_bytes(),
+        Refusal::from(fault).to_bytes(),
+        Refusal::from(RecordFault::Dimension { rule: key("rule"), got: 2, expected: 4 }).to_bytes(),
+        contract().to_bytes(),
     ];
     DECODERS.into_iter().zip(values).collect()
+}
+
+/// A contract with a rule of every shape.
+fn contract() -> Contract {
+    let half = Decimal::from_ten_thousandths(5_000);
+    let shapes = [
+        Shape::MaxNorm { limit: 1.0 },
+        Shape::cone(&[1.0], half).unwrap(),
+        Shape::Box { lower: vec![-1.0], upper: vec![1.0] },
+        Shape::half_space(&[1.0], 2.0).unwrap(),
+        Shape::CodebookBall { radius: half },
+        Shape::MaxStep { limit: 1.0 },
+        Shape::Reconstruction { max_error: half },
+    ];
+    let mut contract = Contract::default();
+    for (name, shape) in ('a'..).zip(shapes) {
+        contract.insert(Rule::new(name, "k", Subject::Step, shape).unwrap()).unwrap();
+    }
+    Contract::from_bytes(&contract.to_changeset().unwrap().transactions()[0].written().unwrap()).unwrap()
 }
 
 /// A vote, and the header of a snapshot with what it made final.

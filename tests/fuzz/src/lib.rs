@@ -6,10 +6,13 @@ pub mod seeds;
 
 use std::path::PathBuf;
 
+use tensor_chain::addition::Merge;
+use tensor_chain::contract::Contract;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
 use tensor_chain::replicated::{CheckpointVote, LogEntry, SnapshotHeader};
 use tensor_chain::state_tree::StateProof;
+use tensor_chain::verdict::Refusal;
 use tensor_chain::{Block, BlockHeader, ChainParams, Changeset, GlobalCodebook, KeyProof, Transaction};
 use tensor_cluster::ticket::Ticket;
 use tensor_datasets::files::{ReadOptions, load};
@@ -33,15 +36,18 @@ pub fn blocks(bytes: &[u8]) -> bool {
     canonical::<Block>(bytes)
         | canonical::<BlockHeader>(bytes)
         | canonical::<ChainParams>(bytes)
+        | canonical::<Contract>(bytes)
         | canonical::<GlobalCodebook>(bytes)
         | canonical::<KeyProof>(bytes)
         | canonical::<StateProof>(bytes)
 }
 
-/// Changesets, and the Raft entries that carry them.
+/// Changesets, their verdicts, and the Raft entries that carry them.
 pub fn changesets(bytes: &[u8]) -> bool {
     canonical::<Changeset>(bytes)
         | canonical::<Transaction>(bytes)
+        | canonical::<Merge>(bytes)
+        | canonical::<Refusal>(bytes)
         | canonical::<LogEntry>(bytes)
         | canonical::<CheckpointVote>(bytes)
 }

@@ -5,6 +5,7 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
+use tensor_chain::addition::Addition;
 use tensor_chain::encoding::Decode;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{FileLog, Frame, LOG_FILE_NAME};
@@ -50,7 +51,8 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
     chain.initialize()?;
     let workspace = chain.begin()?;
     workspace.add_operation(put.clone())?;
-    workspace.add_operation(Transaction::Embed { key: "vector".to_owned(), vector: delta })?;
+    workspace.add_operation(Transaction::Embed { key: "vector".to_owned(), vector: delta.clone() })?;
+    workspace.add_vector(Addition::new("vector", delta))?;
     chain.commit(workspace)?;
     let block = chain.get_tip()?.ok_or("no block")?;
     let params = chain.params()?.to_bytes();

@@ -2,16 +2,18 @@
 //!
 //! Two changesets can share a block if neither writes a key that the other reads or writes, so their order does not
 //! matter, and their caller-supplied deltas do not conflict. Auto-commits can always share a block because they are
-//! applied in order, unless they write the codebook. If two cannot share a block, the later one waits for another. This
-//! is only scheduling: `apply` validates every changeset regardless.
+//! applied in order, unless they write the codebook or the contract. Additions to one key can share a block too, because they merge. If
+//! two cannot share a block, one waits for another. This is only scheduling: `apply` validates every changeset regardless.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tensor_kernels::KernelError;
+use tensor_kernels::{KernelError, independent_set};
 
 use crate::apply::active_codebook::CODEBOOK_KEY;
+use crate::contract::CONTRACT_KEY;
 use crate::delta::conflict_detector::DeltaConflictDetector;
 use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES};
+use crate::model::operation::Transaction;
 
 /// What a block may hold.
 #[derive(Debug, Clone, Copy)]
@@ -21,27 +23,70 @@ pub(crate) struct BatchLimits {
 }
 
 /// Positions of the waiting changesets that share the next block, ascending. The first one, which has waited longest, is
-/// always among them, so that none waits for ever; and none overtakes another one that has a key in common with it.
+/// always among them, so that none waits for ever; and none overtakes another one that has a key in common with it,
+/// unless both only add to that key.
 pub(crate) fn choose(
     waiting: &[&Changeset],
     limits: BatchLimits,
     detector: &DeltaConflictDetector,
 ) -> Result<Vec<usize>, KernelError> {
-    let mut rows = apart_by_keys(&waiting[..count_fitting(waiting, limits)]);
+    let rows = apart_by_keys(&waiting[..count_fitting(waiting, limits)]);
+    let conflicts = delta_conflicts(waiting, &rows, detector)?;
+    if conflicts.is_empty() {
+        return Ok(rows);
+    }
+    let count = rows.len() as u32; // at most 1,000
+    let (earliest, most) = (earliest_first(count, &conflicts), fewest_conflicts_first(count, conflicts));
+    let chosen = if most.len() > earliest.len() { most } else { earliest };
+    Ok(chosen.into_iter().map(|at| rows[at as usize]).collect())
+}
+
+/// How many of the waiting changesets, from the first on, can share the next block. None overtakes another.
+pub(crate) fn count_in_order(
+    waiting: &[&Changeset],
+    limits: BatchLimits,
+    detector: &DeltaConflictDetector,
+) -> Result<usize, KernelError> {
+    let rows = apart_by_keys(&waiting[..count_fitting(waiting, limits)]);
+    let count = rows.iter().enumerate().take_while(|&(at, &row)| at == row).count();
+    let conflicts = delta_conflicts(waiting, &rows[..count], detector)?;
+    Ok(conflicts.iter().map(|&(_, later)| later as usize).min().unwrap_or(count))
+}
+
+/// The pairs (earlier, later) of positions in `rows` whose supplied deltas conflict, ascending.
+fn delta_conflicts(
+    waiting: &[&Changeset],
+    rows: &[usize],
+    detector: &DeltaConflictDetector,
+) -> Result<Vec<(u32, u32)>, KernelError> {
     // Only what began at a height can be rejected for its delta, and one of another dimension is rejected for that.
-    let compared = |&row: &usize| {
+    let compared = |(at, &row): (u32, &usize)| {
         let delta = waiting[row].begin_height().and(waiting[row].supplied_delta());
-        delta.filter(|delta| delta.dim() == detector.dim()).map(|delta| (row, delta))
+        delta.filter(|delta| delta.dim() == detector.dim()).map(|delta| (at, delta))
     };
-    let (of_row, deltas): (Vec<_>, Vec<_>) = rows.iter().filter_map(compared).unzip();
+    let (at, deltas): (Vec<_>, Vec<_>) = (0..).zip(rows).filter_map(compared).unzip();
+    let conflicts = detector.conflicts_within(&deltas)?.into_iter();
+    Ok(conflicts.map(|(earlier, later)| (at[earlier as usize], at[later as usize])).collect())
+}
+
+/// Takes each row that conflicts with none taken before it.
+fn earliest_first(count: u32, conflicts: &[(u32, u32)]) -> Vec<u32> {
     let mut left_out = BTreeSet::new();
-    for (earlier, later) in detector.conflicts_within(&deltas)? {
-        if !left_out.contains(&of_row[earlier as usize]) {
-            left_out.insert(of_row[later as usize]);
+    for (earlier, later) in conflicts {
+        if !left_out.contains(earlier) {
+            left_out.insert(*later);
         }
     }
-    rows.retain(|row| !left_out.contains(row));
-    Ok(rows)
+    (0..count).filter(|row| !left_out.contains(row)).collect()
+}
+
+/// Takes the first row, and an independent set of those that do not conflict with it.
+fn fewest_conflicts_first(count: u32, mut conflicts: Vec<(u32, u32)>) -> Vec<u32> {
+    let excluded: BTreeSet<u32> = conflicts.iter().filter(|pair| pair.0 == 0).map(|pair| pair.1).collect();
+    conflicts.retain(|(earlier, later)| !excluded.contains(earlier) && !excluded.contains(later));
+    // A row that is paired with itself is never taken.
+    conflicts.extend(excluded.into_iter().map(|row| (row, row)));
+    independent_set(count, &conflicts)
 }
 
 /// How many of the waiting, from the first on, one block has room for; at least one.
@@ -49,7 +94,7 @@ fn count_fitting(waiting: &[&Changeset], limits: BatchLimits) -> usize {
     let (mut transactions, mut bytes) = (0, 0);
     let fits = |changeset: &&&Changeset| {
         transactions += changeset.transactions().len();
-        bytes += changeset.encoded_len();
+        bytes += changeset.block_len();
         transactions <= limits.transactions && bytes <= MAX_BLOCK_BYTES
     };
     let count = waiting.iter().take(limits.changesets).take_while(fits).count();
@@ -63,13 +108,30 @@ struct Sharers {
     write: bool,
     /// Whether all of them are auto-commits that are chosen.
     chosen_auto_commits: bool,
+    /// Whether all of them are chosen and only add to the key.
+    chosen_additions: bool,
 }
 
-/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook: of two the second follows
-/// the first, and has to see it.
+/// What a changeset does with a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Read,
+    Add,
+    Write,
+}
+
+fn accesses(changeset: &Changeset) -> impl Iterator<Item = (&str, Access)> {
+    let writes = changeset.operations().map(|(operation, addition)| {
+        (operation.key(), if addition.is_some() { Access::Add } else { Access::Write })
+    });
+    changeset.reads().iter().map(|key| (key.as_str(), Access::Read)).chain(writes)
+}
+
+/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook or a contract: of two the
+/// second follows the first, and has to see it.
 fn goes_in_order(changeset: &Changeset) -> bool {
-    let is_codebook = changeset.transactions().iter().any(|operation| operation.key() == CODEBOOK_KEY);
-    changeset.begin_height().is_none() && !is_codebook
+    let mut keys = changeset.transactions().iter().map(Transaction::key);
+    changeset.begin_height().is_none() && !keys.any(|key| key == CODEBOOK_KEY || key == CONTRACT_KEY)
 }
 
 /// Positions of those that no earlier one keeps from going by a key.
@@ -81,21 +143,23 @@ fn apart_by_keys(waiting: &[&Changeset]) -> Vec<usize> {
     let mut rows = Vec::with_capacity(waiting.len());
     for (row, changeset) in waiting.iter().enumerate() {
         let is_auto_commit = goes_in_order(changeset);
-        let reads = || changeset.reads().iter().map(|key| (key.as_str(), false));
-        let writes = || changeset.transactions().iter().map(|transaction| (transaction.key(), true));
-        let is_blocked = |(key, writes): (&str, bool)| {
-            let apart = |sharers: &Sharers| writes || sharers.write;
-            seen.get(key)
-                .is_some_and(|sharers| apart(sharers) && !(is_auto_commit && sharers.chosen_auto_commits))
+        let can_share = |sharers: &Sharers, access| match access {
+            _ if is_auto_commit && sharers.chosen_auto_commits => true,
+            Access::Read => !sharers.write,
+            Access::Add => sharers.chosen_additions,
+            Access::Write => false,
         };
-        let goes = !reads().chain(writes()).any(is_blocked);
+        let goes = accesses(changeset)
+            .all(|(key, access)| seen.get(key).is_none_or(|sharers| can_share(sharers, access)));
         if goes {
             rows.push(row);
         }
-        for (key, write) in reads().chain(writes()) {
-            let sharers = seen.entry(key).or_insert(Sharers { write: false, chosen_auto_commits: true });
-            sharers.write |= write;
+        for (key, access) in accesses(changeset) {
+            let nobody = Sharers { write: false, chosen_auto_commits: true, chosen_additions: true };
+            let sharers = seen.entry(key).or_insert(nobody);
+            sharers.write |= access != Access::Read;
             sharers.chosen_auto_commits &= is_auto_commit && goes;
+            sharers.chosen_additions &= access == Access::Add && goes;
         }
     }
     rows
@@ -104,7 +168,7 @@ fn apart_by_keys(waiting: &[&Changeset]) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::operation::Transaction;
+    use crate::model::addition::Addition;
     use crate::primitives::ids::Height;
     use proptest::prelude::*;
     use tensor_kernels::{DeltaVector, Kernels, SparseVec, Thresholds};
@@ -119,9 +183,12 @@ mod tests {
         Changeset::new(begin.map(Height), reads, writes.iter().map(delete).collect(), delta).unwrap()
     }
 
+    fn detector() -> DeltaConflictDetector {
+        DeltaConflictDetector::new(Kernels::scalar().unwrap(), Thresholds::default(), 2)
+    }
+
     fn chosen(waiting: &[Changeset], limits: BatchLimits) -> Vec<usize> {
-        let detector = DeltaConflictDetector::new(Kernels::scalar().unwrap(), Thresholds::default(), 2);
-        choose(&waiting.iter().collect::<Vec<_>>(), limits, &detector).unwrap()
+        choose(&waiting.iter().collect::<Vec<_>>(), limits, &detector()).unwrap()
     }
 
     #[test]
@@ -160,8 +227,10 @@ mod tests {
         assert_eq!(chosen(&many, LIMITS).len(), 1_000);
         assert_eq!(chosen(&[free.clone(), based.clone(), free.clone()], LIMITS), [0]);
         assert_eq!(chosen(&[based, free.clone(), free], LIMITS), [0]);
-        let codebook = changeset(None, &[], &[CODEBOOK_KEY], None);
-        assert_eq!(chosen(&[codebook.clone(), codebook], LIMITS), [0], "the second has to see the first");
+        for key in [CODEBOOK_KEY, CONTRACT_KEY] {
+            let record = changeset(None, &[], &[key], None);
+            assert_eq!(chosen(&[record.clone(), record], LIMITS), [0], "the second has to see the first");
+        }
     }
 
     #[test]
@@ -184,6 +253,30 @@ mod tests {
         assert_eq!(chosen(&chain, LIMITS), [0, 2]);
         let wide = with(Some(0), "d", &[1.0, 0.0, 0.0]);
         assert_eq!(chosen(&[rows[0].clone(), wide.clone(), wide, rows[2].clone()], LIMITS), [0, 1, 3]);
+    }
+
+    #[test]
+    fn one_delta_gives_way_to_several_unless_it_is_the_first() {
+        let with = |key: &str, delta: &[f32]| changeset(Some(0), &[], &[key], Some(delta));
+        let (both, x, y) = (with("both", &[1.0, 1.0]), with("x", &[1.0, 0.0]), with("y", &[0.0, 1.0]));
+        let first = changeset(None, &[], &["first"], None);
+        assert_eq!(chosen(&[first.clone(), both.clone(), x.clone(), y.clone()], LIMITS), [0, 2, 3]);
+        assert_eq!(count_in_order(&[&first, &both, &x, &y], LIMITS, &detector()), Ok(2));
+        assert_eq!(chosen(&[first, both.clone(), x.clone()], LIMITS), [0, 1], "no gain");
+        assert_eq!(chosen(&[both, x, y], LIMITS), [0]);
+    }
+
+    #[test]
+    fn additions_to_one_key_share_a_block_that_has_room_for_their_results() {
+        let add = |begin: Option<u64>, dim| {
+            Changeset::addition(begin.map(Height), Addition::new("k", DeltaVector::zero(dim))).unwrap()
+        };
+        let (based, free) = (add(Some(0), 2), add(None, 2));
+        assert_eq!(chosen(&[based.clone(), free.clone(), based.clone()], LIMITS), [0, 1, 2]);
+        let (read, write) = (changeset(Some(0), &["k"], &["a"], None), changeset(None, &[], &["k"], None));
+        assert_eq!(chosen(&[based.clone(), read, based.clone()], LIMITS), [0]);
+        assert_eq!(chosen(&[write, free, based], LIMITS), [0, 1]);
+        assert_eq!(chosen(&vec![add(None, 100_000); 4], LIMITS), [0, 1, 2]);
     }
 
     #[test]

@@ -4,10 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::apply::abort::Abort;
+use crate::model::addition::Held;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Transaction;
 use crate::model::rejection::Rejection;
 use crate::primitives::ids::Height;
+use crate::storage::error::StoreError;
 use crate::storage::index::IndexOp;
 use crate::storage::tables::history;
 use crate::storage::tables::position::OpPosition;
@@ -23,8 +25,17 @@ pub(crate) struct Effects {
     /// The operations of the block, each as its changeset and its number there.
     operations: Vec<(Changeset, usize)>,
     /// Of the first `sorted` of them, the last to work on each key. Plain puts never ask, so whoever does adds the others.
-    last: BTreeMap<String, usize>,
+    last: BTreeMap<String, Writes>,
     sorted: usize,
+}
+
+/// The operations of the block on one key.
+#[derive(Debug, Clone, Copy)]
+struct Writes {
+    /// Position of the last one.
+    last: usize,
+    /// Whether all of them are additions.
+    only_additions: bool,
 }
 
 impl Effects {
@@ -41,6 +52,19 @@ impl Effects {
     /// Whether an accepted changeset has written the key.
     pub(crate) fn touch(&mut self, key: &str) -> bool {
         self.last_on(key).is_some()
+    }
+
+    /// Whether an accepted changeset has written the key with anything but an addition.
+    pub(crate) fn overwrite(&mut self, key: &str) -> bool {
+        self.writes(key).is_some_and(|writes| !writes.only_additions)
+    }
+
+    /// What a key holds after the accepted changesets.
+    pub(crate) fn held(&mut self, key: &str, state: State<'_>) -> Result<Held, StoreError> {
+        match self.last_on(key) {
+            Some(operation) => Ok(Held::after(operation)),
+            None => state::held(key, state.get(key)?.map(|entry| entry.value)),
+        }
     }
 
     /// Runs all operations of a changeset, or none of them where a condition fails.
@@ -92,12 +116,20 @@ impl Effects {
     }
 
     /// The last operation on a key.
-    fn last_on(&mut self, key: &str) -> Option<&Transaction> {
-        while let Some(operation) = self.operation(self.sorted) {
-            self.last.insert(operation.key().to_owned(), self.sorted);
-            self.sorted += 1;
+    pub(super) fn last_on(&mut self, key: &str) -> Option<&Transaction> {
+        let last = self.writes(key)?.last;
+        self.operation(last)
+    }
+
+    fn writes(&mut self, key: &str) -> Option<Writes> {
+        for (last, (changeset, number)) in self.operations.iter().enumerate().skip(self.sorted) {
+            let key = changeset.transactions()[*number].key().to_owned();
+            let writes = self.last.entry(key).or_insert(Writes { last, only_additions: true });
+            *writes =
+                Writes { last, only_additions: writes.only_additions && changeset.is_addition(*number) };
         }
-        self.operation(*self.last.get(key)?)
+        self.sorted = self.operations.len();
+        self.last.get(key).copied()
     }
 
     /// Adds what the index has to write, in this order, for state and history, where the operations end at these bytes of

@@ -6,6 +6,7 @@
 
 mod abort;
 pub(crate) mod active_codebook;
+mod additions;
 pub(crate) mod batch;
 mod codebook_rules;
 pub(crate) mod contracts;
@@ -18,16 +19,16 @@ pub(crate) mod replay;
 use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
 
 use crate::apply::abort::Abort;
+use crate::apply::additions::Classes;
 use crate::apply::delta_conflicts::DeltaConflicts;
 use crate::apply::effects::Effects;
 use crate::apply::head::{Head, Rules};
 use crate::error::ApplyError;
 use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, tx_root};
 use crate::model::changeset::{BEGIN_WINDOW, Changeset};
-use crate::model::operation::Transaction;
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::model::verdict::{Accepted, Refusal, Verdict};
-use crate::primitives::ids::{Height, TxRoot};
+use crate::primitives::ids::TxRoot;
 use crate::storage::index::{IndexOp, Lookup};
 use crate::storage::state_tree::StateTree;
 use crate::storage::tables::history;
@@ -38,7 +39,7 @@ use crate::storage::tables::state::State;
 pub(crate) struct Validated {
     /// One verdict for each changeset of the batch, in its order.
     pub(crate) verdicts: Vec<Verdict>,
-    /// The accepted changesets.
+    /// The changesets of the block: those that are accepted and not left out, with the results of their additions.
     pub(crate) accepted: Vec<Changeset>,
     /// Digests of rejected changesets that the proposer signed. Empty unless the caller fills it in.
     pub(crate) omitted: Vec<Omitted>,
@@ -74,30 +75,33 @@ pub(crate) fn validate(
 ) -> Result<Validated, ApplyError> {
     let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
     let conflicts = DeltaConflicts::find(rules, head, &batch)?;
+    let mut classes = Classes::find(rules, head, &batch)?;
     let mut is_accepted = vec![false; batch.len()];
     let mut effects = Effects::new(height);
-    let mut verdicts = Vec::with_capacity(batch.len());
+    let (mut verdicts, mut accepted) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
     for (row, changeset) in batch.iter().enumerate() {
         let mut validate_one = || {
             check_shape(rules, head, changeset)?;
-            check_keys(changeset, head.tip.height, &mut effects, state.index)?;
-            conflicts.check(row, &is_accepted, height)?;
-            effects.run(changeset, state)
+            check_keys(changeset, head, &mut effects, state.index)?;
+            let (resolved, merges) = additions::resolve(changeset, row, &classes, &mut effects, state)?;
+            let duplicates = merges.iter().filter(|merge| !merge.applied).count();
+            let left_out = duplicates == resolved.transactions().len();
+            if !left_out {
+                conflicts.check(row, &is_accepted, height)?;
+                effects.run(&resolved, state)?;
+                classes.accept(row, &merges);
+                is_accepted[row] = true;
+                accepted.push(resolved);
+            }
+            Ok(Accepted { merges, left_out })
         };
         verdicts.push(match validate_one() {
-            Ok(()) => {
-                is_accepted[row] = true;
-                Ok(Accepted::default())
-            }
+            Ok(verdict) => Ok(verdict),
             Err(Abort::Refused(refusal)) => Err(refusal),
             Err(Abort::Failed(error)) => return Err(error),
         });
     }
-    let accepted = batch
-        .into_iter()
-        .zip(is_accepted)
-        .filter_map(|(changeset, is_accepted)| is_accepted.then_some(changeset));
-    Ok(Validated { verdicts, accepted: accepted.collect(), omitted: Vec::new(), effects })
+    Ok(Validated { verdicts, accepted, omitted: Vec::new(), effects })
 }
 
 /// Requires a begin height within the window below the tip, a delta of the chain's dimension, and that a new codebook
@@ -122,22 +126,27 @@ fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), 
         .try_for_each(|transaction| codebook_rules::check_codebook_write(transaction, rules, head))
 }
 
-/// First committer wins: no key that a changeset with a begin height read or wrote may have been written since.
+/// First committer wins: no key that a changeset with a begin height read or wrote may have been written since. An
+/// addition tolerates other additions.
 fn check_keys(
     changeset: &Changeset,
-    tip: Height,
+    head: &Head,
     effects: &mut Effects,
     index: &dyn Lookup,
 ) -> Result<(), Abort> {
     let Some(begin) = changeset.begin_height() else {
         return Ok(()); // an auto-commit is based on no earlier state
     };
-    let reads = changeset.reads().iter().map(String::as_str);
-    for key in changeset.transactions().iter().map(Transaction::key).chain(reads) {
-        let last_write = if effects.touch(key) {
+    let writes = changeset.operations().map(|(operation, addition)| (operation.key(), addition.is_some()));
+    let reads = changeset.reads().iter().map(|key| (key.as_str(), false));
+    for (key, is_addition) in writes.chain(reads) {
+        let in_this_block = if is_addition { effects.overwrite(key) } else { effects.touch(key) };
+        let last_write = if in_this_block {
             Some(effects.height())
-        } else if begin == tip {
+        } else if begin == head.tip.height {
             None // nothing can have been written since
+        } else if is_addition {
+            head.recent.additions.overwritten_since(index, key, begin)?
         } else {
             history::last_write(index, key)?
         };
@@ -209,8 +218,9 @@ pub(crate) fn link(
 mod tests {
     use super::*;
     use crate::model::genesis::ChainParams;
+    use crate::model::operation::Transaction;
     use crate::primitives::identity::Identity;
-    use crate::primitives::ids::ChainId;
+    use crate::primitives::ids::{ChainId, Height};
     use crate::storage::index::{Index, MemoryIndex};
     use crate::storage::log::MemoryLog;
     use tensor_kernels::{Kernels, SparseVec, Thresholds};

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use tensor_kernels::{DeltaBatch, DeltaVector, KernelError};
 
+use crate::apply::additions::RecentAdditions;
 use crate::model::block::Block;
 use crate::model::changeset::{BEGIN_WINDOW, Changeset};
 use crate::primitives::ids::Height;
@@ -19,6 +20,8 @@ pub(crate) struct RecentDeltas {
     segments: VecDeque<Segment>,
     /// No workspace can begin before this height any more.
     oldest: Height,
+    /// The additions of the same blocks.
+    pub(super) additions: RecentAdditions,
 }
 
 /// Deltas of consecutive blocks, each with the height of its own.
@@ -34,6 +37,7 @@ impl RecentDeltas {
     pub(crate) fn push(&mut self, block: &Block) {
         let height = block.header.height;
         self.oldest = Height(height.0.saturating_sub(BEGIN_WINDOW));
+        self.additions.push(block, self.oldest);
         while self.segments.front().is_some_and(|segment| segment.after(self.oldest).is_empty()) {
             self.segments.pop_front();
         }

@@ -4,8 +4,9 @@
 use crate::apply::head::{Head, Rules};
 use crate::apply::{self, Applied, Summary};
 use crate::error::{ApplyError, ChainError};
-use crate::model::block::{Block, BlockHeader};
+use crate::model::block::{Block, BlockHeader, tx_root};
 use crate::model::block_check::BlockFault;
+use crate::model::changeset::Changeset;
 use crate::primitives::ids::Height;
 use crate::storage::state_tree::StateTree;
 use crate::storage::tables::state::State;
@@ -53,6 +54,11 @@ pub(crate) fn replay(
     let validated = apply::validate(rules, head, state, block.changesets.clone())?;
     if let Some((position, refusal)) = validated.first_refusal() {
         return Err(BlockFault::Rejected { position, rejection: refusal.to_rejection() }.into());
+    }
+    // The results of additions were computed again, and a changeset of duplicates was left out.
+    if block.changesets.iter().any(Changeset::has_additions) && validated.accepted != block.changesets {
+        let (expected, actual) = (tx_root(&validated.accepted), block.compute_tx_root());
+        return Err(BlockFault::TxRoot { expected, actual }.into());
     }
     let summary = |accepted: &_| Summary::of(rules, block.stamp(), accepted);
     let applied = apply::link(rules, head, state.index, validated, summary, tree)?;

@@ -49,12 +49,8 @@ impl TensorChain {
         let mut outcomes = Vec::with_capacity(waiting.len());
         while outcomes.len() < waiting.len() {
             let next = outcomes.len();
-            match ledger.choose(&waiting[next..]) {
-                Ok(chosen) => {
-                    // Stops at the first that has to wait, so that none overtakes another.
-                    let count = chosen.iter().enumerate().take_while(|&(at, &row)| at == row).count();
-                    outcomes.extend(ledger.write(changesets[next..next + count.max(1)].to_vec()));
-                }
+            match ledger.count_in_order(&waiting[next..]) {
+                Ok(count) => outcomes.extend(ledger.write(changesets[next..next + count].to_vec())),
                 Err(error) => outcomes.resize(waiting.len(), Err(error.into())),
             }
         }

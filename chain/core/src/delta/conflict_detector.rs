@@ -2,13 +2,14 @@
 //!
 //! All comparisons for a block go into one kernel call, so a GPU needs only one submission.
 //!
-//! Keys are not passed to the kernels, because `apply::validate` already rejects key conflicts. The vectors alone
-//! decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous` here, and the result is exact on every backend.
+//! For supplied deltas, keys are not passed to the kernels, because `apply::validate` already rejects key conflicts. The
+//! vectors alone decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous`. Additions to one key are classified
+//! in full. Both results are exact on every backend.
 
 use std::borrow::Cow;
 
 use tensor_kernels::{
-    ConflictInput, ConflictList, Decimal, DeltaBatch, DeltaVector, KernelError, Kernels, Thresholds,
+    ConflictInput, ConflictList, Decimal, DeltaBatch, DeltaVector, KernelError, Kernels, KeySets, Thresholds,
     ThresholdsBuilder,
 };
 
@@ -19,16 +20,20 @@ use crate::primitives::kernels::kernel_span;
 pub(crate) struct DeltaConflictDetector {
     kernels: Kernels,
     thresholds: Thresholds,
+    /// The chain's own thresholds, with key overlap allowed.
+    for_additions: Thresholds,
     dim: u32,
 }
 
 impl DeltaConflictDetector {
     pub(crate) fn new(kernels: Kernels, thresholds: Thresholds, dim: u32) -> Self {
+        let for_additions =
+            ThresholdsBuilder { allow_key_overlap_merge: true, ..*thresholds }.build().unwrap_or(thresholds);
         // The kernels list every pair that is not orthogonal, and text embeddings hardly ever are. Only conflicts
         // matter here, so the orthogonal threshold moves up to them. That changes no verdict.
         let orthogonal = Decimal::from_ten_thousandths(thresholds.conflict.ten_thousandths() - 1);
         let thresholds = ThresholdsBuilder { orthogonal, ..*thresholds }.build().unwrap_or(thresholds);
-        Self { kernels, thresholds, dim }
+        Self { kernels, thresholds, for_additions, dim }
     }
 
     pub(crate) fn kernels(&self) -> &Kernels {
@@ -74,6 +79,32 @@ impl DeltaConflictDetector {
     ) -> Result<Option<usize>, KernelError> {
         let (_, across) = self.conflicts(&[], &[delta], &[Cow::Owned(self.pack(others)?)])?;
         Ok(across.iter().flatten().next().map(|&(_, other)| other as usize))
+    }
+
+    /// For each pair of lists, the classes of its first against its second, as additions to one key. The deltas of a
+    /// pair have one dimension, which need not be the chain's.
+    pub(crate) fn classes_on_one_key(
+        &self,
+        pairs: &[[Vec<&DeltaVector>; 2]],
+    ) -> Result<Vec<ConflictList>, KernelError> {
+        if pairs.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut packed = Vec::with_capacity(pairs.len());
+        for [left, right] in pairs {
+            let dim = left.iter().chain(right).next().map_or(0, |delta| delta.dim());
+            let pack = |deltas: &[&DeltaVector]| -> Result<_, KernelError> {
+                let keys = KeySets::new(deltas.iter().map(|_| &[0][..]))?;
+                Ok((DeltaBatch::pack(dim, deltas.iter().copied())?, keys))
+            };
+            packed.push((pack(left)?, pack(right)?));
+        }
+        let inputs = packed.iter().map(|((left, left_keys), (right, right_keys))| {
+            ConflictInput::cross(left.into(), right.into(), Some((left_keys, right_keys)))
+        });
+        let inputs = inputs.collect::<Result<Vec<_>, _>>()?;
+        let _span = kernel_span("conflict_matrix", pairs.iter().map(|[left, _]| left.len()).sum());
+        Ok(self.kernels.conflict_matrices(&inputs, &self.for_additions).value)
     }
 
     fn pack(&self, deltas: &[&DeltaVector]) -> Result<DeltaBatch, KernelError> {

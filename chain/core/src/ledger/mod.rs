@@ -192,6 +192,11 @@ impl Ledger {
         Ok(block)
     }
 
+    /// How many of the changesets, from the first on, can share the next block.
+    pub(crate) fn count_in_order(&self, waiting: &[&Changeset]) -> Result<usize, ChainError> {
+        Ok(batch::count_in_order(waiting, self.limits, &self.rules.conflict_detector)?)
+    }
+
     /// Validates a batch and writes a block of the accepted changesets; no block if none is accepted.
     fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
         let mut head = self.writable_head()?;

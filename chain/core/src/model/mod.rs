@@ -1,10 +1,8 @@
 //! The data that is hashed and signed: operations, changesets, blocks, genesis and rejections.
 
-#[allow(dead_code, unused_imports, reason = "apply does not run additions yet")]
 pub mod addition;
 pub(crate) mod block;
 pub(crate) mod block_check;
-#[allow(dead_code, reason = "apply does not run additions yet")]
 pub(crate) mod changeset;
 pub(crate) mod genesis;
 pub(crate) mod operation;

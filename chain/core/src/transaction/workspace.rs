@@ -3,7 +3,6 @@
 //! A transaction is private to its client: only `commit` affects others. Reads see a snapshot of the state at `begin`,
 //! plus the transaction's own writes.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -13,9 +12,12 @@ use crate::delta::embedding::{Computed, EmbeddingError, EmbeddingState, Initial}
 use crate::delta::merge::keyed_delta::KeyedDelta;
 use crate::error::{ChainError, TransactionFailure, WorkspaceState};
 use crate::ledger::Ledger;
+use crate::model::addition::{Addition, Step};
 use crate::model::changeset::{Changeset, ChangesetError};
 use crate::model::operation::{Transaction, is_key};
+use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
+use crate::storage::tables::state::{self, Value};
 
 /// An open transaction. It can be shared between threads.
 #[derive(Debug)]
@@ -37,7 +39,7 @@ impl Drop for TransactionWorkspace {
 struct Contents {
     state: WorkspaceState,
     reads: BTreeSet<String>,
-    transactions: Vec<Transaction>,
+    steps: Vec<Step>,
     embedding: WorkspaceEmbedding,
 }
 
@@ -64,7 +66,7 @@ impl TransactionWorkspace {
         let contents = Contents {
             state: WorkspaceState::Active,
             reads: BTreeSet::new(),
-            transactions: Vec::new(),
+            steps: Vec::new(),
             embedding: WorkspaceEmbedding::Unknown,
         };
         let begin = ledger.tip().height;
@@ -95,40 +97,62 @@ impl TransactionWorkspace {
     /// The transaction is not active, or the operation exceeds a limit.
     pub fn add_operation(&self, transaction: Transaction) -> Result<(), ChainError> {
         transaction.check().map_err(ChangesetError::from).map_err(ChainError::from)?;
-        self.active()?.transactions.push(transaction);
+        self.active()?.steps.push(transaction.into());
+        Ok(())
+    }
+
+    /// Buffers an [addition](crate::addition). Unless the transaction also reads the key or writes it otherwise, the
+    /// addition can merge with concurrent ones. [`commit_detailed`](crate::TensorChain::commit_detailed) says how it did.
+    ///
+    /// # Errors
+    /// Same as [`add_operation`](Self::add_operation).
+    pub fn add_vector(&self, addition: Addition) -> Result<(), ChainError> {
+        addition.check().map_err(ChangesetError::from)?;
+        self.active()?.steps.push(addition.into());
         Ok(())
     }
 
     /// Reads a key: the transaction's own latest write, or else the value in its snapshot. A key read from the snapshot
-    /// joins the read set, and the commit fails if another transaction writes it first.
+    /// joins the read set, and the commit fails if another transaction writes it first. The transaction's own additions
+    /// are added to what is read.
     ///
     /// # Errors
-    /// The transaction is not active, or storage cannot be read.
+    /// The transaction is not active, one of its additions does not fit the value, or storage cannot be read.
     pub fn get(&self, key: &str) -> Result<Option<Vec<u8>>, ChainError> {
-        {
-            let mut contents = self.active()?;
-            if let Some(own) = contents.transactions.iter().rev().find(|transaction| transaction.key() == key)
-            {
-                return Ok(own.written().map(Cow::into_owned));
+        let mut contents = self.active()?;
+        let (mut own, mut deltas) = (None, Vec::new());
+        for step in contents.steps.iter().rev().filter(|step| step.key() == key) {
+            match step {
+                Step::Add(addition) => deltas.push(addition.delta().clone()),
+                Step::Write(transaction) => {
+                    own = Some(Value::written_by(transaction));
+                    break;
+                }
             }
-            if !is_key(key) {
-                return Ok(None); // whoever commits, and nobody can write it
-            }
+        }
+        // Nobody can write an invalid key, so it need not join the read set.
+        if own.is_none() && is_key(key) {
             contents.reads.insert(key.to_owned());
         }
-        Ok(self.ledger.value_at(key, self.begin)?.map(|value| value.bytes))
+        drop(contents);
+        let mut value = own.map_or_else(|| self.ledger.value_at(key, self.begin), Ok)?;
+        for delta in deltas.iter().rev() {
+            let sum = state::held(key, value)?.plus(key, delta).map_err(|fault| fault.to_rejection())?;
+            value = Some(Value { is_vector: true, bytes: sum.vector.to_bytes() });
+        }
+        Ok(value.map(|value| value.bytes))
     }
 
     /// The write set, ascending.
     #[must_use]
     pub fn affected_keys(&self) -> BTreeSet<String> {
-        self.lock().transactions.iter().map(|transaction| transaction.key().to_owned()).collect()
+        self.lock().steps.iter().map(|step| step.key().to_owned()).collect()
     }
 
-    /// The operations so far.
+    /// The operations so far. An addition has no result yet, and shows as an `Embed` of its delta.
     #[must_use]
     pub fn operations(&self) -> Vec<Transaction> {
-        self.lock().transactions.clone()
+        self.lock().steps.iter().map(Step::to_transaction).collect()
     }
 
     /// Sets the embedding before the transaction, discarding any embedding or delta set earlier.
@@ -227,7 +251,7 @@ impl TransactionWorkspace {
     /// What is to be committed; `None` where there is nothing.
     pub(crate) fn changeset(&self) -> Result<Option<Changeset>, ChainError> {
         let contents = self.lock();
-        if contents.transactions.is_empty() {
+        if contents.steps.is_empty() {
             return Ok(None);
         }
         let delta = match &contents.embedding {
@@ -237,8 +261,8 @@ impl TransactionWorkspace {
             WorkspaceEmbedding::Delta(delta) => Some(delta.clone()),
             WorkspaceEmbedding::Unknown | WorkspaceEmbedding::Initial(_) => None,
         };
-        let (reads, transactions) = (contents.reads.clone(), contents.transactions.clone());
-        Ok(Some(Changeset::new(Some(self.begin), reads, transactions, delta)?))
+        let (reads, steps) = (contents.reads.clone(), contents.steps.clone());
+        Ok(Some(Changeset::from_steps(Some(self.begin), reads, steps, delta)?))
     }
 
     /// Notes how the commit ended.

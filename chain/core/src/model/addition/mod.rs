@@ -45,9 +45,9 @@ use tensor_kernels::DeltaVector;
 
 pub use fault::Fault;
 pub use merge::Merge;
-pub(crate) use sum::Sum;
+pub(crate) use sum::{Held, Sum};
 
-use crate::model::operation::Transaction;
+use crate::model::operation::{Transaction, TransactionError, is_key};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 /// Maximum dimension of an addition. A dense delta and its result then fit in one block.
@@ -105,6 +105,18 @@ impl Addition {
     #[must_use]
     pub const fn is_left_out(&self) -> bool {
         self.left_out
+    }
+
+    /// Checks the limits of key and dimension.
+    ///
+    /// # Errors
+    /// The key is empty or too long, or the dimension exceeds [`MAX_ADDITION_DIM`].
+    pub const fn check(&self) -> Result<(), TransactionError> {
+        match self.delta.dim() {
+            _ if !is_key(self.key.as_str()) => Err(TransactionError::KeyLength { got: self.key.len() }),
+            got if got > MAX_ADDITION_DIM => Err(TransactionError::VectorDim { got }),
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn with_left_out(self, left_out: bool) -> Self {

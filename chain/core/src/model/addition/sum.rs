@@ -2,7 +2,42 @@
 
 use tensor_kernels::{DeltaVector, MIN_EXPONENT};
 
-use crate::model::addition::{Addition, Fault};
+use crate::model::addition::Fault;
+use crate::model::operation::Transaction;
+
+/// What a key holds, as far as an addition cares.
+#[derive(Debug)]
+pub(crate) enum Held {
+    Nothing,
+    Bytes,
+    Vector(DeltaVector),
+}
+
+impl Held {
+    /// What an operation leaves.
+    pub(crate) fn after(operation: &Transaction) -> Self {
+        match operation {
+            Transaction::Delete { .. } => Self::Nothing,
+            Transaction::Embed { vector, .. } => Self::Vector(vector.clone()),
+            _ => Self::Bytes,
+        }
+    }
+
+    /// Adds a delta. `key` is for the error.
+    pub(crate) fn plus(&self, key: &str, delta: &DeltaVector) -> Result<Sum, Fault> {
+        let key = || key.to_owned();
+        match self {
+            Self::Nothing => Ok(Sum { vector: delta.clone(), rounded: false }),
+            Self::Bytes => Err(Fault::NotAVector { key: key() }),
+            Self::Vector(held) if held.dim() != delta.dim() => {
+                Err(Fault::Dimension { key: key(), got: delta.dim(), expected: held.dim() })
+            }
+            Self::Vector(held) => {
+                Sum::round(held.dim(), &exact_sum(held, delta)).ok_or_else(|| Fault::Overflow { key: key() })
+            }
+        }
+    }
+}
 
 /// The vector that an addition leaves.
 #[derive(Debug)]
@@ -13,20 +48,6 @@ pub(crate) struct Sum {
 }
 
 impl Sum {
-    /// Adds to the vector that the key holds; `None` if the key is absent.
-    pub(crate) fn of(held: Option<&DeltaVector>, addition: &Addition) -> Result<Self, Fault> {
-        let (delta, key) = (addition.delta(), || addition.key().to_owned());
-        match held {
-            None => Ok(Self { vector: delta.clone(), rounded: false }),
-            Some(held) if held.dim() != delta.dim() => {
-                Err(Fault::Dimension { key: key(), got: delta.dim(), expected: held.dim() })
-            }
-            Some(held) => {
-                Self::round(held.dim(), &exact_sum(held, delta)).ok_or_else(|| Fault::Overflow { key: key() })
-            }
-        }
-    }
-
     /// The nearest vector to these components; `None` if they are out of its range.
     fn round(dim: u32, exact: &[(u32, i128)]) -> Option<Self> {
         let largest = exact.iter().map(|(_, value)| value.unsigned_abs()).max().unwrap_or(0);
@@ -90,7 +111,7 @@ mod tests {
     }
 
     fn add(held: &[f32], delta: &[f32]) -> Result<(Vec<f32>, bool), Fault> {
-        let sum = Sum::of(Some(&vector(held)), &Addition::new("k", vector(delta)))?;
+        let sum = Held::Vector(vector(held)).plus("k", &vector(delta))?;
         Ok((sum.vector.to_sparse().to_dense(), sum.rounded))
     }
 
@@ -133,8 +154,8 @@ mod tests {
     proptest! {
         #[test]
         fn the_sum_is_the_nearest_vector_in_either_order(a in any_vector(), b in any_vector()) {
-            let sum = Sum::of(Some(&a), &Addition::new("k", b.clone())).unwrap();
-            prop_assert_eq!(&sum.vector, &Sum::of(Some(&b), &Addition::new("k", a.clone())).unwrap().vector);
+            let sum = Held::Vector(a.clone()).plus("k", &b).unwrap();
+            prop_assert_eq!(&sum.vector, &Held::Vector(b.clone()).plus("k", &a).unwrap().vector);
             // At these scales f64 holds the exact sum.
             let dense = |vector: &DeltaVector| vector.to_sparse().to_dense().into_iter().map(f64::from);
             let exact: Vec<f64> = dense(&a).zip(dense(&b)).map(|(a, b)| a + b).collect();

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use tensor_kernels::DeltaVector;
 
-use crate::model::addition::{Addition, MAX_ADDITION_DIM};
+use crate::model::addition::Addition;
 use crate::model::operation::{Transaction, TransactionError, is_key};
 use crate::primitives::encoding::Encode;
 use crate::primitives::hash::Hash;
@@ -196,10 +196,7 @@ impl Parts {
             return Err(ChangesetError::TransactionCount { got: self.transactions.len() });
         }
         self.transactions.iter().try_for_each(Transaction::check)?;
-        let mut dims = self.additions.iter().map(|(_, addition)| addition.delta().dim());
-        if let Some(got) = dims.find(|&dim| dim > MAX_ADDITION_DIM) {
-            return Err(TransactionError::VectorDim { got }.into());
-        }
+        self.additions.iter().try_for_each(|(_, addition)| addition.check())?;
         match self.reads.iter().find(|key| !is_key(key)) {
             Some(key) => Err(TransactionError::KeyLength { got: key.len() }.into()),
             None => Ok(()),

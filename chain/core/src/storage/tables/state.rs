@@ -2,6 +2,9 @@
 
 use std::ops::{ControlFlow, Range};
 
+use tensor_kernels::DeltaVector;
+
+use crate::model::addition::Held;
 use crate::model::operation::{Transaction, is_key};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
@@ -32,6 +35,17 @@ impl Value {
     pub(crate) fn written_by(transaction: &Transaction) -> Option<Self> {
         let is_vector = is_vector(transaction);
         transaction.written().map(|bytes| Self { is_vector, bytes: bytes.into_owned() })
+    }
+}
+
+/// The value of a key, for an addition.
+pub(crate) fn held(key: &str, value: Option<Value>) -> Result<Held, StoreError> {
+    match value {
+        None => Ok(Held::Nothing),
+        Some(Value { is_vector: false, .. }) => Ok(Held::Bytes),
+        Some(Value { bytes, .. }) => DeltaVector::from_bytes(&bytes)
+            .map(Held::Vector)
+            .map_err(|source| StoreError::State { key: key.to_owned(), source }),
     }
 }
 
@@ -202,7 +216,7 @@ mod tests {
     use crate::storage::index::MemoryIndex;
     use crate::storage::log::{BlockLog, MemoryLog};
     use proptest::prelude::*;
-    use tensor_kernels::{DeltaVector, SparseVec};
+    use tensor_kernels::SparseVec;
 
     const HEIGHT: Height = Height(0);
 

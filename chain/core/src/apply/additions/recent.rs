@@ -1,0 +1,118 @@
+//! The additions of recent blocks by key, which an addition with a begin height is classified against.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use tensor_kernels::DeltaVector;
+
+use crate::model::block::Block;
+use crate::primitives::ids::Height;
+use crate::storage::index::{IndexError, Lookup};
+use crate::storage::tables::history;
+
+/// The additions of the blocks within the begin window. Empty on a chain that has none.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RecentAdditions {
+    by_key: BTreeMap<String, OfKey>,
+    /// Each key once for each block that added to it, oldest first.
+    by_age: VecDeque<(Height, String)>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct OfKey {
+    /// Oldest first. An addition that was left out has no delta here.
+    additions: VecDeque<(Height, Option<DeltaVector>)>,
+    /// The last write of another kind, if it is in the block of the first addition or later.
+    overwritten: Option<Height>,
+}
+
+impl OfKey {
+    fn since(&self, begin: Height) -> impl Iterator<Item = &(Height, Option<DeltaVector>)> {
+        self.additions.range(self.additions.partition_point(|(height, _)| *height <= begin)..)
+    }
+}
+
+impl RecentAdditions {
+    /// Records the new tip, and forgets the blocks up to `oldest`.
+    pub(crate) fn push(&mut self, block: &Block, oldest: Height) {
+        self.forget(oldest);
+        let height = block.header.height;
+        for (_, addition) in block.changesets.iter().flat_map(|changeset| changeset.additions()) {
+            let additions = &mut self.by_key.entry(addition.key().to_owned()).or_default().additions;
+            if additions.back().is_none_or(|(last, _)| *last < height) {
+                self.by_age.push_back((height, addition.key().to_owned()));
+            }
+            additions.push_back((height, (!addition.is_left_out()).then(|| addition.delta().clone())));
+        }
+        if self.by_key.is_empty() {
+            return;
+        }
+        for (operation, _) in block.operations().filter(|(_, addition)| addition.is_none()) {
+            if let Some(of_key) = self.by_key.get_mut(operation.key()) {
+                of_key.overwritten = Some(height);
+            }
+        }
+    }
+
+    fn forget(&mut self, oldest: Height) {
+        let expired = self.by_age.partition_point(|(height, _)| *height <= oldest);
+        for (_, key) in self.by_age.drain(..expired) {
+            let Some(OfKey { additions, .. }) = self.by_key.get_mut(&key) else { continue };
+            additions.drain(..additions.partition_point(|(height, _)| *height <= oldest));
+            if additions.is_empty() {
+                self.by_key.remove(&key);
+            }
+        }
+    }
+
+    /// The deltas that blocks above `begin` added to a key, oldest first.
+    pub(super) fn since(&self, key: &str, begin: Height) -> impl Iterator<Item = (Height, &DeltaVector)> {
+        let additions = self.by_key.get(key).into_iter().flat_map(move |of_key| of_key.since(begin));
+        additions.filter_map(|(height, delta)| Some((*height, delta.as_ref()?)))
+    }
+
+    /// The last block above `begin` that wrote the key with anything but an addition.
+    pub(crate) fn overwritten_since(
+        &self,
+        index: &dyn Lookup,
+        key: &str,
+        begin: Height,
+    ) -> Result<Option<Height>, IndexError> {
+        let of_key = self.by_key.get(key);
+        if let Some(height) = of_key.and_then(|of_key| of_key.overwritten).filter(|&height| height > begin) {
+            return Ok(Some(height));
+        }
+        // That leaves the blocks before the first addition since `begin`. Every write in those is of another kind.
+        let first = of_key.and_then(|of_key| of_key.since(begin).next());
+        let last = match first.and_then(|(height, _)| height.previous()) {
+            Some(before) if before == begin => None,
+            Some(before) => history::last_at(index, key, before)?.map(|place| place.height),
+            None => history::last_write(index, key)?,
+        };
+        Ok(last.filter(|&height| height > begin))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::apply::recent_deltas::tests::block_of;
+    use crate::model::addition::Addition;
+    use crate::model::changeset::Changeset;
+
+    #[test]
+    fn a_key_is_forgotten_with_its_last_addition() {
+        let mut recent = RecentAdditions::default();
+        let mut push = |height: u64, keys: &[&str]| {
+            let add =
+                |key: &&str| Changeset::addition(None, Addition::new(*key, DeltaVector::zero(2))).unwrap();
+            let block = Block { changesets: keys.iter().map(add).collect(), ..block_of(height, []) };
+            recent.push(&block, Height(height.saturating_sub(2)));
+            let held = recent.by_key.iter().map(|(key, of_key)| key.repeat(of_key.additions.len()));
+            (held.collect::<String>(), recent.by_age.len())
+        };
+        assert_eq!(push(1, &["a", "b", "a"]), ("aab".to_owned(), 2));
+        assert_eq!(push(2, &["a"]), ("aaab".to_owned(), 3));
+        assert_eq!(push(3, &[]), ("a".to_owned(), 1));
+        assert_eq!(push(4, &[]), (String::new(), 0));
+    }
+}

@@ -1,1 +1,0 @@
-//! Tests of additions through the public API.
