@@ -179,8 +179,18 @@ pub enum AnyCommand {
     Nearest(crate::commands::NearestArgs),
     /// Find the blocks or transactions whose deltas are most similar to a query.
     Similar(SimilarArgs),
-    /// Show how far blocks are from the typical deltas (the codebook), and the trend.
+    /// Show how far the history is from the codebook, and where that changes for good.
+    ///
+    /// The series compares every block of the range with the current codebook. A lasting change is the first height from
+    /// which the mean error stays above, or below, its initial level; it needs 8 blocks on each side. A summary before
+    /// it covers the blocks that were committed under a codebook, whatever --prefix and --kind say.
+    #[command(after_help = "Examples:
+  tensorchain codebook train -k 32 --to 1000 --install && tensorchain drift
+  tensorchain drift --prefix sensor/ --points 100 --output json")]
     Drift(DriftArgs),
+    /// Train, install and show the codebook: the chain's list of typical vectors.
+    #[command(subcommand)]
+    Codebook(crate::commands::CodebookAction),
     /// Verify the hashes and signatures of a chain, read-only.
     Verify(VerifyArgs),
     /// Print every block, one per line, read-only.

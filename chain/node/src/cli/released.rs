@@ -193,7 +193,7 @@ impl From<Command> for AnyCommand {
                 Self::Similar(SimilarArgs { vector, block, k, freshness, ..Default::default() })
             }
             Command::Drift { from, to, train, freshness } => {
-                Self::Drift(DriftArgs { from, to, train, freshness })
+                Self::Drift(DriftArgs { from, to, train, freshness, ..Default::default() })
             }
             Command::Verify { dir, full } => Self::Verify(VerifyArgs { dir, full, ..Default::default() }),
             Command::Dump { dir } => Self::Dump(DumpArgs { dir }),

@@ -6,12 +6,14 @@ mod cert;
 mod checkpoint;
 mod cluster;
 mod cluster_status;
+mod codebook;
 mod completions;
 mod config_show;
 mod conflict_pairs;
 mod conflicts;
 mod data;
 mod demo;
+mod drift;
 mod export;
 mod files;
 mod get;
@@ -46,8 +48,10 @@ mod write;
 pub use backup::BackupArgs;
 pub use cert::CertArgs;
 pub use cluster::{ClusterAction, PeerArgs};
+pub use codebook::CodebookAction;
 pub use conflicts::ConflictsArgs;
 pub use demo::DemoArgs;
+pub use drift::DriftArgs;
 pub use export::{ExportArgs, ExportKind};
 pub use files::FileCommand;
 pub use get::GetArgs;
@@ -61,7 +65,7 @@ pub use prove::ProveArgs;
 pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use report::ReportArgs;
-pub use search::{DriftArgs, SimilarArgs, SimilarBy};
+pub use search::{SimilarArgs, SimilarBy};
 pub use snapshot::SnapshotAction;
 pub use token::TokenAction;
 pub use trust::TrustArgs;
@@ -120,7 +124,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Checkpoint => checkpoint::checkpoint(config),
         AnyCommand::Nearest(args) => nearest::run(config, args),
         AnyCommand::Similar(args) => search::similar(config, args),
-        AnyCommand::Drift(args) => search::drift(config, args),
+        AnyCommand::Drift(args) => drift::run(config, args),
+        AnyCommand::Codebook(action) => codebook::run(config, &action),
         AnyCommand::Verify(args) => verify::verify(config, args),
         AnyCommand::Dump(args) => verify::dump(config, args),
         AnyCommand::Backup(args) => backup::run(config, args),
@@ -161,6 +166,7 @@ fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Fail
         | AnyCommand::Nearest(NearestArgs { freshness, .. })
         | AnyCommand::Similar(SimilarArgs { freshness, .. })
         | AnyCommand::Drift(DriftArgs { freshness, .. }) => freshness.stale,
+        AnyCommand::Codebook(action) => action.is_stale(),
         _ => false,
     };
     let message = match config.endpoints.is_empty() {

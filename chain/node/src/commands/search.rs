@@ -1,12 +1,8 @@
-//! `similar` and `drift`: queries on the delta vectors of blocks and transactions.
-
-use std::num::NonZeroUsize;
-use std::ops::RangeInclusive;
+//! `similar`: searches the delta vectors of blocks and transactions.
 
 use clap::{ArgGroup, Args, ValueEnum};
-use tensor_chain::{ChainError, GlobalCodebook, Height, TensorChain};
+use tensor_chain::Height;
 use tensor_client::wire::DeltaQuery;
-use tensor_kernels::Metric;
 
 use super::source::{Source, reader};
 use super::vector_input;
@@ -15,9 +11,6 @@ use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
-
-/// Maximum k-means rounds for `drift --train`.
-const TRAINING_ROUNDS: usize = 100;
 
 /// What `similar` compares with the query.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -103,87 +96,11 @@ fn similar_transactions(config: &Config, args: SimilarArgs) -> Result<(), Failur
     Ok(output::answer(config.output, &similar)?)
 }
 
-fn check_range(from: Option<u64>, to: Option<u64>) -> Result<(), Failure> {
+pub(super) fn check_range(from: Option<u64>, to: Option<u64>) -> Result<(), Failure> {
     match (from, to) {
         (Some(from), Some(to)) if from > to => {
             Err(Failure::new(Exit::Usage, format!("--from {from} is greater than --to {to}")))
         }
         _ => Ok(()),
     }
-}
-
-/// Arguments of `drift`.
-#[derive(Debug, Default, Args)]
-#[non_exhaustive]
-pub struct DriftArgs {
-    /// First block [default: 0].
-    #[arg(long, value_name = "HEIGHT")]
-    pub from: Option<u64>,
-    /// Last block [default: the latest].
-    #[arg(long, value_name = "HEIGHT")]
-    pub to: Option<u64>,
-    /// Train a codebook of this many entries on the range, instead of using the one in the chain.
-    #[arg(long, value_name = "K")]
-    pub train: Option<NonZeroUsize>,
-    /// Read consistency.
-    #[command(flatten)]
-    pub freshness: Freshness,
-}
-
-pub(super) fn drift(config: &Config, args: DriftArgs) -> Result<(), Failure> {
-    let DriftArgs { from, to, train, freshness } = args;
-    check_range(from, to)?;
-    let source = Source::open(config)?;
-    let drift = match &source {
-        Source::Dir(chain) => {
-            let tip = chain.height().0;
-            // Check the range before training on it.
-            refuse_above(tip, from.max(to))?;
-            let trained = train.map(|k| trained(chain, from.unwrap_or(0)..=to.unwrap_or(tip), k));
-            answers::drift(chain, from, to, trained.transpose()?.as_ref())?
-        }
-        Source::Cluster(node) => node.wait(reader(node, freshness).drift(from, to))?,
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &drift)?)
-}
-
-fn refuse_above(tip: u64, height: Option<u64>) -> Result<(), Failure> {
-    match height {
-        Some(height) if height > tip => {
-            let message = format!("there is no block at height {height}: the last one is at {tip}");
-            Err(Failure::new(Exit::Failed, message))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// A codebook of `k` entries, or of as many as there are directions, for the changes of a range of blocks.
-fn trained(
-    chain: &TensorChain,
-    range: RangeInclusive<u64>,
-    k: NonZeroUsize,
-) -> Result<GlobalCodebook, Failure> {
-    let changes = changes(chain, range.clone())?;
-    if changes.is_empty() {
-        let (from, to) = range.into_inner();
-        let message = format!("--train: blocks {from} to {to} have no change to train a codebook on");
-        return Err(Failure::new(Exit::Failed, message));
-    }
-    let kernels = chain.kernels()?.clone();
-    let trained = GlobalCodebook::train(&changes, k.get(), TRAINING_ROUNDS, Metric::Cosine, kernels);
-    Ok(trained.map_err(ChainError::from)?)
-}
-
-/// The changes of a range of blocks that are not zero.
-fn changes(chain: &TensorChain, range: RangeInclusive<u64>) -> Result<Vec<Vec<f32>>, Failure> {
-    let mut vectors = Vec::new();
-    for height in range.map(Height) {
-        let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-        let delta = block.header.delta.to_sparse()?;
-        if !delta.is_zero() {
-            vectors.push(delta.to_dense());
-        }
-    }
-    Ok(vectors)
 }

@@ -39,6 +39,9 @@ fn target(command: &AnyCommand) -> Target {
         AnyCommand::Dump(args) if args.dir.is_some() => {
             Target::Neither("the directory is given as an argument")
         }
+        AnyCommand::Codebook(action) if !action.uses_chain() => {
+            Target::Neither("training on a file uses no chain without --install")
+        }
         AnyCommand::File(_)
         | AnyCommand::VerifyProof(_)
         | AnyCommand::Data(_)

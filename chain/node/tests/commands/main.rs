@@ -3,6 +3,7 @@
 
 mod audit;
 mod cli;
+mod codebook;
 mod data;
 mod demo;
 mod deploy;

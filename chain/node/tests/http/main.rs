@@ -3,6 +3,7 @@
 
 mod access;
 mod client;
+mod codebook_commands;
 mod command_line;
 mod conditions;
 mod import;

@@ -24,7 +24,7 @@ const ARRAY_FILES: [&str; 9] =
 /// Flags that select the data within a file.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Input options")]
-pub(super) struct ColumnArgs {
+pub(in crate::commands) struct ColumnArgs {
     /// The column or array that holds the vectors, if the file has several.
     #[arg(long, value_name = "NAME", conflicts_with = "columns")]
     column: Option<String>,
@@ -62,7 +62,7 @@ impl ColumnArgs {
 }
 
 /// A loaded file.
-pub(super) struct Input {
+pub(in crate::commands) struct Input {
     path: PathBuf,
     loaded: Loaded,
 }
@@ -98,7 +98,11 @@ impl fmt::Display for Description {
 
 impl Input {
     /// Loads a file and says on stderr what it holds.
-    pub(super) fn load(config: &Config, path: &Path, columns: &ColumnArgs) -> Result<Self, Failure> {
+    pub(in crate::commands) fn load(
+        config: &Config,
+        path: &Path,
+        columns: &ColumnArgs,
+    ) -> Result<Self, Failure> {
         Ok(Self::announce(config, path, read(config, path, &columns.options())?))
     }
 
@@ -220,11 +224,11 @@ impl Input {
         }
     }
 
-    pub(super) fn rows(&self) -> usize {
+    pub(in crate::commands) fn rows(&self) -> usize {
         self.loaded.rows.rows()
     }
 
-    pub(super) fn dim(&self) -> usize {
+    pub(in crate::commands) fn dim(&self) -> usize {
         self.loaded.rows.dim()
     }
 
@@ -269,7 +273,7 @@ impl Input {
     }
 
     /// Calls `work` with the rows in dense form. Sparse rows are expanded, up to [`MAX_EXPANDED_VALUES`].
-    pub(super) fn with_dense<T>(
+    pub(in crate::commands) fn with_dense<T>(
         &self,
         work: impl FnOnce(DenseView<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
@@ -312,7 +316,7 @@ impl Input {
     }
 
     /// A failure that is caused by this file.
-    pub(super) fn failure(&self, reason: impl fmt::Display) -> Failure {
+    pub(in crate::commands) fn failure(&self, reason: impl fmt::Display) -> Failure {
         Failure::new(Exit::Failed, format!("{}: {reason}", self.path.display()))
     }
 }

@@ -7,7 +7,7 @@ mod batches;
 mod convert;
 mod destination;
 mod groups;
-mod input;
+pub(super) mod input;
 mod kmeans;
 mod neighbors;
 mod pairs;
