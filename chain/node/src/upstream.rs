@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tensor_chain::{Height, NodeId, Parameters, TensorChain};
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
-    Write,
+    Write, WriteResult,
 };
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
@@ -26,6 +26,17 @@ pub trait Upstream: Send + Sync + 'static {
     /// Commits several writes and returns one result for each, in order. Writes to the same keys are applied
     /// in that order.
     fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>>;
+
+    /// Like [`submit_many`](Self::submit_many), with how additions merged and with refusals in full. The default
+    /// knows only what that call reports.
+    fn submit_many_detailed(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
+        Box::pin(async { self.submit_many(writes).await.into_iter().map(detailed).collect() })
+    }
+
+    /// Like [`submit_many_detailed`](Self::submit_many_detailed), for one write.
+    fn submit_detailed(&self, write: Write) -> BoxFuture<'_, WriteResult> {
+        Box::pin(async { detailed(self.submit(write).await) })
+    }
 
     /// Opens a session and returns its client id.
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>>;
@@ -93,6 +104,10 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Carries out an admin request.
     fn administer(&self, change: AdminRequest) -> BoxFuture<'_, Result<(), AdminError>>;
+}
+
+fn detailed(result: Result<Committed, SubmitError>) -> WriteResult {
+    Ok(result?.into())
 }
 
 /// An admin operation.

@@ -10,10 +10,9 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_chain::MAX_BLOCK_TRANSACTIONS;
 use tensor_client::text::Data;
-use tensor_client::wire::{self, Kind, Problem};
-use tensor_cluster::api::{Committed, SessionRequest, Write};
+use tensor_client::wire::{self, CommitOutcome, Kind, Problem, WriteBatch, WriteBatches};
+use tensor_cluster::api::{SessionRequest, Write};
 
-use super::batch_body::{Batch, Batches};
 use super::body::Json;
 use super::refusal::{Refusal, of_write};
 use super::request::{Consistency, Params, Session};
@@ -62,26 +61,36 @@ pub(super) async fn begin(
 /// Commits a batch of operations atomically.
 #[utoipa::path(post, path = "/v1/batch", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Batch, responses(
-    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = WriteBatch, responses(
+    (status = 200, description = "Committed and durable", body = wire::Commit),
     (status = 400, description = "The operations are invalid", body = wire::ProblemBody),
-    (status = 409, description = "Conflict with another commit, or a precondition failed", body = wire::ProblemBody),
+    (status = 409, description = "Conflict with another commit, a failed precondition, or a broken rule of the contract", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
     (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn batch(
     State(service): State<Arc<Service>>,
     session: Session,
-    Json(batch): Json<Batch>,
+    Json(batch): Json<WriteBatch>,
+) -> Result<Response, Refusal> {
+    commit(&service, session, batch).await
+}
+
+/// Commits one batch, and responds with its receipt or its explained refusal.
+pub(super) async fn commit(
+    service: &Service,
+    Session(session): Session,
+    batch: WriteBatch,
 ) -> Result<Response, Refusal> {
     let changeset = batch.into_changeset()?;
     let delta = conflict::delta_at_risk(&changeset);
-    match kv::commit(&service, session, changeset).await {
-        Err(Refusal(problem @ Problem::DeltaConflict { .. })) => {
-            let body = conflict::explained(&service, problem, delta).await;
+    match service.commit(Write { changeset, session }).await?.map_err(|error| of_write(error, session)) {
+        Ok(applied) => Ok(kv::receipt(applied)),
+        Err(problem @ Problem::DeltaConflict { .. }) => {
+            let body = conflict::explained(service, problem, delta).await;
             Ok((StatusCode::CONFLICT, Answer(body)).into_response())
         }
-        outcome => outcome.map(kv::receipt),
+        Err(problem) => Err(problem.into()),
     }
 }
 
@@ -91,16 +100,16 @@ pub(super) async fn batch(
 /// session retries the request, batches that were already applied return their earlier results.
 #[utoipa::path(post, path = "/v1/batches", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
-    ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = wire::Batches, responses(
-    (status = 200, description = "One result per batch", body = wire::Outcomes),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number of the first batch; the others count up from it")), request_body = WriteBatches, responses(
+    (status = 200, description = "One result per batch", body = wire::CommitOutcomes),
     (status = 400, description = "No batches, or too many", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
 ))]
 pub(super) async fn batches(
     State(service): State<Arc<Service>>,
     Session(session): Session,
-    Json(Batches { batches }): Json<Batches>,
-) -> Result<Answer<wire::Outcomes>, Refusal> {
+    Json(WriteBatches { batches }): Json<WriteBatches>,
+) -> Result<Answer<wire::CommitOutcomes>, Refusal> {
     let count = batches.len();
     if !(1..=MAX_BLOCK_TRANSACTIONS).contains(&count) {
         let reason = format!("expected 1 to {MAX_BLOCK_TRANSACTIONS}, got {count}");
@@ -114,7 +123,7 @@ pub(super) async fn batches(
         return Err(Problem::InvalidRequest { what, reason }.into());
     }
     let mut writes: Vec<Write> = Vec::with_capacity(count);
-    let mut parse = |(number, batch): (u64, Batch)| {
+    let mut parse = |(number, batch): (u64, WriteBatch)| {
         let changeset = batch.into_changeset()?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
         let delta = conflict::delta_at_risk(&changeset);
@@ -140,17 +149,15 @@ pub(super) async fn batches(
             Err(problem) => (Err(problem), None),
         };
         outcomes.push(match outcome {
-            Ok(Committed { height, block_hash, .. }) => {
-                wire::Outcome::Durable(wire::Receipt { height: height.0, hash: block_hash.to_string() })
-            }
+            Ok(applied) => CommitOutcome::Durable(kv::receipt_body(&applied)),
             Err(problem @ Problem::DeltaConflict { .. }) if explained < MAX_EXPLAINED => {
                 explained += 1;
-                wire::Outcome::Refused(conflict::explained(&service, problem, delta).await)
+                CommitOutcome::Refused(conflict::explained(&service, problem, delta).await)
             }
-            Err(problem) => wire::Outcome::Refused(within(&mut room, problem).into()),
+            Err(problem) => within(&mut room, problem).into(),
         });
     }
-    Ok(Answer(wire::Outcomes { outcomes }))
+    Ok(Answer(wire::CommitOutcomes { outcomes }))
 }
 
 /// The problem, without the values that it tells where there is no room for them in the answer any more.
@@ -170,14 +177,14 @@ fn within(room: &mut usize, problem: Problem) -> Problem {
 }
 
 /// Whether a batch was judged, or may have been.
-fn may_be_done(outcome: &Result<Committed, Problem>) -> bool {
+fn may_be_done<T>(outcome: &Result<T, Problem>) -> bool {
     let Err(problem) = outcome else { return true };
     problem.is_verdict() || problem.kind() == Kind::Unknown
 }
 
 /// The problem that is the answer to all batches, if there is one, from what became of those that were submitted. It says
 /// that nothing was done only where that is true of each of them.
-fn answer_of_all(submitted: &[Result<Committed, Problem>], in_session: bool) -> Option<Problem> {
+fn answer_of_all<T>(submitted: &[Result<T, Problem>], in_session: bool) -> Option<Problem> {
     let problems = submitted.iter().filter_map(|outcome| outcome.as_ref().err());
     let again: Vec<&Problem> = problems.filter(|problem| problem.kind() != Kind::Final).collect();
     let first = again.first().filter(|_| in_session || again.len() == submitted.len())?;
@@ -187,11 +194,10 @@ fn answer_of_all(submitted: &[Result<Committed, Problem>], in_session: bool) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tensor_chain::{BlockHash, Height};
 
     #[test]
     fn nothing_was_done_only_where_that_is_true_of_every_batch() {
-        let durable = || Ok(Committed { height: Height(1), block_hash: BlockHash::default(), log_index: 1 });
+        let durable = || Ok(());
         let verdict = || Err(Problem::KeyAbsent { key: "a".to_owned() });
         let (busy, unknown) = (|| Err(Problem::Busy), || Err(Problem::UnknownOutcome));
         for (outcomes, alone, in_session) in [

@@ -34,11 +34,11 @@ impl FromRequest<Arc<Service>> for Raw {
     }
 }
 
-/// A value in JSON.
+/// A value in JSON, of at most `LIMIT` bytes.
 #[derive(Debug)]
-pub(super) struct Json<T>(pub(super) T);
+pub(super) struct Json<T, const LIMIT: usize = MAX_JSON_BYTES>(pub(super) T);
 
-impl<T: DeserializeOwned> FromRequest<Arc<Service>> for Json<T> {
+impl<T: DeserializeOwned, const LIMIT: usize> FromRequest<Arc<Service>> for Json<T, LIMIT> {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, service: &Arc<Service>) -> Result<Self, Refusal> {
@@ -49,7 +49,7 @@ impl<T: DeserializeOwned> FromRequest<Arc<Service>> for Json<T> {
         if !is_json {
             return Err(invalid("content-type", "expected application/json".to_owned()));
         }
-        let bytes = receive(request, service, MAX_JSON_BYTES).await?;
+        let bytes = receive(request, service, LIMIT).await?;
         serde_json::from_slice(&bytes)
             .map(Self)
             .map_err(|error| invalid("body", shortened(error.to_string())))

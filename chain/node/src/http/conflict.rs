@@ -10,7 +10,6 @@ use tensor_chain::{Changeset, Height};
 use tensor_client::wire::{self, Problem, ProblemBody};
 use tensor_kernels::DeltaVector;
 
-use super::batch_body::Batch;
 use super::body::Json;
 use super::refusal::Refusal;
 use super::request::{Consistency, Params, invalid};
@@ -56,14 +55,14 @@ pub(super) struct ConflictParams {
 
 /// Explains why a batch was rejected with `delta_conflict`. Nothing is committed.
 #[utoipa::path(post, path = "/v1/conflict", operation_id = "explain_conflict", params(ConflictParams),
-    request_body = wire::Batch, responses(
+    request_body = wire::WriteBatch, responses(
     (status = 200, description = "The rule, both figures and the other transaction's keys", body = wire::Conflict),
     (status = 404, description = "The height is above the tip", body = ProblemBody),
 ))]
 pub(super) async fn explain(
     State(service): State<Arc<Service>>,
     Params(ConflictParams { with, consistency }): Params<ConflictParams>,
-    Json(batch): Json<Batch>,
+    Json(batch): Json<wire::WriteBatch>,
 ) -> Result<Answer<wire::Conflict>, Refusal> {
     let delta = batch.into_changeset()?.supplied_delta().cloned();
     let delta = delta.ok_or_else(|| invalid("embedding", "missing; only supplied deltas conflict"))?;

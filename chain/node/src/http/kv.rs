@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_chain::{Changeset, TensorChain, Transaction};
 use tensor_client::wire::{self, Operation, Problem, Refused};
-use tensor_cluster::api::{Committed, Write};
+use tensor_cluster::api::{Applied, Committed, Write};
 
 use super::body::{Json, Raw};
 use super::conditional;
@@ -172,14 +172,21 @@ pub(super) async fn commit(
     Session(session): Session,
     changeset: Changeset,
 ) -> Result<Committed, Refusal> {
-    service.commit(Write { changeset, session }).await?.map_err(|error| Refusal(of_write(error, session)))
+    let result = service.commit(Write { changeset, session }).await?;
+    Ok(result.map_err(|error| of_write(error, session))?.committed)
 }
 
-/// The response that says where a write went.
-pub(super) fn receipt(Committed { height, block_hash, log_index }: Committed) -> Response {
-    let headers = [(HEIGHT, height.0), (LOG_INDEX, log_index)];
-    let receipt = wire::Receipt { height: height.0, hash: block_hash.to_string() };
-    (headers, axum::Json(receipt)).into_response()
+/// The response that says where a write went, and how its additions merged.
+pub(super) fn receipt(applied: impl Into<Applied>) -> Response {
+    let applied = applied.into();
+    let headers = [(HEIGHT, applied.committed.height.0), (LOG_INDEX, applied.committed.log_index)];
+    (headers, axum::Json(receipt_body(&applied))).into_response()
+}
+
+/// The body of a [`receipt`].
+pub(super) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire::Commit {
+    let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
+    wire::Commit::new(receipt, merges)
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]

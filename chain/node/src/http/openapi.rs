@@ -2,27 +2,28 @@
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use tensor_client::wire::{Problem, RefusedBody};
+use tensor_client::wire::{Problem, RefusedBody, VectorKind};
 use utoipa::OpenApi;
 
 use super::auth::Roles;
 use super::refusal::Refusal;
 use super::request::Consistency;
 use super::statuses;
-use super::{admin, audit, batch, cluster, export, health, kv, search, vectors, watch};
+use super::{admin, audit, batch, cluster, codebook, export, health, kv, search, vectors, watch};
 
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Tensor Chain", description = "A ledger whose transactions carry a delta vector beside their key writes."),
     modifiers(&Roles),
     // Only parameters and shared responses refer to these, so they are not collected from the handlers.
-    components(schemas(Consistency, RefusedBody)),
+    components(schemas(Consistency, RefusedBody, VectorKind)),
     paths(
         super::parameters::status, super::parameters::parameters, super::parameters::genesis, super::conflict::explain,
         audit::keys, audit::checkpoint, audit::proof, audit::consistency,
         health::live, health::ready, health::health, health::metrics, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
-        vectors::get, vectors::put, vectors::nearest,
+        vectors::get, vectors::put, vectors::add, vectors::nearest,
+        codebook::show, codebook::install, codebook::train, codebook::analysis, codebook::drift_series,
         super::version::version,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,

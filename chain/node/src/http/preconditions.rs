@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, HeaderName, Method, Request};
 use tensor_chain::Height;
 use tensor_chain::hash::sha256;
 use tensor_client::text::hex;
+use tensor_client::wire::{CLIENT_ID_HEADER, SEQUENCE_HEADER};
 
 use super::refusal::Refusal;
 use super::request::invalid;
@@ -22,8 +23,8 @@ const NEVER_ON_A_WRITE: [&str; 6] =
 /// not hold. Every route is covered unless it is excepted here.
 pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(), Refusal> {
     let is_write = matches!(*request.method(), Method::PUT | Method::POST | Method::DELETE);
-    // A query is posted only for the size of its vector.
-    if !is_write || matches!(route, "/v1/similar" | "/v1/nearest" | "/v1/conflict") {
+    // A query is posted only for the size of its vectors.
+    if !is_write || matches!(route, "/v1/similar" | "/v1/nearest" | "/v1/conflict" | "/v1/contract-check") {
         return Ok(());
     }
     if let Some(query) = request.uri().query().filter(|query| !query.is_empty()) {
@@ -33,6 +34,12 @@ pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(),
     for name in request.headers().keys() {
         if NEVER_ON_A_WRITE.contains(&name.as_str()) {
             return Err(invalid(name.as_str(), "not supported on a write"));
+        }
+        // These writes carry the next epoch, so a retry is not the same changeset.
+        if (name == CLIENT_ID_HEADER || name == SEQUENCE_HEADER)
+            && matches!(route, "/v1/codebook" | "/v1/codebook/train" | "/v1/contract/{name}")
+        {
+            return Err(invalid(name.as_str(), "changes of the codebook and the contract take no session"));
         }
         if (name == IF_MATCH || name == IF_NONE_MATCH)
             && !matches!(route, "/v1/kv/{key}" | "/v1/vectors/{key}")

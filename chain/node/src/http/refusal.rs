@@ -2,10 +2,10 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure};
+use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure, verdict};
 use tensor_client::text::Data;
 use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, RefusedBody};
-use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError};
+use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError, WriteError};
 use tensor_cluster::forward::Denied;
 
 /// A problem on its way to the client.
@@ -111,10 +111,25 @@ impl AsProblem for SubmitError {
 }
 
 /// The problem of a write. Unlike the error alone, its session names a sequence number that was reused.
-pub(super) fn of_write(error: SubmitError, session: Option<SessionRequest>) -> Problem {
-    match session.filter(|_| error == SubmitError::SEQUENCE_REUSED) {
-        Some(SessionRequest { sequence, .. }) => Refused::SequenceReused { sequence }.problem(),
-        None => error.problem(),
+pub(super) fn of_write(error: WriteError, session: Option<SessionRequest>) -> Problem {
+    match (error, session) {
+        (WriteError::Refused(refusal), _) => refusal.problem(),
+        (WriteError::Submit(error), Some(SessionRequest { sequence, .. }))
+            if error == SubmitError::SEQUENCE_REUSED =>
+        {
+            Refused::SequenceReused { sequence }.problem()
+        }
+        (error, _) => SubmitError::from(error).problem(),
+    }
+}
+
+impl AsProblem for verdict::Refusal {
+    fn problem(self) -> Problem {
+        match self {
+            Self::Rejected(rejection) => rejection.problem(),
+            other => Refused::from_refusal(&other)
+                .map_or_else(|| Problem::TransactionFailed { reason: other.to_string() }, Refused::problem),
+        }
     }
 }
 

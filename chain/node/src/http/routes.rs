@@ -18,8 +18,8 @@ use super::request::Segment;
 use super::service::Service;
 use super::tokens;
 use super::{
-    admin, audit, batch, cluster, export, forward, health, kv, openapi, outgoing, preconditions, search,
-    vectors, watch,
+    admin, audit, batch, cluster, codebook, export, forward, health, kv, openapi, outgoing, preconditions,
+    search, vectors, watch,
 };
 
 /// Paths and their handlers. `auth::roles` states the role that each needs.
@@ -40,6 +40,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/kv/{key}", get(kv::get).put(kv::put).delete(kv::delete)),
         ("/v1/kv/{key}/cas", post(kv::cas)),
         ("/v1/vectors/{key}", get(vectors::get).put(vectors::put)),
+        ("/v1/add/{key}", post(vectors::add)),
         ("/v1/nearest", post(vectors::nearest)),
         ("/v1/session", post(batch::session)),
         ("/v1/begin", get(batch::begin)),
@@ -51,6 +52,10 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/height", get(search::height_at_time)),
         ("/v1/similar", get(search::similar_to_block).post(search::similar_to_vector)),
         ("/v1/drift", get(search::drift)),
+        ("/v1/drift/series", get(codebook::drift_series)),
+        ("/v1/codebook", get(codebook::show).put(codebook::install)),
+        ("/v1/codebook/train", post(codebook::train)),
+        ("/v1/codebook/analysis", get(codebook::analysis)),
         ("/v1/blocks/{height}", get(search::block)),
         ("/v1/audit/keys", get(audit::keys)),
         ("/v1/audit/checkpoint", get(audit::checkpoint)),

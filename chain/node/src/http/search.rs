@@ -30,7 +30,7 @@ pub(super) struct ReadParams {
 }
 
 /// An answer, and the applied state that it reflects at least.
-fn as_of(point: ReadPoint, answer: impl Serialize) -> Response {
+pub(super) fn as_of(point: ReadPoint, answer: impl Serialize) -> Response {
     kv::as_read_at(point, Answer(answer))
 }
 

@@ -120,8 +120,9 @@ impl Server {
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
         super::peers::serve(&router);
-        let mut indexing = JoinSet::new();
-        indexing.spawn(super::indexing::keep_current(Arc::clone(&service)));
+        let mut background = JoinSet::new();
+        background.spawn(super::indexing::keep_current(Arc::clone(&service)));
+        background.spawn(super::local_codebooks::keep_current(Arc::clone(&service.upstream)));
         let mut samples = interval(SAMPLE_INTERVAL);
         loop {
             tokio::select! {
@@ -150,7 +151,7 @@ impl Server {
                 () = stopped(&mut stop) => break,
             }
         }
-        drop((listener, indexing));
+        drop((listener, background));
         let drained = async { while connections.join_next().await.is_some() {} };
         if timeout(shutdown_deadline, drained).await.is_err() {
             tracing::warn!(

@@ -153,9 +153,9 @@ impl Service {
     }
 
     /// Asks the chain something that reads much of it; refused while others do.
-    pub(super) async fn search<T: Send + 'static>(
+    pub(super) async fn search<T: Send + 'static, E: AsProblem + Send + 'static>(
         &self,
-        question: impl FnOnce(&TensorChain) -> Result<T, ChainError> + Send + 'static,
+        question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
         let turn = Arc::clone(&self.searches).try_acquire_owned().map_err(|_| Problem::Busy)?;
         self.ask(turn, question).await

@@ -1,4 +1,4 @@
-//! The routes of vectors as values: `/v1/vectors/{key}` and `/v1/nearest`.
+//! The routes of vectors as values: `/v1/vectors/{key}`, `/v1/add/{key}` and `/v1/nearest`.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use tensor_client::wire::{self, InvalidVector, Problem, Refused, When};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use super::body::Json;
-use super::conditional;
 use super::kv::{self, GetParams};
 use super::preconditions::{Fingerprint, Preconditions};
 use super::refusal::{AsProblem, Refusal};
 use super::request::{Key, Params, Session, invalid};
 use super::search::{ReadParams, search_results};
 use super::service::{ReadPoint, Service};
+use super::{batch, conditional};
 use crate::answers;
 use crate::at::At;
 
@@ -75,6 +75,25 @@ pub(super) async fn put(
     let fingerprint = Fingerprint::of(&embed.written().unwrap_or_default());
     let committed = conditional::write(&service, session, preconditions, embed).await?;
     Ok(([(ETAG, fingerprint.tag(committed.height))], kv::receipt(committed)).into_response())
+}
+
+/// Adds a vector to the one that a key holds. Concurrent additions merge. Responds when the write is durable.
+#[utoipa::path(post, path = "/v1/add/{key}", params(("key" = String, Path),
+    ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
+    request_body = wire::Add, responses(
+    (status = 200, description = "Committed and durable, or left out as a duplicate", body = wire::Commit),
+    (status = 400, description = "The vector has another dimension than the chain, or the key holds something else than such a vector", body = wire::ProblemBody),
+    (status = 409, description = "A conflict, or a broken rule of the contract", body = wire::ProblemBody),
+))]
+pub(super) async fn add(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    session: Session,
+    Json(add): Json<wire::Add>,
+) -> Result<Response, Refusal> {
+    validated(&service, add.vector.clone())?;
+    batch::commit(&service, session, add.into_batch(key)).await
 }
 
 /// Finds the keys whose vectors are nearest to a query: the exact k best, ties by key.

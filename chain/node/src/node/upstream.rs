@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tensor_chain::{ChainId, Height, Parameters, TensorChain};
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
-    Write,
+    Write, WriteResult,
 };
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
@@ -68,6 +68,14 @@ impl Upstream for ReplicaUpstream {
 
     fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>> {
         Box::pin(self.forwarder.submit_many(writes))
+    }
+
+    fn submit_detailed(&self, write: Write) -> BoxFuture<'_, WriteResult> {
+        Box::pin(self.forwarder.submit_detailed(write))
+    }
+
+    fn submit_many_detailed(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
+        Box::pin(self.forwarder.submit_many_detailed(writes))
     }
 
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>> {

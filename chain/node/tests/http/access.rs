@@ -5,6 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use tensor_chain::CODEBOOK_KEY;
+use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
 use tensor_node::http::{HttpConfig, Security};
 
@@ -50,7 +51,7 @@ impl Node {
         line.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
-    fn as_admin(&self, method: &str, target: &str, body: &Value) -> Answer {
+    pub fn as_admin(&self, method: &str, target: &str, body: &Value) -> Answer {
         let headers = format!("authorization: Bearer {TOKEN}\r\ncontent-type: application/json\r\n");
         self.ask(method, target, &headers, body.to_string().as_bytes())
     }
@@ -65,7 +66,8 @@ impl Node {
 fn needs(path: &str, method: &str) -> usize {
     match (path, method) {
         ("/livez" | "/readyz" | "/v1/join", _) => 0,
-        ("/v1/conflict", _) => 1,
+        ("/v1/conflict" | "/v1/contract-check", _) => 1,
+        ("/v1/codebook", "put") | ("/v1/codebook/train" | "/v1/contract/{name}", _) => 3,
         _ if path.starts_with("/v1/admin/") => 3,
         (_, "get") | ("/v1/similar" | "/v1/nearest", _) => 1,
         _ => 2,
@@ -203,12 +205,18 @@ fn revoking_a_token_ends_its_watches_and_no_others() {
 
 #[test]
 fn only_the_admin_role_writes_a_reserved_key() {
+    [CODEBOOK_KEY, CONTRACT_KEY].into_iter().for_each(check_reserved);
+}
+
+fn check_reserved(reserved: &str) {
     let node = Node::start();
-    let (key, swap) = (format!("/v1/kv/{CODEBOOK_KEY}"), format!("/v1/kv/{CODEBOOK_KEY}/cas"));
+    let (key, swap) = (format!("/v1/kv/{reserved}"), format!("/v1/kv/{reserved}/cas"));
+    let (encoded, add) = (key.replace('_', "%5F").replace(':', "%3A"), format!("/v1/add/{reserved}"));
     let plain = json!({ "op": "put", "key": "plain", "value": { "text": "x" } });
     let mut writes = vec![
         ("PUT", key.as_str(), String::new(), json!("x")),
-        ("PUT", "/v1/kv/%5Fcodebook%3Aglobal", String::new(), json!("x")),
+        ("PUT", encoded.as_str(), String::new(), json!("x")),
+        ("POST", add.as_str(), String::new(), json!({ "vector": vec![1.0; 128] })),
         ("PUT", key.as_str(), "if-none-match: *\r\n".to_owned(), json!("x")),
         ("DELETE", key.as_str(), String::new(), Value::Null),
         ("POST", swap.as_str(), String::new(), json!({ "new": { "text": "x" } })),
@@ -218,9 +226,10 @@ fn only_the_admin_role_writes_a_reserved_key() {
         json!({ "op": "update", "value": { "text": "x" } }),
         json!({ "op": "delete" }),
         json!({ "op": "embed", "vector": [1.0] }),
+        json!({ "op": "add", "vector": [1.0] }),
         json!({ "op": "cas", "new": { "text": "x" } }),
     ] {
-        operation["key"] = json!(CODEBOOK_KEY);
+        operation["key"] = json!(reserved);
         let batch = json!({ "ops": [plain, operation] });
         writes.push((
             "POST",

@@ -2,8 +2,10 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
 mod access;
+mod additions;
 mod client;
 mod codebook_commands;
+mod codebooks;
 mod command_line;
 mod conditions;
 mod import;

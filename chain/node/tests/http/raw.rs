@@ -33,6 +33,11 @@ impl Answer {
         (self.status == status).then(|| self.code())
     }
 
+    /// The message of a problem.
+    pub fn message(&self) -> String {
+        self.json()["error"]["message"].as_str().unwrap_or_else(|| panic!("{}", self.json())).to_owned()
+    }
+
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -89,6 +94,14 @@ impl Node {
 
     pub fn get(&self, target: &str) -> Answer {
         self.ask("GET", target, "", b"")
+    }
+
+    /// The value of a counter, by its name without the prefix and with its labels.
+    pub fn metric(&self, name: &str) -> u64 {
+        let (text, start) =
+            (String::from_utf8(self.get("/metrics").body).unwrap(), format!("tensorchain_{name} "));
+        let value = text.lines().find_map(|line| line.strip_prefix(&start));
+        value.unwrap_or_else(|| panic!("no {name} in {text}")).parse().unwrap()
     }
 
     pub fn put(&self, target: &str, body: &[u8]) -> Answer {

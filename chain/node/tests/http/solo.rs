@@ -8,13 +8,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-use tensor_chain::{
-    ChainError, Height, NodeId, Rejection, StateRoot, TensorChain, TensorStore, TransactionFailure,
-};
+use futures_util::future::{BoxFuture, join_all};
+use tensor_chain::verdict::Commit;
+use tensor_chain::{CommitError, Height, NodeId, StateRoot, TensorChain, TensorStore};
 use tensor_cluster::api::{
-    AdminError, Committed, Export, Member, Peer, ReadError, ReplicaStatistics, ReplicaStatus, Role,
-    SessionRequest, SubmitError, Write,
+    AdminError, Applied, Committed, Export, Member, Peer, ReadError, ReplicaStatistics, ReplicaStatus, Role,
+    SessionRequest, SubmitError, Write, WriteResult,
 };
 use tensor_node::http::upstream::{AdminRequest, TokenStore, Upstream};
 use tokio::sync::watch;
@@ -39,14 +38,12 @@ pub enum Mood {
     Hangs,
 }
 
-type Outcome = Result<Committed, SubmitError>;
-
 #[derive(Debug)]
 pub struct Solo {
     chain: Arc<TensorChain>,
     heights: watch::Sender<Height>,
     mood: Mutex<Mood>,
-    sessions: Mutex<BTreeMap<SessionRequest, Outcome>>,
+    sessions: Mutex<BTreeMap<SessionRequest, WriteResult>>,
     next_client: AtomicU64,
     applied: AtomicU64,
     /// Writes that came here, repeated ones included.
@@ -111,39 +108,31 @@ impl Solo {
         self.mood.lock().unwrap().clone()
     }
 
-    fn commit(&self, Write { changeset, session }: Write) -> Outcome {
+    fn commit(&self, Write { changeset, session }: Write) -> WriteResult {
         if let Some(session) = session {
             if session.client >= self.next_client.load(Ordering::SeqCst) {
-                return Err(SubmitError::SessionExpired);
+                return Err(SubmitError::SessionExpired.into());
             }
             if let Some(outcome) = self.sessions.lock().unwrap().get(&session) {
                 return outcome.clone();
             }
         }
         let log_index = self.applied.fetch_add(1, Ordering::SeqCst) + 1;
-        let outcome = match self.chain.commit_changeset(changeset) {
-            Ok(receipt) => {
+        let outcome = match self.chain.commit_changeset_detailed(changeset) {
+            Ok(Commit { receipt, merges, .. }) => {
                 self.heights.send_replace(receipt.height);
-                Ok(Committed { height: receipt.height, block_hash: receipt.hash, log_index })
+                Ok(Applied::new(
+                    Committed { height: receipt.height, block_hash: receipt.hash, log_index },
+                    merges,
+                ))
             }
-            Err(error) => Err(rejected(error)),
+            Err(CommitError::Refused(refusal)) => Err(refusal.into()),
+            Err(other) => panic!("{other}"),
         };
         if let Some(session) = session {
             self.sessions.lock().unwrap().insert(session, outcome.clone());
         }
         outcome
-    }
-}
-
-fn rejected(error: ChainError) -> SubmitError {
-    match error {
-        ChainError::ConflictDetected { cause, with } => {
-            SubmitError::Rejected(Rejection::Conflict { cause, with })
-        }
-        ChainError::TransactionFailed(TransactionFailure::Rejected(rejection)) => {
-            SubmitError::Rejected(rejection)
-        }
-        other => panic!("{other}"),
     }
 }
 
@@ -156,23 +145,30 @@ pub fn peer(http_address: &str) -> Peer {
 }
 
 impl Upstream for Solo {
-    fn submit(&self, write: Write) -> BoxFuture<'_, Outcome> {
+    fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>> {
+        self.submit_detailed(write).map(|result| Ok(result?.committed)).boxed()
+    }
+
+    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Result<Committed, SubmitError>>> {
+        join_all(writes.into_iter().map(|write| self.submit(write))).boxed()
+    }
+
+    fn submit_detailed(&self, write: Write) -> BoxFuture<'_, WriteResult> {
         let mood = self.mood();
         self.submissions.send_modify(|count| *count += 1);
         let outcome = match mood {
             Mood::Leads => self.commit(write),
-            Mood::Follows(leader) => Err(SubmitError::NotLeader { leader: Some(leader) }),
-            Mood::Leaderless => Err(SubmitError::NotLeader { leader: None }),
-            Mood::Forgets => self.commit(write).and(Err(SubmitError::Unknown)),
-            Mood::Busy => Err(SubmitError::Busy),
+            Mood::Follows(leader) => Err(SubmitError::NotLeader { leader: Some(leader) }.into()),
+            Mood::Leaderless => Err(SubmitError::NotLeader { leader: None }.into()),
+            Mood::Forgets => self.commit(write).and(Err(SubmitError::Unknown.into())),
+            Mood::Busy => Err(SubmitError::Busy.into()),
             Mood::Hangs => return std::future::pending().boxed(),
         };
         ready(outcome).boxed()
     }
 
-    fn submit_many(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<Outcome>> {
-        let submitted: Vec<_> = writes.into_iter().map(|write| self.submit(write)).collect();
-        futures_util::future::join_all(submitted).boxed()
+    fn submit_many_detailed(&self, writes: Vec<Write>) -> BoxFuture<'_, Vec<WriteResult>> {
+        join_all(writes.into_iter().map(|write| self.submit_detailed(write))).boxed()
     }
 
     fn open_session(&self) -> BoxFuture<'_, Result<u64, SubmitError>> {

@@ -10,14 +10,14 @@ use crate::command_line::run;
 use crate::raw::Answer;
 
 /// A vector of the default dimension that starts with these components.
-fn vector(start: &[f32]) -> Vec<f32> {
+pub fn vector(start: &[f32]) -> Vec<f32> {
     let mut vector = start.to_vec();
     vector.resize(128, 0.0);
     vector
 }
 
 impl Node {
-    fn put_vector(&self, key: &str, headers: &str, vector: &Value) -> Answer {
+    pub fn put_vector(&self, key: &str, headers: &str, vector: &Value) -> Answer {
         let headers = format!("content-type: application/json\r\n{headers}");
         self.ask(
             "PUT",
@@ -27,7 +27,7 @@ impl Node {
         )
     }
 
-    fn post_json(&self, target: &str, body: &Value) -> Answer {
+    pub fn post_json(&self, target: &str, body: &Value) -> Answer {
         self.post(target, &body.to_string())
     }
 }

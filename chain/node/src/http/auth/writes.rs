@@ -2,8 +2,9 @@
 //! check the token again.
 
 use tensor_chain::CODEBOOK_KEY;
+use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
-use tensor_cluster::api::{Committed, SubmitError, Write};
+use tensor_cluster::api::{SubmitError, Write, WriteResult};
 use tokio::time::Instant;
 
 use super::{caller, forbidden, is_admin};
@@ -11,31 +12,33 @@ use crate::http::refusal::Refusal;
 use crate::http::service::Service;
 
 /// The keys whose values change how the chain itself works.
-const RESERVED: [&str; 1] = [CODEBOOK_KEY];
-
-type Outcome = Result<Committed, SubmitError>;
+const RESERVED: [&str; 2] = [CODEBOOK_KEY, CONTRACT_KEY];
 
 impl Service {
     /// Submits a write, if the current request may make it.
-    pub(in crate::http) async fn commit(&self, write: Write) -> Result<Outcome, Refusal> {
+    pub(in crate::http) async fn commit(&self, write: Write) -> Result<WriteResult, Refusal> {
         if self.upstream.forwarder().is_some() {
-            return Ok(self.commit_many(vec![write]).await?.pop().unwrap_or(Err(SubmitError::Unknown)));
+            return Ok(self
+                .commit_many(vec![write])
+                .await?
+                .pop()
+                .unwrap_or(Err(SubmitError::Unknown.into())));
         }
         authorise(&write)?;
         let began = Instant::now();
-        let outcome = self.upstream.submit(write).await;
+        let outcome = self.upstream.submit_detailed(write).await;
         self.metrics.committed(&outcome, began);
         Ok(outcome)
     }
 
     /// Submits several writes, if the current request may make all of them.
-    pub(in crate::http) async fn commit_many(&self, writes: Vec<Write>) -> Result<Vec<Outcome>, Refusal> {
+    pub(in crate::http) async fn commit_many(&self, writes: Vec<Write>) -> Result<Vec<WriteResult>, Refusal> {
         writes.iter().try_for_each(authorise)?;
         let began = Instant::now();
         let outcomes = match self.upstream.forwarder() {
             // Boxed, to keep the futures of the handlers small.
-            Some(forwarder) => Box::pin(forwarder.submit_for(caller(), writes)).await?,
-            None => self.upstream.submit_many(writes).await,
+            Some(forwarder) => Box::pin(forwarder.submit_for_detailed(caller(), writes)).await?,
+            None => self.upstream.submit_many_detailed(writes).await,
         };
         outcomes.iter().for_each(|outcome| self.metrics.committed(outcome, began));
         Ok(outcomes)

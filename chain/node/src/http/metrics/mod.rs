@@ -20,8 +20,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{self, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
+use tensor_chain::addition::{Fault, Merge};
+use tensor_chain::verdict::Refusal;
 use tensor_chain::{ConflictCause, Rejection};
-use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, SubmitError};
+use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, WriteError, WriteResult};
 use tensor_cluster::histogram::{Distribution, Histogram};
 use tensor_kernels::Fallback;
 use tokio::time::Instant;
@@ -59,6 +61,7 @@ pub(super) struct Metrics {
     durations: Family<RouteLabels, histogram::Histogram, fn() -> histogram::Histogram>,
     commits: Histogram,
     conflicts: Family<ClassLabels, Counter>,
+    merges: Family<ClassLabels, Counter>,
 }
 
 /// From 0.1 ms to 13 s.
@@ -84,11 +87,15 @@ impl Metrics {
             durations: Family::new_with_constructor(seconds),
             commits: Histogram::of_durations(),
             conflicts: Family::default(),
+            merges: Family::default(),
             registry: Registry::default(),
         };
         // Listed before the first: a rate that begins at nothing misses it.
-        for class in ["key", "delta"] {
+        for class in ["key", "delta", "addition"] {
             drop(metrics.conflicts.get_or_create(&ClassLabels { class }));
+        }
+        for class in Merge::NAMES {
+            drop(metrics.merges.get_or_create(&ClassLabels { class }));
         }
         registry.register("http_connections", "Open client connections", metrics.connections.clone());
         registry.register(
@@ -98,6 +105,11 @@ impl Metrics {
         );
         registry.register("http_requests", "HTTP requests served", metrics.requests.clone());
         registry.register("conflicts", "Writes rejected because of a conflict", metrics.conflicts.clone());
+        registry.register(
+            "merges",
+            "Accepted additions of this node's clients, by how they merged",
+            metrics.merges.clone(),
+        );
         let help = "Time from receiving the request header to the start of the response";
         registry.register_with_unit("http_request_duration", help, Unit::Seconds, metrics.durations.clone());
         Self { registry, ..metrics }
@@ -125,18 +137,22 @@ impl Metrics {
     }
 
     /// Records how a commit ended, and how long it took.
-    pub(super) fn committed<T>(&self, outcome: &Result<T, SubmitError>, began: Instant) {
-        match outcome {
-            Ok(_) => self.commits.took(began.elapsed()),
-            Err(SubmitError::Rejected(Rejection::Conflict { cause, .. })) => {
-                let class = match cause {
-                    ConflictCause::Key { .. } => "key",
-                    ConflictCause::Delta { .. } => "delta",
-                };
-                self.conflicts.get_or_create(&ClassLabels { class }).inc();
+    pub(super) fn committed(&self, result: &WriteResult, began: Instant) {
+        let class = match result {
+            Ok(applied) => {
+                for merge in &applied.merges {
+                    self.merges.get_or_create(&ClassLabels { class: merge.name() }).inc();
+                }
+                return self.commits.took(began.elapsed());
             }
-            Err(_) => {}
-        }
+            Err(WriteError::Refused(Refusal::Rejected(Rejection::Conflict { cause, .. }))) => match cause {
+                ConflictCause::Key { .. } => "key",
+                ConflictCause::Delta { .. } => "delta",
+            },
+            Err(WriteError::Refused(Refusal::Addition(Fault::Conflict { .. }))) => "addition",
+            Err(_) => return,
+        };
+        self.conflicts.get_or_create(&ClassLabels { class }).inc();
     }
 
     /// How long commits took so far, in seconds.
