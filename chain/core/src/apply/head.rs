@@ -6,7 +6,10 @@ use std::sync::Arc;
 use tensor_kernels::{DeltaVector, KernelError, Kernels};
 
 use crate::apply::active_codebook::{self, ActiveCodebook};
+use crate::apply::contract_record;
+use crate::apply::contracts::ContractMonitor;
 use crate::apply::recent_deltas::RecentDeltas;
+use crate::contract::Contract;
 use crate::delta::conflict_detector::DeltaConflictDetector;
 use crate::delta::encoder::OperationEncoder;
 use crate::model::block::{Block, Tip};
@@ -23,6 +26,7 @@ const PREPARED_FROM_BYTES: usize = 256;
 pub(crate) struct Rules {
     pub(crate) params: ChainParams,
     pub(crate) conflict_detector: DeltaConflictDetector,
+    pub(crate) contract_monitor: Arc<ContractMonitor>,
     encoder: OperationEncoder,
 }
 
@@ -31,7 +35,12 @@ impl Rules {
     pub(crate) fn new(params: ChainParams, kernels: Kernels) -> Self {
         let ChainParams { embedding_dim, thresholds, .. } = params;
         let conflict_detector = DeltaConflictDetector::new(kernels, thresholds, embedding_dim.get());
-        Self { params, conflict_detector, encoder: OperationEncoder::new(embedding_dim) }
+        Self {
+            params,
+            conflict_detector,
+            contract_monitor: Arc::default(),
+            encoder: OperationEncoder::new(embedding_dim),
+        }
     }
 
     /// The delta of a changeset: the caller's, or else the encoder's.
@@ -67,6 +76,7 @@ pub(crate) struct Head {
     pub(crate) tip: Tip,
     pub(crate) recent: RecentDeltas,
     pub(crate) codebook: Option<Arc<ActiveCodebook>>,
+    pub(crate) contract: Contract,
     /// The state tree of the tip, if it is at hand. Whoever applies a block takes it, and brings back that of the block.
     pub(crate) tree: Option<StateTree>,
 }
@@ -78,6 +88,7 @@ impl Head {
             tip: Tip::of(block),
             recent: RecentDeltas::default(),
             codebook: None,
+            contract: Contract::default(),
             tree: Some(StateTree::default()),
         }
     }
@@ -89,6 +100,9 @@ impl Head {
         self.recent.push(block);
         if let Some(codebook) = active_codebook::last_codebook(block) {
             self.codebook = Some(Arc::new(codebook));
+        }
+        if let Some(contract) = contract_record::last_contract(block) {
+            self.contract = contract;
         }
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod active_codebook;
 mod additions;
 pub(crate) mod batch;
 mod codebook_rules;
+pub(crate) mod contract_record;
 pub(crate) mod contracts;
 mod delta_conflicts;
 mod effects;
@@ -20,6 +21,7 @@ use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
 
 use crate::apply::abort::Abort;
 use crate::apply::additions::Classes;
+use crate::apply::contracts::Contracts;
 use crate::apply::delta_conflicts::DeltaConflicts;
 use crate::apply::effects::Effects;
 use crate::apply::head::{Head, Rules};
@@ -76,6 +78,7 @@ pub(crate) fn validate(
     let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
     let conflicts = DeltaConflicts::find(rules, head, &batch)?;
     let mut classes = Classes::find(rules, head, &batch)?;
+    let mut contracts = Contracts::prepare(rules, head, state, &batch)?;
     let mut is_accepted = vec![false; batch.len()];
     let mut effects = Effects::new(height);
     let (mut verdicts, mut accepted) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
@@ -88,6 +91,7 @@ pub(crate) fn validate(
             let left_out = duplicates == resolved.transactions().len();
             if !left_out {
                 conflicts.check(row, &is_accepted, height)?;
+                contracts.check(row, &resolved, &mut effects, state)?;
                 effects.run(&resolved, state)?;
                 classes.accept(row, &merges);
                 is_accepted[row] = true;

@@ -1,8 +1,8 @@
 //! The contract API of a chain: reading the contract, and the write that replaces it.
 
-use crate::apply::contracts::stored_contract;
+use crate::apply::contract_record::stored_contract;
 use crate::chain::TensorChain;
-use crate::contract::{CONTRACT_KEY, Contract};
+use crate::contract::{CONTRACT_KEY, Contract, ContractStats};
 use crate::error::ChainError;
 use crate::model::changeset::{Changeset, ChangesetError};
 use crate::model::operation::Transaction;
@@ -15,6 +15,14 @@ impl TensorChain {
     /// The chain is not initialized, or storage cannot be read.
     pub fn contract(&self) -> Result<Contract, ChainError> {
         Ok(stored_contract(self.ledger()?.store().state()?)?)
+    }
+
+    /// How often rules were checked, refused a changeset, and took the fast path in this process.
+    ///
+    /// # Errors
+    /// The chain is not initialized.
+    pub fn contract_stats(&self) -> Result<ContractStats, ChainError> {
+        Ok(self.ledger()?.rules().contract_monitor.stats())
     }
 }
 

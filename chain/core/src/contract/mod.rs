@@ -1,8 +1,8 @@
 //! Contracts: geometric rules that every commit must satisfy.
 //!
 //! A [`Rule`] has a name, a key prefix, a [`Subject`] and a [`Shape`]. The rules together are the [`Contract`], which is
-//! stored under [`CONTRACT_KEY`] like any other value, so the state root, snapshots and replay cover it. It applies from
-//! the block after the one that writes it. A changeset that breaks a rule is refused with a [`Violation`].
+//! stored under [`CONTRACT_KEY`] like any other value, so the state root, snapshots and replay cover it. It applies to
+//! every changeset after the one that writes it. A changeset that breaks a rule is refused with a [`Violation`].
 //!
 //! Rules are decided exactly, on vectors as they are stored: 15-bit codes under one power of two. A vector on a bound
 //! is accepted. A number such as 0.1 is rounded when it is stored, and can so come to lie just beyond a bound of 0.1.
@@ -25,6 +25,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+pub(crate) mod evaluate;
 mod record;
 mod report;
 mod rule;

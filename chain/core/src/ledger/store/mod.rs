@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use behind_log::Log;
 
 use crate::apply::active_codebook::{self, ActiveCodebook};
+use crate::apply::contract_record::stored_contract;
 use crate::apply::head::Head;
 use crate::apply::recent_deltas::RecentDeltas;
 use crate::error::ChainError;
@@ -361,5 +362,6 @@ pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, C
         .map(ActiveCodebook::of)
         .transpose()?
         .map(Arc::new);
-    Ok(Some((Head { tip, recent, codebook, tree: None }, next)))
+    let contract = stored_contract(store.state()?)?;
+    Ok(Some((Head { tip, recent, codebook, contract, tree: None }, next)))
 }
