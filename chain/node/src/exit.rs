@@ -11,7 +11,10 @@ use tensor_chain::identity::IdentityError;
 use tensor_chain::index::IndexError;
 use tensor_chain::log::{LogError, Poison};
 use tensor_chain::replicated::SnapshotError;
-use tensor_chain::{ChainError, Rejection, StoreError, TransactionFailure, VectorError};
+use tensor_chain::verdict::Refusal;
+use tensor_chain::{
+    ChainError, CommitError, ConflictCause, Rejection, StoreError, TransactionFailure, VectorError,
+};
 use tensor_client::ClientError;
 use tensor_client::wire::{Problem, Refused};
 use tensor_cluster::ReplicaError;
@@ -128,6 +131,14 @@ impl Failure {
         Self::new(exit, error)
     }
 
+    /// A write with a begin height that a cluster did not commit. A key conflict counts as a failed compare.
+    pub(crate) fn of_transaction(error: ClientError) -> Self {
+        match error {
+            ClientError::Refused(Problem::KeyConflict { .. }) => Self::new(Exit::Unexpected, error),
+            error => error.into(),
+        }
+    }
+
     /// The code.
     #[must_use]
     pub const fn exit(&self) -> Exit {
@@ -144,6 +155,22 @@ impl Failure {
 impl From<ChainError> for Failure {
     fn from(error: ChainError) -> Self {
         Self::new(of_chain(&error), error)
+    }
+}
+
+impl From<CommitError> for Failure {
+    fn from(error: CommitError) -> Self {
+        match error {
+            CommitError::Refused(Refusal::Rejected(Rejection::Conflict {
+                cause: ConflictCause::Key { .. },
+                ..
+            })) => Self::new(Exit::Unexpected, ChainError::from(error)),
+            CommitError::Refused(Refusal::Rejected(_)) | CommitError::Failed(_) => {
+                ChainError::from(error).into()
+            }
+            // The nearest `ChainError` would lose the rule and the margin.
+            error => Self::new(Exit::Failed, error),
+        }
     }
 }
 

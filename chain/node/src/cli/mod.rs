@@ -121,6 +121,12 @@ pub enum AnyCommand {
     ///
     /// Without --expected the key must not exist, and the chain is created if needed.
     Cas(CasArgs),
+    /// Add a vector to the one that a key holds, merging with concurrent additions.
+    ///
+    /// A missing key counts as zero, and the chain is created if needed. The sum is computed in integers and stored in
+    /// 16-bit fixed point; the output says if it was rounded.
+    #[command(after_help = crate::commands::add::HELP)]
+    Add(crate::commands::AddArgs),
     /// Apply several writes atomically, if all conditions hold.
     ///
     /// Either all writes are committed in one block, or none is. Exits with 8 if a condition or a compare fails. Creates

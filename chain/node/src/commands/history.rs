@@ -6,7 +6,7 @@ use std::num::NonZeroUsize;
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::Height;
-use tensor_client::wire::{Change, TimedChange, TimedHistory};
+use tensor_client::wire::{Added, Change, SparseVector, TimedChange, TimedHistory};
 
 use super::source::{Source, reader};
 use crate::at::rfc3339;
@@ -42,15 +42,31 @@ struct Table(TimedHistory);
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for TimedChange { change: Change { height, operation, value }, timestamp_ms, .. } in &self.0.changes {
+        for TimedChange { change, timestamp_ms, addition } in &self.0.changes {
+            let Change { height, operation, value } = change;
             let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
-            match value {
-                Some(value) => writeln!(f, "{height:>8}  {time}  {operation:<7} {value}")?,
-                None => writeln!(f, "{height:>8}  {time}  {operation}")?,
+            match (addition, value) {
+                (Some(Added { delta, applied, .. }), _) => {
+                    let note = if *applied { "" } else { " (left out as a duplicate)" };
+                    writeln!(f, "{height:>8}  {time}  add     {}{note}", abridged(delta))?;
+                }
+                (None, Some(value)) => writeln!(f, "{height:>8}  {time}  {operation:<7} {value}")?,
+                (None, None) => writeln!(f, "{height:>8}  {time}  {operation}")?,
             }
         }
         Ok(())
     }
+}
+
+/// A short vector in full, and a long one by its size. JSON output has every component.
+fn abridged(vector: &SparseVector) -> String {
+    const MAX_SHOWN: u32 = 8;
+    if vector.dim > MAX_SHOWN {
+        return format!("{} of {} components", vector.values.len(), vector.dim);
+    }
+    let at = |index| vector.indices.iter().zip(&vector.values).find(|(own, _)| **own == index);
+    let components = (0..vector.dim).map(|index| at(index).map_or(0.0, |(_, value)| *value).to_string());
+    format!("[{}]", components.collect::<Vec<_>>().join(", "))
 }
 
 pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {

@@ -1,5 +1,6 @@
 //! Dispatches to the commands, which have one file each.
 
+pub(crate) mod add;
 mod backup;
 mod caps;
 mod cert;
@@ -45,6 +46,7 @@ mod verify_proof;
 mod watch;
 mod write;
 
+pub use add::AddArgs;
 pub use backup::BackupArgs;
 pub use cert::CertArgs;
 pub use cluster::{ClusterAction, PeerArgs};
@@ -112,6 +114,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Get(args) => get::run(config, args),
         AnyCommand::Delete(args) => write::delete(config, args),
         AnyCommand::Cas(args) => write::cas(config, args),
+        AnyCommand::Add(args) => add::run(config, args),
         AnyCommand::Tx(args) => tx::run(config, args),
         AnyCommand::Import(args) => import::run(config, &args),
         AnyCommand::Export(args) => export::run(config, &args),

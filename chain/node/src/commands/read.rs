@@ -1,6 +1,7 @@
 //! `list`: the keys that have a value.
 
 use clap::Args;
+use tensor_chain::addition::Addition;
 use tensor_chain::{Height, Transaction};
 use tensor_client::text::Data;
 use tensor_client::wire::OperationName;
@@ -44,8 +45,11 @@ pub(super) fn list(config: &Config, args: ListArgs) -> Result<(), Failure> {
 }
 
 /// An operation in a line.
-pub(super) fn describe(transaction: &Transaction) -> String {
+pub(super) fn describe((transaction, addition): (&Transaction, Option<&Addition>)) -> String {
     let (operation, value) = OperationName::of(transaction);
     let key = Data::of(transaction.key().as_bytes());
+    if let Some(addition) = addition {
+        return format!("add {key}{}", if addition.is_left_out() { " (left out)" } else { "" });
+    }
     value.map_or(format!("{operation} {key}"), |value| format!("{operation} {key} = {}", Data::of(value)))
 }

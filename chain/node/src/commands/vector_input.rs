@@ -16,7 +16,12 @@ const MAX_STDIN_BYTES: usize = 8 << 20;
 
 /// Reads the value of `--vector`: JSON, the path of a file, or `-`.
 pub(super) fn argument(text: &str) -> Result<SparseVec, Failure> {
-    let invalid = |error: &dyn fmt::Display| Failure::new(Exit::Usage, format!("--vector: {error}"));
+    value_of("--vector", text)
+}
+
+/// Like [`argument`], for any flag that takes a vector.
+pub(super) fn value_of(flag: &str, text: &str) -> Result<SparseVec, Failure> {
+    let invalid = |error: &dyn fmt::Display| Failure::new(Exit::Usage, format!("{flag}: {error}"));
     let vector = if text == "-" {
         parse_vector(&read_stdin().map_err(|error| invalid(&error))?)
     } else if text.trim_start().starts_with(['[', '{', '"']) {

@@ -148,7 +148,7 @@ fn write_line(format: Format, block: &Block) -> Result<(), Failure> {
     let (header, hash) = (&block.header, block.hash());
     match format {
         Format::Table => {
-            let operations: Vec<_> = block.transactions().map(super::read::describe).collect();
+            let operations: Vec<_> = block.operations().map(super::read::describe).collect();
             let (height, time, operations) = (header.height.0, header.timestamp_ms, operations.join("; "));
             Ok(output::bytes(format!("{height:>8} {hash} {time} {operations}\n").as_bytes())?)
         }

@@ -135,12 +135,11 @@ fn changeset(operation: Transaction, vector: Option<&SparseVec>) -> Result<Chang
     Ok(Changeset::new(None, BTreeSet::new(), vec![operation], delta).map_err(ChainError::from)?)
 }
 
-/// Commits and acknowledges it only once it is on disk; then closes the chain.
-fn commit(config: &Config, chain: TensorChain, changeset: Changeset) -> Result<(), Failure> {
-    let answered = acknowledge(config, &answers::receipt(chain.commit_changeset(changeset)?));
-    // The write is durable and acknowledged; failing to close only means that the next open looks closer.
-    chain_dir::close(chain)?;
-    answered
+/// Commits a changeset, acknowledges it once it is on disk, and closes the chain.
+pub(super) fn commit(config: &Config, chain: TensorChain, changeset: Changeset) -> Result<(), Failure> {
+    let committed = chain.commit_changeset_detailed(changeset).map_err(Failure::from);
+    let answered = committed.and_then(|commit| Ok(output::answer(config.output, &answers::commit(commit))?));
+    answered.and(chain_dir::close(chain))
 }
 
 fn acknowledge(config: &Config, receipt: &Receipt) -> Result<(), Failure> {

@@ -1,6 +1,7 @@
 //! The commands of `tensorchain`, run as a user runs them.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+mod additions;
 mod audit;
 mod cli;
 mod codebook;

@@ -85,9 +85,9 @@ impl Sink {
     pub(super) fn commit(&self, changesets: &[Changeset]) -> Result<Vec<Result<u64, Failure>>, Failure> {
         Ok(match self {
             Self::Dir(chain) => {
-                let outcomes = chain.commit_changesets(changesets)?.into_iter();
+                let outcomes = chain.commit_changesets_detailed(changesets)?.into_iter();
                 outcomes
-                    .map(|outcome| outcome.map(|receipt| receipt.height.0).map_err(Failure::from))
+                    .map(|outcome| outcome.map(|commit| commit.receipt.height.0).map_err(Failure::from))
                     .collect()
             }
             Self::Cluster(node, session) => {

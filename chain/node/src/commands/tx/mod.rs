@@ -12,9 +12,10 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tensor_chain::{ChainError, Changeset, ConflictCause, Height};
+use tensor_chain::verdict::Refusal;
+use tensor_chain::{ChainError, Changeset, CommitError, ConflictCause, Height, Rejection};
 use tensor_client::blocking::Node;
-use tensor_client::wire::{Batch, Operation, Problem};
+use tensor_client::wire::{Batch, Operation, Problem, Vector, WriteBatch, WriteOperation};
 use tensor_client::{ClientError, Consistency};
 
 use self::script::{Condition, Script};
@@ -35,6 +36,7 @@ pub(crate) const HELP: &str = "Writes, applied in order:
   create KEY VALUE         write a value; the key must not exist
   update KEY VALUE         write a value; the key must exist
   cas KEY EXPECTED NEW     write NEW; the value must be EXPECTED
+  add KEY VECTOR           add a JSON vector to the one that the key holds; see `add --help`
   delete KEY               delete a key
 
 Conditions, checked before the first write:
@@ -46,6 +48,7 @@ Conditions, checked before the first write:
 Examples:
   tensorchain tx cas alice 100 70 cas bob 20 50
   tensorchain tx expect leader node1 put config v2 delete draft
+  tensorchain tx add stock '[-2, 0]' add sold '[2, 0]'
   printf 'put greeting \"hello world\"\\ndelete draft\\n' | tensorchain tx --file -";
 
 /// Arguments of `tx`.
@@ -60,18 +63,21 @@ pub struct TxArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "steps")]
     pub file: Option<PathBuf>,
     /// Fail if any key of the transaction was written after this block, such as the height that `get --output json`
-    /// printed.
+    /// printed. Additions to the same key can merge instead.
     #[arg(long, value_name = "HEIGHT")]
     pub begin_height: Option<u64>,
+    /// Leave out each addition that is identical to one accepted after the begin height.
+    #[arg(long)]
+    pub deduplicate: bool,
 }
 
 pub(super) fn run(config: &Config, args: TxArgs) -> Result<(), Failure> {
     let script = parse(args)?;
     // Validated first, so that a refused transaction does not create a chain.
-    changeset(script.batch.clone())?;
+    let request = changeset(script.batch.clone())?;
     match source::cluster(config)? {
-        Some(node) => on_cluster(config, &node, script),
-        None => on_dir(config, script),
+        Some(node) => on_cluster(config, &node, script, &request),
+        None => on_dir(config, script, &request),
     }
 }
 
@@ -95,8 +101,20 @@ fn parse(args: TxArgs) -> Result<Script, Failure> {
     if script.needs_begin_height && batch.begin_height.is_none() {
         return Err(usage("reads need --begin-height: the height at which the keys were read"));
     }
-    if let Some(embedding) = &batch.embedding {
-        check_dim(embedding.len())
+    if args.deduplicate {
+        if batch.begin_height.is_none() {
+            return Err(usage(
+                "--deduplicate needs --begin-height: only later additions count as duplicates",
+            ));
+        }
+        for operation in &mut batch.ops {
+            if let WriteOperation::Add { deduplicate, .. } = operation {
+                *deduplicate = true;
+            }
+        }
+    }
+    if let Some(Ok(embedding)) = batch.embedding.clone().map(Vector::into_sparse) {
+        check_dim(embedding.dim() as usize)
             .map_err(|error| Failure::new(Exit::Failed, format!("embedding: {error}")))?;
     }
     Ok(script)
@@ -114,11 +132,11 @@ fn read(file: &Path) -> io::Result<String> {
     decode_text(bytes)
 }
 
-fn changeset(batch: Batch) -> Result<Changeset, Failure> {
+fn changeset(batch: WriteBatch) -> Result<Changeset, Failure> {
     batch.into_changeset().map_err(|error| Failure::new(Exit::Failed, error))
 }
 
-fn on_cluster(config: &Config, node: &Node, script: Script) -> Result<(), Failure> {
+fn on_cluster(config: &Config, node: &Node, script: Script, request: &Changeset) -> Result<(), Failure> {
     let Script { mut batch, conditions, .. } = script;
     let client = node.client();
     // The user's own begin height cannot be moved, so a conflict with it is final.
@@ -133,29 +151,38 @@ fn on_cluster(config: &Config, node: &Node, script: Script) -> Result<(), Failur
             let found = node.wait(client.get_with(key, batch.begin_height, Consistency::Linearizable))?;
             check(key, condition, found.value.as_deref())?;
         }
-        match node.wait(client.commit(&batch)) {
+        match node.wait(client.write(&batch)) {
             // A rejected transaction changed nothing, so it is safe to check again and retry.
             Err(ClientError::Refused(Problem::KeyConflict { .. }))
                 if begins_here && attempts < MAX_ATTEMPTS => {}
-            Err(error @ ClientError::Refused(Problem::KeyConflict { .. })) => {
-                return Err(Failure::new(Exit::Unexpected, error));
-            }
             Err(error @ ClientError::Refused(Problem::DeltaConflict { with, .. })) => {
                 // The rejection stands even if no node can explain it.
-                return Err(match node.wait(client.explain_conflict(&batch, with)) {
-                    Ok(conflict) => Failure::new(Failure::from(error).exit(), conflict.message),
-                    Err(_) => error.into(),
+                return Err(match explain_conflict(node, request, with) {
+                    Some(explanation) => Failure::new(Failure::from(error).exit(), explanation),
+                    None => error.into(),
                 });
             }
-            committed => return Ok(output::answer(config.output, &committed?)?),
+            committed => {
+                return Ok(output::answer(config.output, &committed.map_err(Failure::of_transaction)?)?);
+            }
         }
     }
 }
 
-fn on_dir(config: &Config, script: Script) -> Result<(), Failure> {
+/// Why the supplied delta conflicts with the block at `with`.
+fn explain_conflict(node: &Node, request: &Changeset, with: u64) -> Option<String> {
+    let embedding = Some(request.supplied_delta()?.to_sparse().to_dense());
+    // The node compares only the delta and commits nothing, but a batch must have an operation.
+    let ops = vec![Operation::Delete { key: request.transactions().first()?.key().to_owned() }];
+    let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding };
+    Some(node.wait(node.client().explain_conflict(&batch, with)).ok()?.message)
+}
+
+fn on_dir(config: &Config, script: Script, request: &Changeset) -> Result<(), Failure> {
     let chain = if can_be_first(&script) {
-        let dim = script.batch.embedding.as_ref().and_then(|vector| u32::try_from(vector.len()).ok());
-        chain_dir::open_or_create(config, dim.and_then(NonZeroU32::new))?
+        let first_addition = request.additions().next().map(|(_, addition)| addition.delta());
+        let vector = request.supplied_delta().or(first_addition);
+        chain_dir::open_or_create(config, vector.and_then(|vector| NonZeroU32::new(vector.dim())))?
     } else {
         chain_dir::open(config)?
     };
@@ -165,21 +192,21 @@ fn on_dir(config: &Config, script: Script) -> Result<(), Failure> {
             let height = Height(*batch.begin_height.get_or_insert(chain.height().0));
             check(key, condition, chain.get_at(key, height)?.as_deref())?;
         }
-        let changeset = changeset(batch)?;
-        let delta = changeset.supplied_delta().cloned();
-        let receipt = match chain.commit_changeset(changeset) {
-            Err(error @ ChainError::ConflictDetected { cause: ConflictCause::Key { .. }, .. }) => {
-                return Err(Failure::new(Exit::Unexpected, error));
-            }
-            Err(error @ ChainError::ConflictDetected { with, .. }) => {
-                return Err(match delta.map(|delta| chain.explain_conflict(&delta, with)) {
-                    Some(Ok(Some(explanation))) => Failure::new(Failure::from(error).exit(), explanation),
-                    _ => error.into(),
-                });
+        let commit = match chain.commit_changeset_detailed(changeset(batch)?) {
+            Err(CommitError::Refused(Refusal::Rejected(
+                rejection @ Rejection::Conflict { cause: ConflictCause::Delta { .. }, with },
+            ))) => {
+                let error = ChainError::from(rejection);
+                return Err(
+                    match request.supplied_delta().map(|delta| chain.explain_conflict(delta, with)) {
+                        Some(Ok(Some(explanation))) => Failure::new(Failure::from(error).exit(), explanation),
+                        _ => error.into(),
+                    },
+                );
             }
             committed => committed?,
         };
-        Ok(output::answer(config.output, &answers::receipt(receipt))?)
+        Ok(output::answer(config.output, &answers::commit(commit))?)
     };
     let committed = commit();
     committed.and(chain_dir::close(chain))
@@ -190,12 +217,12 @@ fn can_be_first(script: &Script) -> bool {
     let mut written = BTreeSet::new();
     for operation in &script.batch.ops {
         match operation {
-            Operation::Update { key, .. } | Operation::Cas { key, expected: Some(_), .. }
+            WriteOperation::Update { key, .. } | WriteOperation::Cas { key, expected: Some(_), .. }
                 if !written.contains(key.as_str()) =>
             {
                 return false;
             }
-            Operation::Delete { .. } => {}
+            WriteOperation::Delete { .. } => {}
             _ => {
                 written.insert(operation.key());
             }

@@ -1,15 +1,17 @@
 //! Parses a transaction from arguments, from lines of text, or from JSON.
 
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation};
+use tensor_client::wire::{Vector, WriteBatch, WriteOperation};
 
-const STEPS: &str = "put, create, update, cas, delete, expect, exists, absent or read";
+use crate::commands::json_input::parse_vector;
+
+const STEPS: &str = "put, create, update, cas, add, delete, expect, exists, absent or read";
 
 /// A transaction as the user wrote it.
 #[derive(Debug, PartialEq)]
 pub(super) struct Script {
     /// The writes and the read set, which includes the keys of the conditions.
-    pub(super) batch: Batch,
+    pub(super) batch: WriteBatch,
     /// What must hold before the first write.
     pub(super) conditions: Vec<(String, Condition)>,
     /// Whether the user declared a read, which means nothing without the height at which it was made.
@@ -26,8 +28,7 @@ pub(super) enum Condition {
 
 impl Script {
     const fn empty() -> Self {
-        let batch = Batch { begin_height: None, reads: Vec::new(), ops: Vec::new(), embedding: None };
-        Self { batch, conditions: Vec::new(), needs_begin_height: false }
+        Self { batch: WriteBatch::new(Vec::new()), conditions: Vec::new(), needs_begin_height: false }
     }
 
     /// Parses steps that follow each other. Each has a fixed number of arguments, so no separator is needed.
@@ -42,7 +43,7 @@ impl Script {
     /// Parses a JSON batch, or one step per line.
     pub(super) fn from_text(text: &str) -> Result<Self, String> {
         if text.trim_start().starts_with('{') {
-            let batch: Batch = serde_json::from_str(text).map_err(|error| error.to_string())?;
+            let batch: WriteBatch = serde_json::from_str(text).map_err(|error| error.to_string())?;
             return Ok(Self { needs_begin_height: !batch.reads.is_empty(), batch, conditions: Vec::new() });
         }
         let mut script = Self::empty();
@@ -68,15 +69,20 @@ impl Script {
     fn add(&mut self, name: &str, words: &mut impl Iterator<Item = String>) -> Result<(), String> {
         let mut next = |what: &str| words.next().ok_or_else(|| format!("{name}: {what} is missing"));
         let operation = match name {
-            "put" => Operation::Put { key: next("KEY")?, value: data(&next("VALUE")?) },
-            "update" => Operation::Update { key: next("KEY")?, value: data(&next("VALUE")?) },
-            "create" => Operation::Cas { key: next("KEY")?, expected: None, new: data(&next("VALUE")?) },
-            "cas" => Operation::Cas {
+            "put" => WriteOperation::Put { key: next("KEY")?, value: data(&next("VALUE")?) },
+            "update" => WriteOperation::Update { key: next("KEY")?, value: data(&next("VALUE")?) },
+            "create" => WriteOperation::Cas { key: next("KEY")?, expected: None, new: data(&next("VALUE")?) },
+            "cas" => WriteOperation::Cas {
                 key: next("KEY")?,
                 expected: Some(data(&next("EXPECTED")?)),
                 new: data(&next("NEW")?),
             },
-            "delete" => Operation::Delete { key: next("KEY")? },
+            "add" => {
+                let key = next("KEY")?;
+                let vector = parse_vector(&next("VECTOR")?).map_err(|error| format!("add: {error}"))?;
+                WriteOperation::Add { key, vector: Vector::Sparse((&vector).into()), deduplicate: false }
+            }
+            "delete" => WriteOperation::Delete { key: next("KEY")? },
             "expect" | "exists" | "absent" => {
                 let key = next("KEY")?;
                 let condition = match name {
@@ -104,11 +110,16 @@ fn data(text: &str) -> Data {
     Data::of(text.as_bytes())
 }
 
-/// Splits a line at white space. A word that starts with a double quote is a JSON string.
+/// Splits a line at white space. A word that starts with a double quote is a JSON string. The vector of an
+/// addition is the rest of its line.
 fn split(line: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut rest) = (Vec::new(), line.trim_start());
+    let (mut words, mut rest) = (Vec::<String>::new(), line.trim_start());
     while !rest.is_empty() {
-        let end = if rest.starts_with('"') {
+        let is_vector = matches!(&words[..], [step, _] if step == "add") && rest.starts_with(['[', '{']);
+        let end = if is_vector {
+            words.push(rest.to_owned());
+            rest.len()
+        } else if rest.starts_with('"') {
             let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
             words
                 .push(strings.next().and_then(Result::ok).ok_or("a quoted word is not a valid JSON string")?);
@@ -136,7 +147,7 @@ mod tests {
         let words = ["put", "a b", "1\n\"é", "put", "put", "", "expect", "c", "#3", "cas", "d", "x", "y"];
         let script = Script::from_text(text).unwrap();
         assert_eq!(script, Script::from_words(words.map(str::to_owned).into()).unwrap());
-        assert_eq!(script.batch.ops.iter().map(Operation::key).collect::<Vec<_>>(), ["a b", "put", "d"]);
+        assert_eq!(script.batch.ops.iter().map(WriteOperation::key).collect::<Vec<_>>(), ["a b", "put", "d"]);
         assert_eq!(script.conditions, [("c".to_owned(), Condition::Equals("#3".to_owned()))]);
         assert_eq!(script.batch.reads, ["c"]);
     }
@@ -146,6 +157,8 @@ mod tests {
         for (line, cause) in [
             ("put a", "put: VALUE is missing"),
             ("cas a b", "cas: NEW is missing"),
+            ("add a", "add: VECTOR is missing"),
+            ("add a 1", "add: expected a JSON array"),
             ("put a two words", "unexpected \"words\""),
             ("put a \"open", "not a valid JSON string"),
             ("put \"a\"b", "after the closing quote"),
