@@ -55,9 +55,8 @@ async fn grow(program: &Path, writes: u64) -> Result<(Vec<f64>, Vec<f64>), Clust
             let (client, first) = (Arc::clone(&client), (part * CLIENTS + n) * each);
             clients.spawn(async move {
                 for request in first..first + each {
-                    client
-                        .write((0..PER_REQUEST).map(|item| put(request * PER_REQUEST + item)).collect())
-                        .await?;
+                    let puts = (0..PER_REQUEST).map(|item| put(request * PER_REQUEST + item));
+                    Connection::write(&*client, puts.collect()).await?;
                 }
                 Ok::<(), ClusterError>(())
             });
