@@ -31,7 +31,7 @@ impl Client {
 }
 
 impl Admin {
-    /// Adds a rule to the contract, or replaces the one of the same name. It applies from the next block on.
+    /// Adds a rule to the contract, or replaces the one of the same name. It applies to all later writes.
     ///
     /// # Errors
     /// The rule is invalid, or the cluster version is too low; [`ClientError::Unknown`] if it may have been added.

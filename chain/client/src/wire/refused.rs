@@ -182,8 +182,10 @@ impl From<Refused> for RefusedBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tensor_chain::Height;
+    use crate::wire::parse_vector;
     use tensor_chain::addition::Fault;
+    use tensor_chain::contract::{Rule, Shape, Subject};
+    use tensor_chain::{Changeset, CommitError, Height, TensorChain, TensorStore, Transaction};
 
     /// A key that imitates the parts of a message that hold fields.
     const KEY: &str = "k\" at height 9 by a margin of 7";
@@ -197,6 +199,28 @@ mod tests {
         let cause = serde_json::from_str::<RefusedBody>(&text).unwrap().error.cause;
         assert_eq!(Refused::from_problem(&problem).as_ref(), Some(&cause));
         cause
+    }
+
+    #[test]
+    fn a_violation_arrives_with_its_rule_and_margin() {
+        let chain = TensorChain::new(TensorStore::new(), "node");
+        chain.initialize().unwrap();
+        let mut contract = chain.contract().unwrap();
+        contract
+            .insert(Rule::new("short", "", Subject::Vector, Shape::MaxNorm { limit: 4.5 }).unwrap())
+            .unwrap();
+        chain.auto_commit(contract.to_operation()).unwrap();
+        for (operation, expected) in [
+            (Transaction::Embed { key: KEY.into(), vector: parse_vector(&[3.0, 4.0]).unwrap() }, Some(0.5)),
+            (Transaction::Put { key: KEY.into(), data: b"text".to_vec() }, None),
+        ] {
+            let changeset = Changeset::new(None, [].into(), vec![operation], None).unwrap();
+            let Err(CommitError::Refused(refusal)) = chain.commit_changeset_detailed(changeset) else {
+                panic!("the write was not refused");
+            };
+            let (rule, reason) = ("short".to_owned(), refusal.to_string());
+            assert_eq!(received(&refusal), Refused::ContractViolated { rule, margin: expected, reason });
+        }
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Read queries on a chain, returning the HTTP API's response types. The command line and the HTTP API share them,
 //! so both give the same results.
 
+mod contract;
+
 use std::num::NonZeroUsize;
 
 use tensor_chain::encoding::Encode;
@@ -12,6 +14,8 @@ use tensor_chain::{
 use tensor_client::text::{Data, hex};
 use tensor_client::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
 use tensor_kernels::{Metric, SparseVec};
+
+pub use contract::{QueryError, check_contract, contract, put_rule, remove_rule};
 
 /// Where a write went.
 #[must_use]
