@@ -38,7 +38,7 @@ fn reencode<T: Decode + Encode>(bytes: &[u8]) -> Option<Vec<u8>> {
     T::from_bytes(bytes).ok().map(|value| value.to_bytes())
 }
 
-const DECODERS: [Decoder; 18] = [
+const DECODERS: [Decoder; 19] = [
     ("Block", reencode::<Block>),
     ("BlockHeader", reencode::<BlockHeader>),
     ("Changeset", reencode::<Changeset>),
@@ -57,6 +57,7 @@ const DECODERS: [Decoder; 18] = [
     ("Refusal", reencode::<Refusal>),
     ("Refusal of a contract", reencode::<Refusal>),
     ("Contract", reencode::<Contract>),
+    ("Refusal by a rule", reencode::<Refusal>),
 ];
 
 /// Decodes and checks what must hold for any bytes at all. Returns whether they are a value.
@@ -106,6 +107,7 @@ fn samples() -> Vec<(Decoder, Vec<u8>)> {
     chain.add("sum", delta(&[0.0, 1.0, 0.0, 0.0])).unwrap();
     let merge = chain.commit_changeset_detailed(request.clone()).unwrap().merges[0];
     let fault = Fault::Conflict { key: key("sum"), with: Height(2), similarity: 0.9 };
+    let broken = chain.check_history(contract().rules(), Height(0), chain.height(), 1).unwrap();
     let values = [
         block.to_bytes(),
         block.header.to_bytes(),
@@ -125,6 +127,7 @@ fn samples() -> Vec<(Decoder, Vec<u8>)> {
         Refusal::from(fault).to_bytes(),
         Refusal::from(RecordFault::Dimension { rule: key("rule"), got: 2, expected: 4 }).to_bytes(),
         contract().to_bytes(),
+        Refusal::from(broken.findings[0].violation.clone()).to_bytes(),
     ];
     DECODERS.into_iter().zip(values).collect()
 }
@@ -143,7 +146,7 @@ fn contract() -> Contract {
     ];
     let mut contract = Contract::default();
     for (name, shape) in ('a'..).zip(shapes) {
-        contract.insert(Rule::new(name, "k", Subject::Step, shape).unwrap()).unwrap();
+        contract.insert(Rule::new(name, "sum", Subject::Step, shape).unwrap()).unwrap();
     }
     Contract::from_bytes(&contract.to_changeset().unwrap().transactions()[0].written().unwrap()).unwrap()
 }

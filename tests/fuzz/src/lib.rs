@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use tensor_chain::addition::Merge;
 use tensor_chain::contract::Contract;
+use tensor_chain::contract::Contract;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
 use tensor_chain::replicated::{CheckpointVote, LogEntry, SnapshotHeader};
@@ -48,6 +49,7 @@ pub fn changesets(bytes: &[u8]) -> bool {
         | canonical::<Transaction>(bytes)
         | canonical::<Merge>(bytes)
         | canonical::<Refusal>(bytes)
+        | canonical::<Contract>(bytes)
         | canonical::<LogEntry>(bytes)
         | canonical::<CheckpointVote>(bytes)
 }

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use tensor_chain::addition::Addition;
+use tensor_chain::contract::{Contract, Rule, Shape, Subject};
 use tensor_chain::encoding::Decode;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{FileLog, Frame, LOG_FILE_NAME};
@@ -78,6 +79,10 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
     let header = draft.header().to_bytes();
     draft.write(&mut snapshot)?;
 
+    let mut contract = Contract::default();
+    contract.insert(Rule::new("rule", "key", Subject::Step, Shape::half_space(&[1.0, -1.0], 0.5)?)?)?;
+    let changesets = vec![changeset.to_bytes(), genesis.to_bytes(), batch.to_bytes(), contract.to_bytes()];
+
     let peer = Peer { node, peer_address: "a.example:1".to_owned(), http_address: "a.example:2".to_owned() };
     let ticket = Ticket::issue(<ChainId as Decode>::from_bytes(&[2; 32])?, vec![peer], 1)?;
 
@@ -85,7 +90,7 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
         ("arrays", super::arrays, arrays),
         ("tables", super::tables, tables.map(Vec::from).into()),
         ("blocks", super::blocks, blocks),
-        ("changesets", super::changesets, vec![changeset.to_bytes(), genesis.to_bytes(), batch.to_bytes()]),
+        ("changesets", super::changesets, changesets),
         ("vectors", super::vectors, vectors),
         ("snapshots", super::snapshots, vec![snapshot, header]),
         ("tickets", super::tickets, vec![ticket.encode()?.into_bytes(), ticket.to_bytes()]),
