@@ -39,9 +39,9 @@ enum Command {
     Kmeans(Run),
     /// int8 quantization and dequantization (w7).
     Int8(Run),
-    /// Commit throughput and latency, in memory and on disk, as the chain grows; validation of deltas.
+    /// Commit throughput and latency, in memory and on disk, as the chain grows; validation of deltas; contracts.
     Chain(Run),
-    /// A three-node cluster on this machine: throughput, latency, forwarding, TLS, deltas, failover, catch-up and memory.
+    /// A three-node cluster on this machine: throughput, latency, forwarding, TLS, deltas, additions, failover, catch-up and memory.
     Cluster {
         #[command(flatten)]
         run: Run,

@@ -5,6 +5,7 @@ mod peer;
 
 use std::path::PathBuf;
 
+use tensor_chain::contract::ContractError;
 use tensor_chain::{ChainError, StoreError};
 use tensor_datasets::OpenError;
 use tensor_datasets::generate::GenerateError;
@@ -48,6 +49,9 @@ pub enum BenchError {
     /// The chain refused an operation.
     #[error(transparent)]
     Chain(#[from] ChainError),
+    /// A rule is invalid.
+    #[error(transparent)]
+    Contract(#[from] ContractError),
     /// The data directory could not be opened.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -16,6 +16,12 @@ pub(crate) const PATH_TLS: &str = "cluster path TLS";
 pub(crate) const DELTAS: &str = "cluster deltas";
 /// The variant of [`DELTAS`] that has none.
 pub(crate) const DELTAS_BASELINE: &str = "plain writes";
+/// Many clients that change one vector.
+pub(crate) const HOT_VECTOR: &str = "cluster hot vector";
+/// How the variants of [`HOT_VECTOR`] begin that send additions.
+pub(crate) const HOT_VECTOR_ADD: &str = "addition";
+/// How those begin that read the vector, add, and write it back if it is unchanged.
+pub(crate) const HOT_VECTOR_SWAP: &str = "compare-and-swap";
 /// The workload under which the limits of the machine are recorded.
 pub const WORKLOAD: &str = "limits";
 /// The key in `params` that marks a peer as the baseline of its workload.

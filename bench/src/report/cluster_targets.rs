@@ -1,6 +1,9 @@
 //! The performance targets of the cluster, absolute and relative to etcd.
 
-use crate::record::names::{CLUSTER, DELTAS, DELTAS_BASELINE, PATH_FOLLOWER, PATH_LEADER, PATH_TLS};
+use crate::record::names::{
+    CLUSTER, DELTAS, DELTAS_BASELINE, HOT_VECTOR, HOT_VECTOR_ADD, HOT_VECTOR_SWAP, PATH_FOLLOWER,
+    PATH_LEADER, PATH_TLS,
+};
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
 
@@ -40,6 +43,12 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
     };
     let dense =
         deltas("dense deltas, 0% hot").zip(deltas(DELTAS_BASELINE)).map(|(dense, plain)| dense / plain);
+    let hot = |way: &str| {
+        other(HOT_VECTOR)
+            .find(|case| case.variant == format!("{way}, 64 clients"))
+            .map(|case| case.throughput)
+    };
+    let additions = hot(HOT_VECTOR_ADD).zip(hot(HOT_VECTOR_SWAP)).map(|(add, swap)| add / swap);
     let times = |what, got: Option<f64>, least: f64| TargetResult {
         what,
         got: got.map(|got| format!("{got:.2}x")),
@@ -72,6 +81,7 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         times("writes/s of 256 clients through a follower relative to the leader", path(PATH_FOLLOWER), 0.6),
         times("writes/s of 256 clients with TLS and a token relative to plain HTTP", path(PATH_TLS), 0.8),
         times("transactions/s of 256 clients with dense deltas relative to plain writes", dense, 0.35),
+        times("additions/s of 64 clients to one vector relative to compare-and-swap", additions, 5.0),
         ms("p99 of a write, 256 clients; at most etcd's", p99(true), p99(false)),
         times("linearizable reads/s of 256 clients relative to etcd", ratio("cluster reads", 1.0), 3.0),
         ms(

@@ -154,6 +154,19 @@ fn validation_rejects_all_hot_deltas_of_a_round_but_one() {
 }
 
 #[test]
+fn rules_are_measured_beside_their_baselines_and_use_the_fast_path() {
+    let folder = tempfile::tempdir().unwrap();
+    let output = bench(folder.path(), &["chain", "--quick", "--filter", "16 entries", "--output", "json"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+    let record: Record = serde_json::from_slice(&output.stdout).unwrap();
+    let workloads: Vec<_> = record.cases.iter().map(|case| case.workload.as_str()).collect();
+    assert_eq!(workloads, [["contract"; 4].as_slice(), &["codebook check"; 2]].concat());
+    for case in record.cases.iter().skip(1).step_by(2) {
+        assert!(case.params["hits"] > 0.5, "{case:?}");
+    }
+}
+
+#[test]
 fn a_filter_that_fits_nothing_is_a_failure() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["search", "--quick", "--filter", "w99"]);

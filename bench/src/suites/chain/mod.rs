@@ -1,5 +1,8 @@
 //! Measures commit latency and throughput as the chain grows: in memory and on disk, with one and with many committers.
 
+mod clusters;
+mod codebook_check;
+mod contracts;
 mod validation;
 
 use std::fs::File;
@@ -43,7 +46,9 @@ pub fn run(bench: &mut Bench) -> Result<(), BenchError> {
     if wants("durable commit") {
         on_disk(record, budget, if quick { 5 } else { 200 })?;
     }
-    validation::run(bench)
+    validation::run(bench)?;
+    contracts::run(bench)?;
+    codebook_check::run(bench)
 }
 
 /// Sequential single-put commits in memory over `keys` keys: the last 1,000 before each power of ten.

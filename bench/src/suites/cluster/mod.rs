@@ -1,8 +1,10 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `validation`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked). The table and its targets are in `report`.
+//! `paths`, `validation`, `additions`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked).
+//! The table and its targets are in `report`.
 
+mod additions;
 mod apply;
 mod catch_up;
 mod etcd;
@@ -90,6 +92,7 @@ fn measured(
             loads(bench, options, &program, rounds, peers).await?;
             paths::run(bench, options, &program).await?;
             validation::run(bench, options, &program).await?;
+            additions::run(bench, options, &program).await?;
             failover::run(bench, &program).await?;
             catch_up::run(bench, &program).await?;
             memory::run(bench, &program).await
