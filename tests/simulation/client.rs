@@ -1,16 +1,19 @@
 //! Clients: each has a session, asks one thing after the other, and asks again with the same number until it knows the
 //! outcome or loses patience. Some writes go without a session; those are never sent again. Some are multi-key
-//! transactions with deltas.
+//! transactions with deltas, and some add to a vector under a contract.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tensor_chain::{ChainError, Changeset, ConflictCause, Height, Rejection, Transaction};
+use tensor_chain::verdict::Refusal;
+use tensor_chain::{ChainError, Changeset, Height, Rejection, Transaction};
 use tensor_cluster::Replica;
-use tensor_cluster::api::{Peer, ReadError, SessionRequest, SubmitError, Write};
+use tensor_cluster::api::{Peer, ReadError, SessionRequest, SubmitError, Write, WriteError};
 use tokio::time::{sleep, timeout};
 
+use crate::additions::{self, Added};
 use crate::history::{Action, History, Outcome, Value};
 use crate::network::Network;
 use crate::random::Random;
@@ -59,6 +62,8 @@ pub struct Client {
     height: u64,
     /// The greatest height in a response to one of its writes.
     written: Height,
+    /// Whether it knows that the contract is in force.
+    has_contract: bool,
     think_ms: u64,
 }
 
@@ -77,6 +82,7 @@ impl Client {
             known,
             height,
             written: Height(0),
+            has_contract: false,
             think_ms,
         }
     }
@@ -88,15 +94,17 @@ impl Client {
             match self.random.of(0..100) {
                 _ if self.session.is_none() => self.open_session().await,
                 0..12 => self.transact().await,
-                12..35 => {
+                12..22 if self.has_contract => self.add().await,
+                12..22 => self.install_contract().await,
+                22..38 => {
                     let value = self.value();
                     self.write(key, Action::Put(value)).await;
                 }
-                35..50 => {
+                38..51 => {
                     let (expected, new) = (self.known[key].clone(), self.value());
                     self.write(key, Action::Swap { expected, new }).await;
                 }
-                50..60 => self.write(key, Action::Delete).await,
+                51..60 => self.write(key, Action::Delete).await,
                 60..90 => self.read(key).await,
                 _ => self.read_stale(key).await,
             }
@@ -123,7 +131,11 @@ impl Client {
             self.sequence += 1;
         }
         let operation = self.begin(key, action.clone());
-        let (outcome, _) = self.submit(changeset(&name(key), &action)).await;
+        let outcome = match self.submit(changeset(&name(key), &action)).await {
+            Ok(outcome) => outcome,
+            Err(Refusal::Rejected(Rejection::ValueDiffers { found, .. })) => Outcome::Found(found),
+            Err(wrong) => self.unexpected(&wrong),
+        };
         match &outcome {
             Outcome::Committed(_) => self.known[key] = written(&action),
             Outcome::Found(value) => self.known[key].clone_from(value),
@@ -142,39 +154,77 @@ impl Client {
             .map(|(key, value)| history.begin(self.number, key, Action::Put(value.clone()), now))
             .collect();
         let changeset = sent.changeset(&mut self.random);
-        let (outcome, conflict) = self.submit(changeset).await;
+        let (outcome, conflict) = match self.submit(changeset).await {
+            Ok(outcome) => (outcome, None),
+            Err(Refusal::Rejected(Rejection::Conflict { cause, with })) => {
+                self.written = self.written.max(with);
+                (Outcome::Failed, Some((cause, with)))
+            }
+            Err(Refusal::Rejected(Rejection::BeginTooOld { .. })) => (Outcome::Failed, None),
+            Err(wrong) => (self.unexpected(&wrong), None),
+        };
         operations.into_iter().for_each(|operation| history.end(operation, outcome.clone()));
         history.add_transaction(Sent { conflict, ..sent });
     }
 
-    /// Returns the outcome, and the conflict if the changeset was rejected for one.
-    async fn submit(&mut self, changeset: Changeset) -> (Outcome, Option<(ConflictCause, Height)>) {
+    /// All clients try to install the same first contract. One succeeds, and the others are told that it is there.
+    async fn install_contract(&mut self) {
+        self.sequence += 1;
+        match self.submit(additions::contract()).await {
+            Ok(Outcome::Committed(_)) | Err(Refusal::ContractRecord(_)) => self.has_contract = true,
+            Ok(_) => {}
+            Err(wrong) => drop(self.unexpected(&wrong)),
+        }
+    }
+
+    async fn add(&mut self) {
+        let (unique, seen) = (self.value(), self.written.max(Height(self.height)));
+        let (mut added, has_begin) = (Added::draw(&mut self.random, seen, &unique), self.random.percent(30));
+        let (put, now) = (Action::Put(added.marker.clone().into_bytes()), self.outside.network.now());
+        let operation = self.outside.history.begin(self.number, &added.marker, put, now);
+        let outcome = match self.submit(added.changeset(has_begin)).await {
+            Ok(outcome) => outcome,
+            Err(Refusal::Contract(_)) => {
+                added.violates = true;
+                Outcome::Failed
+            }
+            Err(Refusal::Addition(_) | Refusal::Rejected(Rejection::BeginTooOld { .. })) if has_begin => {
+                Outcome::Failed
+            }
+            Err(wrong) => self.unexpected(&wrong),
+        };
+        self.outside.history.end(operation, outcome);
+        self.outside.history.add_addition(added);
+    }
+
+    /// Fails the run for an answer that this request may never get.
+    fn unexpected(&self, answer: &dyn Display) -> Outcome {
+        let who = format!("client {}, session {:?}, write {}", self.number, self.session, self.sequence);
+        self.outside.history.wrong(format!("ExactlyOnce: {who} was told: {answer}"));
+        Outcome::Unknown
+    }
+
+    async fn submit(&mut self, changeset: Changeset) -> Result<Outcome, Refusal> {
         let session = self
             .session
             .filter(|_| self.random.percent(85))
             .map(|client| SessionRequest { client, sequence: self.sequence });
-        let is_transaction = changeset.begin_height().is_some();
         let write = Write { changeset, session };
-        let (mut outcome, mut may_have_happened) = (None, false);
+        let mut may_have_happened = false;
         for _ in 0..ATTEMPTS {
             let asked = write.clone();
-            let submit = |replica: Replica| async move { replica.submit(asked).await };
+            let submit = |replica: Replica| async move {
+                match replica.submit_detailed(asked).await {
+                    Ok(applied) => Ok(Ok(applied.committed)),
+                    Err(WriteError::Refused(refusal)) => Ok(Err(refusal)),
+                    Err(other) => Err(SubmitError::from(other)),
+                }
+            };
             match timeout(PATIENCE, self.outside.network.ask(self.place, "write", submit)).await {
-                Ok(Some(Ok(committed))) => {
+                Ok(Some(Ok(answer))) => {
+                    let committed = answer?;
                     self.written = self.written.max(committed.height);
-                    outcome = Some(Outcome::Committed(committed));
-                }
-                Ok(Some(Err(SubmitError::Rejected(Rejection::Conflict { cause, with }))))
-                    if is_transaction =>
-                {
-                    self.written = self.written.max(with);
-                    return (Outcome::Failed, Some((cause, with)));
-                }
-                Ok(Some(Err(SubmitError::Rejected(Rejection::BeginTooOld { .. })))) if is_transaction => {
-                    outcome = Some(Outcome::Failed);
-                }
-                Ok(Some(Err(SubmitError::Rejected(Rejection::ValueDiffers { found, .. })))) => {
-                    outcome = Some(Outcome::Found(found));
+                    return Ok(Outcome::Committed(committed));
                 }
                 Ok(Some(Err(SubmitError::NotLeader { leader }))) => self.go_to(leader.as_ref()).await,
                 // It will lead soon, or is no member at all.
@@ -189,18 +239,10 @@ impl Client {
                     }
                     self.go_to(None).await;
                 }
-                Ok(Some(Err(wrong))) => {
-                    let who = format!("client {}, session {session:?}", self.number);
-                    self.outside.history.wrong(format!("ExactlyOnce: {who} was told: {wrong}"));
-                    break;
-                }
-            }
-            if outcome.is_some() {
-                break;
+                Ok(Some(Err(wrong))) => return Ok(self.unexpected(&wrong)),
             }
         }
-        let unfinished = if may_have_happened { Outcome::Unknown } else { Outcome::Failed };
-        (outcome.unwrap_or(unfinished), None)
+        Ok(if may_have_happened { Outcome::Unknown } else { Outcome::Failed })
     }
 
     async fn read(&mut self, key: usize) {

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tensor_cluster::api::Committed;
 
+use crate::additions::Added;
 use crate::transactions::Sent;
 
 /// A value; `None` where the key is absent.
@@ -73,6 +74,8 @@ struct Events {
     operations: Vec<Operation>,
     /// Each of their writes is also among the operations.
     transactions: Vec<Sent>,
+    /// The put of each one's marker is also among the operations.
+    additions: Vec<Added>,
     /// Answers that no client may ever get.
     wrong: Vec<String>,
 }
@@ -103,6 +106,14 @@ impl History {
 
     pub fn transactions(&self) -> Vec<Sent> {
         self.events().transactions.clone()
+    }
+
+    pub fn add_addition(&self, added: Added) {
+        self.events().additions.push(added);
+    }
+
+    pub fn additions(&self) -> Vec<Added> {
+        self.events().additions.clone()
     }
 
     pub fn wrong(&self, what: String) {

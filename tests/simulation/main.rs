@@ -18,6 +18,7 @@
 //! paused and one process can run many seeds.
 #![expect(clippy::unwrap_used, clippy::print_stderr, reason = "a test that cannot go on has failed")]
 
+mod additions;
 mod bug;
 mod client;
 mod disk;
@@ -116,6 +117,8 @@ fn fresh_seeds_hold_every_invariant() {
             "transaction",
             "key conflict",
             "delta conflict",
+            "addition",
+            "contract violation",
         ];
         let missing: Vec<_> =
             wanted.iter().filter(|name| counts.get(*name).is_none_or(|n| *n == 0)).collect();

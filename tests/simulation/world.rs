@@ -11,6 +11,7 @@ use tensor_chain::{BlockHash, ConflictCause, Height, TensorChain};
 use tensor_cluster::api::{ReplicaStatus, Role};
 use tokio::runtime::Runtime;
 
+use crate::additions;
 use crate::bug::Bug;
 use crate::client::{Client, Outside};
 use crate::disk::SYNC_MS;
@@ -379,6 +380,7 @@ impl World {
             acknowledged_stays(&replica.chain(), &operations)?;
         }
         transactions::check(&chain, &self.history.transactions())?;
+        additions::check(&chain, &self.history.additions())?;
         reads_are_of_their_height(&chain, &operations)?;
         linearizable::check(&operations).map_err(|why| format!("Linearizable: {why}"))?;
         let acknowledged = self.report().acknowledged;
@@ -406,6 +408,9 @@ impl World {
             };
             *counts.entry(name).or_default() += 1;
         }
+        for added in self.history.additions() {
+            *counts.entry(if added.violates { "contract violation" } else { "addition" }).or_default() += 1;
+        }
         counts.insert("snapshot installed", self.invariants.installed);
         counts.insert("hand-over", self.invariants.handovers);
         let is_write = |operation: &Operation| !matches!(operation.action, Action::Read | Action::StaleRead);
@@ -426,7 +431,9 @@ fn exactly_once(chain: &TensorChain, operations: &[Operation]) -> Result<(), Str
         let block = block.map_err(|error| error.to_string())?;
         let height = block.header.height;
         for transaction in block.changesets.iter().flat_map(|changeset| changeset.transactions()) {
-            let Some(value) = transaction.written() else { continue };
+            // Sums repeat; the marker of each addition does not.
+            let value = transaction.written().filter(|_| !additions::is_sum(transaction.key()));
+            let Some(value) = value else { continue };
             if let Some(before) = found.insert(value.to_vec(), height) {
                 let value = String::from_utf8_lossy(&value).into_owned();
                 return Err(format!("ExactlyOnce: {value} was written at heights {before} and {height}"));
