@@ -26,6 +26,7 @@ mod service;
 mod soak;
 mod strace;
 mod tokens;
+mod vector_rules;
 mod vectors;
 
 use std::collections::BTreeSet;

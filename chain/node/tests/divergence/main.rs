@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod nodes;
+mod vector_rules;
 mod writers;
 mod wrong_kernel;
 

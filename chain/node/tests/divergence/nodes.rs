@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -72,15 +72,22 @@ impl Machine {
     }
 
     fn command(self, dir: &Path, ticket: Option<&str>) -> Command {
-        let mut command = match self {
-            Self::Wrong => return wrong_kernel::command(dir, ticket, TOKEN),
-            _ => Command::new(env!("CARGO_BIN_EXE_tensorchain")),
-        };
-        command.args(["node", "--output", "json", "--listen-peer", "127.0.0.1:0"]);
+        if matches!(self, Self::Wrong) {
+            return wrong_kernel::command(dir, ticket, TOKEN);
+        }
+        let mut command = self.program();
+        command.args(["node", "--listen-peer", "127.0.0.1:0"]);
         command.args(["--listen-http", "127.0.0.1:0", "--data-dir"]).arg(dir);
         command.args(ticket.iter().flat_map(|ticket| ["--join", ticket]));
-        command.env("TENSORCHAIN_ADMIN_TOKEN", TOKEN).env("TENSORCHAIN_TIMING", "wan");
+        command.env("TENSORCHAIN_TIMING", "wan");
         command.env("TENSORCHAIN_CHECKPOINT_EVERY", CHECKPOINT_EVERY.to_string());
+        command
+    }
+
+    /// The program on this machine, with the admin token and JSON output.
+    fn program(self) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tensorchain"));
+        command.args(["--output", "json"]).env("TENSORCHAIN_ADMIN_TOKEN", TOKEN);
         match self {
             Self::Level(Some(level)) => _ = command.env("TENSORCHAIN_ISA", level),
             #[cfg(feature = "gpu")]
@@ -152,6 +159,19 @@ impl Nodes {
 
     pub fn endpoints(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.http.clone()).collect()
+    }
+
+    /// Runs a command against one node.
+    pub fn run(&self, node: usize, args: &[&str]) -> Output {
+        Machine::fastest().program().args(args).args(["--endpoint", &self.nodes[node].http]).output().unwrap()
+    }
+
+    /// Kills a node, and runs `verify --full` on its directory.
+    pub fn stop_and_verify(&mut self, node: usize, machine: Machine) -> Output {
+        let Node { dir, process, .. } = &mut self.nodes[node];
+        process.kill().unwrap();
+        process.wait().unwrap();
+        machine.program().args(["verify", "--full"]).arg(dir).output().unwrap()
     }
 
     /// How often the device of a node has computed for it.
