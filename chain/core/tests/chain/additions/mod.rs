@@ -160,9 +160,9 @@ fn concurrent_additions_to_one_key_share_a_block() {
 #[test]
 fn vector_search_finds_the_sum() {
     let chain = chain();
-    chain.add("other", delta(&[1.0, 0.5])).unwrap();
-    chain.add(KEY, delta(&[1.0, 0.0])).unwrap();
-    chain.add(KEY, delta(&[0.0, 1.0])).unwrap();
-    let nearest = chain.nearest(&NearestQuery::new(vec![1.0, 1.0], 1)).unwrap();
+    chain.add("other", delta(&[1.0, 0.5, 0.0, 0.0])).unwrap();
+    chain.add(KEY, delta(&[1.0, 0.0, 0.0, 0.0])).unwrap();
+    chain.add(KEY, delta(&[0.0, 1.0, 0.0, 0.0])).unwrap();
+    let nearest = chain.nearest(&NearestQuery::new(vec![1.0, 1.0, 0.0, 0.0], 1)).unwrap();
     assert_eq!(nearest.results[0].key, KEY);
 }
