@@ -68,8 +68,9 @@ fn a_codebook_trained_on_sound_blocks_finds_where_the_data_went_wrong() {
     assert_eq!(analysis["first_invalid"][0]["height"], 61);
     assert_eq!(on_chain(&dir, "codebook analyze --min-similarity -1 --max-step 0.5")["too_far"], 2);
 
+    // The corrupted vectors of both keys leave the same residual.
     let local = on_chain(&dir, "codebook show --local sensor/");
-    assert_eq!((&local["vectors"], column(&local["entries"], "uses")), (&json!(80), json!([10, 10])));
+    assert_eq!((&local["vectors"], column(&local["entries"], "uses")), (&json!(80), json!([20])));
     dir.ok("verify --full --data-dir chain");
 }
 
