@@ -23,6 +23,8 @@ use tensor_datasets::files::{FileError, LoadError};
 use tensor_datasets::{CacheError, EcbFxError, Name};
 use tensor_kernels::KernelError;
 
+use crate::answers::QueryError;
+
 /// The errno of a failing disk; `ErrorKind` has no variant for it.
 const EIO: i32 = 5;
 
@@ -169,6 +171,16 @@ impl From<CommitError> for Failure {
                 ChainError::from(error).into()
             }
             // The nearest `ChainError` would lose the rule and the margin.
+            error => Self::new(Exit::Failed, error),
+        }
+    }
+}
+
+impl From<QueryError> for Failure {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Chain(error) => error.into(),
+            QueryError::NoSuchRule(_) => Self::new(Exit::Unexpected, error),
             error => Self::new(Exit::Failed, error),
         }
     }

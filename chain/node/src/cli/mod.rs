@@ -208,6 +208,12 @@ pub enum AnyCommand {
     Backup(BackupArgs),
     /// Count or list the pairs of a chain's deltas that would conflict.
     Conflicts(ConflictsArgs),
+    /// Add, list, remove and try out the geometric rules that every commit must satisfy.
+    ///
+    /// A rule keeps the vectors written under a key prefix inside a shape. Every node checks it exactly. A write that
+    /// breaks one exits with 1, and the error names the rule and the margin.
+    #[command(subcommand, after_help = crate::commands::contract::HELP)]
+    Contract(crate::commands::ContractAction),
     /// Write an HTML report of a chain: its moves, conflicts and typical deltas.
     Report(crate::commands::ReportArgs),
     /// Download, list and verify the benchmark data sets.

@@ -12,6 +12,7 @@ mod completions;
 mod config_show;
 mod conflict_pairs;
 mod conflicts;
+pub(crate) mod contract;
 mod data;
 mod demo;
 mod drift;
@@ -52,6 +53,7 @@ pub use cert::CertArgs;
 pub use cluster::{ClusterAction, PeerArgs};
 pub use codebook::CodebookAction;
 pub use conflicts::ConflictsArgs;
+pub use contract::{CheckArgs, ContractAction, RuleArgs};
 pub use demo::DemoArgs;
 pub use drift::DriftArgs;
 pub use export::{ExportArgs, ExportKind};
@@ -133,6 +135,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Dump(args) => verify::dump(config, args),
         AnyCommand::Backup(args) => backup::run(config, args),
         AnyCommand::Conflicts(args) => conflicts::run(config, &args),
+        AnyCommand::Contract(action) => contract::run(config, action),
         AnyCommand::Report(args) => report::run(config, &args),
         AnyCommand::Data(DataCommand::Fetch { names, .. }) => data::fetch_sets(config, &names),
         AnyCommand::Data(DataCommand::List) => data::list(config),
@@ -165,6 +168,9 @@ fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Fail
         AnyCommand::Get(GetArgs { freshness, .. })
         | AnyCommand::List(ListArgs { freshness, .. })
         | AnyCommand::Export(ExportArgs { freshness, .. })
+        | AnyCommand::Contract(
+            ContractAction::List { freshness } | ContractAction::Check(CheckArgs { freshness, .. }),
+        )
         | AnyCommand::History(HistoryArgs { freshness, .. })
         | AnyCommand::Nearest(NearestArgs { freshness, .. })
         | AnyCommand::Similar(SimilarArgs { freshness, .. })

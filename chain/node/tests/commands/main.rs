@@ -5,6 +5,7 @@ mod additions;
 mod audit;
 mod cli;
 mod codebook;
+mod contracts;
 mod data;
 mod demo;
 mod deploy;

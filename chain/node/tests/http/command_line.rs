@@ -21,7 +21,7 @@ pub fn run(dir: &Path, args: &[&str]) -> (i32, String, String) {
 }
 
 /// Hashes and times differ from run to run.
-fn without_hashes(text: &str) -> String {
+pub fn without_hashes(text: &str) -> String {
     let is_hex = |word: &str| word.len() >= 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_time = |word: &str| word.len() >= 13 && word.starts_with(|first: char| first.is_ascii_digit());
     let varies = |word: &str| is_hex(word) || is_time(word);

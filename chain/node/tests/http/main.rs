@@ -15,6 +15,7 @@ mod parameters;
 mod past;
 mod raw;
 mod routes;
+mod rule_commands;
 mod solo;
 mod tls;
 mod token_store;
