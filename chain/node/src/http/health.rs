@@ -91,7 +91,10 @@ pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
 #[utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str)))]
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Response, Refusal> {
     let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
-    let text = service.metrics.text(status, statistics, service.upstream.diagnosis(), service.fallbacks());
+    // A new node has no chain yet.
+    let contract = service.upstream.chain().contract_stats().ok();
+    let text =
+        service.metrics.text(status, statistics, service.upstream.diagnosis(), service.fallbacks(), contract);
     let text = text.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
     Ok(([(CONTENT_TYPE, OPEN_METRICS)], text).into_response())
 }

@@ -17,6 +17,7 @@ mod codebook;
 mod conditional;
 mod config;
 mod conflict;
+mod contract;
 mod evaluator;
 mod export;
 mod forward;

@@ -9,7 +9,7 @@ use super::auth::Roles;
 use super::refusal::Refusal;
 use super::request::Consistency;
 use super::statuses;
-use super::{admin, audit, batch, cluster, codebook, export, health, kv, search, vectors, watch};
+use super::{admin, audit, batch, cluster, codebook, contract, export, health, kv, search, vectors, watch};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -24,6 +24,7 @@ use super::{admin, audit, batch, cluster, codebook, export, health, kv, search, 
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
         vectors::get, vectors::put, vectors::add, vectors::nearest,
         codebook::show, codebook::install, codebook::train, codebook::analysis, codebook::drift_series,
+        contract::list, contract::put, contract::delete, contract::check,
         super::version::version,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,

@@ -89,6 +89,18 @@ impl FromRequestParts<Arc<Service>> for Key {
     }
 }
 
+/// A rule's name in the address.
+#[derive(Debug)]
+pub(super) struct RuleName(pub(super) String);
+
+impl FromRequestParts<Arc<Service>> for RuleName {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+        Segment::take(parts, "name").map(Self)
+    }
+}
+
 /// A height in the address.
 #[derive(Debug)]
 pub(super) struct HeightPath(pub(super) u64);

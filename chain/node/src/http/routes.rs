@@ -6,7 +6,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::http::{Method, Request};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::{MethodRouter, get, post, put};
 use hyper::body::Incoming;
 use matchit::Match;
 use tensor_client::wire::Problem;
@@ -18,8 +18,8 @@ use super::request::Segment;
 use super::service::Service;
 use super::tokens;
 use super::{
-    admin, audit, batch, cluster, codebook, export, forward, health, kv, openapi, outgoing, preconditions,
-    search, vectors, watch,
+    admin, audit, batch, cluster, codebook, contract, export, forward, health, kv, openapi, outgoing,
+    preconditions, search, vectors, watch,
 };
 
 /// Paths and their handlers. `auth::roles` states the role that each needs.
@@ -56,6 +56,9 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/codebook", get(codebook::show).put(codebook::install)),
         ("/v1/codebook/train", post(codebook::train)),
         ("/v1/codebook/analysis", get(codebook::analysis)),
+        ("/v1/contract", get(contract::list)),
+        ("/v1/contract/{name}", put(contract::put).delete(contract::delete)),
+        ("/v1/contract-check", post(contract::check)),
         ("/v1/blocks/{height}", get(search::block)),
         ("/v1/audit/keys", get(audit::keys)),
         ("/v1/audit/checkpoint", get(audit::checkpoint)),

@@ -80,6 +80,17 @@ fn the_reports_find_vectors_that_leave_the_codebook() {
 }
 
 #[test]
+fn the_fast_path_is_counted() {
+    let node = Node::start();
+    node.install_axes();
+    let rule = json!({"subject": "vector", "shape": {"type": "reconstruction", "max_error": 0.5}});
+    assert_eq!(node.as_admin("PUT", "/v1/contract/typical", &rule).status, 200);
+    (0..3).for_each(|_| node.embed("v/a", &[1.0, 0.25]));
+    let counts = ["hits", "misses"].map(|name| node.metric(&format!("codebook_fast_path_{name}_total")));
+    assert_eq!(counts, [2, 1]);
+}
+
+#[test]
 fn invalid_requests_name_their_fault_and_change_nothing() {
     let node = Node::start();
     assert_eq!(node.install_axes()["epoch"], 1);
@@ -108,7 +119,10 @@ fn invalid_requests_name_their_fault_and_change_nothing() {
 fn whatever_reads_the_history_counts_against_the_limit_of_searches() {
     let node = Node::with_config(HttpConfig { max_searches: 0, ..HttpConfig::default() });
     assert_eq!(node.install_axes()["epoch"], 1);
-    let posted = [node.as_admin("POST", "/v1/codebook/train", &json!({"k": 1}))];
+    let posted = [
+        node.as_admin("POST", "/v1/codebook/train", &json!({"k": 1})),
+        node.post("/v1/contract-check", "{}"),
+    ];
     for answer in REPORTS.map(|target| node.get(target)).into_iter().chain(posted) {
         assert_eq!(answer.code_of(429).as_deref(), Some("busy"));
     }

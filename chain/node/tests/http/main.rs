@@ -8,6 +8,7 @@ mod codebook_commands;
 mod codebooks;
 mod command_line;
 mod conditions;
+mod contracts;
 mod import;
 mod limits;
 mod moody;

@@ -5,6 +5,7 @@
 //! replica and process values are collected at scrape time.
 
 mod collected;
+mod contract;
 mod forwarding;
 mod process;
 mod replica;
@@ -21,6 +22,7 @@ use prometheus_client::metrics::histogram::{self, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 use tensor_chain::addition::{Fault, Merge};
+use tensor_chain::contract::ContractStats;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{ConflictCause, Rejection};
 use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, WriteError, WriteResult};
@@ -167,6 +169,7 @@ impl Metrics {
         statistics: ReplicaStatistics,
         diagnosis: Diagnosis,
         fallbacks: Fallbacks,
+        contract: Option<ContractStats>,
     ) -> Result<String, std::fmt::Error> {
         let mut asked = Registry::with_prefix("tensorchain");
         let commits = self.commits();
@@ -177,6 +180,9 @@ impl Metrics {
             commits,
             fallbacks,
         }));
+        if let Some(stats) = contract {
+            asked.register_collector(Box::new(contract::Contract(stats)));
+        }
         let mut process = Registry::default();
         process.register_collector(Box::new(process::Process::read()));
         let mut text = String::new();
