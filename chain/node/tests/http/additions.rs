@@ -22,7 +22,7 @@ fn concurrent_additions_merge_by_their_class() {
     let mut merged = Vec::new();
     for (key, second, deduplicate, sum) in [
         ("a/orthogonal", [0.0, 0.0, 2.0], false, [4.0, 3.0, 2.0]),
-        ("a/opposite", [-8.0, -6.0, 0.0], false, [-4.0, -3.0, 0.0]),
+        ("a/opposite", [-4.0, -3.0, 0.0], false, [0.0, 0.0, 0.0]),
         ("a/identical", [4.0, 3.0, 0.0], false, [8.0, 6.0, 0.0]),
         ("a/deduplicated", [4.0, 3.0, 0.0], true, [4.0, 3.0, 0.0]),
     ] {
