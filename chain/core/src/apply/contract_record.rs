@@ -1,7 +1,7 @@
 //! Where the state keeps the contract, and the rules for replacing it.
 
 use crate::apply::head::{Head, Rules};
-use crate::contract::{self, CONTRACT_KEY, Contract, RecordFault, Rule, Subject};
+use crate::contract::{CONTRACT_KEY, Contract, RecordFault, Rule, Subject, is_record};
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Transaction;
@@ -9,22 +9,9 @@ use crate::primitives::encoding::{Decode, DecodeError};
 use crate::storage::error::StoreError;
 use crate::storage::tables::state::State;
 
-impl Changeset {
-    /// Whether the changeset writes a contract, valid or not. Programs from before contracts must not apply it.
-    #[must_use]
-    pub fn writes_contract(&self) -> bool {
-        let value = |operation: &Transaction| operation.written().is_some_and(|value| is_contract(&value));
-        self.transactions().iter().any(|operation| operation.key() == CONTRACT_KEY && value(operation))
-    }
-}
-
-fn is_contract(value: &[u8]) -> bool {
-    contract::is_record(CONTRACT_KEY, value)
-}
-
 /// The contract that a write to the contract's key stores, if its value claims to be one.
 pub(super) fn read(write: &Transaction) -> Option<Result<Contract, DecodeError>> {
-    write.written().filter(|value| is_contract(value)).map(|value| Contract::from_bytes(&value))
+    write.written().filter(|value| is_record(value)).map(|value| Contract::from_bytes(&value))
 }
 
 /// The contract that a block installs.
@@ -35,7 +22,7 @@ pub(super) fn last_contract(block: &Block) -> Option<Contract> {
 /// The contract in the state; one of epoch 0 without rules if there is none.
 pub(crate) fn stored_contract(state: State<'_>) -> Result<Contract, StoreError> {
     match state.get(CONTRACT_KEY)?.map(|entry| entry.value.bytes) {
-        Some(value) if is_contract(&value) => Contract::from_bytes(&value)
+        Some(value) if is_record(&value) => Contract::from_bytes(&value)
             .map_err(|source| StoreError::State { key: CONTRACT_KEY.to_owned(), source }),
         _ => Ok(Contract::default()),
     }

@@ -14,9 +14,9 @@ pub const MAX_CONTRACT_BYTES: usize = 512 << 10;
 const TAG: &[u8] = b"tensor-chain/contract\0";
 const VERSION: u8 = 1;
 
-/// Whether a value under a key claims to be the contract.
-pub(crate) fn is_record(key: &str, value: &[u8]) -> bool {
-    key == CONTRACT_KEY && value.starts_with(TAG)
+/// Whether a value under [`CONTRACT_KEY`] claims to be a contract.
+pub(crate) fn is_record(value: &[u8]) -> bool {
+    value.starts_with(TAG)
 }
 
 /// The rules of a chain, sorted by name.

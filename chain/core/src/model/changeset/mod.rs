@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use tensor_kernels::DeltaVector;
 
+use crate::contract::{CONTRACT_KEY, is_record};
 use crate::model::addition::Addition;
 use crate::model::operation::{Transaction, TransactionError, is_key};
 use crate::primitives::encoding::Encode;
@@ -151,6 +152,13 @@ impl Changeset {
     #[must_use]
     pub fn supplied_delta(&self) -> Option<&DeltaVector> {
         self.0.delta.as_ref()
+    }
+
+    /// Whether the changeset writes a contract, valid or not. Programs from before contracts must not apply it.
+    #[must_use]
+    pub fn writes_contract(&self) -> bool {
+        let writes = self.transactions().iter().filter(|operation| operation.key() == CONTRACT_KEY);
+        writes.filter_map(Transaction::written).any(|value| is_record(&value))
     }
 
     /// Keeps what the encoder makes of the operations, for all clones.
