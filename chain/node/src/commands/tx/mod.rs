@@ -74,7 +74,12 @@ pub struct TxArgs {
 pub(super) fn run(config: &Config, args: TxArgs) -> Result<(), Failure> {
     let script = parse(args)?;
     // Validated first, so that a refused transaction does not create a chain.
-    let request = changeset(script.batch.clone())?;
+    let mut batch = script.batch.clone();
+    if !script.conditions.is_empty() {
+        // Their reads need a begin height, and the real one is known only once the chain is open.
+        batch.begin_height.get_or_insert(0);
+    }
+    let request = changeset(batch)?;
     match source::cluster(config)? {
         Some(node) => on_cluster(config, &node, script, &request),
         None => on_dir(config, script, &request),
