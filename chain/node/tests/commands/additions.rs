@@ -19,8 +19,8 @@ fn additions_merge_or_are_refused_by_their_class() {
     assert_eq!(dir.json("info")["height"], 2);
     assert_eq!(merge("[0,2,0,0]")["outcome"], "identical");
     dir.fails("add v --begin-height 0 --vector [4,0,1,0]", 1, "conflicts with one in the block at height 1");
-    assert_eq!(merge("[-1,0,0,0]")["outcome"], "opposite");
-    assert_eq!(dir.json("get v")["vector"], json!([3.0, 4.0, 0.0, 0.0]));
+    assert_eq!(merge("[-4,0,0,0]")["outcome"], "opposite");
+    assert_eq!(dir.json("get v")["vector"], json!([0.0, 4.0, 0.0, 0.0]));
 
     dir.ok("put v --vector [1,1,1,1]");
     dir.fails("add v --begin-height 4 --vector [0,0,0,1]", 8, "\"v\" was written since");
