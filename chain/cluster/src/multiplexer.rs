@@ -43,6 +43,10 @@ pub enum ServiceId {
     Address = 4,
     /// Public keys, and signatures of checkpoints for auditors.
     Audit = 5,
+    /// Probes and other messages of the failure detector.
+    Gossip = 6,
+    /// Replication, repair and checkpoints of the CRDT store.
+    Repair = 7,
 }
 
 /// The services of one node, by number.
