@@ -48,7 +48,9 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
             .find(|case| case.variant == format!("{way}, 64 clients"))
             .map(|case| case.throughput)
     };
-    let additions = hot(HOT_VECTOR_ADD).zip(hot(HOT_VECTOR_SWAP)).map(|(add, swap)| add / swap);
+    let additions = hot(HOT_VECTOR_ADD)
+        .zip(hot(HOT_VECTOR_SWAP).filter(|&swap| swap > 0.0))
+        .map(|(add, swap)| add / swap);
     let times = |what, got: Option<f64>, least: f64| TargetResult {
         what,
         got: got.map(|got| format!("{got:.2}x")),

@@ -48,7 +48,8 @@ pub(super) async fn run(
     if !bench.options.wants(HOT_VECTOR, "") {
         return Ok(());
     }
-    let clients = usize::from(options.clients.iter().copied().max().unwrap_or(CLIENTS));
+    let default = if bench.options.quick { 4 } else { CLIENTS };
+    let clients = usize::from(options.clients.iter().copied().max().unwrap_or(default));
     let time = bench.options.budget().time.max(Duration::from_millis(200));
     // One client has no conflicts, so its rate is about the most that any back-off could give the many.
     let mut ways = vec![(false, 1), (false, clients), (true, clients)];
@@ -73,7 +74,9 @@ pub(super) async fn run(
     for row in rows {
         let mut case = case(CLUSTER, &row.load, &row.result);
         (case.workload, case.variant) = (HOT_VECTOR.to_owned(), row.name());
-        case.note = Some(if row.adds {
+        case.note = Some(if row.adds && swap_rate == 0.0 {
+            format!("no ratio: {HOT_VECTOR_SWAP} committed nothing in the measured time; raise --seconds")
+        } else if row.adds {
             format!("{:.1} times the rate of {HOT_VECTOR_SWAP}", case.throughput / swap_rate)
         } else {
             swap_rate = case.throughput;
