@@ -75,9 +75,10 @@ fn contracts_and_merges_give_the_same_verdicts_after_kills_and_a_snapshot_instal
     drop(cluster);
     let (peer, http) = (free_port(), free_port());
     let endpoint = format!("http://{http}");
-    let restore =
-        ["snapshot", "restore", &path("saved"), "--data-dir", &path("first"), "--endpoint", &endpoint];
-    try_run(&[&restore[..], &["--listen-peer", &peer, "--listen-http", &http]].concat()).unwrap();
+    let mut restore = tensorchain(&["snapshot", "restore", &path("saved"), "--endpoint", &endpoint]);
+    restore.args(["--listen-peer", &peer, "--listen-http", &http]).env("TENSORCHAIN_DATA_DIR", path("first"));
+    let restored = restore.output().unwrap();
+    assert!(restored.status.success(), "{restored:?}");
     let _first = Node::start_at(&dir.path().join("first"), &peer, &http, None);
     check(&endpoint, &begin);
     let ticket = tensorchain(&["cluster", "ticket", "--endpoint", &endpoint]).output().unwrap().stdout;

@@ -5,7 +5,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 use tensor_chain::DEFAULT_EMBEDDING_DIM;
-use tensor_client::wire::{Batch, Operation};
+use tensor_client::wire::{Add, Batch, Operation, Vector};
 use tensor_datasets::generate::clustered_dense;
 
 use crate::nodes::{Machine, Nodes, await_that, client};
@@ -24,6 +24,7 @@ fn nodes_on_different_hardware_agree_on_codebooks_contracts_and_merges() {
     refuse_what_the_codebook_does_not_explain(&nodes, &typical);
     refuse_one_code_step_outside(&nodes);
     merge_concurrent_additions(&nodes);
+    merge_a_large_batch(&nodes);
     if machines[2].has_device() {
         assert!(nodes.computed_by_device(2) > 0, "the device has computed nothing");
     }
@@ -40,7 +41,7 @@ fn nodes_on_different_hardware_agree_on_codebooks_contracts_and_merges() {
 
 /// Commits clustered deltas and trains on them through every node. Returns one of the deltas.
 fn train_and_install(nodes: &Nodes) -> Vec<f32> {
-    let rows = clustered_dense(96, DIM, 4, 0.1, 1).unwrap();
+    let rows = clustered_dense(32, DIM, 4, 0.1, 1).unwrap();
     let rows: Vec<Vec<f32>> = rows.view().unwrap().iter().map(<[f32]>::to_vec).collect();
     let node = client(&nodes.endpoints());
     let batch = |(n, row): (usize, &Vec<f32>)| Batch {
@@ -117,6 +118,22 @@ fn merge_concurrent_additions(nodes: &Nodes) {
     let mut expected = [1.0; CONCURRENT];
     (expected[0], expected[1]) = (101.0, 0.0);
     assert_holds(nodes, "sum", &expected);
+}
+
+/// A GPU only classifies batches with many pairs. Here every second addition conflicts with the one before it.
+fn merge_a_large_batch(nodes: &Nodes) {
+    let node = client(&nodes.endpoints());
+    let begin = node.wait(node.client().put_vector("wide", &padded(&[]))).unwrap().height;
+    let addition = |n: usize| {
+        let delta = [vec![0.0; n / 2 * 2], vec![2.0, (n % 2) as f32]].concat();
+        let mut add = Add::new(Vector::Dense(padded(&delta)));
+        add.begin_height = Some(begin);
+        add.into_batch("wide")
+    };
+    let outcomes = node.wait(node.client().write_many((0..DIM).map(addition).collect())).unwrap();
+    let accepted: Vec<bool> = outcomes.iter().map(Result::is_ok).collect();
+    assert_eq!(accepted, [true, false].repeat(DIM / 2), "{outcomes:?}");
+    assert_holds(nodes, "wide", &[2.0, 0.0].repeat(DIM / 2));
 }
 
 fn padded(first: &[f32]) -> Vec<f32> {
