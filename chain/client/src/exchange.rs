@@ -1,7 +1,8 @@
 //! The retry loop of a request: fails over between nodes and follows the leader until the deadline.
 //!
 //! A request that was certainly not applied is always retried. One that may have been applied is retried only
-//! if it is idempotent: a read, or a write with a session's sequence number.
+//! if it is idempotent: a read, or a write with a session's sequence number. A write with an idempotency key is
+//! retried too, but only at the node that may have applied it.
 
 use std::io;
 use std::iter::{Cycle, Skip};
@@ -293,7 +294,7 @@ impl<'e> Attempts<'e> {
     async fn failed(&mut self, endpoint: Endpoint, error: AttemptError) -> Result<(), ClientError> {
         let is_broken = matches!(error, AttemptError::Problem { problem: Problem::NodeFailed { .. }, .. });
         self.broken_nodes += usize::from(is_broken);
-        let another_can = is_broken && self.broken_nodes < self.exchange.endpoints.len();
+        let another_can = is_broken && !self.is_pinned() && self.broken_nodes < self.exchange.endpoints.len();
         if let AttemptError::Problem { problem, .. } = &error
             && problem.kind() == Kind::Final
             && !another_can
@@ -314,7 +315,7 @@ impl<'e> Attempts<'e> {
         self.may_be_done |= unknown && !self.request.is_read;
         // To the leader at once, but not from one leader to the next: two nodes may name each other.
         let leader = leader_named(&endpoint, &error)
-            .filter(|leader| !self.led && self.exchange.may_send(self.request, leader));
+            .filter(|leader| !self.led && !self.is_pinned() && self.exchange.may_send(self.request, leader));
         match &error {
             AttemptError::NotConnected { .. } if self.unreached.contains(&endpoint) => {}
             AttemptError::NotConnected { .. } => self.unreached.push(endpoint.clone()),
@@ -339,10 +340,15 @@ impl<'e> Attempts<'e> {
         self.led = false;
         let count = self.exchange.endpoints.len();
         let other = self.others.by_ref().take(count).find(|other| **other != endpoint);
-        self.next = other.cloned().unwrap_or(endpoint);
+        self.next = other.filter(|_| !self.is_pinned()).cloned().unwrap_or(endpoint);
         sleep(self.pause.min(self.deadline.saturating_duration_since(Instant::now()))).await;
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
         Ok(())
+    }
+
+    /// Whether the request must stay with the last node, because any other would apply it a second time.
+    const fn is_pinned(&self) -> bool {
+        self.may_be_done && self.request.idempotency_key.is_some()
     }
 
     fn give_up(self) -> ClientError {

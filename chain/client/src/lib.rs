@@ -20,6 +20,7 @@ mod connection;
 #[cfg(test)]
 mod connection_tests;
 mod contract;
+mod crdt;
 mod credentials;
 mod endpoint;
 mod error;

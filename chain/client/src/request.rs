@@ -8,7 +8,7 @@ use http::{HeaderValue, Method};
 use http_body_util::Full;
 
 use crate::endpoint::Endpoint;
-use crate::wire::{CLIENT_ID_HEADER, Problem, SEQUENCE_HEADER};
+use crate::wire::{CLIENT_ID_HEADER, IDEMPOTENCY_KEY_HEADER, Problem, SEQUENCE_HEADER};
 
 /// What is asked.
 #[derive(Debug, Clone)]
@@ -20,6 +20,8 @@ pub(crate) struct Request {
     pub(crate) content_type: Option<&'static str>,
     /// Session and number of a write.
     pub(crate) session: Option<(String, u64)>,
+    /// Makes a write to the CRDT store count once, at the node that received it.
+    pub(crate) idempotency_key: Option<String>,
     /// The admin token. It replaces the client's own token.
     pub(crate) token: Option<String>,
     /// Whether it changes nothing.
@@ -38,6 +40,7 @@ impl Request {
             body: Vec::new(),
             content_type: None,
             session: None,
+            idempotency_key: None,
             token: None,
             is_read: true,
             once_per_node: false,
@@ -67,6 +70,9 @@ impl Request {
             headers.insert(CLIENT_ID_HEADER, header_value("the client id", client)?);
             headers.insert(SEQUENCE_HEADER, (*sequence).into());
         }
+        if let Some(key) = &self.idempotency_key {
+            headers.insert(IDEMPOTENCY_KEY_HEADER, header_value("the idempotency key", key)?);
+        }
         if let Some(token) = token {
             let mut value = header_value("the token", &format!("Bearer {token}"))?;
             value.set_sensitive(true);
@@ -77,7 +83,7 @@ impl Request {
 
     /// Whether doing it twice is doing it once.
     pub(crate) const fn is_repeatable(&self) -> bool {
-        self.is_read || self.session.is_some()
+        self.is_read || self.session.is_some() || self.idempotency_key.is_some()
     }
 }
 

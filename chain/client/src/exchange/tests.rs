@@ -44,6 +44,23 @@ fn who_only_looks_asks_each_node_once() {
 }
 
 #[test]
+fn a_write_with_an_idempotency_key_stays_with_the_node_that_may_have_applied_it() {
+    let endpoints = ["http://a:1", "http://b:1"].map(|url| url.parse::<Endpoint>().unwrap());
+    let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();
+    let request =
+        Request { idempotency_key: Some("once".to_owned()), is_read: false, ..Request::read(String::new()) };
+    let mut tried = Attempts::new(&exchange, &request, endpoints[0].clone());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let down = || AttemptError::NotConnected { endpoint: String::new(), reason: String::new() };
+    for (place, error) in [(0, down()), (1, broken(&endpoints[1], String::new())), (1, down()), (1, down())] {
+        let (asked, _) = tried.next().unwrap();
+        assert_eq!(asked, endpoints[place]);
+        runtime.block_on(tried.failed(asked, error)).unwrap();
+    }
+    assert!(tried.give_up().is_unknown());
+}
+
+#[test]
 fn where_one_node_cannot_read_its_data_the_others_are_asked() {
     let endpoints = ["http://a:1", "http://b:1"].map(|url| url.parse::<Endpoint>().unwrap());
     let exchange = Exchange::new(endpoints.to_vec(), ClientConfig::default()).unwrap();

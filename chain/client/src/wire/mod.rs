@@ -9,8 +9,12 @@ mod audit;
 mod cluster;
 mod codebook;
 mod contract;
+mod crdt;
+mod crdt_search;
+mod crdt_status;
 mod drift;
 mod local_codebook;
+mod members;
 mod node;
 mod parameters;
 mod past;
@@ -34,8 +38,12 @@ pub use audit::{SignerKey, SignerKeys};
 pub use cluster::{ClusterView, MemberView};
 pub use codebook::{Codebook, CodebookEntry, CodebookFile, Installed, TrainQuery, Trained};
 pub use contract::{Contract, ContractCheck, ContractQuery, Finding, RuleTally};
+pub use crdt::{CrdtKey, CrdtKeys, CrdtReceipt, CrdtValue, CrdtWrite, Pattern, PatternVersion, Resolution};
+pub use crdt_search::{Duplicate, Duplicates, NearPattern, NearestPatterns, PatternQuery};
+pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
 pub use local_codebook::{LocalCodebook, LocalEntry};
+pub use members::{GossipMember, MemberState, Members, Partition};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
 pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
@@ -58,6 +66,10 @@ pub const CLIENT_ID_HEADER: &str = "x-client-id";
 /// Request header of a write: its sequence number in the session. A repeated number returns the earlier
 /// result and is not applied again.
 pub const SEQUENCE_HEADER: &str = "x-sequence";
+/// Request header of a write to the CRDT store. A node applies a write with the same value only once.
+pub const IDEMPOTENCY_KEY_HEADER: &str = "idempotency-key";
+/// Response header of the CRDT store's routes, always `false`: the response does not come from the ledger.
+pub const LEDGER_HEADER: &str = "x-ledger";
 /// Response header: the height of the state that was read, or of the block that contains the write.
 pub const HEIGHT_HEADER: &str = "x-height";
 /// Response header: the index of the last log entry that the node had applied.

@@ -63,6 +63,18 @@ pub enum Refused {
         /// The key, and the similarity of the two additions.
         reason: String,
     },
+    /// The responding node's CRDT store has no value for the key.
+    #[error("the key has no value in this node's CRDT store")]
+    NoSuchCrdt,
+    /// The key of the CRDT store holds another type. Nothing was applied.
+    #[error("the key must be deleted before its type can change: it holds a {found}")]
+    WrongCrdtType {
+        /// The key's type: `counter`, `register`, `log` or `pattern`.
+        found: String,
+    },
+    /// The node has already applied a different write with this idempotency key. Nothing was applied.
+    #[error("the idempotency key was already used for a different write")]
+    IdempotencyKeyReused,
 }
 
 /// A margin is finite.
@@ -95,10 +107,13 @@ impl Refused {
         match self {
             Self::Unauthenticated => 401,
             Self::Forbidden { .. } => 403,
-            Self::NoCodebook | Self::NoSuchRule => 404,
+            Self::NoCodebook | Self::NoSuchRule | Self::NoSuchCrdt => 404,
             Self::PreconditionFailed => 412,
-            Self::SequenceReused { .. } => 422,
-            Self::NotAVector | Self::ContractViolated { .. } | Self::AdditionConflict { .. } => 409,
+            Self::SequenceReused { .. } | Self::IdempotencyKeyReused => 422,
+            Self::NotAVector
+            | Self::WrongCrdtType { .. }
+            | Self::ContractViolated { .. }
+            | Self::AdditionConflict { .. } => 409,
         }
     }
 
@@ -111,7 +126,12 @@ impl Refused {
             Self::Forbidden { .. } => Problem::InvalidRequest { what: "authorization".to_owned(), reason },
             Self::NoCodebook => Problem::InvalidRequest { what: "codebook".to_owned(), reason },
             Self::NoSuchRule => Problem::InvalidRequest { what: "rule".to_owned(), reason },
-            Self::NotAVector => Problem::InvalidRequest { what: "key".to_owned(), reason },
+            Self::NotAVector | Self::NoSuchCrdt | Self::WrongCrdtType { .. } => {
+                Problem::InvalidRequest { what: "key".to_owned(), reason }
+            }
+            Self::IdempotencyKeyReused => {
+                Problem::InvalidRequest { what: super::IDEMPOTENCY_KEY_HEADER.to_owned(), reason }
+            }
             Self::PreconditionFailed | Self::ContractViolated { .. } | Self::AdditionConflict { .. } => {
                 Problem::TransactionFailed { reason }
             }
@@ -144,6 +164,9 @@ impl Refused {
             Some(Self::NotAVector),
             Some(Self::NoCodebook),
             Some(Self::NoSuchRule),
+            Some(Self::NoSuchCrdt),
+            Some(Self::WrongCrdtType { found: field.to_owned() }),
+            Some(Self::IdempotencyKeyReused),
             field.parse().ok().map(|sequence| Self::SequenceReused { sequence }),
         ];
         candidates.into_iter().flatten().find(|candidate| candidate.nearest() == *problem)
@@ -239,6 +262,9 @@ mod tests {
             Refused::NotAVector,
             Refused::NoCodebook,
             Refused::NoSuchRule,
+            Refused::NoSuchCrdt,
+            Refused::WrongCrdtType { found: "log".to_owned() },
+            Refused::IdempotencyKeyReused,
             Refused::SequenceReused { sequence: u64::MAX },
         ] {
             let text = serde_json::to_string(&RefusedBody::from(refused.clone())).unwrap();

@@ -1,0 +1,155 @@
+//! Gossip's view of the members, and the CRDT store beside the ledger. Only a checkpoint needs a quorum.
+
+use http::Method;
+
+use crate::admin::Admin;
+use crate::client::{Client, json_body};
+use crate::endpoint::{encoded, with_query};
+use crate::error::ClientError;
+use crate::request::Request;
+use crate::wire::{self, CrdtReceipt, CrdtWrite, Refused};
+
+impl Client {
+    /// Returns one node's view of which members are alive. The node is chosen as by [`status`](Self::status).
+    ///
+    /// # Errors
+    /// No node responds. Each is tried once.
+    pub async fn members(&self) -> Result<wire::Members, ClientError> {
+        self.json(&Request { once_per_node: true, ..Request::read("/v1/members".to_owned()) }).await
+    }
+
+    /// Writes to the CRDT store. The write is durable on one node, and reaches the others later.
+    ///
+    /// With an idempotency key, a write whose outcome is unknown is retried at the same node, where it counts once.
+    /// Other nodes do not know the idempotency key.
+    ///
+    /// ```no_run
+    /// # async fn example(client: tensor_client::Client) -> Result<(), tensor_client::ClientError> {
+    /// use tensor_client::wire::{CrdtValue, CrdtWrite};
+    /// client.crdt_write("visits", &CrdtWrite::Counter { add: 1 }, Some("visit-4711")).await?;
+    /// assert_eq!(client.crdt_get("visits").await?, Some(CrdtValue::Counter(1)));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Refused::WrongCrdtType`], [`Refused::IdempotencyKeyReused`], or a limit is exceeded;
+    /// [`ClientError::Unknown`] if the write may have been applied.
+    pub async fn crdt_write(
+        &self,
+        key: &str,
+        write: &CrdtWrite,
+        idempotency_key: Option<&str>,
+    ) -> Result<CrdtReceipt, ClientError> {
+        let idempotency_key = idempotency_key.map(str::to_owned);
+        self.json(&Request { idempotency_key, ..json_body(path(key), write) }).await
+    }
+
+    /// Reads a key of the CRDT store. `None` if the responding node has no value for it.
+    ///
+    /// # Errors
+    /// No node responds before the deadline.
+    pub async fn crdt_get(&self, key: &str) -> Result<Option<wire::CrdtValue>, ClientError> {
+        match self.json(&Request::read(path(key))).await {
+            Err(error) if error.refused() == Some(Refused::NoSuchCrdt) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Deletes the updates of a key that the responding node has received. Concurrent updates survive.
+    ///
+    /// # Errors
+    /// [`ClientError::Unknown`] if the deletion may have been applied.
+    pub async fn crdt_delete(&self, key: &str) -> Result<CrdtReceipt, ClientError> {
+        self.json(&Request { method: Method::DELETE, is_read: false, ..Request::read(path(key)) }).await
+    }
+
+    /// Lists one page of the CRDT store's keys that start with `prefix` and sort after `after`.
+    ///
+    /// # Errors
+    /// No node responds before the deadline.
+    pub async fn crdt_list(&self, prefix: &str, after: Option<&str>) -> Result<wire::CrdtKeys, ClientError> {
+        self.json(&page("/v1/crdt", prefix, after)).await
+    }
+
+    /// Like [`crdt_list`](Self::crdt_list), for the patterns that have conflicting versions.
+    /// [`crdt_get`](Self::crdt_get) returns the versions.
+    ///
+    /// # Errors
+    /// No node responds before the deadline.
+    pub async fn crdt_conflicts(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<wire::CrdtKeys, ClientError> {
+        self.json(&page("/v1/crdt-conflicts", prefix, after)).await
+    }
+
+    /// Resolves a pattern's conflict in favour of the version with the id `keep`, or of the winner.
+    ///
+    /// # Errors
+    /// The key is not a pattern, or has no such version; [`ClientError::Unknown`] if it may have been resolved.
+    pub async fn crdt_resolve(&self, key: &str, keep: Option<&str>) -> Result<CrdtReceipt, ClientError> {
+        let resolution = wire::Resolution { keep: keep.map(str::to_owned) };
+        self.json(&json_body(format!("/v1/crdt-conflicts/{}", encoded(key)), &resolution)).await
+    }
+
+    /// Returns the patterns that are nearest to the query's vector, exactly.
+    ///
+    /// # Errors
+    /// The query is invalid, or no node responds before the deadline.
+    pub async fn crdt_nearest(
+        &self,
+        query: &wire::PatternQuery,
+    ) -> Result<wire::NearestPatterns, ClientError> {
+        self.search(Request { is_read: true, ..json_body("/v1/crdt-search".to_owned(), query) }).await
+    }
+
+    /// Returns up to `limit` pairs of patterns (default 1,000) whose cosine similarity is at least `threshold`
+    /// (default 0.99).
+    ///
+    /// # Errors
+    /// An argument is out of range, or no node responds before the deadline.
+    pub async fn crdt_duplicates(
+        &self,
+        threshold: Option<f32>,
+        limit: Option<usize>,
+    ) -> Result<wire::Duplicates, ClientError> {
+        let params = [
+            ("threshold", threshold.map(|threshold| threshold.to_string())),
+            ("limit", limit.map(|limit| limit.to_string())),
+        ];
+        self.search(Request::read(with_query("/v1/crdt-duplicates", &params))).await
+    }
+
+    /// Returns the state of one node's CRDT store. The node is chosen as by [`status`](Self::status).
+    ///
+    /// # Errors
+    /// No node responds. Each is tried once.
+    pub async fn crdt_status(&self) -> Result<wire::CrdtStatus, ClientError> {
+        self.json(&Request { once_per_node: true, ..Request::read("/v1/crdt-status".to_owned()) }).await
+    }
+}
+
+impl Admin {
+    /// Has every member acknowledge one root of the CRDT store, and writes it to the ledger under
+    /// [`wire::CRDT_CHECKPOINT_KEY`].
+    ///
+    /// # Errors
+    /// A member is unreachable or keeps taking writes, or the ledger has no quorum.
+    pub async fn crdt_checkpoint(&self) -> Result<wire::CrdtCheckpoint, ClientError> {
+        let request = Request { is_read: false, ..Request::read("/v1/crdt-checkpoint".to_owned()) };
+        self.client.json(&self.authorized(Method::POST, request)).await
+    }
+}
+
+fn path(key: &str) -> String {
+    format!("/v1/crdt/{}", encoded(key))
+}
+
+fn page(path: &str, prefix: &str, after: Option<&str>) -> Request {
+    Request::read(with_query(
+        path,
+        &[("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))],
+    ))
+}

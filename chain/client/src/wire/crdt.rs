@@ -1,0 +1,144 @@
+//! Writes and values of the CRDT store. It is not the ledger: a write is durable on the responding node and reaches
+//! the others later, and a read returns what the responding node has received so far.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::vector::Vector;
+
+/// Body of `POST /v1/crdt/{key}`. The first write sets the key's type.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum CrdtWrite {
+    /// Adds to a counter, which starts at zero.
+    Counter {
+        /// The amount, of either sign.
+        add: i64,
+    },
+    /// Sets a register. The last writer wins.
+    Register {
+        /// Any JSON value.
+        value: Value,
+    },
+    /// Appends to a log.
+    Log {
+        /// Any JSON value.
+        append: Value,
+    },
+    /// Writes a version of a pattern. It replaces the versions that the node has received.
+    Pattern {
+        /// The vector. It is rounded once, at this write.
+        vector: Vector,
+        /// From 0 to 1. Among concurrent versions, the highest wins. Default 1.
+        #[serde(default = "certain")]
+        confidence: f32,
+        /// Citations to add to those that the pattern has.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        citations: Vec<String>,
+    },
+}
+
+const fn certain() -> f32 {
+    1.0
+}
+
+/// Response to a write or a deletion in the CRDT store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CrdtReceipt {
+    /// The id of the node on which the write is durable. A retry with an idempotency key must go to this node.
+    pub node: String,
+    /// False if the idempotency key was seen before, or if there was nothing to delete.
+    pub applied: bool,
+    /// Always false: no quorum has confirmed the write, and no block contains it.
+    pub ledger: bool,
+}
+
+/// Response of `GET /v1/crdt/{key}`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(tag = "type", content = "value", rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CrdtValue {
+    /// The sum of all additions.
+    Counter(i128),
+    /// The value of the last write.
+    Register(Value),
+    /// The entries, in the same causal order on every node.
+    Log(Vec<Value>),
+    /// The winning version, and those that conflict with it.
+    Pattern(Pattern),
+}
+
+/// The value of a pattern.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Pattern {
+    /// The version that wins on every node.
+    #[serde(flatten)]
+    pub winner: PatternVersion,
+    /// The citations of all versions, sorted.
+    pub citations: Vec<String>,
+    /// Concurrent versions whose vectors conflict with the winner's. They are kept until the conflict is resolved.
+    pub conflicts: Vec<PatternVersion>,
+}
+
+/// One version of a pattern.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct PatternVersion {
+    /// The id of the version, the same on every node.
+    pub version: String,
+    /// The vector as it is stored, after rounding.
+    pub vector: Vec<f32>,
+    /// From 0 to 1.
+    pub confidence: f32,
+}
+
+/// Response of `GET /v1/crdt` and `GET /v1/crdt-conflicts`: one page of keys, in order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CrdtKeys {
+    /// The keys.
+    pub keys: Vec<CrdtKey>,
+    /// The `after` parameter of the next page. Omitted on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}
+
+/// A key of the CRDT store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CrdtKey {
+    /// The key.
+    pub key: String,
+    /// `counter`, `register`, `log` or `pattern`.
+    #[serde(rename = "type")]
+    pub kind: String,
+}
+
+/// Body of `POST /v1/crdt-conflicts/{key}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Resolution {
+    /// The id of the version to keep. Default: the winner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_counter_beyond_64_bits_keeps_every_digit() {
+        let text = r#"{"type":"counter","value":-27670116110564327421}"#;
+        let value = CrdtValue::Counter(-3 * i128::from(i64::MAX));
+        assert_eq!(serde_json::to_string(&value).unwrap(), text);
+        assert_eq!(serde_json::from_str::<CrdtValue>(text).unwrap(), value);
+    }
+}
