@@ -50,7 +50,20 @@ impl Client {
     /// # Errors
     /// No node responds before the deadline.
     pub async fn crdt_get(&self, key: &str) -> Result<Option<wire::CrdtValue>, ClientError> {
-        match self.json(&Request::read(path(key))).await {
+        self.crdt_value(path(key)).await
+    }
+
+    /// Like [`crdt_get`](Self::crdt_get), for the value of one type: `counter`, `register`, `log` or `pattern`. A key
+    /// that nodes created concurrently with different types holds one value of each.
+    ///
+    /// # Errors
+    /// The type is unknown, or no node responds before the deadline.
+    pub async fn crdt_get_as(&self, key: &str, kind: &str) -> Result<Option<wire::CrdtValue>, ClientError> {
+        self.crdt_value(with_query(&path(key), &[("type", Some(kind.to_owned()))])).await
+    }
+
+    async fn crdt_value(&self, target: String) -> Result<Option<wire::CrdtValue>, ClientError> {
+        match self.json(&Request::read(target)).await {
             Err(error) if error.refused() == Some(Refused::NoSuchCrdt) => Ok(None),
             result => result.map(Some),
         }

@@ -33,14 +33,17 @@ pub enum CrdtWrite {
         vector: Vector,
         /// From 0 to 1. Among concurrent versions, the highest wins. Default 1.
         #[serde(default = "certain")]
-        confidence: f32,
+        confidence: f64,
         /// Citations to add to those that the pattern has.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         citations: Vec<String>,
+        /// The most that rounding may move a component; 0 loses nothing. Default: 0.4 % of the largest component.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        tolerance: Option<f32>,
     },
 }
 
-const fn certain() -> f32 {
+const fn certain() -> f64 {
     1.0
 }
 
@@ -93,15 +96,17 @@ pub struct PatternVersion {
     pub version: String,
     /// The vector as it is stored, after rounding.
     pub vector: Vec<f32>,
+    /// The most that rounding moved a component.
+    pub error: f32,
     /// From 0 to 1.
-    pub confidence: f32,
+    pub confidence: f64,
 }
 
 /// Response of `GET /v1/crdt` and `GET /v1/crdt-conflicts`: one page of keys, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CrdtKeys {
-    /// The keys.
+    /// The keys. One that nodes created concurrently with different types is listed once for each type.
     pub keys: Vec<CrdtKey>,
     /// The `after` parameter of the next page. Omitted on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
