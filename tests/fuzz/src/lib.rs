@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use tensor_chain::addition::Merge;
 use tensor_chain::contract::Contract;
-use tensor_chain::contract::Contract;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
 use tensor_chain::replicated::{CheckpointVote, LogEntry, SnapshotHeader};
@@ -17,6 +16,8 @@ use tensor_chain::verdict::Refusal;
 use tensor_chain::{Block, BlockHeader, ChainParams, Changeset, GlobalCodebook, KeyProof, Transaction};
 use tensor_cluster::ticket::Ticket;
 use tensor_datasets::files::{ReadOptions, load};
+use tensor_gossip::crdt::{Entry, Frontier};
+use tensor_gossip::merkle::Position;
 use tensor_kernels::{DeltaSum, DeltaVector, wire};
 
 /// Parquet is left out: its decoder is a library's, which is known to panic and to trust declared lengths.
@@ -78,6 +79,11 @@ pub fn frames(bytes: &[u8]) -> bool {
 /// Frames and hellos between nodes, and the Raft messages in them.
 pub fn peers(bytes: &[u8]) -> bool {
     tensor_cluster::fuzz_peer_decoders(bytes)
+}
+
+/// Entries of the CRDT store, frontiers, and positions in its Merkle tree.
+pub fn crdt(bytes: &[u8]) -> bool {
+    canonical::<Entry>(bytes) | canonical::<Frontier>(bytes) | canonical::<Position>(bytes)
 }
 
 /// What decodes must encode to the same bytes, because hashes and signatures cover the encoding.
