@@ -26,8 +26,10 @@ mod commit;
 mod error;
 mod frames;
 mod log;
+mod patterns;
 mod receipts;
 mod record;
+mod search;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -42,6 +44,7 @@ use tensor_chain::hash::{Hash, sha256};
 pub use backup::{check_export, export_dir};
 pub use checkpoint::{Adopted, Checkpoint};
 pub use error::StoreError;
+pub use search::{Duplicate, MAX_COMPARED, MAX_RESULTS, Neighbor, SearchError};
 pub use state::{State, Statistics};
 pub use write::{Merged, Write, Written};
 

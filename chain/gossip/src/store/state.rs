@@ -8,6 +8,7 @@ use tensor_chain::encoding::{Decode, Encode, Reader, Writer};
 use tensor_chain::hash::Hash;
 
 use super::frames::{self, Image};
+use super::patterns::Patterns;
 use super::receipts::{Receipt, Receipts};
 use super::record::{Record, encode_entry};
 use super::{Checkpoint, StoreError};
@@ -74,6 +75,8 @@ pub struct State {
     pub(super) last_dot: Dot,
     pub(super) receipts: Receipts,
     pub(super) statistics: Statistics,
+    /// Shared, so that a search does not hold up commits.
+    pub(super) patterns: Arc<Patterns>,
     slots: BTreeMap<Arc<str>, Slot>,
     /// Keys that changed since [`update_tree`](Self::update_tree). Empty whenever a reader has the state.
     unhashed: BTreeSet<Arc<str>>,
@@ -147,6 +150,7 @@ impl State {
             last_dot: Dot { replica, sequence: 0 },
             receipts: Receipts::default(),
             statistics: Statistics::default(),
+            patterns: Arc::default(),
             slots: BTreeMap::new(),
             unhashed: BTreeSet::new(),
             tree: Tree::default(),
@@ -214,6 +218,7 @@ impl State {
             totals.keys = totals.keys + usize::from(new.is_live) - usize::from(old.is_live);
             totals.tombstones =
                 totals.tombstones + usize::from(new.has_tombstones) - usize::from(old.has_tombstones);
+            self.patterns.update(&key, &slot.entry);
             let hash = leaf_hash(&key, &slot.entry);
             if hash.is_none() {
                 self.slots.remove(&key);

@@ -1,5 +1,6 @@
 mod checkpoints;
 mod files;
+mod search;
 mod writes;
 
 use super::*;
