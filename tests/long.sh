@@ -28,14 +28,15 @@ declare -A what=(
   [power-files]="40 power losses of a node whose Raft log creates and removes files"
   [divergence]="100,000 log entries on different hardware, compared at every checkpoint"
   [simulation]="1,000 random seeds of the simulated cluster"
+  [gossip]="1,000 seeds of 100 gossiping nodes in virtual time"
   [properties]="property tests, 20,000 cases each"
   [guard]="slices next to guard pages: every length up to 1,100 at every offset"
   [asan]="AddressSanitizer: kernels, guard and agreement tests"
   [second-driver]="the GPU backend under a second driver"
   [fuzz]="each fuzz target of the decoders for a minute"
 )
-suites=(kills pauses partitions soak syscalls faults flips puts bytes power power-files divergence simulation properties
-  guard asan second-driver fuzz)
+suites=(kills pauses partitions soak syscalls faults flips puts bytes power power-files divergence simulation gossip
+  properties guard asan second-driver fuzz)
 
 run() {
   case $1 in
@@ -52,6 +53,7 @@ run() {
     power-files) POWER_NODE_WRITES=2400 POWER_NODE_BYTES=200000 POWER_NODE_IMAGES=40 tests power of_a_node ;;
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;
     simulation) SIM_SEEDS=1000 tests/simulation.sh fresh_seeds ;;
+    gossip) GOSSIP_SEEDS=1000 tests gossip swarm::figures ;;
     properties)
       # proptest counts rejected inputs over all cases, so scale its limits with the number of cases.
       local cases=20000

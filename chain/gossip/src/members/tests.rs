@@ -4,9 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foca::Message;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::RngSeed;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{Identity, NodeId};
 use tensor_cluster::api::Peer;
+use tensor_tests::allocation::peak_bytes;
 
 use super::packet::{Packet, Update, header};
 use super::record::{Id, MAX_INCARNATION, Record, Status, hash_addresses};
@@ -141,4 +146,53 @@ fn timings_that_cannot_work_are_refused() {
     assert_eq!(config(0, 5000), Err(ConfigError::ProbeInterval));
     assert_eq!(config(1000, 999), Err(ConfigError::SuspicionTimeout));
     assert_eq!(config(1000, u64::MAX), Err(ConfigError::SuspicionTimeout));
+}
+
+/// Packets with every kind of message and record.
+fn examples() -> Vec<Vec<u8>> {
+    let (third, probe_number) = (id(2, 300), 5);
+    let records = [moved(300, "old", "new"), Record::sign(&identity(0), 1, Status::Left)];
+    let messages = [
+        Message::Ping(probe_number),
+        Message::Ack(probe_number),
+        Message::PingReq { target: third, probe_number },
+        Message::IndirectPing { origin: third, probe_number },
+        Message::IndirectAck { target: third, probe_number },
+        Message::ForwardedAck { origin: third, probe_number },
+        Message::Announce,
+        Message::Gossip,
+    ];
+    let with = |message| Packet { header: header(id(1, 0), id(0, 0), message), ..packet(&[third], &records) };
+    messages.into_iter().map(|message| with(message).to_bytes()).collect()
+}
+
+#[test]
+fn every_message_decodes_to_what_was_encoded() {
+    for bytes in examples() {
+        assert_eq!(Packet::from_bytes(&bytes).unwrap().to_bytes(), bytes);
+        assert!((0..bytes.len()).all(|length| Packet::from_bytes(&bytes[..length]).is_err()));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn damaged_packets_decode_canonically_in_bounded_memory(
+        mut bytes in select(examples()),
+        edits in vec((any::<Index>(), vec(prop_oneof![Just(0xff), any::<u8>()], 1..6)), 1..4),
+    ) {
+        for (at, patch) in edits {
+            let at = at.index(bytes.len());
+            bytes[at..].iter_mut().zip(patch).for_each(|(byte, new)| *byte = new);
+        }
+        let (decoded, peak) = peak_bytes(|| Packet::from_bytes(&bytes));
+        prop_assert!(peak <= 8 * bytes.len() + 1024, "{peak} bytes held for {}", bytes.len());
+        let mut membership = receiver();
+        membership.receive(NOW, node(1), &bytes);
+        match decoded {
+            Ok(packet) => prop_assert_eq!(packet.to_bytes(), bytes),
+            Err(_) => prop_assert_eq!(membership.statistics().refused_packets, 1),
+        }
+    }
 }

@@ -1,1 +1,0 @@
-//! A hundred nodes in virtual time.

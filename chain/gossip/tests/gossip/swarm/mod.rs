@@ -1,0 +1,5 @@
+//! Up to a hundred nodes in virtual time. A run is a function of its seed.
+
+mod figures;
+mod membership;
+mod network;
