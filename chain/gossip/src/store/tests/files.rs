@@ -59,7 +59,6 @@ fn a_reopened_store_is_the_same_with_or_without_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = Store::open(dir.path()).unwrap();
     fill(&store);
-    fs::copy(dir.path().join(FILE_NAME), std::env::temp_dir().join("crdt-version-1.log")).unwrap();
     let before = (store.root(), store.export().unwrap());
     for _ in 0..2 {
         drop(store);
