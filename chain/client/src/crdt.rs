@@ -82,20 +82,18 @@ impl Client {
     /// # Errors
     /// No node responds before the deadline.
     pub async fn crdt_list(&self, prefix: &str, after: Option<&str>) -> Result<wire::CrdtKeys, ClientError> {
-        self.json(&page("/v1/crdt", prefix, after)).await
+        let params = [("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))];
+        self.json(&Request::read(with_query("/v1/crdt", &params))).await
     }
 
-    /// Like [`crdt_list`](Self::crdt_list), for the patterns that have conflicting versions.
+    /// Lists one page of the patterns that have conflicting versions and sort after `after`.
     /// [`crdt_get`](Self::crdt_get) returns the versions.
     ///
     /// # Errors
     /// No node responds before the deadline.
-    pub async fn crdt_conflicts(
-        &self,
-        prefix: &str,
-        after: Option<&str>,
-    ) -> Result<wire::CrdtKeys, ClientError> {
-        self.json(&page("/v1/crdt-conflicts", prefix, after)).await
+    pub async fn crdt_conflicts(&self, after: Option<&str>) -> Result<wire::CrdtKeys, ClientError> {
+        self.json(&Request::read(with_query("/v1/crdt-conflicts", &[("after", after.map(str::to_owned))])))
+            .await
     }
 
     /// Resolves a pattern's conflict in favour of the version with the id `keep`, or of the winner.
@@ -119,7 +117,7 @@ impl Client {
     }
 
     /// Returns up to `limit` pairs of patterns (default 1,000) whose cosine similarity is at least `threshold`
-    /// (default 0.99).
+    /// (default 0.99, at most four decimals).
     ///
     /// # Errors
     /// An argument is out of range, or no node responds before the deadline.
@@ -158,11 +156,4 @@ impl Admin {
 
 fn path(key: &str) -> String {
     format!("/v1/crdt/{}", encoded(key))
-}
-
-fn page(path: &str, prefix: &str, after: Option<&str>) -> Request {
-    Request::read(with_query(
-        path,
-        &[("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))],
-    ))
 }

@@ -34,7 +34,7 @@ impl PatternQuery {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NearestPatterns {
-    /// Nearest first; ties by key.
+    /// Nearest first; ties are in the same order on every node.
     pub results: Vec<NearPattern>,
 }
 
@@ -54,7 +54,7 @@ pub struct NearPattern {
 pub struct Duplicates {
     /// Most similar first.
     pub pairs: Vec<Duplicate>,
-    /// Whether there are more pairs than the limit.
+    /// Whether the limit was reached, so that there may be more.
     pub truncated: bool,
 }
 
