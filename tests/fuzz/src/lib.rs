@@ -18,6 +18,7 @@ use tensor_cluster::ticket::Ticket;
 use tensor_datasets::files::{ReadOptions, load};
 use tensor_gossip::crdt::{Entry, Frontier};
 use tensor_gossip::merkle::Position;
+use tensor_gossip::store::{Checkpoint, check_export};
 use tensor_kernels::{DeltaSum, DeltaVector, wire};
 
 /// Parquet is left out: its decoder is a library's, which is known to panic and to trust declared lengths.
@@ -81,9 +82,13 @@ pub fn peers(bytes: &[u8]) -> bool {
     tensor_cluster::fuzz_peer_decoders(bytes)
 }
 
-/// Entries of the CRDT store, frontiers, and positions in its Merkle tree.
+/// Entries of the CRDT store, frontiers, positions in its Merkle tree, checkpoints and exports.
 pub fn crdt(bytes: &[u8]) -> bool {
-    canonical::<Entry>(bytes) | canonical::<Frontier>(bytes) | canonical::<Position>(bytes)
+    canonical::<Entry>(bytes)
+        | canonical::<Frontier>(bytes)
+        | canonical::<Position>(bytes)
+        | canonical::<Checkpoint>(bytes)
+        | check_export(bytes).is_ok()
 }
 
 /// What decodes must encode to the same bytes, because hashes and signatures cover the encoding.
