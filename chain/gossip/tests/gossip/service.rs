@@ -1,1 +1,6 @@
-//! Gossip over an in-memory network.
+//! Gossip over an in-memory network, in virtual time.
+
+mod checkpoints;
+mod cluster;
+mod membership;
+mod writes;
