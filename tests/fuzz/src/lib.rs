@@ -18,6 +18,8 @@ use tensor_cluster::ticket::Ticket;
 use tensor_datasets::files::{ReadOptions, load};
 use tensor_gossip::crdt::{Entry, Frontier};
 use tensor_gossip::merkle::Position;
+use tensor_gossip::repair::{Config, Replicator};
+use tensor_gossip::store::Store;
 use tensor_gossip::store::{Checkpoint, check_export};
 use tensor_kernels::{DeltaSum, DeltaVector, wire};
 
