@@ -34,7 +34,9 @@ pub use config::{ReplicaConfig, Timing};
 pub use error::ReplicaError;
 pub use replica::Replica;
 pub use replica::genesis::InitError;
-pub use replica::restore::{RestoreError, Restored, check_export, migrate, restore};
+pub use replica::restore::{
+    RestoreError, Restored, check_export, check_export_at, migrate, restore, restore_at,
+};
 #[cfg(feature = "simulation")]
 pub use replica::simulation;
 pub use replica::tokens::TokenError;

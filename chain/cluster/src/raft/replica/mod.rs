@@ -284,6 +284,14 @@ impl Replica {
         Arc::new(ServiceLink { id, link: Arc::clone(&self.inner.link) })
     }
 
+    /// Checks that this node's disk is below its usage limit, for writes that bypass the log.
+    ///
+    /// # Errors
+    /// [`SubmitError::DiskFull`].
+    pub fn check_disk(&self) -> Result<(), SubmitError> {
+        self.inner.disk.check()
+    }
+
     /// Returns this node's id: the hash of its public key.
     #[must_use]
     pub fn node(&self) -> NodeId {

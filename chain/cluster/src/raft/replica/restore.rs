@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -83,13 +83,27 @@ impl From<SnapshotError> for RestoreError {
 /// # Errors
 /// The file is corrupt, truncated or too long.
 pub fn check_export(file: &Path) -> Result<SnapshotHeader, RestoreError> {
-    let mut input = BufReader::new(File::open(file)?);
+    check_export_at(file, 0)
+}
+
+/// Like [`check_export`], for an export that starts at byte `offset` of the file.
+///
+/// # Errors
+/// As [`check_export`].
+pub fn check_export_at(file: &Path, offset: u64) -> Result<SnapshotHeader, RestoreError> {
+    let mut input = read_from(file, offset)?;
     let header = SnapshotHeader::check(&mut input)?;
     let expected = header.tip.ok_or(RestoreError::NoChain)?.log_len;
     match io::copy(&mut input.take(expected.saturating_add(1)), &mut io::sink())? {
         got if got == expected => Ok(header),
         got => Err(RestoreError::Length { expected, got }),
     }
+}
+
+fn read_from(file: &Path, offset: u64) -> io::Result<BufReader<File>> {
+    let mut file = File::open(file)?;
+    file.seek(SeekFrom::Start(offset))?;
+    Ok(BufReader::new(file))
 }
 
 /// Restores an export into an empty directory, as the only voter of a new cluster that continues the exported
@@ -104,8 +118,22 @@ pub async fn restore(
     chain: ChainConfig,
     at: impl FnOnce(NodeId) -> Peer + Send + 'static,
 ) -> Result<Restored, RestoreError> {
+    restore_at(file, 0, dir, chain, at).await
+}
+
+/// Like [`restore`], for an export that starts at byte `offset` of the file.
+///
+/// # Errors
+/// As [`restore`].
+pub async fn restore_at(
+    file: &Path,
+    offset: u64,
+    dir: &Path,
+    chain: ChainConfig,
+    at: impl FnOnce(NodeId) -> Peer + Send + 'static,
+) -> Result<Restored, RestoreError> {
     let (from, into) = (file.to_owned(), dir.to_owned());
-    create(dir, move || rebuild(&from, &into, chain, at)).await
+    create(dir, move || rebuild(&from, offset, &into, chain, at)).await
 }
 
 /// Copies the embedded chain in `source` into an empty directory, as the only voter of a new cluster that continues
@@ -149,20 +177,21 @@ fn open(dir: &Path, config: ChainConfig) -> Result<ReplicatedChain, ChainError> 
 
 fn rebuild(
     file: &Path,
+    offset: u64,
     dir: &Path,
     chain: ChainConfig,
     at: impl FnOnce(NodeId) -> Peer,
 ) -> Result<(Restored, Vote), RestoreError> {
-    let header = check_export(file)?;
+    let header = check_export_at(file, offset)?;
     let (position, tip) = header.position.zip(header.tip).ok_or(RestoreError::NoChain)?;
     let chain = open(dir, chain)?;
 
     let received = dir.join(RECEIVED);
     fs::create_dir(&received)?;
-    let mut input = BufReader::new(File::open(file)?);
+    let mut input = read_from(file, offset)?;
     SnapshotHeader::check(&mut input)?;
     io::copy(&mut input, &mut File::create(received.join(LOG_FILE_NAME))?)?;
-    chain.install_snapshot(BufReader::new(File::open(file)?), Some(&received))?;
+    chain.install_snapshot(read_from(file, offset)?, Some(&received))?;
     fs::remove_dir_all(&received)?;
     found_cluster(&chain, dir, position, tip.height, at)
 }
