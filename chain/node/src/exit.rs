@@ -249,7 +249,7 @@ fn of_file(error: &AtomicIoError) -> Exit {
     }
 }
 
-fn of_io(error: &io::Error) -> Exit {
+pub(crate) fn of_io(error: &io::Error) -> Exit {
     let inner = error.get_ref();
     if let Some(error) = inner.and_then(|inner| inner.downcast_ref()) {
         return of_file(error);

@@ -13,6 +13,7 @@ pub mod classes;
 pub mod cli;
 pub mod commands;
 pub mod config;
+mod crdt_files;
 pub mod demo;
 pub mod device;
 pub mod exit;

@@ -14,6 +14,7 @@ use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::{InitError, VersionReport};
+use tensor_gossip::service::Gossip;
 use tokio::sync::watch;
 
 pub use crate::token_store::TokenStore;
@@ -53,6 +54,19 @@ pub trait Upstream: Send + Sync + 'static {
     /// Returns the cluster's access tokens. Without them, only the configured admin token is known.
     fn token_store(&self) -> Option<&dyn TokenStore> {
         None
+    }
+
+    /// Returns the view of the members and the CRDT store. Without them, their routes answer 404.
+    fn gossip(&self) -> Option<&Gossip> {
+        None
+    }
+
+    /// Checks that this node's disk has room for a write to the CRDT store. The default has no limit.
+    ///
+    /// # Errors
+    /// [`SubmitError::DiskFull`] from the limit on at which the ledger refuses writes.
+    fn check_disk(&self) -> Result<(), SubmitError> {
+        Ok(())
     }
 
     /// Returns the chain, as far as this node has applied it.

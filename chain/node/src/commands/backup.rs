@@ -1,4 +1,4 @@
-//! `backup`: a consistent copy of the chain.
+//! `backup`: a consistent copy of the chain, and of the CRDT store if the directory has one.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::chain_dir;
 use crate::config::Config;
+use crate::crdt_files::{KeysCopied, StoreCopy};
 use crate::exit::Failure;
 use crate::output;
 
@@ -17,11 +18,19 @@ use crate::output;
 struct Copied {
     to: PathBuf,
     height: u64,
+    #[serde(skip_serializing_if = "KeysCopied::is_none")]
+    crdt_keys: KeysCopied,
 }
 
 impl fmt::Display for Copied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "copied to {}: {} blocks", self.to.display(), self.height.saturating_add(1))
+        write!(
+            f,
+            "copied to {}: {} blocks{}",
+            self.to.display(),
+            self.height.saturating_add(1),
+            self.crdt_keys
+        )
     }
 }
 
@@ -36,12 +45,14 @@ pub struct BackupArgs {
 pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
     let BackupArgs { to } = args;
     let chain = chain_dir::open_for_reading(config)?;
+    let store = StoreCopy::of_dir(&config.data_dir)?;
     // Who can read the copy can read the chain.
     let usual = umask(Mode::RWXG | Mode::RWXO);
-    let copied = chain.backup(&to);
+    let copied =
+        chain.backup(&to).map_err(Failure::from).and_then(|height| store.restore(&to).map(|()| height));
     umask(usual);
     let height = copied?;
     chain_dir::close(chain)?;
-    let copied = Copied { to, height: height.0 };
+    let copied = Copied { to, height: height.0, crdt_keys: store.keys() };
     Ok(output::answer(config.output, &copied)?)
 }

@@ -14,9 +14,10 @@ use tensor_cluster::RestoreError;
 use super::cluster;
 use super::node::AddressArgs;
 use crate::config::{Config, NodeConfig};
+use crate::crdt_files::{KeysCopied, SnapshotFile};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
-use crate::node::restore::{of_snapshot, restore};
+use crate::node::restore::{of_snapshot, restore_from};
 use crate::{device, output};
 
 /// How long a node may take until it begins to send: it writes a snapshot first.
@@ -26,7 +27,7 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(90);
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SnapshotAction {
-    /// Save a point-in-time copy of the cluster: blocks, state and sessions.
+    /// Save a point-in-time copy of the cluster: blocks, state, sessions and the CRDT store.
     ///
     /// The cluster stays online. The file holds no private keys or node addresses: it lets its holder read the chain
     /// and start a new cluster, but not join this one. Needs TENSORCHAIN_ADMIN_TOKEN.
@@ -59,12 +60,14 @@ struct Saved<'f> {
     bytes: u64,
     height: u64,
     tip_hash: String,
+    #[serde(skip_serializing_if = "KeysCopied::is_none")]
+    crdt_keys: KeysCopied,
 }
 
 impl fmt::Display for Saved<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, bytes, height, tip_hash } = self;
-        write!(f, "saved to {}: {bytes} bytes, tip {height} {tip_hash}", file.display())
+        let Self { file, bytes, height, tip_hash, crdt_keys } = self;
+        write!(f, "saved to {}: {bytes} bytes, tip {height} {tip_hash}{crdt_keys}", file.display())
     }
 }
 
@@ -74,12 +77,14 @@ struct RestoredNode<'d> {
     node: String,
     cluster: String,
     height: u64,
+    #[serde(skip_serializing_if = "KeysCopied::is_none")]
+    crdt_keys: KeysCopied,
 }
 
 impl fmt::Display for RestoredNode<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { data_dir, node, cluster, height } = self;
-        writeln!(f, "restored to {}: tip {height}", data_dir.display())?;
+        let Self { data_dir, node, cluster, height, crdt_keys } = self;
+        writeln!(f, "restored to {}: tip {height}{crdt_keys}", data_dir.display())?;
         writeln!(f, "node      {node}")?;
         write!(f, "cluster   {cluster}")
     }
@@ -106,13 +111,15 @@ fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     let mut writer = writer.into_inner().map_err(IntoInnerError::into_error).map_err(ExportError::Io)?;
     // What is no snapshot would only be found when it is needed, and must not replace one that is.
     let written = writer.settle().map_err(failed)?;
-    let checked = tensor_cluster::check_export(written);
+    let snapshot = SnapshotFile::open(written)?;
+    let crdt_keys = snapshot.store.keys();
+    let checked = tensor_cluster::check_export_at(written, snapshot.ledger_offset);
     let tip = checked.and_then(|header| header.tip.ok_or(RestoreError::NoChain));
     let tip = tip.map_err(|error| of_snapshot(file, error))?;
     writer.commit().map_err(failed)?;
     let bytes = std::fs::metadata(file).map_err(ExportError::Io)?.len();
     let (height, tip_hash) = (tip.height.0, tip.hash.to_string());
-    Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash })?)
+    Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash, crdt_keys })?)
 }
 
 fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<(), Failure> {
@@ -123,12 +130,15 @@ fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<()
     let kernels = device::open(config)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
-    let (restored, cluster) = runtime.block_on(restore(file, &config.data_dir, kernels, (peer, http)))?;
+    let snapshot = SnapshotFile::open(file)?;
+    let (restored, cluster) =
+        runtime.block_on(restore_from(&snapshot, &config.data_dir, kernels, (peer, http)))?;
     let answer = RestoredNode {
         data_dir: &config.data_dir,
         node: restored.node.to_string(),
         cluster: cluster.to_string(),
         height: restored.height.0,
+        crdt_keys: snapshot.store.keys(),
     };
     Ok(output::answer(config.output, &answer)?)
 }

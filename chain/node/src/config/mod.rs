@@ -17,6 +17,7 @@ use figment::providers::{Env, Serialized};
 use serde::{Deserialize, Serialize};
 use tensor_chain::dir::holds_chain;
 use tensor_cluster::Timing;
+use tensor_gossip::members;
 use tensor_kernels::{ISA_ENV, Threads};
 
 pub use self::connect::ClientSettings;
@@ -95,6 +96,8 @@ struct Raw {
     tls_key: PathBuf,
     behind_proxy: bool,
     lock_timeout_ms: u64,
+    probe_interval_ms: u64,
+    suspicion_ms: u64,
 }
 
 impl Default for Raw {
@@ -124,6 +127,8 @@ impl Default for Raw {
             tls_key: PathBuf::new(),
             behind_proxy: false,
             lock_timeout_ms: 30_000,
+            probe_interval_ms: members::Config::default().probe_interval().as_millis() as u64,
+            suspicion_ms: 0,
         }
     }
 }
@@ -159,6 +164,8 @@ pub struct Config {
     pub api: ApiSettings,
     /// How long to wait for the lock on the data directory.
     pub lock_timeout: Duration,
+    /// How often a node probes another member, and how long a suspect has to refute.
+    pub failure_detector: members::Config,
     settings: Vec<Setting>,
     warnings: Vec<String>,
 }
@@ -292,6 +299,8 @@ impl Config {
                 behind_proxy: raw.behind_proxy,
             },
             lock_timeout: Duration::from_millis(raw.lock_timeout_ms),
+            failure_detector: failure_detector(&raw)
+                .map_err(|(key, ms, expected)| parse_error(key, &ms.to_string(), expected))?,
             ambiguity,
             data_dir_given: origin("data_dir") != "default",
             // A directory on the command line means the directory, whatever the environment says.
@@ -392,6 +401,21 @@ impl Config {
     }
 }
 
+/// The failure detector's timing, or the key, the value and the valid range of the setting that is wrong.
+fn failure_detector(raw: &Raw) -> Result<members::Config, (&'static str, u64, &'static str)> {
+    let interval = match raw.probe_interval_ms {
+        // With a shorter one, an ordinary pause would look like a failure.
+        ms @ 50..=60_000 => Duration::from_millis(ms),
+        other => return Err(("probe_interval_ms", other, "50 to 60000")),
+    };
+    let suspicion = match raw.suspicion_ms {
+        0 => 5 * interval,
+        ms => Duration::from_millis(ms),
+    };
+    let expected = "probe_interval_ms to 3600000, or 0 for five probe intervals";
+    members::Config::new(interval, suspicion).map_err(|_| ("suspicion_ms", raw.suspicion_ms, expected))
+}
+
 /// A path that may be unset, with `~` expanded.
 fn optional_path(path: &Path) -> Result<Option<PathBuf>, Failure> {
     (!path.as_os_str().is_empty()).then(|| home::expand(path)).transpose()
@@ -418,6 +442,8 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("log_format", raw.log_format.clone()),
         ("on_fallback", raw.on_fallback.clone()),
         ("output", raw.output.clone()),
+        ("probe_interval_ms", raw.probe_interval_ms.to_string()),
+        ("suspicion_ms", raw.suspicion_ms.to_string()),
         ("threads", raw.threads.to_string()),
         ("timing", raw.timing.clone()),
         ("tls_cert", raw.tls_cert.display().to_string()),

@@ -10,11 +10,17 @@ use tensor_chain::NodeId;
 use tensor_client::wire::{self, Problem};
 use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
+use tensor_gossip::members::State as MemberState;
+use tensor_gossip::service::{Gossip, GossipError};
+use tokio::time::timeout;
 
 use super::body::Json;
 use super::refusal::Refusal;
 use super::service::Service;
 use crate::upstream::AdminRequest;
+
+/// How long a removal waits for the member to hand over its CRDT writes. Clients wait little longer for the response.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 type Done = Result<StatusCode, Refusal>;
 
@@ -141,14 +147,64 @@ pub(super) async fn promote(
     administer(&service, AdminRequest::Promote { node: node_id(&node)?, force }).await
 }
 
-/// Removes a member.
+/// Removes a member. If it is reachable, it first hands over the CRDT writes that only it holds.
 #[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody,
-    responses((status = 204, description = "Done")))]
+    responses((status = 204, description = "Done"),
+        (status = 409, description = "The member could not be drained, or the quorum would be lost", body = wire::ProblemBody)))]
 pub(super) async fn remove(
     State(service): State<Arc<Service>>,
     Json(NodeBody { node }): Json<NodeBody>,
 ) -> Done {
-    administer(&service, AdminRequest::Remove(node_id(&node)?)).await
+    let node = node_id(&node)?;
+    let status = service.upstream.status();
+    // Otherwise the removal is forwarded or refused, and the member must keep taking writes.
+    let may_remove = status.leads()
+        && status.members.iter().any(|member| member.peer.node == node)
+        && status.members.iter().any(|member| member.voter && member.peer.node != node);
+    let Some(gossip) = service.upstream.gossip().filter(|_| may_remove) else {
+        return administer(&service, AdminRequest::Remove(node)).await;
+    };
+    let removed = match drain(gossip, node).await {
+        Ok(()) => administer(&service, AdminRequest::Remove(node)).await,
+        Err(refusal) => Err(refusal),
+    };
+    // After an unknown outcome it may be gone. If it is not, it resumes by itself.
+    if removed.as_ref().is_err_and(|refusal| refusal.0 != Problem::UnknownOutcome) {
+        let gossip = gossip.clone();
+        tokio::spawn(async move { gossip.resume(node).await });
+    }
+    removed
+}
+
+/// Makes sure that another member holds the CRDT writes of `node`, unless it is unreachable or has no store.
+async fn drain(gossip: &Gossip, node: NodeId) -> Result<(), Refusal> {
+    let is_healthy = || {
+        gossip
+            .members()
+            .members
+            .iter()
+            .any(|member| member.node == node && member.state == MemberState::Healthy)
+    };
+    // It is tried in any state, because a member that is listed as failed may just have come back.
+    let cause = match timeout(DRAIN_TIMEOUT, gossip.drain(node)).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(GossipError::Unreachable { node: other } | GossipError::Unsupported { node: other }))
+            if other == node =>
+        {
+            None
+        }
+        Ok(Err(error)) => Some(error.to_string()),
+        Err(_) => is_healthy().then(|| format!("it took more than {DRAIN_TIMEOUT:?}")),
+    };
+    let Some(cause) = cause else {
+        tracing::warn!(member = %node, "cannot drain the member to remove; CRDT writes that only it holds are lost");
+        return Ok(());
+    };
+    let reason = format!(
+        "node {node} was not removed because it could not hand over its CRDT writes: {cause}. Retry, or stop the \
+         node to remove it without them"
+    );
+    Err(Problem::AdminRefused { reason }.into())
 }
 
 /// Transfers leadership to another voter.

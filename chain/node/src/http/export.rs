@@ -1,6 +1,6 @@
-//! `GET /v1/admin/snapshot`: streams the state and the blocks in chunks, whatever their size.
+//! `GET /v1/admin/snapshot`: streams the CRDT store, the state and the blocks in chunks, whatever their size.
 
-use std::io::{self, Read};
+use std::io::{self, Cursor, Read};
 use std::sync::Arc;
 
 use axum::body::{Body, Bytes};
@@ -10,11 +10,12 @@ use futures_util::Stream;
 use futures_util::stream::try_unfold;
 use serde::Deserialize;
 use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
-use tensor_cluster::api::Export;
+use tensor_cluster::api::{AdminError, Export};
 
 use super::refusal::Refusal;
 use super::request::{Consistency, Params};
 use super::service::Service;
+use crate::crdt_files::snapshot_header;
 
 /// Bytes of a part.
 const PART_BYTES: u64 = 1 << 18;
@@ -28,7 +29,8 @@ pub(super) struct ExportParams {
     consistency: Consistency,
 }
 
-/// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`.
+/// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`. It includes this
+/// node's copy of the CRDT store.
 #[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), responses(
     (status = 200, description = "The snapshot", body = [u8], content_type = "application/octet-stream"),
     (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
@@ -38,6 +40,9 @@ pub(super) async fn export(
 ) -> Result<Response, Refusal> {
     service.read_point(params.consistency).await?;
     let Export { log_index, height, len, bytes } = service.upstream.export().await?;
+    let (header, store) = store_section(&service).await?;
+    let len = len + (header.len() + store.len()) as u64;
+    let bytes = Box::new(Cursor::new(header).chain(Cursor::new(store)).chain(bytes));
     let headers = [
         ("content-type", "application/octet-stream".to_owned()),
         ("content-length", len.to_string()),
@@ -45,6 +50,17 @@ pub(super) async fn export(
         (APPLIED_INDEX_HEADER, log_index.to_string()),
     ];
     Ok((headers, Body::from_stream(parts(bytes))).into_response())
+}
+
+/// The header and the export of the CRDT store. Both are empty if it has no keys, so that such a snapshot keeps the
+/// format that older programs read.
+async fn store_section(service: &Service) -> Result<(Vec<u8>, Vec<u8>), AdminError> {
+    let Some(gossip) = service.upstream.gossip().filter(|gossip| gossip.status().keys > 0) else {
+        return Ok(Default::default());
+    };
+    let store =
+        gossip.export().await.map_err(|error| AdminError::SnapshotFailed { reason: error.to_string() })?;
+    Ok((snapshot_header(store.len()), store))
 }
 
 /// Reads a part when the client has taken the one before.

@@ -1,8 +1,10 @@
 //! Runs a cluster node in this process: its storage, peer connections and HTTP API, from start-up to
 //! shutdown.
 
+mod advertised;
 mod cluster_id;
 mod exposure;
+mod gossip;
 mod membership;
 mod open_files;
 pub(crate) mod relocation;
@@ -29,6 +31,8 @@ use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
+use tensor_gossip::members;
+use tensor_gossip::service::Gossip;
 use tensor_kernels::Kernels;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -37,9 +41,11 @@ use tokio::time::timeout;
 use crate::exit::{Exit, Failure};
 use crate::http::server::{BindError, Server};
 use crate::http::{HealthLimits, HttpConfig, Security, Token};
-use crate::logging;
+use crate::{crdt_files, logging};
+use advertised::Advertised;
 pub(crate) use cluster_id::stored_ids;
 use exposure::Exposure;
+use gossip::ReplicaHost;
 use supervisor::Supervisor;
 use upstream::ReplicaUpstream;
 
@@ -83,6 +89,8 @@ pub struct Node {
     replica: Replica,
     transport: Transport,
     known: KnownNodes,
+    advertised: Advertised,
+    gossip: Gossip,
     stop_http: watch::Sender<bool>,
     tasks: Supervisor,
 }
@@ -101,7 +109,7 @@ impl Node {
     /// # Errors
     /// As [`start`](Self::start), or other machines could reach the API and it lacks TLS or a token.
     pub async fn start_with(options: NodeOptions, security: Security) -> Result<Self, Failure> {
-        Self::start_joining(options, security, None).await
+        Self::start_joining(options, security, None, members::Config::default()).await
     }
 
     /// `join_client` presents the ticket. Without one, its members are asked over plain HTTP.
@@ -109,6 +117,7 @@ impl Node {
         options: NodeOptions,
         security: Security,
         join_client: Option<Client>,
+        detector: members::Config,
     ) -> Result<Self, Failure> {
         let exposure = Exposure::check(&options, &security)?;
         let NodeOptions {
@@ -161,9 +170,11 @@ impl Node {
             tracing::warn!(address, "the TLS certificate does not name the advertised address");
         }
 
+        let store = crdt_files::open(&data_dir)?;
         let hosts: Vec<NodeId> = join.iter().flat_map(|ticket| &ticket.peers).map(|peer| peer.node).collect();
         let known = KnownNodes::new(hosts);
-        let transport = Transport::new(identity, cluster, known.clone(), TransportConfig::default());
+        let transport =
+            Transport::new(Arc::clone(&identity), cluster, known.clone(), TransportConfig::default());
         let chain = ChainConfig {
             chain_id: Some(cluster),
             kernels: Some(kernels),
@@ -173,15 +184,24 @@ impl Node {
             timing,
             checkpoint_every,
             disk_limit_percent,
-            ..ReplicaConfig::new(data_dir, chain)
+            ..ReplicaConfig::new(data_dir.clone(), chain)
         };
         let replica = Replica::start(config, Arc::new(transport.clone())).await?;
-        if let Err(refused) = exposure.check_tokens(&replica) {
-            replica.shutdown().await?;
-            transport.shutdown().await;
-            return Err(refused);
-        }
+        let advertised = Advertised::load(&data_dir, &me, &replica).await;
+        let host = Arc::new(ReplicaHost::new(&replica, &known));
+        let started = exposure
+            .check_tokens(&replica)
+            .and_then(|()| host.start(advertised.to_announce(), identity, store, detector));
+        let gossip = match started {
+            Ok(gossip) => gossip,
+            Err(refused) => {
+                replica.shutdown().await?;
+                transport.shutdown().await;
+                return Err(refused);
+            }
+        };
         let mut tasks = Supervisor::new();
+        tasks.run("codebook", move || Arc::clone(&host).follow_codebook().map(Ok::<_, Infallible>));
         relocation::serve(&replica, &known);
         let (watching, allowlist) = (replica.clone(), known.clone());
         tasks.run("membership", move || {
@@ -194,7 +214,7 @@ impl Node {
         transport.listen(listener, replica.service()).map_err(|error| Failure::new(Exit::Failed, error))?;
 
         let (stop_http, stop) = watch::channel(false);
-        let upstream = Arc::new(ReplicaUpstream::new(forwarder, me.clone(), cluster));
+        let upstream = Arc::new(ReplicaUpstream::new(forwarder, gossip.clone(), me.clone(), cluster));
         let auditor = upstream.auditor.clone();
         tasks.run("block_tree", move || auditor.clone().follow().map(Ok::<_, Infallible>));
         let shown = Arc::clone(&upstream);
@@ -218,7 +238,11 @@ impl Node {
                 membership::join(asking.watch(), me.clone(), ticket.clone(), join_client.clone())
             });
         }
-        Ok(Self { me, cluster, replica, transport, known, stop_http, tasks })
+        let mut node = Self { me, cluster, replica, transport, known, advertised, gossip, stop_http, tasks };
+        if node.advertised.has_moved() {
+            node.register_addresses();
+        }
+        Ok(node)
     }
 
     /// Returns this node's id and advertised addresses.
@@ -245,6 +269,7 @@ impl Node {
                 }
                 "the node stopped; see its last log lines for the cause".to_owned()
             }
+            error = self.gossip.failed() => return gossip::failure(error),
             why = self.tasks.given_up() => why,
         };
         Failure::new(Exit::Failed, why)
@@ -280,6 +305,7 @@ impl Node {
         self.stop_http.send_replace(true);
         // Until the API has ended: writes that it has taken still get their outcomes.
         self.stop_http.closed().await;
+        self.gossip.shutdown().await;
         let closed = self.replica.shutdown().await;
         self.transport.shutdown().await;
         // They watch a replica that has stopped.

@@ -2,7 +2,8 @@
 //!
 //! Addresses are in the replicated membership, and changing that needs a quorum, which needs the addresses. So
 //! a node that has moved announces itself to every member. Each dials it at the new address from then on, and
-//! the leader commits the change. The link authenticates the sender, so a node can move only itself.
+//! the leader commits the change. The link authenticates the sender, so a node can move only itself. Gossip relays
+//! the announcement, signed, to members that the node cannot reach.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use tensor_cluster::transport::KnownNodes;
 use tokio::time::{sleep, timeout};
 
 use super::Node;
+use super::advertised::Advertised;
 use crate::exit::{Exit, Failure};
 
 /// Pause between announcements.
@@ -75,7 +77,8 @@ impl Node {
         let Ok(members) = self.replica.members().await else { return Ok(()) };
         let registered = members.iter().map(|member| &member.peer).find(|peer| peer.node == self.me.node);
         if moved.is_empty() && !update_address {
-            if let Some(Peer { peer_address, http_address, .. }) = registered.filter(|peer| **peer != self.me)
+            if let Some(Peer { peer_address, http_address, .. }) =
+                registered.filter(|peer| **peer != self.me && !self.advertised.has_moved())
             {
                 tracing::warn!(%peer_address, %http_address, "this node is registered under other addresses than it advertises; if it has moved, start it with --update-address");
             }
@@ -102,9 +105,19 @@ impl Node {
             named.push(node);
             self.known.redirect(node, peer.address.clone());
         }
-        let (replica, me) = (self.replica.clone(), self.me.clone());
-        self.tasks.run("relocation", move || register(replica.clone(), me.clone()).map(Ok::<_, Infallible>));
+        // A node that knows that it has moved is doing so already.
+        if !self.advertised.has_moved() {
+            self.register_addresses();
+        }
         Ok(())
+    }
+
+    /// Registers this node's advertised addresses in the background.
+    pub(super) fn register_addresses(&mut self) {
+        let (replica, advertised) = (self.replica.clone(), self.advertised.clone());
+        self.tasks.run("relocation", move || {
+            register(replica.clone(), advertised.clone()).map(Ok::<_, Infallible>)
+        });
     }
 }
 
@@ -113,11 +126,14 @@ fn is_registered(status: &ReplicaStatus, peer: &Peer) -> bool {
 }
 
 /// Announces this node's addresses until they are committed or the replica stops.
-async fn register(replica: Replica, me: Peer) {
+async fn register(replica: Replica, advertised: Advertised) {
     tracing::info!("registering this node's addresses; this needs a leader");
     tokio::select! {
         () = replica.stopped() => {}
-        () = announce_until_committed(&replica, &me) => {
+        () = announce_until_committed(&replica, advertised.peer()) => {
+            // The flush must not block a network thread.
+            let advertised = advertised.clone();
+            let _ = tokio::task::spawn_blocking(move || advertised.settle()).await;
             tracing::info!("this node's addresses are registered");
         }
     }
@@ -144,6 +160,12 @@ async fn announce_until_committed(replica: &Replica, me: &Peer) {
         }
         sleep(RETRY_PAUSE).await;
     }
+}
+
+/// Dials a member at the address that it has announced, and commits the change if this node leads.
+pub(super) async fn accept(replica: Replica, known: KnownNodes, peer: Peer) {
+    known.redirect(peer.node, peer.peer_address.clone());
+    commit_if_leader(&replica, &peer).await;
 }
 
 async fn commit_if_leader(replica: &Replica, peer: &Peer) {
@@ -180,9 +202,7 @@ impl PeerService for Announcements {
     fn call(&self, from: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
         let (replica, known) = (self.replica.clone(), self.known.clone());
         Box::pin(async move {
-            let peer = decode(from, &request)?;
-            known.redirect(from, peer.peer_address.clone());
-            commit_if_leader(&replica, &peer).await;
+            accept(replica, known, decode(from, &request)?).await;
             Some(Bytes::new())
         })
     }

@@ -15,6 +15,7 @@ use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
 
 use super::cluster_id;
+use crate::crdt_files::{self, SnapshotFile};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
 
@@ -28,14 +29,26 @@ pub async fn restore(
     snapshot: &Path,
     dir: &Path,
     kernels: Kernels,
+    addresses: (String, String),
+) -> Result<(Restored, ChainId), Failure> {
+    restore_from(&SnapshotFile::open(snapshot)?, dir, kernels, addresses).await
+}
+
+/// Like [`restore`], from a file that is open already.
+pub(crate) async fn restore_from(
+    snapshot: &SnapshotFile<'_>,
+    dir: &Path,
+    kernels: Kernels,
     (peer_address, http_address): (String, String),
 ) -> Result<(Restored, ChainId), Failure> {
     let building = begin(dir, "restore")?;
     let chain = ChainConfig { kernels: Some(kernels), ..ChainConfig::new("tensorchain") };
     let at = |node| Peer { node, peer_address, http_address };
-    let restored = tensor_cluster::restore(snapshot, &building.path, chain, at)
-        .await
-        .map_err(|error| of_snapshot(snapshot, error))?;
+    let restored =
+        tensor_cluster::restore_at(snapshot.path, snapshot.ledger_offset, &building.path, chain, at)
+            .await
+            .map_err(|error| of_snapshot(snapshot.path, error))?;
+    snapshot.store.restore(&building.path)?;
     Ok((restored, finish(building, dir)?))
 }
 
@@ -54,6 +67,7 @@ pub(crate) async fn migrate(
             RestoreError::Snapshot(SnapshotError::Chain(error)) | RestoreError::Chain(error) => error.into(),
             error => of_snapshot(source, error),
         })?;
+    crdt_files::StoreCopy::of_dir(source)?.restore(&building.path)?;
     // The replay has checked verdicts and state roots. This reads back what it wrote, from the genesis block on.
     let report = verify_dir_with(&building.path, VerifyDepth::Links, kernels)?;
     Ok((migrated, finish(building, dir)?, report))

@@ -14,6 +14,7 @@ use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::{InitError, Replica};
+use tensor_gossip::service::Gossip;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -25,6 +26,7 @@ use crate::upstream::{AdminRequest, TokenStore, Upstream};
 pub(super) struct ReplicaUpstream {
     replica: Replica,
     forwarder: Forwarder,
+    gossip: Gossip,
     me: Peer,
     cluster: ChainId,
     pub(super) auditor: Auditor,
@@ -33,11 +35,11 @@ pub(super) struct ReplicaUpstream {
 }
 
 impl ReplicaUpstream {
-    pub(super) fn new(forwarder: Forwarder, me: Peer, cluster: ChainId) -> Self {
+    pub(super) fn new(forwarder: Forwarder, gossip: Gossip, me: Peer, cluster: ChainId) -> Self {
         let replica = forwarder.replica().clone();
         let heights = watch::Sender::new(replica.chain().height());
         let auditor = Auditor::register(&replica);
-        Self { replica, forwarder, me, cluster, auditor, heights, tickets: Tickets::default() }
+        Self { replica, forwarder, gossip, me, cluster, auditor, heights, tickets: Tickets::default() }
     }
 
     /// The status, if this node leads.
@@ -100,6 +102,14 @@ impl Upstream for ReplicaUpstream {
 
     fn forwarder(&self) -> Option<&Forwarder> {
         Some(&self.forwarder)
+    }
+
+    fn gossip(&self) -> Option<&Gossip> {
+        Some(&self.gossip)
+    }
+
+    fn check_disk(&self) -> Result<(), SubmitError> {
+        self.replica.check_disk()
     }
 
     fn token_store(&self) -> Option<&dyn TokenStore> {

@@ -1,0 +1,72 @@
+//! Tells whether this node has moved since its last start.
+//!
+//! The membership cannot tell: an operator may register other addresses than a node advertises, and those must stay.
+//! So the data directory keeps the addresses that the node last advertised. The file is empty during a move.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tensor_chain::atomic_io::atomic_write;
+use tensor_cluster::Replica;
+use tensor_cluster::api::Peer;
+
+const FILE_NAME: &str = "ADDRESSES";
+
+/// The addresses that this node advertises, and what the cluster has registered for it at its start.
+#[derive(Debug, Clone)]
+pub(super) struct Advertised {
+    file: PathBuf,
+    me: Peer,
+    registered: Option<Peer>,
+    has_moved: bool,
+}
+
+impl Advertised {
+    /// Compares `me` with the last start. Without a record of one, the node has not moved.
+    pub(super) async fn load(dir: &Path, me: &Peer, replica: &Replica) -> Self {
+        // A replica that has stopped is reported by `Node::failed`.
+        let members = replica.members().await.unwrap_or_default();
+        let registered = members.into_iter().map(|member| member.peer).find(|peer| peer.node == me.node);
+        let file = dir.join(FILE_NAME);
+        let last = fs::read(&file).ok();
+        let is_unchanged = last.as_deref() == Some(record(me).as_bytes());
+        let has_moved = registered.is_some() && last.is_some() && !is_unchanged;
+        let advertised = Self { file, me: me.clone(), registered, has_moved };
+        if has_moved {
+            // If the move is interrupted, the next start registers its addresses, even the former ones.
+            advertised.write("");
+        } else if !is_unchanged {
+            advertised.settle();
+        }
+        advertised
+    }
+
+    pub(super) const fn peer(&self) -> &Peer {
+        &self.me
+    }
+
+    pub(super) const fn has_moved(&self) -> bool {
+        self.has_moved
+    }
+
+    /// The addresses for gossip to spread. They differ from the registered ones only after a move.
+    pub(super) fn to_announce(&self) -> Peer {
+        self.registered.as_ref().filter(|_| !self.has_moved).unwrap_or(&self.me).clone()
+    }
+
+    /// Records that the advertised addresses need no announcement.
+    pub(super) fn settle(&self) {
+        self.write(&record(&self.me));
+    }
+
+    fn write(&self, text: &str) {
+        // Not fatal: a node with a full disk must still start.
+        if let Err(error) = atomic_write(&self.file, text.as_bytes()) {
+            tracing::warn!(file = %self.file.display(), %error, "cannot record this node's addresses; after a move, use --update-address");
+        }
+    }
+}
+
+fn record(peer: &Peer) -> String {
+    format!("{} {}\n", peer.peer_address, peer.http_address)
+}
