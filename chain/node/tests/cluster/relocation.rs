@@ -3,7 +3,9 @@
 use std::process::Command;
 
 use serde_json::Value;
+use tensor_client::wire::MemberState;
 
+use super::gossip;
 use super::operations::{free_port, get};
 use super::process::{Cluster, Setup, await_that, client, tensorchain};
 
@@ -81,6 +83,41 @@ fn all_nodes_move_and_then_one_moves_alone() {
 }
 
 #[test]
+fn members_that_come_back_at_new_addresses_are_registered_without_flags() {
+    let mut cluster = Cluster::of(3, gossip::quick(false));
+    let leader = cluster.leader();
+    // The two that move cannot find each other without the third.
+    let moving = [leader, (leader + 1) % 3];
+    moving.into_iter().for_each(|node| cluster.kill(node));
+    moving.into_iter().for_each(|node| start_at(&mut cluster, node, &free_port(), &[]));
+    await_registered(&cluster);
+    put(&cluster, "moved");
+    cluster.await_same_state();
+    gossip::await_all_healthy(&cluster);
+}
+
+#[test]
+fn addresses_that_an_operator_registered_outlast_gossip_and_a_restart() {
+    let mut cluster = Cluster::of(2, gossip::quick(false));
+    let follower = 1 - cluster.leader();
+    let node = &cluster.nodes[follower];
+    let alias = node.http.replace("127.0.0.1", "localhost");
+    cluster.run(&["cluster", "add-learner", &node.id, &node.peer, &alias]);
+    for round in 0..2 {
+        // Each round takes probes in both directions: the member fails and is healthy again.
+        cluster.signal(follower, "STOP");
+        gossip::await_state(&cluster, 1 - follower, follower, MemberState::Failed);
+        cluster.signal(follower, "CONT");
+        gossip::await_all_healthy(&cluster);
+        put(&cluster, &format!("round {round}"));
+        cluster.await_same_state();
+        assert!(cluster.statuses().iter().all(|status| status["members"].to_string().contains(&alias)));
+        cluster.terminate(follower);
+        cluster.start(follower);
+    }
+}
+
+#[test]
 fn a_cluster_of_one_moves_and_wrong_flags_are_named() {
     let mut cluster = Cluster::of(1, quick());
     put(&cluster, "before");
@@ -93,6 +130,11 @@ fn a_cluster_of_one_moves_and_wrong_flags_are_named() {
         let ended = cluster.start_with(0, &[flag]).unwrap_err();
         assert!(ended.status.code() == Some(2) && ended.said.contains(&says), "{ended:?}");
     }
+    start_at(&mut cluster, 0, &free_port(), &[]);
+    await_registered(&cluster);
+    cluster.terminate(0);
+    // A directory of the first release has no record of its last addresses.
+    std::fs::remove_file(cluster.nodes[0].dir.join("ADDRESSES")).unwrap();
     start_at(&mut cluster, 0, &free_port(), &[]);
     assert!(cluster.nodes[0].said().contains("--update-address"));
     cluster.terminate(0);
