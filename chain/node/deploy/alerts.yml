@@ -31,6 +31,33 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations: { summary: "member {{ $labels.peer }} has not responded to the leader for {{ $value }} s" }
+      - alert: TensorchainMemberFailed
+        expr: tensorchain_gossip_members{state="failed"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} sees {{ $value }} members as failed" }
+      - alert: TensorchainPartitioned
+        expr: tensorchain_gossip_partition{status="quorum_reachable"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} reaches no quorum; its CRDT store still takes writes" }
+      - alert: TensorchainGossipRefused
+        expr: >-
+          increase(tensorchain_crdt_entries_refused_total[5m]) + increase(tensorchain_crdt_messages_refused_total[5m])
+          + increase(tensorchain_gossip_packets_refused_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} keeps refusing what a member sends; check the clocks" }
+      - alert: TensorchainHealingStalls
+        expr: tensorchain_crdt_healing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "the CRDT store of {{ $labels.instance }} has been healing for 10 minutes" }
+      - alert: TensorchainCrdtStoreFills
+        expr: tensorchain_crdt_used_ratio > 0.9
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "the CRDT store of {{ $labels.instance }} will soon be too full for writes" }
       - alert: TensorchainLogReverted
         expr: tensorchain_raft_log_reverted == 1
         labels: { severity: critical }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use tensor_client::wire::{Band, Check, Health};
 use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus};
 use tensor_cluster::histogram::Distribution;
+use tensor_gossip::members::{Partition, State, View};
 use tensor_kernels::Fallback;
 
 use super::advice;
@@ -37,6 +38,8 @@ enum Measure {
     WalSize,
     HttpConnections,
     KernelFaults,
+    MembersFailed,
+    Partitioned,
 }
 
 /// Name of the value that says whether a node is without a leader that a quorum hears.
@@ -45,7 +48,7 @@ pub(crate) const QUORUM_MISSING: &str = "quorum_missing";
 pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 
 /// In order of importance.
-const MEASURES: [Measure; 16] = [
+const MEASURES: [Measure; 18] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::MembersReverted,
@@ -62,6 +65,8 @@ const MEASURES: [Measure; 16] = [
     Measure::WalSize,
     Measure::HttpConnections,
     Measure::KernelFaults,
+    Measure::MembersFailed,
+    Measure::Partitioned,
 ];
 
 /// What is known of a node when it is judged.
@@ -77,6 +82,8 @@ pub(super) struct Seen<'s> {
     /// Share of the connections that may be open.
     pub(super) connections: f64,
     pub(super) fallbacks: &'s Fallbacks,
+    /// Gossip's view, if the node has one.
+    pub(super) members: Option<View>,
 }
 
 impl Measure {
@@ -98,6 +105,8 @@ impl Measure {
             Self::WalSize => "wal_size_bytes",
             Self::HttpConnections => "http_connections_ratio",
             Self::KernelFaults => "kernel_faults",
+            Self::MembersFailed => "members_failed",
+            Self::Partitioned => "partitioned",
         }
     }
 
@@ -119,6 +128,8 @@ impl Measure {
             Self::WalSize => "size of the Raft log files",
             Self::HttpConnections => "fraction of the connection limit in use",
             Self::KernelFaults => "CPU fallbacks caused by a device fault",
+            Self::MembersFailed => "members that gossip has declared failed",
+            Self::Partitioned => "1 if gossip sees at most half of the voters as healthy",
         }
     }
 
@@ -142,6 +153,8 @@ impl Measure {
             // Before the quorum counts as missing, which is critical.
             Self::QuorumAcked => (3.0, f64::INFINITY),
             Self::MembersSilent | Self::MembersReverted | Self::KernelFaults => (1.0, f64::INFINITY),
+            // Gossip only advises: whether the ledger can serve clients is for `quorum_missing` to say.
+            Self::MembersFailed | Self::Partitioned => (1.0, f64::INFINITY),
             Self::FollowerLag => (10_000.0, f64::INFINITY),
             Self::CommitP99 => (1.0, 10.0),
             Self::LogSyncP99 => (0.5, 5.0),
@@ -158,6 +171,8 @@ impl Measure {
     fn value(self, seen: &Seen<'_>) -> Option<f64> {
         let Seen { status, statistics, .. } = seen;
         let followers = &statistics.followers;
+        // A node that has yet to join has no members.
+        let view = seen.members.as_ref().filter(|view| !view.members.is_empty());
         let behind = |from: Option<u64>, to: Option<u64>| to.unwrap_or(0).saturating_sub(from.unwrap_or(0));
         match self {
             Self::QuorumMissing => Some(f64::from(u8::from(!is_led(status, statistics)))),
@@ -181,6 +196,10 @@ impl Measure {
             Self::WalSize => Some(statistics.log_bytes as f64),
             Self::HttpConnections => Some(seen.connections),
             Self::KernelFaults => Some(faults(seen.fallbacks) as f64),
+            Self::MembersFailed => {
+                Some(view?.members.iter().filter(|member| member.state == State::Failed).count() as f64)
+            }
+            Self::Partitioned => Some(f64::from(u8::from(view?.partition != Partition::QuorumReachable))),
         }
     }
 }
@@ -304,7 +323,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 16] = [
+        let table: [(Measure, &[(f64, Band)]); 18] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::MembersReverted, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
@@ -324,6 +343,8 @@ mod tests {
             (Measure::WalSize, &[(1e9, Healthy), (8_589_934_592.0, Warning), (1e15, Warning)]),
             (Measure::HttpConnections, &[(0.7, Healthy), (0.8, Warning), (1.0, Critical)]),
             (Measure::KernelFaults, &[(0.0, Healthy), (1.0, Warning)]),
+            (Measure::MembersFailed, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
+            (Measure::Partitioned, &[(0.0, Healthy), (1.0, Warning)]),
         ];
         for ((measure, cases), expected) in table.iter().zip(MEASURES) {
             assert_eq!(*measure, expected, "each measure has its line");

@@ -93,8 +93,14 @@ pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Respo
     let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
     // A new node has no chain yet.
     let contract = service.upstream.chain().contract_stats().ok();
-    let text =
-        service.metrics.text(status, statistics, service.upstream.diagnosis(), service.fallbacks(), contract);
+    let text = service.metrics.text(
+        status,
+        statistics,
+        service.upstream.diagnosis(),
+        service.fallbacks(),
+        contract,
+        service.upstream.gossip(),
+    );
     let text = text.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
     Ok(([(CONTENT_TYPE, OPEN_METRICS)], text).into_response())
 }

@@ -9,7 +9,9 @@ use super::auth::Roles;
 use super::refusal::Refusal;
 use super::request::Consistency;
 use super::statuses;
-use super::{admin, audit, batch, cluster, codebook, contract, export, health, kv, search, vectors, watch};
+use super::{
+    admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, search, vectors, watch,
+};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -25,7 +27,9 @@ use super::{admin, audit, batch, cluster, codebook, contract, export, health, kv
         vectors::get, vectors::put, vectors::add, vectors::nearest,
         codebook::show, codebook::install, codebook::train, codebook::analysis, codebook::drift_series,
         contract::list, contract::put, contract::delete, contract::check,
-        super::version::version,
+        super::version::version, super::members::list,
+        crdt::reads::list, crdt::reads::get, crdt::reads::conflicts, crdt::writes::write, crdt::writes::delete, crdt::writes::resolve,
+        crdt::search::nearest, crdt::search::duplicates, crdt::status::status, crdt::status::checkpoint,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
         super::tokens::create, super::tokens::list, super::tokens::revoke,

@@ -41,6 +41,12 @@ pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(),
         {
             return Err(invalid(name.as_str(), "changes of the codebook and the contract take no session"));
         }
+        if (name == CLIENT_ID_HEADER || name == SEQUENCE_HEADER) && route.starts_with("/v1/crdt") {
+            return Err(invalid(
+                name.as_str(),
+                "the CRDT store takes no session; a write can send idempotency-key",
+            ));
+        }
         if (name == IF_MATCH || name == IF_NONE_MATCH)
             && !matches!(route, "/v1/kv/{key}" | "/v1/vectors/{key}")
         {

@@ -18,7 +18,7 @@ use super::request::Segment;
 use super::service::Service;
 use super::tokens;
 use super::{
-    admin, audit, batch, cluster, codebook, contract, export, forward, health, kv, openapi, outgoing,
+    admin, audit, batch, cluster, codebook, contract, crdt, export, forward, health, kv, openapi, outgoing,
     preconditions, search, vectors, watch,
 };
 
@@ -59,6 +59,15 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/contract", get(contract::list)),
         ("/v1/contract/{name}", put(contract::put).delete(contract::delete)),
         ("/v1/contract-check", post(contract::check)),
+        ("/v1/members", get(super::members::list)),
+        ("/v1/crdt", get(crdt::reads::list)),
+        ("/v1/crdt/{key}", get(crdt::reads::get).post(crdt::writes::write).delete(crdt::writes::delete)),
+        ("/v1/crdt-search", post(crdt::search::nearest)),
+        ("/v1/crdt-duplicates", get(crdt::search::duplicates)),
+        ("/v1/crdt-conflicts", get(crdt::reads::conflicts)),
+        ("/v1/crdt-conflicts/{key}", post(crdt::writes::resolve)),
+        ("/v1/crdt-status", get(crdt::status::status)),
+        ("/v1/crdt-checkpoint", post(crdt::status::checkpoint)),
         ("/v1/blocks/{height}", get(search::block)),
         ("/v1/audit/keys", get(audit::keys)),
         ("/v1/audit/checkpoint", get(audit::checkpoint)),

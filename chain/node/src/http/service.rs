@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use tensor_chain::{ChainError, Height, TensorChain};
 use tensor_client::wire::{Health, Problem};
 use tensor_cluster::api::ReplicaStatus;
+use tensor_gossip::service::Gossip;
 use tensor_kernels::Kernels;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, watch};
 
 use super::config::HttpConfig;
 use super::evaluator::{Seen, SlidingWindow};
@@ -113,6 +114,7 @@ impl Service {
             statistics: &statistics,
             diagnosis: &self.upstream.diagnosis(),
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
+            members: self.upstream.gossip().map(Gossip::members),
             fallbacks: &self.fallbacks(),
         })
     }
@@ -157,8 +159,19 @@ impl Service {
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
-        let turn = Arc::clone(&self.searches).try_acquire_owned().map_err(|_| Problem::Busy)?;
-        self.ask(turn, question).await
+        self.ask(self.search_turn()?, question).await
+    }
+
+    /// The permit for a long search, unless too many are running.
+    pub(super) fn search_turn(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        Arc::clone(&self.searches).try_acquire_owned().map_err(|_| Problem::Busy)
+    }
+
+    /// Waits in the bounded queue of index searches. Returns the place in it, and the permit to run.
+    pub(super) async fn index_turn(&self) -> Result<(SemaphorePermit<'_>, OwnedSemaphorePermit), Problem> {
+        let queued = self.index_queue.try_acquire().map_err(|_| Problem::Busy)?;
+        let turn = Arc::clone(&self.index_searches).acquire_owned().await.map_err(|_| Problem::Stopping)?;
+        Ok((queued, turn))
     }
 
     /// Searches the vector index, after waiting in a bounded queue.
@@ -166,8 +179,7 @@ impl Service {
         &self,
         search: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
-        let _queued = self.index_queue.try_acquire().map_err(|_| Problem::Busy)?;
-        let turn = Arc::clone(&self.index_searches).acquire_owned().await.map_err(|_| Problem::Stopping)?;
+        let (_queued, turn) = self.index_turn().await?;
         self.is_index_used.store(true, Relaxed);
         self.ask(turn, search).await
     }

@@ -1,7 +1,7 @@
 //! Adds the error responses that many routes share to the OpenAPI document, by what each operation takes.
 
 use serde_json::{Value, json};
-use tensor_client::wire::SEQUENCE_HEADER;
+use tensor_client::wire::{IDEMPOTENCY_KEY_HEADER, SEQUENCE_HEADER};
 
 /// What an operation takes or does.
 #[derive(Debug, Clone, Copy)]
@@ -17,6 +17,8 @@ struct Traits {
     administers: bool,
     names_a_height: bool,
     is_conditional: bool,
+    /// It writes to the CRDT store.
+    writes_locally: bool,
 }
 
 impl Traits {
@@ -24,23 +26,36 @@ impl Traits {
         let parameters = || operation["parameters"].as_array().into_iter().flatten();
         let takes = |name: &str| parameters().any(|parameter| parameter["name"] == name);
         let (is_get, commits) = (method == "get", takes(SEQUENCE_HEADER));
-        let reads = takes("consistency") || takes("last-event-id") || is_get && path.starts_with("/v1/");
+        // The node serves these alone.
+        let is_local = path == "/v1/members" || path.starts_with("/v1/crdt") && path != "/v1/crdt-checkpoint";
+        let reads =
+            takes("consistency") || takes("last-event-id") || is_get && !is_local && path.starts_with("/v1/");
         Self {
             is_get,
             has_body: operation.get("requestBody").is_some(),
             has_token: operation.get("security").is_some(),
             reads,
             commits,
-            administers: !reads && !commits && !is_get || path.starts_with("/v1/admin/"),
+            administers: !reads && !commits && !is_get && !is_local || path.starts_with("/v1/admin/"),
             names_a_height: ["at", "block", "to", "height", "size"].into_iter().any(takes),
             is_conditional: takes("if-match"),
+            writes_locally: takes(IDEMPOTENCY_KEY_HEADER),
         }
     }
 
     /// Each status, whether the operation can respond with it, and its meaning.
     fn statuses(self) -> [(u16, bool, &'static str); 17] {
-        let Self { is_get, has_body, has_token, reads, commits, administers, names_a_height, is_conditional } =
-            self;
+        let Self {
+            is_get,
+            has_body,
+            has_token,
+            reads,
+            commits,
+            administers,
+            names_a_height,
+            is_conditional,
+            writes_locally,
+        } = self;
         let needs_leader = reads || commits || administers;
         [
             (307, needs_leader, "Nothing was done; send the request to the leader in the location header"),
@@ -54,12 +69,20 @@ impl Traits {
             (412, is_conditional, "The condition in if-match or if-none-match is false"),
             (413, has_body, "The body is too large"),
             (421, needs_leader, "Nothing was done; another node is the leader and has no usable address"),
-            (422, commits, "The session has used this sequence number for a different request"),
+            (
+                422,
+                commits || writes_locally,
+                "The sequence number or idempotency key was used for a different request",
+            ),
             (429, is_get || has_body || needs_leader, "Nothing was done; too many requests are in flight"),
             (431, true, "The request headers are too large"),
             (500, true, "The node could not read its data or compute the result"),
             (503, true, "Unavailable; the error code says whether a write may have been applied"),
-            (507, commits || administers && !is_get, "The disk is full; nothing was applied"),
+            (
+                507,
+                commits || writes_locally || administers && !is_get,
+                "The disk is full; nothing was applied",
+            ),
         ]
     }
 }

@@ -66,8 +66,9 @@ impl Node {
 fn needs(path: &str, method: &str) -> usize {
     match (path, method) {
         ("/livez" | "/readyz" | "/v1/join", _) => 0,
-        ("/v1/conflict" | "/v1/contract-check", _) => 1,
-        ("/v1/codebook", "put") | ("/v1/codebook/train" | "/v1/contract/{name}", _) => 3,
+        ("/v1/conflict" | "/v1/contract-check" | "/v1/crdt-search", _) => 1,
+        ("/v1/codebook", "put")
+        | ("/v1/codebook/train" | "/v1/contract/{name}" | "/v1/crdt-checkpoint", _) => 3,
         _ if path.starts_with("/v1/admin/") => 3,
         (_, "get") | ("/v1/similar" | "/v1/nearest", _) => 1,
         _ => 2,

@@ -9,6 +9,7 @@ mod codebooks;
 mod command_line;
 mod conditions;
 mod contracts;
+mod crdt;
 mod import;
 mod limits;
 mod moody;

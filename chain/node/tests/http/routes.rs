@@ -390,7 +390,7 @@ fn a_learner_that_lags_is_refused_with_what_it_lacks_unless_by_force() {
 /// Calls every operation of the document with what the document says it takes.
 #[test]
 fn the_description_is_true() {
-    let node = Node::start();
+    let node = crate::crdt::single();
     node.put("/v1/kv/k", b"v");
     let document = node.get("/openapi.json").json();
     let mut called = BTreeSet::new();
@@ -417,6 +417,8 @@ fn the_description_is_true() {
                 "/v1/batches" => json!({"batches": [{"ops": [{"op": "delete", "key": "b"}]}]}),
                 "/v1/kv/{key}/cas" => json!({"new": {"text": "v"}}),
                 "/v1/similar" | "/v1/nearest" | "/v1/vectors/{key}" => json!({"vector": vec![1.0; 128]}),
+                "/v1/crdt/{key}" => json!({"type": "counter", "add": 1}),
+                "/v1/crdt-search" => json!({"vector": [1.0]}),
                 "/v1/admin/learners" => member,
                 "/v1/admin/tickets" => json!({"valid_for_s": 60}),
                 "/v1/join" => json!({"ticket": ticket, "peer": member}),

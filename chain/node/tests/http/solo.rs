@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -15,6 +15,7 @@ use tensor_cluster::api::{
     AdminError, Applied, Committed, Export, Member, Peer, ReadError, ReplicaStatistics, ReplicaStatus, Role,
     SessionRequest, SubmitError, Write, WriteResult,
 };
+use tensor_gossip::service::Gossip;
 use tensor_node::http::upstream::{AdminRequest, TokenStore, Upstream};
 use tokio::sync::watch;
 
@@ -49,6 +50,8 @@ pub struct Solo {
     /// Writes that came here, repeated ones included.
     submissions: watch::Sender<u64>,
     pub tokens: MemoryTokens,
+    pub gossip: OnceLock<Gossip>,
+    pub disk_full: AtomicBool,
     pub admin: Mutex<Vec<AdminRequest>>,
     /// Which node it is, and the members of its cluster.
     members: Mutex<(NodeId, Vec<Member>)>,
@@ -67,6 +70,8 @@ impl Solo {
             applied: AtomicU64::new(0),
             submissions: watch::Sender::new(0),
             tokens: MemoryTokens::default(),
+            gossip: OnceLock::new(),
+            disk_full: AtomicBool::new(false),
             admin: Mutex::default(),
             members: Mutex::new((NodeId([7; 32]), vec![Member { peer: peer("127.0.0.1:2"), voter: true }])),
         })
@@ -187,6 +192,17 @@ impl Upstream for Solo {
 
     fn token_store(&self) -> Option<&dyn TokenStore> {
         Some(&self.tokens)
+    }
+
+    fn gossip(&self) -> Option<&Gossip> {
+        self.gossip.get()
+    }
+
+    fn check_disk(&self) -> Result<(), SubmitError> {
+        match self.disk_full.load(Ordering::SeqCst) {
+            true => Err(SubmitError::DiskFull { used_percent: 96, limit_percent: 95 }),
+            false => Ok(()),
+        }
     }
 
     fn chain(&self) -> Arc<TensorChain> {

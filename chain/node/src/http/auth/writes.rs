@@ -4,6 +4,7 @@
 use tensor_chain::CODEBOOK_KEY;
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
+use tensor_client::wire::CRDT_CHECKPOINT_KEY;
 use tensor_cluster::api::{SubmitError, Write, WriteResult};
 use tokio::time::Instant;
 
@@ -11,8 +12,8 @@ use super::{caller, forbidden, is_admin};
 use crate::http::refusal::Refusal;
 use crate::http::service::Service;
 
-/// The keys whose values change how the chain itself works.
-const RESERVED: [&str; 2] = [CODEBOOK_KEY, CONTRACT_KEY];
+/// The keys whose values change how the chain itself works, or that speak for the whole cluster.
+const RESERVED: [&str; 3] = [CODEBOOK_KEY, CONTRACT_KEY, CRDT_CHECKPOINT_KEY];
 
 impl Service {
     /// Submits a write, if the current request may make it.

@@ -13,7 +13,7 @@ use tensor_cluster::histogram::Distribution;
 /// Writes one metric after the other. Each has a name, with its unit, and a line of help.
 pub(super) struct Writer<'e>(pub(super) DescriptorEncoder<'e>);
 
-type Named = (&'static str, &'static str);
+pub(in crate::http) type Named = (&'static str, &'static str);
 
 impl Writer<'_> {
     pub(super) fn gauge(&mut self, (name, help): Named, value: impl EncodeGaugeValue) -> Result<(), Error> {

@@ -7,6 +7,7 @@
 mod collected;
 mod contract;
 mod forwarding;
+mod gossip;
 mod process;
 mod replica;
 
@@ -27,9 +28,11 @@ use tensor_chain::verdict::Refusal;
 use tensor_chain::{ConflictCause, Rejection};
 use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, WriteError, WriteResult};
 use tensor_cluster::histogram::{Distribution, Histogram};
+use tensor_gossip::service::Gossip;
 use tensor_kernels::Fallback;
 use tokio::time::Instant;
 
+pub(super) use self::gossip::counters as gossip_counters;
 use super::config::HttpConfig;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -170,6 +173,7 @@ impl Metrics {
         diagnosis: Diagnosis,
         fallbacks: Fallbacks,
         contract: Option<ContractStats>,
+        gossip: Option<&Gossip>,
     ) -> Result<String, std::fmt::Error> {
         let mut asked = Registry::with_prefix("tensorchain");
         let commits = self.commits();
@@ -182,6 +186,9 @@ impl Metrics {
         }));
         if let Some(stats) = contract {
             asked.register_collector(Box::new(contract::Contract(stats)));
+        }
+        if let Some(gossip) = gossip {
+            asked.register_collector(Box::new(gossip::Collected(gossip.clone())));
         }
         let mut process = Registry::default();
         process.register_collector(Box::new(process::Process::read()));
