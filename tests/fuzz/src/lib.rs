@@ -90,6 +90,7 @@ pub fn crdt(bytes: &[u8]) -> bool {
         | canonical::<Frontier>(bytes)
         | canonical::<Position>(bytes)
         | canonical::<Checkpoint>(bytes)
+        | tensor_gossip::service::fuzz_messages(bytes)
         | check_export(bytes).is_ok()
 }
 

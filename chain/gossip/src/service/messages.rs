@@ -124,6 +124,12 @@ pub(super) fn decode_outcome(bytes: &[u8]) -> Result<Outcome, DecodeError> {
     Ok(outcome)
 }
 
+/// Returns whether the bytes are a request or an outcome. For `tests/fuzz` only; not a stable interface.
+#[must_use]
+pub fn fuzz_messages(bytes: &[u8]) -> bool {
+    Request::from_bytes(bytes).is_ok() | decode_outcome(bytes).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -55,6 +55,8 @@ use tokio::time::{Instant, timeout};
 
 pub use config::{Config, Host, Links};
 pub use error::GossipError;
+#[doc(hidden)]
+pub use messages::fuzz_messages;
 pub use reads::{Statistics, Status};
 
 use crate::crdt::Basis;
