@@ -28,7 +28,7 @@ declare -A what=(
   [power-files]="40 power losses of a node whose Raft log creates and removes files"
   [divergence]="100,000 log entries on different hardware, compared at every checkpoint"
   [simulation]="1,000 random seeds of the simulated cluster"
-  [gossip]="1,000 seeds of 100 gossiping nodes in virtual time"
+  [gossip]="1,000 seeds of 100 gossiping nodes in virtual time; the bytes to repair a million keys"
   [properties]="property tests, 20,000 cases each"
   [guard]="slices next to guard pages: every length up to 1,100 at every offset"
   [asan]="AddressSanitizer: kernels, guard and agreement tests"
@@ -53,7 +53,7 @@ run() {
     power-files) POWER_NODE_WRITES=2400 POWER_NODE_BYTES=200000 POWER_NODE_IMAGES=40 tests power of_a_node ;;
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;
     simulation) SIM_SEEDS=1000 tests/simulation.sh fresh_seeds ;;
-    gossip) GOSSIP_SEEDS=1000 tests gossip swarm::figures ;;
+    gossip) GOSSIP_SEEDS=1000 tests gossip swarm::figures && tests gossip --ignored repair::cost ;;
     properties)
       # proptest counts rejected inputs over all cases, so scale its limits with the number of cases.
       local cases=20000

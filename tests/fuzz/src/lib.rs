@@ -1,6 +1,7 @@
 //! What each fuzz target checks. Every function must return, for any bytes, without a panic and within the
 //! memory limit of `tests/fuzz.sh`. It returns whether a decoder accepted the bytes.
 
+mod members;
 mod peer_seeds;
 pub mod seeds;
 
@@ -22,6 +23,8 @@ use tensor_gossip::repair::{Config, Replicator};
 use tensor_gossip::store::Store;
 use tensor_gossip::store::{Checkpoint, check_export};
 use tensor_kernels::{DeltaSum, DeltaVector, wire};
+
+pub use members::members;
 
 /// Parquet is left out: its decoder is a library's, which is known to panic and to trust declared lengths.
 const ARRAYS: [&str; 9] = ["npy", "npz", "safetensors", "fbin", "ibin", "u8bin", "fvecs", "ivecs", "bvecs"];

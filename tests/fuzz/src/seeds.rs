@@ -98,6 +98,7 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
         ("tickets", super::tickets, vec![ticket.encode()?.into_bytes(), ticket.to_bytes()]),
         ("frames", super::frames, vec![log]),
         ("peers", super::peers, super::peer_seeds::all(&batch.to_bytes())),
+        ("members", super::members, super::members::seeds()),
         ("crdt", super::crdt, crdt_entries()?),
     ])
 }
