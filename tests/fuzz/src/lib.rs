@@ -20,8 +20,7 @@ use tensor_datasets::files::{ReadOptions, load};
 use tensor_gossip::crdt::{Entry, Frontier};
 use tensor_gossip::merkle::Position;
 use tensor_gossip::repair::{Config, Replicator};
-use tensor_gossip::store::Store;
-use tensor_gossip::store::{Checkpoint, check_export};
+use tensor_gossip::store::{Checkpoint, Store, check_export};
 use tensor_kernels::{DeltaSum, DeltaVector, wire};
 
 pub use members::members;
@@ -87,7 +86,7 @@ pub fn peers(bytes: &[u8]) -> bool {
     tensor_cluster::fuzz_peer_decoders(bytes)
 }
 
-/// Entries of the CRDT store, frontiers, positions in its Merkle tree, checkpoints and exports.
+/// Entries of the CRDT store, frontiers, positions in its Merkle tree, checkpoints, exports and repair requests.
 pub fn crdt(bytes: &[u8]) -> bool {
     canonical::<Entry>(bytes)
         | canonical::<Frontier>(bytes)
@@ -95,6 +94,13 @@ pub fn crdt(bytes: &[u8]) -> bool {
         | canonical::<Checkpoint>(bytes)
         | tensor_gossip::service::fuzz_messages(bytes)
         | check_export(bytes).is_ok()
+        | serves(bytes)
+}
+
+fn serves(request: &[u8]) -> bool {
+    let replicator = Replicator::new(Config::default(), 0);
+    let _response = replicator.respond(&Store::in_memory(0), tensor_chain::NodeId([0; 32]), request, 0);
+    replicator.statistics().messages_refused == 0
 }
 
 /// What decodes must encode to the same bytes, because hashes and signatures cover the encoding.

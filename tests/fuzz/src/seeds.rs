@@ -20,6 +20,8 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
 use tensor_gossip::clock::Stamp;
 use tensor_gossip::crdt::{CrdtError, Dot, Entry, Operation, ReplicaId, Vector};
+use tensor_gossip::repair::{Config, Replicator};
+use tensor_gossip::store::Store;
 use tensor_kernels::{DeltaVector, SparseVec, wire};
 
 /// The name of a target, its check, and inputs that the check accepts.
@@ -103,15 +105,19 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
     ])
 }
 
-/// An entry of each type, and its tombstone.
+/// An entry of each type, its tombstone, and a push of it.
 fn crdt_entries() -> Result<Vec<Vec<u8>>, CrdtError> {
     let vector = Vector::round(&[0.3, -1.0, 0.0], None, None)?;
     let pattern = Operation::Pattern { vector, confidence: 0.5, citations: vec!["source".to_owned()] };
     let dot = |sequence| Dot { replica: ReplicaId(1), sequence };
+    let replicator = Replicator::new(Config::default(), 0);
+    replicator.set_peers(&[tensor_chain::NodeId([0; 32])]);
     let mut seeds = Vec::new();
     for operation in [Operation::Add(-3), Operation::Set(vec![1]), Operation::Append(vec![2]), pattern] {
         let entry = Entry::default().write(&operation, dot(1), Stamp(1))?;
         seeds.extend([entry.to_bytes(), entry.write(&Operation::Delete, dot(2), Stamp(2))?.to_bytes()]);
+        replicator.enqueue(0, "key", &entry);
+        seeds.extend(replicator.pushes(&Store::in_memory(0)).into_iter().map(|call| call.request));
     }
     Ok(seeds)
 }

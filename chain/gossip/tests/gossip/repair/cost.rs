@@ -62,7 +62,8 @@ fn uniform(rng: &mut ChaCha8Rng) -> Vec<f32> {
     (0..DIM).map(|_| rng.next_u32() as f32 / u32::MAX as f32 - 0.5).collect()
 }
 
-/// Pushes `vectors` as patterns. Returns their size as dense f32 over all the bytes that moved.
+/// Pushes `vectors` as patterns. Returns their size as dense f32 over all the bytes that moved, keys and
+/// timestamps included.
 fn push_ratio(vectors: &[Vec<f32>], ours: Option<&Arc<Basis>>, theirs: Option<&Arc<Basis>>) -> f64 {
     let network = Network::new(2, 1);
     network.nodes[0].replicator.set_basis(ours.cloned());
@@ -79,6 +80,8 @@ fn push_ratio(vectors: &[Vec<f32>], ours: Option<&Arc<Basis>>, theirs: Option<&A
     }
     let bytes = network.push(0);
     assert!(network.converged());
+    let statistics = network.nodes[0].replicator.statistics();
+    assert!(statistics.vector_dense_bytes as f64 > 3.5 * statistics.vector_bytes as f64, "{statistics:?}");
     (vectors.len() * DIM * size_of::<f32>()) as f64 / bytes as f64
 }
 
