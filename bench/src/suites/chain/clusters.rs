@@ -11,7 +11,7 @@ use crate::error::BenchError;
 
 pub(super) const DIM: usize = DEFAULT_EMBEDDING_DIM.get() as usize;
 pub(super) const ENTRIES: usize = 256;
-/// Numbers of entries that the vectors of a case lie near. With all of them, recent matches predict nothing.
+/// Numbers of entries that the vectors of a case lie near.
 pub(super) const IN_USE: [usize; 3] = [4, 16, ENTRIES];
 /// Enough that no cluster is empty.
 const ROWS: usize = 32 * ENTRIES;

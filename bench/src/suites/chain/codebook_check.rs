@@ -13,7 +13,7 @@ use crate::record::names::CHAIN;
 use crate::record::timing::interleaved;
 
 const WORKLOAD: &str = "codebook check";
-const DELTAS: usize = 1_024;
+const DELTAS: usize = 8_192;
 /// Outliers whose verdicts are checked. They are not timed.
 const OUTLIERS: usize = 8;
 
@@ -50,9 +50,10 @@ fn measure(bench: &mut Bench, in_use: usize, variant: &str) -> Result<(), BenchE
         });
     }
 
-    let once = |recent: &mut RecentEntries| drop(black_box(check_regions(&checks[..DELTAS], recent)));
-    let taken =
-        interleaved(bench.options.budget(), &mut [&mut || once(&mut none), &mut || once(&mut recent)]);
+    // Each run starts with nothing remembered, or it would gain from having seen the same deltas.
+    let once = |mut recent: RecentEntries| drop(black_box(check_regions(&checks[..DELTAS], &mut recent)));
+    let (mut full, mut fast) = (|| once(RecentEntries::with_capacity(0)), || once(RecentEntries::default()));
+    let taken = interleaved(bench.options.budget(), &mut [&mut full, &mut fast]);
     let hits = recent.hits() as f64 / (recent.hits() + recent.misses()) as f64;
     let mut baseline = None;
     for (way, taken) in ["full search", "fast path"].into_iter().zip(taken) {

@@ -12,19 +12,25 @@ const SAFE_TERMS: usize = 512;
 /// A vector with at least one non-zero component in this many is multiplied in dense form, which uses SIMD lanes.
 const DENSE_FROM_ONE_IN: usize = 8;
 
+/// Number of lists of recent entries. Peaks beyond it share lists.
+const LISTS: usize = 1_024;
+
 /// The codebook entries that matched last: the fast path of [`check_regions`](super::check_regions).
+///
+/// Vectors that are near one entry tend to have the same *peak*: the position and sign of their largest component. So
+/// each peak has its own list, which stays short even if the whole codebook is in use. Steps share one list.
 ///
 /// They are tested as exactly as any other entry, so stale ones, even of another codebook, can only cost time.
 #[derive(Debug, Clone)]
 pub struct RecentEntries {
-    /// The latest first.
-    ids: Vec<usize>,
+    /// By peak, each with the latest first.
+    lists: Vec<Vec<usize>>,
     capacity: usize,
     hits: u64,
     misses: u64,
 }
 
-/// Remembers 32 entries.
+/// Remembers 32 entries for each peak.
 impl Default for RecentEntries {
     fn default() -> Self {
         Self::with_capacity(32)
@@ -32,10 +38,10 @@ impl Default for RecentEntries {
 }
 
 impl RecentEntries {
-    /// Remembers up to `capacity` entries. With 0, every check is a full search.
+    /// Remembers up to `capacity` entries for each peak. With 0, every check is a full search.
     #[must_use]
     pub const fn with_capacity(capacity: usize) -> Self {
-        Self { ids: Vec::new(), capacity, hits: 0, misses: 0 }
+        Self { lists: Vec::new(), capacity, hits: 0, misses: 0 }
     }
 
     /// Checks that a remembered entry decided.
@@ -58,15 +64,20 @@ impl RecentEntries {
         reach: Reach,
     ) -> Result<Option<Outside>, KernelError> {
         let test = EntryTest::new(point, book, metric, reach)?;
-        if let Some(position) = self.ids.iter().position(|&id| id < book.len() && test.passes(id)) {
+        let list = point.peak().map_or(0, |peak| 1 + peak % (LISTS - 1));
+        if self.lists.len() <= list {
+            self.lists.resize_with(list + 1, Vec::new);
+        }
+        let ids = &mut self.lists[list];
+        if let Some(position) = ids.iter().position(|&id| id < book.len() && test.passes(id)) {
             self.hits += 1;
-            self.ids[..=position].rotate_right(1);
+            ids[..=position].rotate_right(1);
             return Ok(None);
         }
         self.misses += 1;
         let Some(id) = (0..book.len()).find(|&id| test.passes(id)) else { return Ok(test.nearest()) };
-        self.ids.insert(0, id);
-        self.ids.truncate(self.capacity);
+        ids.insert(0, id);
+        ids.truncate(self.capacity);
         Ok(None)
     }
 }

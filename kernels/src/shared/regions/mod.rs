@@ -148,6 +148,12 @@ fn outside_box(point: Point<'_>, lower: &[f64], upper: &[f64]) -> Result<Option<
             point.check_dim(bounds.len())?;
         }
     }
+    let is_in_cube = |(least, greatest)| {
+        lower.iter().all(|&bound| bound <= least) && upper.iter().all(|&bound| greatest <= bound)
+    };
+    if point.range().is_some_and(is_in_cube) {
+        return Ok(None);
+    }
     let (mut worst, mut worst_excess) = (None, 0.0);
     point.for_components(lower.len().max(upper.len()) > 1, |index, value, rest| {
         for (bounds, side) in [(lower, -1.0), (upper, 1.0)] {

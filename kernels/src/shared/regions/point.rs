@@ -51,6 +51,24 @@ impl<'a> Point<'a> {
         [square(self.to), square(self.from), -2.0 * dot(self.to, self.from)]
     }
 
+    /// The position and sign of a plain vector's largest component, as one number. `None` for a step or a zero vector.
+    pub(super) fn peak(self) -> Option<usize> {
+        let (least, greatest) = code_range(self.plain()?);
+        let peak = if greatest >= -least { greatest } else { least };
+        let at = self.to.codes().iter().position(|&code| code == peak)?;
+        Some(2 * self.to.indices()[at] as usize + usize::from(peak < 0))
+    }
+
+    /// The least and the greatest component of a plain vector, exactly. `None` for a step.
+    pub(super) fn range(self) -> Option<(f64, f64)> {
+        let (least, greatest) = code_range(self.plain()?);
+        Some((f64::from(least) * unit(self.to), f64::from(greatest) * unit(self.to)))
+    }
+
+    fn plain(self) -> Option<&'a DeltaVector> {
+        self.from.is_zero().then_some(self.to)
+    }
+
     /// Calls `visit(index, value, rest)` in ascending index, where `value + rest` is the component exactly and `value`
     /// the nearest f64. Of the components that neither vector stores, it visits all or only the first of each run.
     #[inline]
@@ -80,6 +98,16 @@ impl<'a> Point<'a> {
 /// The value of one code.
 pub(super) fn unit(vector: &DeltaVector) -> f64 {
     f64::from(exact_power_of_two(vector.exponent()))
+}
+
+/// The least and the greatest code, counting the zeros that are not stored.
+fn code_range(vector: &DeltaVector) -> (i16, i16) {
+    let first =
+        vector.codes().first().filter(|_| vector.nnz() == vector.dim() as usize).map_or(0, |&code| code);
+    vector
+        .codes()
+        .iter()
+        .fold((first, first), |(least, greatest), &code| (least.min(code), greatest.max(code)))
 }
 
 /// Of two vectors of one dimension, exactly.

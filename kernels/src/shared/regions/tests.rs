@@ -73,6 +73,23 @@ fn recent_entries_are_counted_and_may_be_stale() {
 }
 
 #[test]
+fn the_fast_path_decides_new_vectors_when_more_entries_are_in_use_than_a_list_holds() {
+    const ENTRIES: usize = 100;
+    let codes = (0..ENTRIES * ENTRIES).map(|at| i8::from(at / ENTRIES == at % ENTRIES)).collect();
+    let book = &ConsensusCodebook::new(ENTRIES as u32, 0, codes, 0).unwrap();
+    let region = Region::NearEntry { book, metric: Metric::Cosine, radius: decimal("0.05") };
+    let mut recent = RecentEntries::default();
+    for noise in [0.01, -0.02, 0.03] {
+        for entry in 0..ENTRIES {
+            let mut dense = [noise; ENTRIES];
+            dense[entry] = 1.0;
+            assert_eq!(check_regions(&[(Point::at(&vector(&dense)), region)], &mut recent).unwrap(), [None]);
+        }
+    }
+    assert_eq!((recent.hits(), recent.misses()), (200, 100));
+}
+
+#[test]
 fn long_vectors_of_the_largest_codes_do_not_overflow() {
     let book = &ConsensusCodebook::new(2_000, 0, vec![127; 2_000], 0).unwrap();
     let region = Region::Reconstructed { book, metric: Metric::Cosine, max_error: decimal("0") };
