@@ -30,19 +30,19 @@ impl Client {
     ///
     /// # Errors
     /// As [`commit`](Self::commit).
-    pub async fn write(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
-        self.json(&write(batch)).await
+    pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
+        self.json(&post_batch(batch)).await
     }
 
     /// Like [`commit_many`](Self::commit_many), for batches that may have additions.
     ///
     /// # Errors
     /// As [`commit_many`](Self::commit_many).
-    pub async fn write_many(
+    pub async fn commit_batches(
         &self,
         batches: Vec<WriteBatch>,
     ) -> Result<Vec<Result<Commit, Problem>>, ClientError> {
-        self.outcomes(&write_many(batches)).await
+        self.outcomes(&post_batches(batches)).await
     }
 }
 
@@ -59,20 +59,20 @@ impl Session {
     ///
     /// # Errors
     /// As [`commit`](Self::commit).
-    pub async fn write(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
-        self.send(write(batch)).await
+    pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
+        self.send(post_batch(batch)).await
     }
 
     /// Like [`commit_many`](Self::commit_many), for batches that may have additions.
     ///
     /// # Errors
     /// As [`commit_many`](Self::commit_many).
-    pub async fn write_many(
+    pub async fn commit_batches(
         &self,
         batches: Vec<WriteBatch>,
     ) -> Result<Vec<Result<Commit, Problem>>, ClientError> {
         let count = batches.len() as u64;
-        self.client().outcomes(&self.numbered(write_many(batches), count)).await
+        self.client().outcomes(&self.numbered(post_batches(batches), count)).await
     }
 }
 
@@ -80,10 +80,10 @@ fn add(key: &str, addition: &Add) -> Request {
     json_body(format!("/v1/add/{}", encoded(key)), addition)
 }
 
-fn write(batch: &WriteBatch) -> Request {
+fn post_batch(batch: &WriteBatch) -> Request {
     json_body("/v1/batch".to_owned(), batch)
 }
 
-fn write_many(batches: Vec<WriteBatch>) -> Request {
+fn post_batches(batches: Vec<WriteBatch>) -> Request {
     json_body("/v1/batches".to_owned(), &WriteBatches { batches })
 }

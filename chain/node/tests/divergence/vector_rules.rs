@@ -130,7 +130,7 @@ fn merge_a_large_batch(nodes: &Nodes) {
         add.begin_height = Some(begin);
         add.into_batch("wide")
     };
-    let outcomes = node.wait(node.client().write_many((0..DIM).map(addition).collect())).unwrap();
+    let outcomes = node.wait(node.client().commit_batches((0..DIM).map(addition).collect())).unwrap();
     let accepted: Vec<bool> = outcomes.iter().map(Result::is_ok).collect();
     assert_eq!(accepted, [true, false].repeat(DIM / 2), "{outcomes:?}");
     assert_holds(nodes, "wide", &[2.0, 0.0].repeat(DIM / 2));

@@ -156,7 +156,7 @@ fn on_cluster(config: &Config, node: &Node, script: Script, request: &Changeset)
             let found = node.wait(client.get_with(key, batch.begin_height, Consistency::Linearizable))?;
             check(key, condition, found.value.as_deref())?;
         }
-        match node.wait(client.write(&batch)) {
+        match node.wait(client.commit_batch(&batch)) {
             // A rejected transaction changed nothing, so it is safe to check again and retry.
             Err(ClientError::Refused(Problem::KeyConflict { .. }))
                 if begins_here && attempts < MAX_ATTEMPTS => {}
