@@ -73,8 +73,9 @@ pub enum Rejection {
     /// Returned for a retried request whose original rejection was too large to cache, and in place of a
     /// [`Refusal`](crate::verdict::Refusal) that has no variant here, such as a broken rule of the contract.
     #[error(
-        "the write was rejected, either by the contract or the cluster version (the `_detailed` calls say why), or \
-         earlier, with details too large to cache"
+        "the write was rejected and changed nothing, but the reason is not available here: this call cannot report \
+         a broken rule of the contract or a cluster version that is too low (the `_detailed` calls can), and a retry \
+         cannot report a reason that was too large to cache"
     )]
     DetailsForgotten,
 }
