@@ -21,9 +21,18 @@ impl<T: Display + Serialize> Answer for T {}
 /// # Errors
 /// Whatever stdout refuses.
 pub fn answer(format: Format, answer: &impl Answer) -> Result<(), OutputError> {
+    answer_as(format, answer, answer)
+}
+
+/// Like [`answer`], for a result whose text is not its own `Display`.
+pub(crate) fn answer_as(
+    format: Format,
+    json: &impl Serialize,
+    table: &impl Display,
+) -> Result<(), OutputError> {
     let mut text = match format {
-        Format::Table => answer.to_string(),
-        Format::Json => serde_json::to_string_pretty(answer).map_err(OutputError::Json)?,
+        Format::Table => table.to_string(),
+        Format::Json => serde_json::to_string_pretty(json).map_err(OutputError::Json)?,
     };
     // An empty list has no line.
     if !text.is_empty() && !text.ends_with('\n') {

@@ -214,6 +214,12 @@ pub enum AnyCommand {
     /// breaks one exits with 1, and the error names the rule and the margin.
     #[command(subcommand, after_help = crate::commands::contract::HELP)]
     Contract(crate::commands::ContractAction),
+    /// Use counters, registers, logs and patterns that any node serves without a quorum.
+    ///
+    /// This store is not the ledger. A write is durable on the node that confirms it and reaches the others later; a read
+    /// returns what that node has received so far. There is no history and no proof. Needs --endpoint.
+    #[command(subcommand, after_help = crate::commands::crdt::HELP)]
+    Crdt(crate::commands::CrdtAction),
     /// Write an HTML report of a chain: its moves, conflicts and typical deltas.
     Report(crate::commands::ReportArgs),
     /// Download, list and verify the benchmark data sets.

@@ -9,7 +9,7 @@ use tensor_chain::Parameters;
 use tensor_client::blocking::Node;
 use tensor_client::{Admin, ClientConfig, ClientError, wire};
 
-use super::{InitArgs, cluster_status};
+use super::{InitArgs, cluster_status, crdt};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::http::Token;
@@ -20,7 +20,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Digits of a whole id.
 const ID_DIGITS: usize = 64;
 
-/// Subcommands of `cluster`. All but `status` need the admin token: TENSORCHAIN_ADMIN_TOKEN.
+/// Subcommands of `cluster`. All but `status` and `members` need the admin token: TENSORCHAIN_ADMIN_TOKEN.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum ClusterAction {
@@ -28,6 +28,10 @@ pub enum ClusterAction {
     Init(InitArgs),
     /// Show the members and their health. Exits with 0 if healthy, 3 if degraded, 4 without a quorum or a response.
     Status,
+    /// Show which members one node sees as healthy, suspect, failed or left. Needs no quorum.
+    ///
+    /// This is what gossip has told the first node that responds. Exits with 0 whatever it shows.
+    Members,
     /// Print a single-use join token for `tensorchain node --join TICKET`.
     Ticket {
         /// How long the ticket is valid.
@@ -45,7 +49,7 @@ pub enum ClusterAction {
         #[arg(long)]
         force: bool,
     },
-    /// Remove a member.
+    /// Remove a member. If it is reachable, its CRDT writes are first copied to another member.
     Remove {
         /// The node id, or a unique prefix of it.
         node: String,
@@ -89,12 +93,16 @@ pub(super) fn admin(config: &Config, node: &Node) -> Result<Admin, Failure> {
 
 /// How the first node that answers sees the cluster.
 pub(super) fn seen(config: &Config) -> Result<wire::Status, Failure> {
+    let node = status_client(config)?;
+    Ok(node.wait(node.client().status())?)
+}
+
+/// A client that soon gives up on a node that hangs.
+fn status_client(config: &Config) -> Result<Node, Failure> {
     let endpoints = endpoints(config);
     // Time for each, should those before it hang.
     let deadline = STATUS_TIMEOUT.saturating_mul(endpoints.len().try_into().unwrap_or(u32::MAX));
-    let node =
-        config.connect_blocking(&endpoints, ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline })?;
-    Ok(node.wait(node.client().status())?)
+    config.connect_blocking(&endpoints, ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline })
 }
 
 /// The id of the one member whose id begins so.
@@ -121,6 +129,10 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
             init(config, &node, &admin()?, parameters)
         }
         ClusterAction::Status => cluster_status::run(config),
+        ClusterAction::Members => {
+            let node = status_client(config)?;
+            Ok(output::answer(config.output, &node.wait(node.client().members()).map_err(crdt::failure)?)?)
+        }
         ClusterAction::Ticket { valid_for } => {
             let ticket = node.wait(admin()?.issue_ticket(valid_for))?;
             Ok(output::answer(config.output, &Ticket { ticket })?)

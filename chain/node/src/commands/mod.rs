@@ -13,6 +13,7 @@ mod config_show;
 mod conflict_pairs;
 mod conflicts;
 pub(crate) mod contract;
+pub(crate) mod crdt;
 mod data;
 mod demo;
 mod drift;
@@ -54,6 +55,7 @@ pub use cluster::{ClusterAction, PeerArgs};
 pub use codebook::CodebookAction;
 pub use conflicts::ConflictsArgs;
 pub use contract::{CheckArgs, ContractAction, RuleArgs};
+pub use crdt::{CrdtAction, CrdtConflictsArgs, CrdtNearestArgs, CrdtValueArgs, PatternArgs, RetryArgs};
 pub use demo::DemoArgs;
 pub use drift::DriftArgs;
 pub use export::{ExportArgs, ExportKind};
@@ -136,6 +138,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Backup(args) => backup::run(config, args),
         AnyCommand::Conflicts(args) => conflicts::run(config, &args),
         AnyCommand::Contract(action) => contract::run(config, action),
+        AnyCommand::Crdt(action) => crdt::run(config, action),
         AnyCommand::Report(args) => report::run(config, &args),
         AnyCommand::Data(DataCommand::Fetch { names, .. }) => data::fetch_sets(config, &names),
         AnyCommand::Data(DataCommand::List) => data::list(config),

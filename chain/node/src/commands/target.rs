@@ -27,6 +27,7 @@ fn target(command: &AnyCommand) -> Target {
         AnyCommand::Cluster(_) | AnyCommand::Ready(_) | AnyCommand::Token(_) => {
             Target::Cluster("a directory does not say where its node listens")
         }
+        AnyCommand::Crdt(_) => Target::Cluster("only a node opens its CRDT store"),
         AnyCommand::Node(_) => {
             Target::Directory("choose its address with --listen-http, and its cluster with --join")
         }
@@ -63,12 +64,18 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
         return refuse("--data-dir cannot be used with --endpoint".to_owned());
     }
     match target(command) {
-        Target::Cluster(advice) if names_dir && matches!(command, AnyCommand::Snapshot(_)) => refuse(
-            format!("this command needs a running node: use --endpoint instead of --data-dir; {advice}"),
-        ),
+        Target::Cluster(advice)
+            if names_dir && matches!(command, AnyCommand::Snapshot(_) | AnyCommand::Crdt(_)) =>
+        {
+            refuse(format!(
+                "this command needs a running node: use --endpoint instead of --data-dir; {advice}"
+            ))
+        }
         Target::Cluster(advice) if names_dir => {
             Ok(Some(format!("ignoring --data-dir: {advice}; choose the node with --endpoint")))
         }
+        // It has no default address, so without an endpoint the command itself refuses.
+        Target::Cluster(_) if matches!(command, AnyCommand::Crdt(_)) => Ok(None),
         Target::Cluster(_)
             if config.data_dir_given && config.endpoints.is_empty() && config.is_default("listen_http") =>
         {

@@ -7,6 +7,7 @@ mod audit;
 mod bad_input;
 mod compatibility;
 mod conditions;
+mod crdt_commands;
 mod crdt_copies;
 mod damage;
 mod disk;

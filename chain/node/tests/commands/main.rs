@@ -6,6 +6,7 @@ mod audit;
 mod cli;
 mod codebook;
 mod contracts;
+mod crdt;
 mod data;
 mod demo;
 mod deploy;

@@ -1,0 +1,186 @@
+//! Writes and searches patterns, and lists and resolves their conflicts.
+
+use std::fmt;
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args};
+use serde::Serialize;
+use tensor_client::blocking::Node;
+use tensor_client::text::Data;
+use tensor_client::wire::{
+    CrdtKey, CrdtValue, CrdtWrite, Duplicate, NearPattern, Pattern, PatternQuery, Vector,
+};
+use tensor_kernels::Metric;
+
+use super::writes::{self, RetryArgs};
+use super::{failure, reads};
+use crate::commands::vector_input;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::{notice, output};
+
+/// Arguments of `crdt pattern`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct PatternArgs {
+    /// The key.
+    pub key: String,
+    /// The vector: JSON, a JSON or .npy file with one vector, or - for JSON on standard input.
+    #[arg(long, value_name = "VECTOR")]
+    pub vector: String,
+    /// From 0 to 1.
+    #[arg(long, value_name = "X", default_value_t = 1.0, value_parser = confidence)]
+    pub confidence: f64,
+    /// A citation to add. May be repeated.
+    #[arg(long = "cite", value_name = "TEXT")]
+    pub citations: Vec<String>,
+    /// The most that rounding may move a component; 0 loses nothing [default: 0.4 % of the largest component].
+    #[arg(long, value_name = "X", value_parser = tolerance)]
+    pub tolerance: Option<f32>,
+    /// How a retry is recognised.
+    #[command(flatten)]
+    pub retry: RetryArgs,
+}
+
+// JSON has no NaN or infinity, so the node could not refuse them: it would see null.
+fn confidence(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|x| (0.0..=1.0).contains(x)).ok_or("expected a number from 0 to 1")
+}
+
+fn tolerance(text: &str) -> Result<f32, &'static str> {
+    text.parse().ok().filter(|x| (0.0..=f32::MAX).contains(x)).ok_or("expected a finite number of at least 0")
+}
+
+/// Arguments of `crdt nearest`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("query").required(true)))]
+#[non_exhaustive]
+pub struct CrdtNearestArgs {
+    /// The query vector: JSON, a JSON or .npy file with one vector, or - for JSON on standard input. Only patterns of
+    /// its dimension are searched.
+    #[arg(long, value_name = "VECTOR", group = "query")]
+    pub vector: Option<String>,
+    /// Use the vector of this pattern as the query. The pattern itself can be among the results.
+    #[arg(long, value_name = "KEY", group = "query")]
+    pub key: Option<String>,
+    /// Number of results, at most 10,000.
+    #[arg(short, default_value_t = 10)]
+    pub k: usize,
+    /// The metric. Higher is nearer, except for l2, the Euclidean distance.
+    #[arg(long, default_value = "cosine",
+        value_parser = PossibleValuesParser::new(["cosine", "dot", "l2"]).try_map(|name| name.parse::<Metric>()))]
+    pub metric: Metric,
+}
+
+/// Arguments of `crdt conflicts`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct CrdtConflictsArgs {
+    /// List only keys with this prefix.
+    pub prefix: Option<String>,
+    /// Replace the versions of this pattern with one of them. All citations are kept.
+    #[arg(long, value_name = "KEY", conflicts_with = "prefix")]
+    pub resolve: Option<String>,
+    /// The version to keep [default: the winner].
+    #[arg(long, value_name = "VERSION", requires = "resolve", conflicts_with = "prefix")]
+    pub keep: Option<String>,
+}
+
+pub(super) fn write(config: &Config, node: &Node, args: PatternArgs) -> Result<(), Failure> {
+    let PatternArgs { key, vector, confidence, citations, tolerance, retry } = args;
+    let vector = Vector::base64(&vector_input::argument(&vector)?.to_dense());
+    writes::write(config, node, &key, &CrdtWrite::Pattern { vector, confidence, citations, tolerance }, retry)
+}
+
+fn read(node: &Node, key: &str) -> Result<Option<Pattern>, Failure> {
+    match node.wait(node.client().crdt_get_as(key, "pattern")).map_err(failure)? {
+        Some(CrdtValue::Pattern(pattern)) => Ok(Some(pattern)),
+        _ => Ok(None),
+    }
+}
+
+fn existing(node: &Node, key: &str) -> Result<Pattern, Failure> {
+    let missing =
+        || Failure::new(Exit::Unexpected, format!("{key:?} has no pattern in this node's CRDT store"));
+    read(node, key)?.ok_or_else(missing)
+}
+
+pub(super) fn nearest(config: &Config, node: &Node, args: CrdtNearestArgs) -> Result<(), Failure> {
+    let vector = match (args.vector, args.key) {
+        (Some(vector), _) => vector_input::argument(&vector)?.to_dense(),
+        (None, Some(key)) => existing(node, &key)?.winner.vector,
+        (None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --key is required")),
+    };
+    let mut query = PatternQuery::new(&vector, args.k);
+    query.metric = args.metric.into();
+    let nearest = node.wait(node.client().crdt_nearest(&query)).map_err(failure)?;
+    if nearest.results.is_empty() {
+        notice::info(config, "this node has no patterns; write one with `crdt pattern`");
+    }
+    let line =
+        |NearPattern { key, score }: &NearPattern| format!("{score:>10.6} {}\n", Data::of(key.as_bytes()));
+    Ok(output::answer_as(config.output, &nearest, &nearest.results.iter().map(line).collect::<String>())?)
+}
+
+pub(super) fn duplicates(
+    config: &Config,
+    node: &Node,
+    threshold: Option<f32>,
+    limit: Option<usize>,
+) -> Result<(), Failure> {
+    let found = node.wait(node.client().crdt_duplicates(threshold, limit)).map_err(failure)?;
+    if found.truncated {
+        notice::warning(config, "there are more pairs; raise --limit or --threshold");
+    } else if found.pairs.is_empty() {
+        notice::info(config, "no two patterns reach the threshold");
+    }
+    let line = |Duplicate { first, second, similarity }: &Duplicate| {
+        format!("{similarity:>10.6} {} {}\n", Data::of(first.as_bytes()), Data::of(second.as_bytes()))
+    };
+    Ok(output::answer_as(config.output, &found, &found.pairs.iter().map(line).collect::<String>())?)
+}
+
+pub(super) fn conflicts(config: &Config, node: &Node, args: CrdtConflictsArgs) -> Result<(), Failure> {
+    if let Some(key) = args.resolve {
+        existing(node, &key)?;
+        let receipt = node.wait(node.client().crdt_resolve(&key, args.keep.as_deref())).map_err(failure)?;
+        return writes::confirm(config, &receipt, "resolved");
+    }
+    let prefix = args.prefix.unwrap_or_default();
+    let keys = reads::all_pages(|after| node.wait(node.client().crdt_conflicts(after)))?;
+    let mut patterns = Vec::new();
+    for CrdtKey { key, .. } in keys.keys.into_iter().filter(|listed| listed.key.starts_with(&prefix)) {
+        // The conflict may have been resolved since it was listed.
+        let pattern = read(node, &key)?.filter(|pattern| !pattern.conflicts.is_empty());
+        patterns.extend(pattern.map(|pattern| KeyedPattern { key, pattern }));
+    }
+    if patterns.is_empty() {
+        notice::info(config, "no conflicts");
+    }
+    Ok(output::answer(config.output, &Conflicts { patterns })?)
+}
+
+#[derive(Serialize)]
+struct Conflicts {
+    patterns: Vec<KeyedPattern>,
+}
+
+#[derive(Serialize)]
+struct KeyedPattern {
+    key: String,
+    #[serde(flatten)]
+    pattern: Pattern,
+}
+
+impl fmt::Display for Conflicts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for KeyedPattern { key, pattern: Pattern { winner, conflicts, .. } } in &self.patterns {
+            writeln!(f, "{}", Data::of(key.as_bytes()))?;
+            writeln!(f, "  {}  confidence {}  winner", winner.version, winner.confidence)?;
+            for other in conflicts {
+                writeln!(f, "  {}  confidence {}", other.version, other.confidence)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,81 @@
+//! `crdt get` and `crdt list`.
+
+use std::fmt::Write;
+
+use serde_json::Value;
+use tensor_client::ClientError;
+use tensor_client::blocking::Node;
+use tensor_client::text::Data;
+use tensor_client::wire::{CrdtKey, CrdtKeys, CrdtValue, Pattern};
+
+use super::failure;
+use crate::config::{Config, Format};
+use crate::exit::{Exit, Failure};
+use crate::output;
+
+pub(super) fn get(config: &Config, node: &Node, key: &str, kind: Option<&str>) -> Result<(), Failure> {
+    let value = match kind {
+        None => node.wait(node.client().crdt_get(key)),
+        Some(kind) => node.wait(node.client().crdt_get_as(key, kind)),
+    };
+    let Some(value) = value.map_err(failure)? else {
+        let message = format!("{key:?} has no {} in this node's CRDT store", kind.unwrap_or("value"));
+        return Err(Failure::new(Exit::Unexpected, message));
+    };
+    let text = match &value {
+        CrdtValue::Register(Value::String(text)) if config.output == Format::Table => {
+            return Ok(output::value(text.as_bytes())?);
+        }
+        CrdtValue::Counter(sum) => sum.to_string(),
+        CrdtValue::Register(value) => value.to_string(),
+        CrdtValue::Log(entries) => entries.iter().map(log_line).collect(),
+        CrdtValue::Pattern(pattern) => describe(pattern),
+        other => format!("{other:?}"),
+    };
+    Ok(output::answer_as(config.output, &value, &text)?)
+}
+
+/// A string as it is, unless that would break the line; anything else as JSON.
+fn log_line(entry: &Value) -> String {
+    match entry {
+        Value::String(text) if !text.contains(char::is_control) => format!("{text}\n"),
+        other => format!("{other}\n"),
+    }
+}
+
+fn describe(Pattern { winner, citations, conflicts }: &Pattern) -> String {
+    let mut text = format!(
+        "version     {}\nconfidence  {}\nvector      {:?}\nrounded by  at most {}\n",
+        winner.version, winner.confidence, winner.vector, winner.error
+    );
+    for citation in citations {
+        let _ = writeln!(text, "citation    {}", Data::of(citation.as_bytes()));
+    }
+    for other in conflicts {
+        let _ = writeln!(
+            text,
+            "conflict    {} (confidence {}) {:?}",
+            other.version, other.confidence, other.vector
+        );
+    }
+    text
+}
+
+pub(super) fn list(config: &Config, node: &Node, prefix: &str) -> Result<(), Failure> {
+    let keys = all_pages(|after| node.wait(node.client().crdt_list(prefix, after)))?;
+    let line = |CrdtKey { key, kind }: &CrdtKey| format!("{kind:<8}  {}\n", Data::of(key.as_bytes()));
+    Ok(output::answer_as(config.output, &keys, &keys.keys.iter().map(line).collect::<String>())?)
+}
+
+/// Requests page after page, and returns them as one.
+pub(super) fn all_pages(
+    page_after: impl Fn(Option<&str>) -> Result<CrdtKeys, ClientError>,
+) -> Result<CrdtKeys, Failure> {
+    let mut all = page_after(None).map_err(failure)?;
+    while let Some(after) = all.next.take() {
+        let page = page_after(Some(&after)).map_err(failure)?;
+        all.keys.extend(page.keys);
+        all.next = page.next;
+    }
+    Ok(all)
+}

@@ -1,0 +1,88 @@
+//! Writes and deletions, and the line that confirms them.
+
+use clap::Args;
+use serde_json::Value;
+use tensor_client::ClientError;
+use tensor_client::blocking::Node;
+use tensor_client::text::hex;
+use tensor_client::wire::{CrdtReceipt, CrdtWrite};
+
+use super::failure;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::output;
+
+/// The flag that makes a write safe to repeat.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct RetryArgs {
+    /// Repeating the write with this text counts once, at the same node [default: random].
+    #[arg(long, value_name = "TEXT")]
+    pub idempotency_key: Option<String>,
+}
+
+/// Arguments of `crdt set` and `crdt append`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct CrdtValueArgs {
+    /// The key.
+    pub key: String,
+    /// The value, at most 64 KiB.
+    #[arg(allow_negative_numbers = true)]
+    pub value: String,
+    /// Parse the value as JSON, instead of storing it as a string.
+    #[arg(long)]
+    pub json: bool,
+    /// How a retry is recognised.
+    #[command(flatten)]
+    pub retry: RetryArgs,
+}
+
+impl CrdtValueArgs {
+    pub(super) fn parse(&self) -> Result<Value, Failure> {
+        if !self.json {
+            return Ok(self.value.as_str().into());
+        }
+        serde_json::from_str(&self.value)
+            .map_err(|error| Failure::new(Exit::Usage, format!("--json: the value is not JSON: {error}")))
+    }
+}
+
+pub(super) fn write(
+    config: &Config,
+    node: &Node,
+    key: &str,
+    write: &CrdtWrite,
+    retry: RetryArgs,
+) -> Result<(), Failure> {
+    // Without an idempotency key, the client could not retry after a lost response.
+    let id = retry.idempotency_key.map_or_else(random_id, Ok)?;
+    let receipt =
+        node.wait(node.client().crdt_write(key, write, Some(&id))).map_err(|error| match error {
+            ClientError::Unknown { .. } => Failure::new(
+                Exit::Timeout,
+                format!(
+                    "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
+                ),
+            ),
+            error => failure(error),
+        })?;
+    confirm(config, &receipt, if receipt.applied { "written" } else { "already written" })
+}
+
+fn random_id() -> Result<String, Failure> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Failure::new(Exit::Failed, format!("cannot create an idempotency key: {error}")))?;
+    Ok(hex(&bytes))
+}
+
+pub(super) fn delete(config: &Config, node: &Node, key: &str) -> Result<(), Failure> {
+    let receipt = node.wait(node.client().crdt_delete(key)).map_err(failure)?;
+    confirm(config, &receipt, if receipt.applied { "deleted" } else { "nothing to delete" })
+}
+
+pub(super) fn confirm(config: &Config, receipt: &CrdtReceipt, outcome: &str) -> Result<(), Failure> {
+    let line = format!("{outcome} on node {:.12} (CRDT store, not the ledger)", receipt.node);
+    Ok(output::answer_as(config.output, receipt, &line)?)
+}
