@@ -123,7 +123,9 @@ fn every_write_refuses_what_it_would_ignore() {
     for (path, operations) in document["paths"].as_object().unwrap() {
         let methods = operations.as_object().unwrap().keys();
         for method in methods.filter(|method| {
-            *method != "get" && !["/v1/similar", "/v1/nearest", "/v1/conflict"].contains(&path.as_str())
+            *method != "get"
+                && !["/v1/similar", "/v1/nearest", "/v1/conflict", "/v1/contract-check"]
+                    .contains(&path.as_str())
         }) {
             writes += 1;
             let value = if path.ends_with("{key}") { "unquoted" } else { "*" };
