@@ -21,6 +21,7 @@ use crate::upstream::AdminRequest;
 
 /// How long a removal waits for the member to hand over its CRDT writes. Clients wait little longer for the response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+const RESUME_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Done = Result<StatusCode, Refusal>;
 
@@ -170,8 +171,8 @@ pub(super) async fn remove(
     };
     // After an unknown outcome it may be gone. If it is not, it resumes by itself.
     if removed.as_ref().is_err_and(|refusal| refusal.0 != Problem::UnknownOutcome) {
-        let gossip = gossip.clone();
-        tokio::spawn(async move { gossip.resume(node).await });
+        // Before the response, so that it cannot end the drain of a retry.
+        let _ = timeout(RESUME_TIMEOUT, gossip.resume(node)).await;
     }
     removed
 }

@@ -263,15 +263,14 @@ fn removal_drains_a_member_and_a_refused_removal_lets_it_write_again() {
     let increment = || writer.wait(writer.client().crdt_write("counter", &one, None)).is_ok();
 
     cluster.kill(other);
-    await_that("the leader misses a voter", || {
-        cluster.nodes[leader].said().contains("a member is not responding")
-    });
-    await_state(&cluster, leader, other, MemberState::Failed);
+    // The voter that would stay with the leader now lags too far to count for a quorum.
+    let ledger = at(&cluster, leader);
+    (0..110).for_each(|_| drop(ledger.wait(ledger.client().put("key", "value")).unwrap()));
     let refused = remove();
     assert!(String::from_utf8_lossy(&refused.stderr).contains("not a quorum"), "{refused:?}");
     await_that("the member takes writes again", increment);
     cluster.start(other);
-    cluster.await_status(0);
+    cluster.await_same_state();
 
     // It takes writes up to the moment of the drain, sooner than it can push them.
     let acknowledged = std::thread::scope(|scope| {

@@ -105,6 +105,7 @@ fn addresses_that_an_operator_registered_outlast_gossip_and_a_restart() {
     cluster.run(&["cluster", "add-learner", &node.id, &node.peer, &alias]);
     for round in 0..2 {
         // Each round takes probes in both directions: the member fails and is healthy again.
+        gossip::await_all_healthy(&cluster);
         cluster.signal(follower, "STOP");
         gossip::await_state(&cluster, 1 - follower, follower, MemberState::Failed);
         cluster.signal(follower, "CONT");
