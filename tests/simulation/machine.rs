@@ -1,4 +1,4 @@
-//! A machine: a disk, a wall clock, a runtime of its own whose time is virtual, and the replica that runs on it.
+//! A machine: a disk, a wall clock, a runtime of its own whose time is virtual, and the replica and gossip that run on it.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -8,15 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tensor_chain::{ChainConfig, ChainId, Clock, Identity, NodeId};
 use tensor_cluster::api::Peer;
 use tensor_cluster::link::PeerService;
 use tensor_cluster::simulation::{Planted, Simulated, seeded};
 use tensor_cluster::{Replica, ReplicaConfig};
+use tensor_gossip::service::Gossip;
+use tensor_gossip::store::Store;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::bug::Bug;
 use crate::disk::SimulatedDisk;
+use crate::gossip;
 use crate::network::Network;
 use crate::random::Random;
 
@@ -43,6 +47,9 @@ pub struct Machine {
     pub running: Option<Running>,
     /// Ticks that have passed while it stood still; `None` while it does not.
     pub paused: Option<u64>,
+    identity: Arc<Identity>,
+    /// The CRDT store when the machine last went down. The store flushes each change before it shows it.
+    store: Vec<u8>,
     dir: PathBuf,
     random: Random,
     tuning: Tuning,
@@ -51,6 +58,7 @@ pub struct Machine {
 /// What a crash ends.
 pub struct Running {
     pub replica: Replica,
+    pub gossip: Gossip,
     pub service: Arc<dyn PeerService>,
     seeds: AtomicU64,
     /// Last, so that tasks end when nobody asks them any more.
@@ -60,6 +68,7 @@ pub struct Running {
 #[derive(Debug)]
 pub struct WallClock {
     ms: AtomicU64,
+    latest_ms: AtomicU64,
 }
 
 impl Clock for WallClock {
@@ -72,7 +81,17 @@ impl WallClock {
     /// Steps to another time, which may lie before.
     pub fn step(&self, ms: i64) {
         let now = self.now_ms();
-        self.ms.store(now.saturating_add_signed(ms), Ordering::Relaxed);
+        self.set(now.saturating_add_signed(ms));
+    }
+
+    pub fn set(&self, ms: u64) {
+        self.ms.store(ms, Ordering::Relaxed);
+        self.latest_ms.fetch_max(ms, Ordering::Relaxed);
+    }
+
+    /// The latest time that it has ever shown.
+    pub fn latest_ms(&self) -> u64 {
+        self.latest_ms.load(Ordering::Relaxed)
     }
 }
 
@@ -82,7 +101,7 @@ impl Machine {
         let dir = root.join(format!("machine-{place}"));
         let mut secret = [0; 32];
         secret.chunks_mut(8).for_each(|chunk| chunk.copy_from_slice(&random.number().to_le_bytes()));
-        let identity = Identity::from_bytes(&secret);
+        let identity = Arc::new(Identity::from_bytes(&secret));
         drop(tensor_chain::dir::DataDir::open(&dir).unwrap());
         let mut key = OpenOptions::new();
         let mut key = key.write(true).create_new(true).mode(0o600).open(dir.join("identity.key")).unwrap();
@@ -90,9 +109,11 @@ impl Machine {
         key.write_all(&identity.public_key_bytes()).unwrap();
         let bug = tuning.bug.and_then(|bug| bug.of_disk(place));
         let disk = SimulatedDisk::new(&dir, random.number(), bug);
-        let clock = Arc::new(WallClock { ms: AtomicU64::new(START_MS + random.of(0..2_000)) });
+        let ms = START_MS + random.of(0..2_000);
+        let clock = Arc::new(WallClock { ms: ms.into(), latest_ms: ms.into() });
+        let store = Store::in_memory(random.number()).export().unwrap();
         let (node, running, paused) = (identity.node_id(), None, None);
-        Self { place, node, disk, clock, running, paused, dir, random, tuning }
+        Self { place, node, disk, clock, running, paused, identity, store, dir, random, tuning }
     }
 
     pub fn peer(&self) -> Peer {
@@ -126,8 +147,14 @@ impl Machine {
         let link = Arc::new(network.link(self.place, self.node));
         let replica = runtime.block_on(seeded(self.random.number(), Replica::start(config, link)));
         let replica = replica.map_err(|error| error.to_string())?;
+        let store =
+            Store::reopen_in_memory(&self.store, self.random.number()).map_err(|error| error.to_string())?;
+        let (identity, clock, seed) =
+            (Arc::clone(&self.identity), Arc::clone(&self.clock), self.random.number());
+        let gossip =
+            runtime.block_on(async { gossip::start(self.peer(), identity, store, &replica, clock, seed) });
         let (service, seeds) = (replica.service(), AtomicU64::new(self.random.number()));
-        self.running = Some(Running { replica, service, seeds, runtime });
+        self.running = Some(Running { replica, gossip, service, seeds, runtime });
         Ok(())
     }
 
@@ -151,7 +178,9 @@ impl Machine {
     pub fn crash(&mut self) -> String {
         self.paused = None;
         self.disk.power_off();
-        self.running = None;
+        if let Some(running) = self.running.take() {
+            self.store = running.export();
+        }
         self.disk.lose(&mut self.random)
     }
 
@@ -160,6 +189,9 @@ impl Machine {
         self.resume();
         let Some(running) = self.running.take() else { return Ok(()) };
         let stopped = running.runtime.block_on(seeded(self.random.number(), running.replica.shutdown()));
+        // Last, because it waits for responses while the world stands still, and Raft must not run on meanwhile.
+        running.runtime.block_on(running.gossip.shutdown());
+        self.store = running.export();
         // Whoever has the log open writes and syncs all of it before letting go.
         drop(running);
         self.disk.power_off();
@@ -168,6 +200,10 @@ impl Machine {
 
     pub fn replica(&self) -> Option<&Replica> {
         self.running.as_ref().map(|running| &running.replica)
+    }
+
+    pub fn gossip(&self) -> Option<&Gossip> {
+        self.running.as_ref().map(|running| &running.gossip)
     }
 }
 
@@ -186,6 +222,11 @@ impl Running {
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let seed = self.seeds.fetch_add(1, Ordering::Relaxed);
         drop(self.runtime.spawn(seeded(seed, task)));
+    }
+
+    /// The CRDT store, without letting any task run.
+    fn export(&self) -> Vec<u8> {
+        self.gossip.export().now_or_never().unwrap().unwrap()
     }
 }
 

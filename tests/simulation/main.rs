@@ -5,6 +5,7 @@
 //! partitions, lost, late and doubled messages, crashes that lose what was not synced or the whole index, pauses, stepping
 //! clocks, slow disks; and meanwhile members come and go, the leader hands over, snapshots are made and logs purged. After every
 //! tick `invariants.rs` looks at all nodes; at the end, when the faults are over, `world.rs` judges what clients were told.
+//! Every machine also runs gossip and takes writes to its CRDT store, and the stores must converge (`gossip.rs`).
 //!
 //! ```text
 //! tests/simulation.sh                              12 fresh seeds, and what proves that this finds bugs
@@ -23,6 +24,7 @@ mod bug;
 mod client;
 mod disk;
 mod faults;
+mod gossip;
 mod history;
 mod invariants;
 mod linearizable;
@@ -119,6 +121,8 @@ fn fresh_seeds_hold_every_invariant() {
             "delta conflict",
             "addition",
             "contract violation",
+            "CRDT write",
+            "CRDT checkpoint",
         ];
         let missing: Vec<_> =
             wanted.iter().filter(|name| counts.get(*name).is_none_or(|n| *n == 0)).collect();

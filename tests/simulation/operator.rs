@@ -35,6 +35,8 @@ pub struct Operator {
     pub deeds: Deeds,
     /// Machines whose nodes were removed; they never come back.
     pub removed: Arc<Mutex<BTreeSet<usize>>>,
+    /// Machines whose removal was requested, whatever came of it. They are not drained, so their CRDT writes may be lost.
+    pub dismissed: Arc<Mutex<BTreeSet<usize>>>,
 }
 
 impl Operator {
@@ -77,8 +79,9 @@ impl Operator {
             }
             2 if voters.len() > 3 => {
                 let ask = move |replica: Replica| async move { replica.remove(voter).await };
+                let place = self.outside.network.place_of(voter);
+                self.dismissed.lock().unwrap_or_else(PoisonError::into_inner).extend(place);
                 if self.ask(leader, "remove", ask).await {
-                    let place = self.outside.network.place_of(voter);
                     self.removed.lock().unwrap_or_else(PoisonError::into_inner).extend(place);
                 }
             }

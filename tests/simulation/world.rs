@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tensor_chain::{BlockHash, ConflictCause, Height, TensorChain};
 use tensor_cluster::api::{ReplicaStatus, Role};
+use tensor_gossip::service::Gossip;
 use tokio::runtime::Runtime;
 
 use crate::additions;
@@ -16,6 +17,7 @@ use crate::bug::Bug;
 use crate::client::{Client, Outside};
 use crate::disk::SYNC_MS;
 use crate::faults::{Event, Faults};
+use crate::gossip::{self, Writer};
 use crate::history::{Action, History, Operation, Outcome};
 use crate::invariants::{CALM, Invariants};
 use crate::linearizable;
@@ -87,11 +89,13 @@ struct World {
     history: History,
     machines: Vec<Machine>,
     faults: Faults,
+    crdt: Writer,
     invariants: Invariants,
     counts: BTreeMap<&'static str, u64>,
     deeds: Deeds,
     over: Arc<AtomicBool>,
     removed: Arc<Mutex<BTreeSet<usize>>>,
+    dismissed: Arc<Mutex<BTreeSet<usize>>>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
     outside: Runtime,
 }
@@ -111,12 +115,14 @@ impl World {
             network,
             history: History::default(),
             faults: Faults::new(random.fork(), count),
+            crdt: Writer::new(random.fork()),
             machines,
             invariants: Invariants::default(),
             counts: BTreeMap::new(),
             deeds: Deeds::default(),
             over: Arc::default(),
             removed: Arc::default(),
+            dismissed: Arc::default(),
             tasks: Vec::new(),
             outside,
         };
@@ -143,7 +149,8 @@ impl World {
             self.tasks.push(self.outside.spawn(client.run()));
         }
         let (deeds, removed) = (self.deeds.clone(), Arc::clone(&self.removed));
-        let operator = Operator { outside, random: random.fork(), peers, deeds, removed };
+        let dismissed = Arc::clone(&self.dismissed);
+        let operator = Operator { outside, random: random.fork(), peers, deeds, removed, dismissed };
         self.tasks.push(self.outside.spawn(operator.run()));
     }
 
@@ -153,6 +160,7 @@ impl World {
             for event in self.faults.at(self.now, leader) {
                 self.happen(event)?;
             }
+            self.crdt.at(self.now, &self.machines);
             self.tick()?;
         }
         self.end()
@@ -170,7 +178,28 @@ impl World {
             world.tasks.iter().all(tokio::task::JoinHandle::is_finished)
         })?;
         self.until(SETTLED_WITHIN, "Liveness: nodes do not catch up", Self::settled)?;
-        self.judge()
+        self.judge()?;
+        self.converge()
+    }
+
+    /// The members' CRDT stores become equal, and hold what was acknowledged.
+    fn converge(&mut self) -> Result<(), String> {
+        // A store refuses stamps from the future, so the clocks must first reach the latest one.
+        let latest = self.machines.iter().map(|machine| machine.clock.latest_ms()).max().unwrap();
+        self.machines.iter().for_each(|machine| machine.clock.set(latest));
+        let leader = self.leader().and_then(|place| self.machines[place].replica()).ok_or("no leader")?;
+        let members = leader.status().members;
+        let places: BTreeSet<_> =
+            members.iter().filter_map(|member| self.network.place_of(member.peer.node)).collect();
+        self.until(SETTLED_WITHIN, "Convergence: the members' stores or views differ", |world| {
+            gossip::converged(&world.gossip_at(&places))
+        })?;
+        let lasting = &places - &self.dismissed.lock().unwrap_or_else(PoisonError::into_inner);
+        self.gossip_at(&places).into_iter().try_for_each(|member| self.crdt.check(member, &lasting))
+    }
+
+    fn gossip_at(&self, places: &BTreeSet<usize>) -> Vec<&Gossip> {
+        places.iter().filter_map(|&place| self.machines[place].gossip()).collect()
     }
 
     fn live_on_slow_disks(&mut self, all: bool) -> Result<(), String> {
@@ -411,6 +440,9 @@ impl World {
         for added in self.history.additions() {
             *counts.entry(if added.violates { "contract violation" } else { "addition" }).or_default() += 1;
         }
+        counts.insert("CRDT write", self.crdt.acknowledged().len() as u64);
+        let epochs = self.machines.iter().filter_map(Machine::gossip).map(gossip::epoch);
+        counts.insert("CRDT checkpoint", epochs.max().unwrap_or(0));
         counts.insert("snapshot installed", self.invariants.installed);
         counts.insert("hand-over", self.invariants.handovers);
         let is_write = |operation: &Operation| !matches!(operation.action, Action::Read | Action::StaleRead);

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use tensor_chain::hash::sha256;
+
 use super::commit::Committer;
 use super::log::{self, Directory};
 use super::{State, Store, StoreError, random_seed};
@@ -28,6 +30,15 @@ impl Store {
         }
         state.apply(Committer::new(random_seed(dir)?).new_replica());
         directory.replace(&state.image()?)
+    }
+
+    /// Simulates a restart: a store [`in_memory`](Self::in_memory) that continues an export under the same replica id.
+    /// The exported store must not have been written since.
+    ///
+    /// # Errors
+    /// The export is damaged or of a later version.
+    pub fn reopen_in_memory(export: &[u8], seed: u64) -> Result<Self, StoreError> {
+        Ok(Self::new(Committer::new(sha256(&[&seed.to_le_bytes()])), load_export(export)?))
     }
 }
 
