@@ -22,6 +22,22 @@ pub(crate) const HOT_VECTOR: &str = "cluster hot vector";
 pub(crate) const HOT_VECTOR_ADD: &str = "addition";
 /// How those begin that read the vector, add, and write it back if it is unchanged.
 pub(crate) const HOT_VECTOR_SWAP: &str = "compare-and-swap";
+/// The same writes to the ledger and to the CRDT store.
+pub(crate) const CRDT_WRITES: &str = "cluster crdt writes";
+/// How the variant of [`CRDT_WRITES`] begins that writes to the ledger.
+pub(crate) const CRDT_WRITES_LEDGER: &str = "ledger";
+/// How the one begins that writes to the CRDT store.
+pub(crate) const CRDT_WRITES_STORE: &str = "register";
+/// A node repairs the keys of the CRDT store that it has missed.
+pub(crate) const CRDT_REPAIR: &str = "cluster crdt repair";
+/// The key in its `params` for the bytes that each key took beyond its value and a fixed 8 KiB.
+pub(crate) const OVERHEAD_PER_KEY: &str = "overhead_per_key";
+/// The vectors of patterns travel between nodes.
+pub(crate) const CRDT_VECTORS: &str = "cluster crdt vectors";
+/// How its variant begins that has a codebook and the default tolerance.
+pub(crate) const CRDT_VECTORS_DEFAULT: &str = "codebook";
+/// The key in its `params` for the size of the vectors as dense f32 over their size as sent.
+pub(crate) const TIMES_FEWER: &str = "times_fewer";
 /// The workload under which the limits of the machine are recorded.
 pub const WORKLOAD: &str = "limits";
 /// The key in `params` that marks a peer as the baseline of its workload.

@@ -1,8 +1,9 @@
 //! The performance targets of the cluster, absolute and relative to etcd.
 
 use crate::record::names::{
-    CLUSTER, DELTAS, DELTAS_BASELINE, HOT_VECTOR, HOT_VECTOR_ADD, HOT_VECTOR_SWAP, PATH_FOLLOWER,
-    PATH_LEADER, PATH_TLS,
+    CLUSTER, CRDT_REPAIR, CRDT_VECTORS, CRDT_VECTORS_DEFAULT, CRDT_WRITES, CRDT_WRITES_LEDGER,
+    CRDT_WRITES_STORE, DELTAS, DELTAS_BASELINE, HOT_VECTOR, HOT_VECTOR_ADD, HOT_VECTOR_SWAP,
+    OVERHEAD_PER_KEY, PATH_FOLLOWER, PATH_LEADER, PATH_TLS, TIMES_FEWER,
 };
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
@@ -51,6 +52,15 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
     let additions = hot(HOT_VECTOR_ADD)
         .zip(hot(HOT_VECTOR_SWAP).filter(|&swap| swap > 0.0))
         .map(|(add, swap)| add / swap);
+    let variant = |workload, begins: &str| other(workload).find(|case| case.variant.starts_with(begins));
+    let crdt = |to: &str| Some(variant(CRDT_WRITES, &format!("{to}, 256 clients"))?.throughput);
+    let registers = crdt(CRDT_WRITES_STORE)
+        .zip(crdt(CRDT_WRITES_LEDGER).filter(|&ledger| ledger > 0.0))
+        .map(|(store, ledger)| store / ledger);
+    let vectors =
+        variant(CRDT_VECTORS, CRDT_VECTORS_DEFAULT).and_then(|case| case.params.get(TIMES_FEWER).copied());
+    let repair =
+        other(CRDT_REPAIR).filter_map(|case| case.params.get(OVERHEAD_PER_KEY).copied()).reduce(f64::max);
     let times = |what, got: Option<f64>, least: f64| TargetResult {
         what,
         got: got.map(|got| format!("{got:.2}x")),
@@ -84,6 +94,14 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         times("writes/s of 256 clients with TLS and a token relative to plain HTTP", path(PATH_TLS), 0.8),
         times("transactions/s of 256 clients with dense deltas relative to plain writes", dense, 0.35),
         times("additions/s of 64 clients to one vector relative to compare-and-swap", additions, 5.0),
+        times("CRDT writes/s of 256 clients at one node relative to the ledger", registers, 1.0),
+        times("bytes of dense f32 relative to those of patterns' vectors between nodes", vectors, 3.5),
+        TargetResult {
+            what: "bytes to repair a key, beyond its value and 8 KiB in all",
+            got: repair.map(|bytes| format!("{bytes:.0}")),
+            asked: "at most 3072".to_owned(),
+            met: repair.is_some_and(|bytes| bytes <= 3_072.0),
+        },
         ms("p99 of a write, 256 clients; at most etcd's", p99(true), p99(false)),
         times("linearizable reads/s of 256 clients relative to etcd", ratio("cluster reads", 1.0), 3.0),
         ms(

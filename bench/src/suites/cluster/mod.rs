@@ -1,12 +1,13 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `validation`, `additions`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked).
+//! `paths`, `validation`, `additions`, `crdt`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked).
 //! The table and its targets are in `report`.
 
 mod additions;
 mod apply;
 mod catch_up;
+mod crdt;
 mod etcd;
 mod failover;
 mod load;
@@ -29,6 +30,7 @@ pub use crate::error::ClusterError;
 use crate::harness::runner::Bench;
 use crate::record::Case;
 pub use crate::record::names::CLUSTER as OURS;
+use crate::record::names::CRDT_VECTORS;
 pub use crate::report::cluster::{markdown, table};
 use etcd::Etcd;
 use load::{Load, LoadResult, RequestKind, VALUE_BYTES};
@@ -77,7 +79,9 @@ fn measured(
     rounds: usize,
     peers: bool,
 ) -> Result<(), BenchError> {
-    bench.without_data("cluster")?;
+    if !bench.options.wants(CRDT_VECTORS, "") {
+        bench.without_data("cluster")?;
+    }
     let program = program(options)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     if bench.options.wants("cluster apply", "apply") {
@@ -93,6 +97,7 @@ fn measured(
             paths::run(bench, options, &program).await?;
             validation::run(bench, options, &program).await?;
             additions::run(bench, options, &program).await?;
+            crdt::run(bench, options, &program).await?;
             failover::run(bench, &program).await?;
             catch_up::run(bench, &program).await?;
             memory::run(bench, &program).await

@@ -151,7 +151,7 @@ impl Nodes {
     ) -> Result<Node, ClusterError> {
         let mut command = command(&self.program);
         command.args(["node", "-q", "--output", "json", "--listen-peer", peer, "--listen-http", http]);
-        command.arg("--data-dir").arg(self.folder.path().join(number.to_string()));
+        command.arg("--data-dir").arg(self.data_dir(number));
         command.args(ticket.iter().flat_map(|ticket| ["--join", ticket]));
         command.args(self.setup.device.iter().flat_map(|device| ["--device", device]));
         if self.secure.is_some() {
@@ -190,6 +190,10 @@ impl Nodes {
         Ok(())
     }
 
+    pub(super) fn data_dir(&self, node: usize) -> PathBuf {
+        self.folder.path().join(node.to_string())
+    }
+
     fn endpoints(&self) -> Vec<String> {
         let scheme = if self.secure.is_some() { "https" } else { "http" };
         self.nodes.iter().map(|node| format!("{scheme}://{}", node.said.http_address)).collect()
@@ -200,9 +204,14 @@ impl Nodes {
         Ok(Client::with_credentials([endpoint], config, self.secure.clone().unwrap_or_default())?)
     }
 
+    /// A client of one node.
+    pub(super) fn client_at(&self, node: usize) -> Result<Client, ClusterError> {
+        self.client_of(node, PATIENT)
+    }
+
     /// Sends all later loads to this node. Returns their client.
     pub(super) fn enter_through(&mut self, node: usize) -> Result<Client, ClusterError> {
-        let client = self.client_of(node, PATIENT)?;
+        let client = self.client_at(node)?;
         Ok(self.entry.insert(client).clone())
     }
 
@@ -255,7 +264,7 @@ impl Nodes {
 
     /// Has a node make a snapshot, and waits until it is there.
     pub(super) async fn make_snapshot(&self, node: usize) -> Result<(), ClusterError> {
-        let folder = self.folder.path().join(node.to_string()).join("snapshot");
+        let folder = self.data_dir(node).join("snapshot");
         self.client_of(node, ClientConfig::default())?.admin(TOKEN).snapshot().await?;
         let began = Instant::now();
         let is_snapshot = |path: PathBuf| path.extension().is_some_and(|extension| extension == "state");
@@ -298,7 +307,7 @@ fn output(command: &mut Command) -> Result<String, ClusterError> {
 }
 
 /// Waits a little; fails where that has been going on for too long.
-async fn pause(began: Instant, until: &'static str) -> Result<(), ClusterError> {
+pub(super) async fn pause(began: Instant, until: &'static str) -> Result<(), ClusterError> {
     if began.elapsed() > PATIENCE {
         return Err(ClusterError::Waited(until));
     }
