@@ -1,3 +1,5 @@
+//! Tests of the store, and their helpers.
+
 mod checkpoints;
 mod files;
 mod search;
