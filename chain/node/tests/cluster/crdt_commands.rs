@@ -86,7 +86,7 @@ fn a_list_is_complete_beyond_one_page() {
 #[test]
 fn patterns_are_searched_and_near_copies_listed() {
     let cluster = Cluster::of(1, Setup::default());
-    for (key, vector) in [("a", "[3,4,0]"), ("b", "[6,8,0]"), ("c", "[0,0,1]")] {
+    for (key, vector) in [("a", "[3,4,0]"), ("b", "[6,8,0]"), ("c", "[0,3,4]")] {
         ok(&cluster, 0, &format!("crdt pattern {key} --vector {vector} --tolerance 0 --cite x --cite y"));
     }
     let shown = ok(&cluster, 0, "crdt get a");
@@ -94,11 +94,11 @@ fn patterns_are_searched_and_near_copies_listed() {
         shown.contains("[3.0, 4.0, 0.0]\n") && shown.ends_with("citation    x\ncitation    y\n"),
         "{shown}"
     );
-    assert_eq!(ok(&cluster, 0, "crdt nearest --vector [1,0,0] -k 2"), "  0.600000 a\n  0.600000 b\n");
+    assert_eq!(ok(&cluster, 0, "crdt nearest --vector [0,0,2] -k 1"), "  0.800000 c\n");
     assert_eq!(ok(&cluster, 0, "crdt nearest --key b --metric l2 -k 2"), "  0.000000 b\n  5.000000 a\n");
     assert_eq!(run(&cluster, 0, "crdt nearest --key d").0, 8);
     assert_eq!(ok(&cluster, 0, "crdt duplicates"), "  1.000000 a b\n");
-    let (_, stdout, stderr) = run(&cluster, 0, "crdt duplicates --threshold 0 --limit 2");
+    let (_, stdout, stderr) = run(&cluster, 0, "crdt duplicates --threshold 0.4 --limit 2");
     assert!(stdout.lines().count() == 2 && stderr.contains("more pairs"), "{stdout}{stderr}");
 }
 

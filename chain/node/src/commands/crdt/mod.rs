@@ -76,8 +76,8 @@ pub enum CrdtAction {
     /// List the pairs of patterns that are near copies, most similar first.
     #[non_exhaustive]
     Duplicates {
-        /// The lowest cosine similarity of a pair [default: 0.99].
-        #[arg(long, value_name = "COSINE", allow_negative_numbers = true)]
+        /// The lowest cosine similarity of a pair, above 0 [default: 0.99].
+        #[arg(long, value_name = "COSINE")]
         threshold: Option<f32>,
         /// Number of pairs, at most 10,000 [default: 1000].
         #[arg(long, value_name = "N")]
