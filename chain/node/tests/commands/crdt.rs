@@ -19,6 +19,8 @@ fn invalid_arguments_are_refused_without_a_connection() {
     for (line, message) in [
         ("add k 1.5", "invalid digit"),
         ("add k 9223372036854775808", "too large"),
+        ("add  1", "the key is empty"),
+        ("nearest --key=", "the key is empty"),
         ("set k --json {", "not JSON"),
         ("get k --type set", "counter, register, log, pattern"),
         ("pattern k --vector [1,x]", "--vector"),

@@ -8,6 +8,7 @@ mod writes;
 use clap::Subcommand;
 use tensor_client::ClientError;
 use tensor_client::wire::{CrdtWrite, Problem};
+use tensor_gossip::crdt::{CrdtError, check_key};
 
 pub use self::patterns::{CrdtConflictsArgs, CrdtNearestArgs, PatternArgs};
 pub use self::writes::{CrdtValueArgs, RetryArgs};
@@ -31,6 +32,7 @@ pub enum CrdtAction {
     #[non_exhaustive]
     Add {
         /// The key.
+        #[arg(value_parser = parse_key)]
         key: String,
         /// A whole number of either sign.
         #[arg(allow_negative_numbers = true)]
@@ -54,6 +56,7 @@ pub enum CrdtAction {
     #[non_exhaustive]
     Get {
         /// The key.
+        #[arg(value_parser = parse_key)]
         key: String,
         /// The type to read, if nodes created the key concurrently with different types.
         #[arg(long = "type", value_name = "TYPE", value_parser = ["counter", "register", "log", "pattern"])]
@@ -63,6 +66,7 @@ pub enum CrdtAction {
     #[non_exhaustive]
     Delete {
         /// The key. A missing key is not an error.
+        #[arg(value_parser = parse_key)]
         key: String,
     },
     /// List keys with their types.
@@ -121,6 +125,11 @@ pub(super) fn run(config: &Config, action: CrdtAction) -> Result<(), Failure> {
         CrdtAction::Status => status::status(config, node),
         CrdtAction::Checkpoint => status::checkpoint(config, node),
     }
+}
+
+/// An empty key would leave a path that no route has.
+fn parse_key(text: &str) -> Result<String, CrdtError> {
+    check_key(text).map(|()| text.to_owned())
 }
 
 /// The failure of a request to one of gossip's routes, which older nodes do not have.

@@ -13,7 +13,7 @@ use tensor_client::wire::{
 use tensor_kernels::Metric;
 
 use super::writes::{self, RetryArgs};
-use super::{failure, reads};
+use super::{failure, parse_key, reads};
 use crate::commands::vector_input;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -24,6 +24,7 @@ use crate::{notice, output};
 #[non_exhaustive]
 pub struct PatternArgs {
     /// The key.
+    #[arg(value_parser = parse_key)]
     pub key: String,
     /// The vector: JSON, a JSON or .npy file with one vector, or - for JSON on standard input.
     #[arg(long, value_name = "VECTOR")]
@@ -61,7 +62,7 @@ pub struct CrdtNearestArgs {
     #[arg(long, value_name = "VECTOR", group = "query")]
     pub vector: Option<String>,
     /// Use the vector of this pattern as the query. The pattern itself can be among the results.
-    #[arg(long, value_name = "KEY", group = "query")]
+    #[arg(long, value_name = "KEY", value_parser = parse_key, group = "query")]
     pub key: Option<String>,
     /// Number of results, at most 10,000.
     #[arg(short, default_value_t = 10)]
@@ -79,7 +80,7 @@ pub struct CrdtConflictsArgs {
     /// List only keys with this prefix.
     pub prefix: Option<String>,
     /// Replace the versions of this pattern with one of them. All citations are kept.
-    #[arg(long, value_name = "KEY", conflicts_with = "prefix")]
+    #[arg(long, value_name = "KEY", value_parser = parse_key, conflicts_with = "prefix")]
     pub resolve: Option<String>,
     /// The version to keep [default: the winner].
     #[arg(long, value_name = "VERSION", requires = "resolve", conflicts_with = "prefix")]

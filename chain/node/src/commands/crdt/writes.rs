@@ -7,7 +7,7 @@ use tensor_client::blocking::Node;
 use tensor_client::text::hex;
 use tensor_client::wire::{CrdtReceipt, CrdtWrite};
 
-use super::failure;
+use super::{failure, parse_key};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
@@ -26,6 +26,7 @@ pub struct RetryArgs {
 #[non_exhaustive]
 pub struct CrdtValueArgs {
     /// The key.
+    #[arg(value_parser = parse_key)]
     pub key: String,
     /// The value, at most 64 KiB.
     #[arg(allow_negative_numbers = true)]
