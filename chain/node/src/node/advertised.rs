@@ -12,12 +12,11 @@ use tensor_cluster::api::Peer;
 
 const FILE_NAME: &str = "ADDRESSES";
 
-/// The addresses that this node advertises, and what the cluster has registered for it at its start.
+/// The addresses that this node advertises, and whether they are new.
 #[derive(Debug, Clone)]
 pub(super) struct Advertised {
     file: PathBuf,
     me: Peer,
-    registered: Option<Peer>,
     has_moved: bool,
 }
 
@@ -26,12 +25,12 @@ impl Advertised {
     pub(super) async fn load(dir: &Path, me: &Peer, replica: &Replica) -> Self {
         // A replica that has stopped is reported by `Node::failed`.
         let members = replica.members().await.unwrap_or_default();
-        let registered = members.into_iter().map(|member| member.peer).find(|peer| peer.node == me.node);
+        let is_member = members.iter().any(|member| member.peer.node == me.node);
         let file = dir.join(FILE_NAME);
         let last = fs::read(&file).ok();
         let is_unchanged = last.as_deref() == Some(record(me).as_bytes());
-        let has_moved = registered.is_some() && last.is_some() && !is_unchanged;
-        let advertised = Self { file, me: me.clone(), registered, has_moved };
+        let has_moved = is_member && last.is_some() && !is_unchanged;
+        let advertised = Self { file, me: me.clone(), has_moved };
         if has_moved {
             // If the move is interrupted, the next start registers its addresses, even the former ones.
             advertised.write("");
@@ -47,11 +46,6 @@ impl Advertised {
 
     pub(super) const fn has_moved(&self) -> bool {
         self.has_moved
-    }
-
-    /// The addresses for gossip to spread. They differ from the registered ones only after a move.
-    pub(super) fn to_announce(&self) -> Peer {
-        self.registered.as_ref().filter(|_| !self.has_moved).unwrap_or(&self.me).clone()
     }
 
     /// Records that the advertised addresses need no announcement.

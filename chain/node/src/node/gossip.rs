@@ -15,6 +15,7 @@ use tensor_gossip::store::Store;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::advertised::Advertised;
 use super::relocation;
 use crate::crdt_files;
 use crate::exit::{Exit, Failure};
@@ -26,25 +27,30 @@ const CODEBOOK_PAUSE: Duration = Duration::from_millis(250);
 pub(super) struct ReplicaHost {
     replica: Replica,
     known: KnownNodes,
+    advertised: Advertised,
     /// The chain's codebook, and the height that wrote it.
     codebook: Mutex<Option<(Height, Arc<GlobalCodebook>)>>,
 }
 
 impl ReplicaHost {
-    pub(super) fn new(replica: &Replica, known: &KnownNodes) -> Self {
-        Self { replica: replica.clone(), known: known.clone(), codebook: Mutex::default() }
+    pub(super) fn new(replica: &Replica, known: &KnownNodes, advertised: &Advertised) -> Self {
+        Self {
+            replica: replica.clone(),
+            known: known.clone(),
+            advertised: advertised.clone(),
+            codebook: Mutex::default(),
+        }
     }
 
     /// Starts gossip. Call it before peers can connect: they take a node without its services for an older release.
     pub(super) fn start(
         self: &Arc<Self>,
-        me: Peer,
         identity: Arc<Identity>,
         store: Store,
         detector: members::Config,
     ) -> Result<Gossip, Failure> {
         let replica = &self.replica;
-        let mut config = Config::new(me);
+        let mut config = Config::new(self.advertised.peer().clone());
         config.probe_interval = detector.probe_interval();
         config.suspicion_timeout = Some(detector.suspicion_timeout());
         let links =
@@ -96,7 +102,16 @@ impl ReplicaHost {
 
 impl Host for ReplicaHost {
     fn members(&self) -> Vec<Member> {
-        self.replica.watch_cluster().now().members
+        let mut members = self.replica.watch_cluster().now().members;
+        // Gossip announces a move whenever this node's entry has other addresses than it advertises. Unless the node
+        // has moved, an operator has registered those, so gossip must not see them.
+        let me = self.advertised.peer();
+        if !self.advertised.has_moved()
+            && let Some(own) = members.iter_mut().find(|member| member.peer.node == me.node)
+        {
+            own.peer.clone_from(me);
+        }
+        members
     }
 
     fn codebook(&self) -> Option<Arc<GlobalCodebook>> {

@@ -188,10 +188,8 @@ impl Node {
         };
         let replica = Replica::start(config, Arc::new(transport.clone())).await?;
         let advertised = Advertised::load(&data_dir, &me, &replica).await;
-        let host = Arc::new(ReplicaHost::new(&replica, &known));
-        let started = exposure
-            .check_tokens(&replica)
-            .and_then(|()| host.start(advertised.to_announce(), identity, store, detector));
+        let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
+        let started = exposure.check_tokens(&replica).and_then(|()| host.start(identity, store, detector));
         let gossip = match started {
             Ok(gossip) => gossip,
             Err(refused) => {
