@@ -13,7 +13,7 @@ use tensor_gossip::members::State;
 use tensor_gossip::service::{Config, Gossip, Host, Links};
 use tensor_gossip::store::Store;
 
-use crate::machine::{Machine, WallClock};
+use crate::machine::{Machine, Running, WallClock};
 use crate::random::Random;
 
 /// Ticks between two writes.
@@ -172,11 +172,14 @@ impl Writer {
 }
 
 /// Whether the members have one root and one checkpoint, and each finds all the others healthy.
-pub fn converged(members: &[&Gossip]) -> bool {
-    let states: BTreeSet<_> = members.iter().map(|gossip| (gossip.status().root, epoch(gossip))).collect();
-    let finds_healthy = |gossip: &&Gossip| {
-        let view = gossip.members().members;
-        members.iter().all(|other| view.iter().any(|m| m.node == other.node() && m.state == State::Healthy))
+pub fn converged(members: &[&Running]) -> bool {
+    let states: BTreeSet<_> =
+        members.iter().map(|Running { gossip, .. }| (gossip.status().root, epoch(gossip))).collect();
+    let finds_healthy = |member: &&Running| {
+        let view = member.within(|| member.gossip.members()).members;
+        members
+            .iter()
+            .all(|other| view.iter().any(|m| m.node == other.gossip.node() && m.state == State::Healthy))
     };
     states.len() == 1 && members.iter().all(finds_healthy)
 }

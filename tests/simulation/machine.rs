@@ -224,6 +224,12 @@ impl Running {
         drop(self.runtime.spawn(seeded(seed, task)));
     }
 
+    /// Calls the machine's code directly. Outside its runtime, that code would read the real clock.
+    pub fn within<T>(&self, call: impl FnOnce() -> T) -> T {
+        let _entered = self.runtime.enter();
+        call()
+    }
+
     /// The CRDT store, without letting any task run.
     fn export(&self) -> Vec<u8> {
         self.gossip.export().now_or_never().unwrap().unwrap()

@@ -403,7 +403,7 @@ fn call(
 ) -> Arrival {
     Box::new(move |running| {
         let Some(running) = running else { return };
-        let answer = running.service.call(origin, request);
+        let answer = running.within(|| running.service.call(origin, request));
         running.spawn(async move {
             let answer = answer.await;
             let Some(reply) = reply.map(Owed::take) else { return };

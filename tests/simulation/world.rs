@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tensor_chain::{BlockHash, ConflictCause, Height, TensorChain};
 use tensor_cluster::api::{ReplicaStatus, Role};
-use tensor_gossip::service::Gossip;
 use tokio::runtime::Runtime;
 
 use crate::additions;
@@ -21,7 +20,7 @@ use crate::gossip::{self, Writer};
 use crate::history::{Action, History, Operation, Outcome};
 use crate::invariants::{CALM, Invariants};
 use crate::linearizable;
-use crate::machine::{Machine, Tuning, pass, runtime};
+use crate::machine::{Machine, Running, Tuning, pass, runtime};
 use crate::network::{Network, OUTSIDE, Weather};
 use crate::operator::{Deeds, Operator};
 use crate::random::Random;
@@ -192,14 +191,14 @@ impl World {
         let places: BTreeSet<_> =
             members.iter().filter_map(|member| self.network.place_of(member.peer.node)).collect();
         self.until(SETTLED_WITHIN, "Convergence: the members' stores or views differ", |world| {
-            gossip::converged(&world.gossip_at(&places))
+            gossip::converged(&world.running_at(&places))
         })?;
         let lasting = &places - &self.dismissed.lock().unwrap_or_else(PoisonError::into_inner);
-        self.gossip_at(&places).into_iter().try_for_each(|member| self.crdt.check(member, &lasting))
+        self.running_at(&places).into_iter().try_for_each(|member| self.crdt.check(&member.gossip, &lasting))
     }
 
-    fn gossip_at(&self, places: &BTreeSet<usize>) -> Vec<&Gossip> {
-        places.iter().filter_map(|&place| self.machines[place].gossip()).collect()
+    fn running_at(&self, places: &BTreeSet<usize>) -> Vec<&Running> {
+        places.iter().filter_map(|&place| self.machines[place].running.as_ref()).collect()
     }
 
     fn live_on_slow_disks(&mut self, all: bool) -> Result<(), String> {
