@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 use tensor_chain::NodeId;
+use tensor_chain::hash::{Domain, Hash};
 use tokio::time::sleep;
 
 use super::messages::Request;
@@ -41,6 +42,12 @@ async fn all(
     join_all(steps).await.into_iter().collect()
 }
 
+fn digest_of(mut members: Vec<NodeId>) -> Hash {
+    members.sort_unstable();
+    let ids: Vec<_> = members.iter().flat_map(|node| node.0).collect();
+    Domain::new("crdt-checkpoint-members").hash(&[&ids])
+}
+
 impl Shared {
     fn coordinator(&self) -> Result<NodeId, GossipError> {
         self.refresh_members();
@@ -51,6 +58,13 @@ impl Shared {
     /// Fails while members disagree on who coordinates, as they do briefly when the membership changes.
     pub(super) fn check_coordinator(&self, node: NodeId) -> Result<(), GossipError> {
         if self.coordinator()? == node { Ok(()) } else { Err(GossipError::Diverged { node: self.me() }) }
+    }
+
+    pub(super) fn confirm_members(&self, digest: Hash) -> Result<(), GossipError> {
+        self.refresh_members();
+        self.check_membership()?;
+        let ours = digest_of([self.others(), vec![self.me()]].concat());
+        if ours == digest { Ok(()) } else { Err(GossipError::Diverged { node: self.me() }) }
     }
 
     /// Makes a checkpoint. It continues if the caller stops waiting, so that the members are always released.
@@ -98,11 +112,9 @@ impl Shared {
                 Err(error) => return Err(error),
             }
         };
-        self.check_coordinator(self.me())?;
-        if let Some(node) = self.others().into_iter().find(|node| !others.contains(node)) {
-            // It has joined meanwhile, and has acknowledged nothing.
-            return Err(GossipError::Diverged { node });
-        }
+        // A member that was left out would drop its unsent writes below the frontier. This node may not know yet of one
+        // that has joined, but the leader that added it does.
+        self.ask_all(&everyone, Request::ConfirmMembers(digest_of(everyone.clone()))).await?;
         self.adopt(checkpoint.clone()).await?;
         Ok(checkpoint)
     }

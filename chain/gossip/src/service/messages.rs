@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use tensor_chain::NodeId;
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use tensor_chain::hash::Hash;
 
 use super::GossipError;
 use crate::store::Checkpoint;
@@ -32,6 +33,8 @@ pub(super) enum Request {
     Drain,
     /// Takes local writes again.
     Resume,
+    /// Asks whether the node knows of exactly the members with this digest.
+    ConfirmMembers(Hash),
 }
 
 impl Request {
@@ -52,9 +55,12 @@ impl Encode for Request {
             Self::Release => 6,
             Self::Drain => 7,
             Self::Resume => 8,
+            Self::ConfirmMembers(_) => 9,
         });
-        if let Self::Acknowledge(checkpoint) | Self::Adopt(checkpoint) = self {
-            checkpoint.encode(writer);
+        match self {
+            Self::Acknowledge(checkpoint) | Self::Adopt(checkpoint) => checkpoint.encode(writer),
+            Self::ConfirmMembers(digest) => writer.raw(digest),
+            _ => {}
         }
     }
 }
@@ -70,6 +76,7 @@ impl Decode for Request {
             6 => Self::Release,
             7 => Self::Drain,
             8 => Self::Resume,
+            9 => Self::ConfirmMembers(reader.array()?),
             got => return Err(DecodeError::UnknownTag { what: "gossip request", got }),
         })
     }
@@ -148,9 +155,19 @@ mod tests {
         store.propose()
     }
 
-    fn requests() -> [Request; 8] {
+    fn requests() -> [Request; 9] {
         use Request::*;
-        [Ping, Coordinate, Hold, Acknowledge(checkpoint()), Adopt(checkpoint()), Release, Drain, Resume]
+        [
+            Ping,
+            Coordinate,
+            Hold,
+            Acknowledge(checkpoint()),
+            Adopt(checkpoint()),
+            Release,
+            Drain,
+            Resume,
+            ConfirmMembers([5; 32]),
+        ]
     }
 
     fn outcomes() -> [Outcome; 6] {
@@ -187,7 +204,7 @@ mod tests {
 
         #[test]
         fn damaged_messages_decode_within_an_allocation_bound(
-            which in 0..14_usize,
+            which in 0..15_usize,
             at: prop::sample::Index,
             noise in prop::collection::vec(any::<u8>(), 0..40),
         ) {

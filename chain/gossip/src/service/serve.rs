@@ -97,6 +97,7 @@ impl Shared {
             Request::Release => self.writes.release(),
             Request::Drain => self.start_draining().await,
             Request::Resume => self.stop_draining(),
+            Request::ConfirmMembers(digest) => self.confirm_members(digest)?,
         }
         Ok(())
     }

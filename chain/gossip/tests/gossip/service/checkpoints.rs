@@ -1,12 +1,14 @@
 //! Checkpoints need every member, and what they collect stays deleted.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use tensor_cluster::api::Member;
 use tensor_gossip::crdt::Value;
-use tensor_gossip::service::{Gossip, GossipError};
+use tensor_gossip::service::{Gossip, GossipError, Host};
 use tensor_gossip::store::Store;
 use tokio::time::{Instant, sleep};
 
@@ -132,4 +134,41 @@ async fn only_the_coordinator_holds_writes_and_only_briefly() {
         assert_eq!(service.call(cluster.id(0), Bytes::copy_from_slice(junk)).await, None);
     }
     assert_eq!(cluster.nodes[2].statistics().messages_refused, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_coordinator_that_has_not_heard_of_a_new_member_makes_no_checkpoint() {
+    struct Lagging(Vec<Member>);
+
+    impl Host for Lagging {
+        fn members(&self) -> Vec<Member> {
+            self.0.clone()
+        }
+    }
+
+    let mut cluster = Cluster::stopped(3);
+    let (store, host) = (Store::in_memory(0), Arc::new(Lagging(cluster.world.members()[..2].to_vec())));
+    let coordinator =
+        Gossip::start_in_memory(cluster.config(0), cluster.identity(0), store, &cluster.network, host);
+    cluster.nodes = vec![coordinator.unwrap(), cluster.launch(1, cluster.config(1), Store::in_memory(1))];
+    let refused = cluster.nodes[0].checkpoint().await;
+    assert!(matches!(refused, Err(GossipError::Diverged { node }) if node == cluster.id(1)), "{refused:?}");
+    cluster.remove(2);
+    assert_eq!(cluster.nodes[0].checkpoint().await.unwrap().epoch, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn checkpoints_that_miss_a_member_never_delay_a_write() {
+    let cluster = Cluster::start_with(3, |config| config.checkpoint_interval = Duration::from_secs(1));
+    cluster.isolate(2);
+    cluster.add(0, "deleted", 1).await;
+    cluster.nodes[0].delete("deleted").await.unwrap();
+    while cluster.nodes[0].statistics().checkpoints_failed < 3 {
+        let started = Instant::now();
+        for n in 0..3 {
+            cluster.add(n, "n", 1).await;
+        }
+        assert_eq!(started.elapsed(), Duration::ZERO);
+        sleep(Duration::from_millis(100)).await;
+    }
 }
