@@ -8,7 +8,7 @@ use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 use super::{CrdtError, MAX_SEQUENCE};
 
-/// The random name of one store. A restored or resynchronised store takes a new one.
+/// The random name of one store. It takes a new one whenever it is opened or resynchronised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId(pub u64);
 

@@ -51,10 +51,13 @@ impl Detector {
 pub(super) async fn run(shared: Arc<Shared>) {
     let detector = &shared.detector;
     loop {
-        let root = shared.store.root();
+        // Probes must not wait for the store. The previous root will do until the next turn.
+        let root = shared.store.try_root();
         let (packets, events, next_tick) = {
             let mut membership = lock(&detector.membership);
-            membership.set_root(root);
+            if let Some(root) = root {
+                membership.set_root(root);
+            }
             membership.tick(detector.origin.elapsed());
             (membership.take_packets(), membership.take_events(), membership.next_tick())
         };

@@ -34,8 +34,11 @@ pub(super) async fn repair(shared: Arc<Shared>) {
     let mut timer = every(shared.config.repair_interval);
     loop {
         timer.tick().await;
-        shared.refresh_codebook();
-        for call in shared.replicator.walks(&shared.store) {
+        let walks = shared.blocking(|shared| {
+            shared.refresh_codebook();
+            shared.replicator.walks(&shared.store)
+        });
+        for call in walks.await.unwrap_or_default() {
             shared.tasks.spawn(Arc::clone(&shared).exchange(call));
         }
     }

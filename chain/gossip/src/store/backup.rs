@@ -6,39 +6,40 @@ use tensor_chain::hash::sha256;
 
 use super::commit::Committer;
 use super::log::{self, Directory};
-use super::{State, Store, StoreError, random_seed};
+use super::{State, Store, StoreError};
 
 impl Store {
-    /// A consistent copy of the store, versioned and checksummed, for [`restore`](Self::restore).
+    /// A consistent copy of the store, versioned and checksummed, for [`restore`](Self::restore). Writes wait meanwhile.
     ///
     /// # Errors
     /// [`StoreError::CommitTooLarge`] if one key holds 4 GiB.
     pub fn export(&self) -> Result<Vec<u8>, StoreError> {
-        self.read().image()
+        self.scan(State::image)
     }
 
-    /// Creates a store in `dir` from an export. It gets a new replica id, because the exported store may have
-    /// written more under the old one.
+    /// Creates a store in `dir` from an export. Like any store, it gets a new replica id when it is opened.
     ///
     /// # Errors
     /// The export is damaged or of a later version, `dir` already holds a store, or the disk fails.
     pub fn restore(dir: &Path, export: &[u8]) -> Result<(), StoreError> {
-        let mut state = load_export(export)?;
+        let state = load_export(export)?;
         let directory = Directory::lock(dir)?;
         if dir.join(log::FILE_NAME).try_exists().map_err(StoreError::io(dir))? {
             return Err(StoreError::Exists(dir.to_owned()));
         }
-        state.apply(Committer::new(random_seed(dir)?).new_replica());
         directory.replace(&state.image()?)
     }
 
-    /// Simulates a restart: a store [`in_memory`](Self::in_memory) that continues an export under the same replica id.
-    /// The exported store must not have been written since.
+    /// Simulates a restart: a store [`in_memory`](Self::in_memory) that continues an export. Its new replica id derives
+    /// from `seed`, which must differ between restarts.
     ///
     /// # Errors
     /// The export is damaged or of a later version.
     pub fn reopen_in_memory(export: &[u8], seed: u64) -> Result<Self, StoreError> {
-        Ok(Self::new(Committer::new(sha256(&[&seed.to_le_bytes()])), load_export(export)?))
+        let mut committer = Committer::new(sha256(&[&seed.to_le_bytes()]));
+        let mut state = load_export(export)?;
+        state.apply(committer.new_replica());
+        Ok(Self::new(committer, state))
     }
 }
 

@@ -45,11 +45,12 @@ impl Store {
     /// The current state as the next checkpoint. Every member, this one included, must acknowledge it.
     #[must_use]
     pub fn propose(&self) -> Checkpoint {
-        let state = self.read();
-        // Collected deletions have left the entries, but a stale store still needs to know of them.
-        let mut frontier = state.checkpoint().map(|last| last.frontier.clone()).unwrap_or_default();
-        frontier.extend(state.entries().flat_map(|(_, entry)| entry.dots()));
-        Checkpoint { epoch: state.epoch().saturating_add(1), root: state.root(), frontier }
+        self.scan(|state| {
+            // Collected deletions have left the entries, but a stale store still needs to know of them.
+            let mut frontier = state.checkpoint().map(|last| last.frontier.clone()).unwrap_or_default();
+            frontier.extend(state.entries().flat_map(|(_, entry)| entry.dots()));
+            Checkpoint { epoch: state.epoch().saturating_add(1), root: state.root(), frontier }
+        })
     }
 
     /// Returns whether the store holds the proposed state and is at the epoch before it. If so, that is recorded durably.

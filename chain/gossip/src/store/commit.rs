@@ -8,7 +8,7 @@ use tensor_chain::encoding::{Encode, Writer};
 
 use super::log::Log;
 use super::record::Record;
-use super::{Store, StoreError, Write, Written};
+use super::{State, Store, StoreError, Write, Written};
 use crate::clock::Clock;
 use crate::crdt::ReplicaId;
 
@@ -53,6 +53,13 @@ impl Store {
         let committer =
             self.committer.lock().map_err(|_| StoreError::Failed("a commit panicked".to_owned()))?;
         self.failure().map_or(Ok(committer), Err)
+    }
+
+    /// Reads the whole state. Commits wait for the committer meanwhile: one that waited for the state's lock instead
+    /// would block every new reader too.
+    pub(super) fn scan<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        let _committer = lock(&self.committer);
+        read(&self.read())
     }
 
     /// The error that every change gets since a write to disk failed, if one has.
@@ -111,7 +118,8 @@ impl Store {
     /// Rewrites the file without the records that later ones replaced.
     pub(super) fn compact(&self, committer: &mut Committer) -> Result<(), StoreError> {
         let Some(log) = &mut committer.log else { return Ok(()) };
-        log.rewrite(&self.export()?)?;
+        let image = self.read().image()?;
+        log.rewrite(&image)?;
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         state.statistics.compactions += 1;
         state.statistics.file_bytes = log.length();

@@ -72,7 +72,10 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store in `dir`, or creates it with a random replica id.
+    /// Opens the store in `dir`, or creates it.
+    ///
+    /// It writes under a new replica id each time. A file that was copied or rolled back looks like any other, and peers
+    /// may hold later writes under the id that is in it.
     ///
     /// # Errors
     /// The store is open elsewhere, damaged, or of a later version, or the disk fails.
@@ -82,13 +85,13 @@ impl Store {
         let mut state = match log::read(dir)? {
             Some(file) => {
                 let (mut state, intact) = State::load(&file).map_err(|error| error.in_dir(dir))?;
+                // The first write records it.
+                state.apply(committer.new_replica());
                 if intact < file.len() {
                     tracing::warn!(
                         bytes = file.len() - intact,
                         "dropped an incomplete commit of the CRDT store"
                     );
-                    // Damage to the last commit looks the same, and peers may have seen its sequence numbers.
-                    state.apply(committer.new_replica());
                     directory.replace(&state.image()?)?;
                 }
                 state
@@ -136,6 +139,11 @@ impl Store {
     #[must_use]
     pub fn root(&self) -> Hash {
         self.read().root()
+    }
+
+    /// The root, unless a commit is changing the state. Adopting a checkpoint does that for as long as it visits keys.
+    pub(crate) fn try_root(&self) -> Option<Hash> {
+        self.state.try_read().ok().map(|state| state.root())
     }
 
     /// The number of keys with a value.

@@ -59,11 +59,11 @@ fn a_reopened_store_is_the_same_with_or_without_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = Store::open(dir.path()).unwrap();
     fill(&store);
-    let before = (store.root(), store.export().unwrap());
+    let before = (store.root(), entries(&store));
     for _ in 0..2 {
         drop(store);
         store = Store::open(dir.path()).unwrap();
-        assert_eq!((store.root(), store.export().unwrap()), before);
+        assert_eq!((store.root(), entries(&store)), before);
         assert_filled(&store);
         store.compact(&mut store.committer().unwrap()).unwrap();
     }
@@ -158,11 +158,20 @@ fn a_restored_store_never_reuses_a_counter_slot() {
 }
 
 #[test]
-fn a_copied_file_takes_a_new_id_when_a_peer_knows_its_later_writes() {
-    let original = Store::in_memory(1);
-    let dir = dir_with(&original.export().unwrap());
+fn a_file_that_was_rolled_back_never_reuses_a_counter_slot() {
+    let (file, second) = two_commits();
+    let (peer, rolled_back) = (dir_with(&file), dir_with(&file[..second]));
+    let (peer, store) = (Store::open(peer.path()).unwrap(), Store::open(rolled_back.path()).unwrap());
+    add(&store, "n", 100);
+    exchange(&peer, &store);
+    assert_eq!(counter(&store, "n"), Some(111));
+}
+
+/// As after a virtual machine was rolled back with its memory.
+#[test]
+fn a_running_store_takes_a_new_id_when_a_peer_knows_its_later_writes() {
+    let (original, copy) = (Store::in_memory(1), Store::in_memory(1));
     add(&original, "n", 1);
-    let copy = Store::open(dir.path()).unwrap();
     assert_eq!(copy.replica(), original.replica());
     exchange(&copy, &original);
     assert_ne!(copy.replica(), original.replica());

@@ -107,3 +107,20 @@ fn a_range_keeps_to_its_prefix_and_starts_after_its_cursor() {
     assert_eq!(keys(Some("b")), ["b/1", "b/2"]);
     assert!(keys(Some("z")).is_empty());
 }
+
+#[test]
+fn a_write_that_waits_for_a_scan_does_not_block_readers() {
+    let store = Store::in_memory(1);
+    std::thread::scope(|scope| {
+        store.scan(|_| {
+            scope.spawn(|| add(&store, "n", 1));
+            // The queue is emptied only by a writer that has got past the committer's lock.
+            while store.queue.lock().unwrap().is_empty() {
+                assert!(store.try_root().is_some(), "the writer waits for the state's lock");
+                std::thread::yield_now();
+            }
+            assert!(store.try_root().is_some());
+        });
+    });
+    assert_eq!(counter(&store, "n"), Some(1));
+}
