@@ -1,0 +1,254 @@
+//! Starts a replica: opens its storage, starts Raft and spawns the background tasks.
+
+use std::future::Future;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::Fatal;
+use openraft::{Raft, ServerState};
+use tensor_chain::replicated::ReplicatedChain;
+use tensor_chain::{ChainError, StoreError, TensorStore};
+use tokio::task::JoinSet;
+
+use super::{Inner, Replica};
+use crate::api::SubmitError;
+use crate::link::PeerLink;
+use crate::multiplexer::{ServiceId, Services};
+use crate::raft::command::Command;
+use crate::raft::config::ReplicaConfig;
+use crate::raft::counters::Counters;
+use crate::raft::error::{FirstFailure, ReplicaError};
+use crate::raft::log::disk_guard::DiskGuard;
+use crate::raft::log::store::LogStore;
+use crate::raft::proposer::{self, Queue};
+use crate::raft::read::coalesce::Coalescer;
+use crate::raft::read::read_index::Confirmations;
+use crate::raft::replica::genesis::PendingGenesis;
+use crate::raft::replica::version::{VersionService, Versions};
+use crate::raft::rpc::network::Network;
+use crate::raft::rpc::reversion::RevertedFollowers;
+use crate::raft::runtime::blocking::blocking;
+use crate::raft::snapshot::Snapshots;
+use crate::raft::state_machine::StateMachine;
+use crate::raft::tasks::checkpoints::CheckpointSigner;
+use crate::raft::tasks::health_monitor::HealthMonitor;
+use crate::raft::tasks::heartbeats::send_heartbeats;
+use crate::raft::tasks::leader_changes::count_leaders;
+use crate::raft::tasks::leader_transfer::LeaderTransfer;
+use crate::raft::tasks::round_trips::RoundTrips;
+use crate::raft::tasks::snapshot_trigger::snapshot_after;
+use crate::raft::types::TypeConfig;
+
+/// Between attempts of a leader to begin the chain.
+const BEGIN_PAUSE: Duration = Duration::from_millis(10);
+
+impl Replica {
+    /// Opens the data directory and rejoins its cluster. A new replica waits to be initialized or added to
+    /// one.
+    ///
+    /// # Errors
+    /// The directory is locked or corrupt, or the configuration is invalid.
+    pub fn start(
+        config: ReplicaConfig,
+        link: Arc<dyn PeerLink>,
+    ) -> BoxFuture<'static, Result<Self, ReplicaError>> {
+        // Boxed: the consensus library is compiled with this crate, not again with each that starts a replica.
+        Box::pin(Self::open(config, link))
+    }
+
+    async fn open(config: ReplicaConfig, link: Arc<dyn PeerLink>) -> Result<Self, ReplicaError> {
+        let raft_config = config.raft().map_err(ReplicaError::Config)?;
+        let session_offset = session_offset(&config)?;
+        let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
+        let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
+        let open = move || -> Result<_, ReplicaError> {
+            let store = open_store(&opening).map_err(ChainError::from)?;
+            let node = store.identity().map_err(ChainError::from)?.node_id();
+            let chain = Arc::new(ReplicatedChain::open(store, opening.chain)?);
+            let snapshots = Snapshots::open(&opening.dir, &chain).map_err(|error| {
+                match chain.chain().store().divergence() {
+                    Some(&divergence) => ReplicaError::Chain(divergence.into()),
+                    None => ReplicaError::Snapshot(error),
+                }
+            })?;
+            let log = LogStore::open(&opening.dir.join("raft"), counting, first_failure);
+            let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
+            #[cfg(feature = "simulation")]
+            let log = log.on(opening.simulated.map(|simulated| simulated.disk));
+            let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
+            Ok((node, chain, Arc::new(snapshots), log, Arc::new(genesis)))
+        };
+        let (node, chain, snapshots, log, genesis) =
+            blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
+        let peer_timeout = config.timing.peer_timeout();
+        let (hold, durable) = (log.hold(), log.durable());
+        let confirmations = Arc::new(Confirmations::new(peer_timeout));
+        let reverted = Arc::<RevertedFollowers>::default();
+        let network = Network {
+            link: Arc::clone(&link),
+            node: node.into(),
+            peer_timeout,
+            confirmations: Arc::clone(&confirmations),
+            reverted: Arc::clone(&reverted),
+        };
+        let machine = StateMachine::new(
+            Arc::clone(&chain),
+            Arc::clone(&snapshots),
+            durable.clone(),
+            Arc::clone(&counters),
+            failure.clone(),
+            log.in_use(),
+        );
+        let tokens = machine.watch_tokens();
+        let raft = Raft::new(node.into(), raft_config, network, log, machine)
+            .await
+            .map_err(|error: Fatal<_>| failure.at_the_start(&error))?;
+        reverted.attach(&raft);
+        let (queue, end) = Queue::new();
+        let mut tasks = JoinSet::new();
+        let proposing = proposer::run(end, raft.clone(), Arc::clone(&chain));
+        tasks.spawn(stop_on_panic("proposer", proposing, raft.clone()));
+        let services = Arc::<Services>::default();
+        services.register(ServiceId::Version, Arc::new(VersionService));
+        let versions = Arc::new(Versions::new(&raft, &chain, &link, &confirmations, &config));
+        tasks.spawn(stop_on_panic("cluster_version", Arc::clone(&versions).run(), raft.clone()));
+        let beginning =
+            begin_chain(raft.clone(), Arc::clone(&chain), Arc::clone(&versions), Arc::clone(&genesis));
+        tasks.spawn(stop_on_panic("begin_chain", beginning, raft.clone()));
+        let signer = CheckpointSigner {
+            raft: raft.clone(),
+            chain: Arc::clone(&chain),
+            link: Arc::clone(&link),
+            every: config.checkpoint_every,
+            deadline: config.write_timeout,
+        };
+        tasks.spawn(stop_on_panic("checkpoint_signer", signer.run(), raft.clone()));
+        let heartbeats =
+            send_heartbeats(raft.clone(), Duration::from_millis(config.timing.heartbeat_ms.max(1)));
+        tasks.spawn(stop_on_panic("heartbeats", heartbeats, raft.clone()));
+        let round_trips = Arc::<RoundTrips>::default();
+        let probes = Arc::clone(&round_trips).measure(raft.clone(), Arc::clone(&link), config.look_every);
+        tasks.spawn(stop_on_panic("round_trips", probes, raft.clone()));
+        tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node));
+        let noting = hold.clone().flush_commit_index(config.look_every);
+        tasks.spawn(stop_on_panic("flush_commit_index", noting, raft.clone()));
+        let growing =
+            snapshot_after(config.snapshot_every_bytes, config.look_every, hold.clone(), raft.clone());
+        tasks.spawn(stop_on_panic("snapshot_trigger", growing, raft.clone()));
+        let disk = Arc::new(DiskGuard::new(&config));
+        let guard = Arc::clone(&disk);
+        tasks.spawn(stop_on_panic("disk_guard", async move { guard.watch().await }, raft.clone()));
+        let monitor = Arc::new(HealthMonitor::new(
+            Arc::clone(&chain),
+            Arc::clone(&disk),
+            Arc::clone(&counters),
+            durable,
+            config.look_every,
+        ));
+        let transfer =
+            LeaderTransfer { raft: raft.clone(), link: Arc::clone(&link), monitor: Arc::clone(&monitor) };
+        tasks.spawn(stop_on_panic("leader_transfer", transfer.run(), raft.clone()));
+        let tasks = tokio::sync::Mutex::new(tasks);
+        Ok(Self {
+            inner: Arc::new(Inner {
+                node,
+                config,
+                raft,
+                chain,
+                snapshots,
+                link,
+                services,
+                versions,
+                genesis,
+                tokens,
+                session_offset,
+                log: hold,
+                queue,
+                reads: Coalescer::default(),
+                confirmations,
+                counters,
+                monitor,
+                round_trips,
+                reverted,
+                lost: Arc::default(),
+                voters_changed: Mutex::default(),
+                disk,
+                failure,
+                tasks,
+            }),
+        })
+    }
+}
+
+/// Runs an essential task. If it panics, the replica stops instead of accepting writes that nothing would process.
+async fn stop_on_panic(task: &str, run: impl Future<Output = ()>, raft: Raft<TypeConfig, StateMachine>) {
+    if AssertUnwindSafe(run).catch_unwind().await.is_err() {
+        tracing::error!(task, "a task panicked; stopping the replica");
+        // An error says that it has stopped already.
+        let _ = raft.shutdown().await;
+    }
+}
+
+fn open_store(config: &ReplicaConfig) -> Result<TensorStore, StoreError> {
+    #[cfg(feature = "simulation")]
+    if let Some(simulated) = &config.simulated {
+        return TensorStore::open_replicated_over(&config.dir, simulated.disk.index());
+    }
+    TensorStore::open_replicated(&config.dir)
+}
+
+/// Random, except in a simulation, which must be a function of its seed.
+fn session_offset(config: &ReplicaConfig) -> Result<u64, ReplicaError> {
+    #[cfg(feature = "simulation")]
+    if config.simulated.is_some() {
+        return Ok(0);
+    }
+    let failed = |error| format!("cannot start in {}: no random numbers: {error}", config.dir.display());
+    getrandom::u64().map_err(|error| ReplicaError::Raft(failed(error)))
+}
+
+/// The leader of a new cluster sets the cluster version and then creates the genesis block.
+async fn begin_chain(
+    raft: Raft<TypeConfig, StateMachine>,
+    chain: Arc<ReplicatedChain>,
+    versions: Arc<Versions>,
+    genesis: Arc<PendingGenesis>,
+) {
+    let mut metrics = raft.metrics();
+    while !chain.has_begun() {
+        let leads = metrics.borrow_and_update().state == ServerState::Leader;
+        if leads {
+            match versions.raise().await {
+                Ok(()) => {}
+                Err(SubmitError::Stopped) => return,
+                Err(_) => {
+                    tokio::time::sleep(BEGIN_PAUSE).await;
+                    continue;
+                }
+            }
+            match genesis
+                .get()
+                .map_or_else(|| chain.genesis_entry(), |params| chain.genesis_entry_with(params))
+            {
+                // Where this fails, another leader begins it, or this one later. Asking is a change by itself: without
+                // the pause a leader that is not ready would be asked all the time.
+                Ok(entry) => {
+                    if raft.client_write(Command::new(entry)).await.is_err() {
+                        tokio::time::sleep(BEGIN_PAUSE).await;
+                    }
+                }
+                Err(error) => return tracing::error!(%error, "cannot create the genesis block"),
+            }
+        }
+        if !chain.has_begun() && metrics.changed().await.is_err() {
+            return;
+        }
+    }
+    if let Err(error) = genesis.clear() {
+        tracing::warn!(%error, "cannot remove the file `genesis`, which is no longer needed");
+    }
+}
