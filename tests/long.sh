@@ -57,6 +57,7 @@ run() {
     properties)
       # proptest counts rejected inputs over all cases, so scale its limits with the number of cases.
       local cases=20000
+      export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$RANDOM} && echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
       export PROPTEST_CASES=$cases PROPTEST_MAX_LOCAL_REJECTS=$((256 * cases)) PROPTEST_MAX_GLOBAL_REJECTS=$((4 * cases))
       cargo test --release --locked -p tensor-tests --test agreement &&
         cargo test --release --locked -p tensor-kernels -p tensor-chain
