@@ -43,7 +43,11 @@ run() {
     kills) CLUSTER_KILLS=1000 tests cluster kills:: ;;
     pauses) CLUSTER_PAUSES=100 tests cluster pause:: ;;
     partitions) CLUSTER_PARTITIONS=200 tests cluster partitions_lose ;;
-    soak) tests cluster --ignored soak:: ;;
+    soak)
+      # The caches fill after about 200,000 writes, which only a release build makes in the first quarter.
+      cargo build --release --locked -q -p tensor-node -p tensor-bench &&
+        CLUSTER_PROGRAM=$CARGO_TARGET_DIR/release/tensorchain TENSOR_CHAIN_TEST_SMALL_STORAGE= tests cluster --ignored soak::
+      ;;
     syscalls) CLUSTER_SYSCALLS=200 tests cluster disk::a_node_alone ;;
     faults) CLUSTER_FAULTS=200 tests cluster disk::a_fault ;;
     flips) CLUSTER_FLIPS=1000 tests cluster damage:: ;;

@@ -414,9 +414,10 @@ fn through_program(command: Command, through: &[String]) -> Command {
     outer
 }
 
-/// The binary with arguments, and the token of these tests.
+/// The binary with arguments, and the token of these tests. `CLUSTER_PROGRAM` names another build.
 pub fn tensorchain(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tensorchain"));
+    let program = std::env::var_os("CLUSTER_PROGRAM");
+    let mut command = Command::new(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_tensorchain").into()));
     command.args(args).env("TENSORCHAIN_ADMIN_TOKEN", TOKEN);
     // Elections that a busy machine does not start.
     command.env("TENSORCHAIN_TIMING", "wan");
