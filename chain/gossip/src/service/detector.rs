@@ -75,6 +75,9 @@ pub(super) async fn follow_members(shared: Arc<Shared>) {
     loop {
         timer.tick().await;
         shared.refresh_members();
+        if shared.others().is_empty() && shared.peer(shared.me()).is_some() {
+            shared.end_abandoned_drain();
+        }
         let mut moves = lock(&shared.detector.moves).clone();
         moves.retain(|&node, (listed, _)| shared.peer(node).as_ref() == Some(listed));
         moves.values().for_each(|(_, announced)| shared.host.moved(announced));
@@ -148,7 +151,7 @@ impl Shared {
         }
     }
 
-    fn handle(&self, event: Event) {
+    fn handle(self: &Arc<Self>, event: Event) {
         match event {
             Event::Changed { node, state } => {
                 tracing::info!(member = %node, state = state.name(), "a member's state changed");

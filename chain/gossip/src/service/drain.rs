@@ -1,5 +1,6 @@
 //! Draining: a member that is about to be removed stops taking writes and hands over those that only it has.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -17,21 +18,34 @@ impl Shared {
         lock(&self.draining_since).is_some()
     }
 
-    /// No write is acknowledged after this returns.
-    pub(super) async fn start_draining(&self) {
+    /// No write is acknowledged after this returns, not even after a restart.
+    pub(super) async fn start_draining(self: &Arc<Self>) -> Result<(), GossipError> {
         *lock(&self.draining_since) = Some(Instant::now());
         self.writes.settle().await;
+        self.save_drain().await
     }
 
-    pub(super) fn stop_draining(&self) {
+    pub(super) async fn stop_draining(self: &Arc<Self>) -> Result<(), GossipError> {
         *lock(&self.draining_since) = None;
+        self.save_drain().await
     }
 
-    /// Called when another member has contacted this node, which shows that it was not removed. Time alone must not end
-    /// a drain: a removed node may never learn of its removal, and would take writes that reach nobody.
-    pub(super) fn end_abandoned_drain(&self) {
+    async fn save_drain(self: &Arc<Self>) -> Result<(), GossipError> {
+        Ok(self.blocking(|shared| shared.store.mark_drained(|| shared.is_draining())).await??)
+    }
+
+    /// Called when another member has contacted this node, or it is the only one: either shows that it was not removed.
+    /// Time alone must not end a drain: a removed node may never learn of its removal, and would take writes that
+    /// reach nobody.
+    pub(super) fn end_abandoned_drain(self: &Arc<Self>) {
         if lock(&self.draining_since).take_if(|since| since.elapsed() > REMOVAL_TIME).is_some() {
             tracing::warn!("this node was drained but not removed; it takes CRDT writes again");
+            let shared = Arc::clone(self);
+            self.tasks.spawn(async move {
+                if let Err(error) = shared.save_drain().await {
+                    tracing::warn!(%error, "cannot record the end of the drain");
+                }
+            });
         }
     }
 }

@@ -95,8 +95,8 @@ impl Shared {
             Request::Acknowledge(checkpoint) => self.acknowledge(checkpoint).await?,
             Request::Adopt(checkpoint) => self.adopt(checkpoint).await?,
             Request::Release => self.writes.release(),
-            Request::Drain => self.start_draining().await,
-            Request::Resume => self.stop_draining(),
+            Request::Drain => self.start_draining().await?,
+            Request::Resume => self.stop_draining().await?,
             Request::ConfirmMembers(digest) => self.confirm_members(digest)?,
         }
         Ok(())

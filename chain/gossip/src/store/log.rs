@@ -1,4 +1,4 @@
-//! The store's directory: a lock, and one file that is appended to and sometimes rewritten.
+//! The store's directory: a lock, one file that is appended to and sometimes rewritten, and the mark of a drain.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
@@ -9,6 +9,8 @@ use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans};
 use super::{StoreError, frames};
 
 pub(super) const FILE_NAME: &str = "store.log";
+/// An empty file. It is not a record, because an export must not carry it to another node.
+const DRAINED_NAME: &str = "drained";
 
 /// The exclusive right to write to a store's directory.
 #[derive(Debug)]
@@ -36,6 +38,11 @@ impl Directory {
         let mut writer = AtomicWriter::new(&self.file).map_err(StoreError::io(&self.file))?;
         writer.write_all(image).map_err(StoreError::io(&self.file))?;
         writer.commit().map_err(StoreError::io(&self.file))
+    }
+
+    pub(super) fn is_drained(&self) -> Result<bool, StoreError> {
+        let mark = self.file.with_file_name(DRAINED_NAME);
+        mark.try_exists().map_err(StoreError::io(&mark))
     }
 
     /// Opens the file for appending. It is flushed first: a killed process may have left its last commit in the cache.
@@ -92,6 +99,19 @@ impl Log {
         self.directory.replace(image)?;
         (self.file, self.length) = self.directory.open_file()?;
         Ok(())
+    }
+
+    /// Only setting the mark is flushed: one that comes back after a crash loses no write.
+    pub(super) fn set_drained(&self, drained: bool) -> Result<(), StoreError> {
+        let mark = self.directory.file.with_file_name(DRAINED_NAME);
+        match (self.directory.is_drained()?, drained) {
+            (_, true) => {
+                let writer = AtomicWriter::new(&mark).map_err(StoreError::io(&mark))?;
+                writer.commit().map_err(StoreError::io(&mark))
+            }
+            (true, false) => fs::remove_file(&mark).map_err(StoreError::io(&mark)),
+            (false, false) => Ok(()),
+        }
     }
 
     /// Makes appends fail, as a broken disk would.

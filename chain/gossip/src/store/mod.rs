@@ -69,6 +69,7 @@ pub struct Store {
     state: RwLock<State>,
     failure: OnceLock<String>,
     max_bytes: u64,
+    was_drained: bool,
 }
 
 impl Store {
@@ -102,8 +103,9 @@ impl Store {
                 state
             }
         };
+        let was_drained = directory.is_drained()?;
         state.statistics.file_bytes = committer.log.insert(Log::open(directory)?).length();
-        Ok(Self::new(committer, state))
+        Ok(Self { was_drained, ..Self::new(committer, state) })
     }
 
     /// A store without files, for simulations. Its replica ids derive from `seed`, which must differ between stores.
@@ -121,6 +123,7 @@ impl Store {
             state: RwLock::new(state),
             failure: OnceLock::new(),
             max_bytes: MAX_STORE_BYTES,
+            was_drained: false,
         }
     }
 
@@ -168,6 +171,16 @@ impl Store {
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.read().epoch()
+    }
+
+    /// Whether the directory was marked as drained when the store was opened.
+    pub(crate) const fn was_drained(&self) -> bool {
+        self.was_drained
+    }
+
+    /// Sets or clears that mark. `drained` is called under the lock, so that the last of concurrent calls is current.
+    pub(crate) fn mark_drained(&self, drained: impl FnOnce() -> bool) -> Result<(), StoreError> {
+        self.committer()?.log.as_ref().map_or(Ok(()), |log| log.set_drained(drained()))
     }
 
     /// Sizes and counters.

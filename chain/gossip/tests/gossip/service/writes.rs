@@ -156,6 +156,30 @@ async fn a_drain_ends_by_itself_only_while_members_still_make_contact() {
     cluster.add(2, "n", 1).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_drain_outlasts_a_restart_and_so_does_its_end() {
+    let (mut cluster, dir) = (Cluster::stopped(2), tempfile::tempdir().unwrap());
+    cluster.nodes.push(cluster.launch(0, cluster.config(0), Store::in_memory(0)));
+    let start = |cluster: &Cluster| cluster.launch(1, cluster.config(1), Store::open(dir.path()).unwrap());
+    let node = start(&cluster);
+    cluster.nodes[0].drain(cluster.id(1)).await.unwrap();
+    cluster.isolate(1);
+    node.shutdown().await;
+    drop(node);
+
+    // It cannot tell whether it was removed.
+    let node = start(&cluster);
+    sleep(Duration::from_secs(70)).await;
+    assert!(matches!(node.write("n", Operation::Add(1), None).await, Err(GossipError::Draining)));
+
+    // Recovered as the only member, it has nobody to hear from.
+    cluster.remove(0);
+    until("the end of the drain", || !node.status().draining).await;
+    node.shutdown().await;
+    drop(node);
+    start(&cluster).write("n", Operation::Add(1), None).await.unwrap();
+}
+
 #[tokio::test]
 async fn invalid_settings_are_refused() {
     let cluster = Cluster::stopped(2);
