@@ -8,3 +8,5 @@ pub mod merkle;
 pub mod repair;
 pub mod service;
 pub mod store;
+
+mod kernels;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tensor_chain::GlobalCodebook;
 use tensor_chain::encoding::{DecodeError, Reader, Writer};
 use tensor_chain::hash::Hash;
-use tensor_kernels::{SparseVec, wire};
+use tensor_kernels::{DenseView, SparseVec, Wanted, wire};
 
 use super::{CrdtError, MAX_DIM};
 
@@ -25,6 +25,8 @@ const INDEXED_CENTROID: u8 = 2;
 pub struct Basis {
     codebook: Arc<GlobalCodebook>,
     hash: Hash,
+    /// The codebook's entries, one after another.
+    rows: Vec<f32>,
     /// In their smallest wire encoding, which keeps a vector small where its centroid has to go with it.
     centroids: Vec<Arc<[u8]>>,
 }
@@ -39,7 +41,8 @@ impl Basis {
             .map_while(|entry| SparseVec::from_dense(entry.centroid).ok())
             .map(|centroid| wire::encode_within(&centroid, f32::MAX).bytes().into())
             .collect();
-        Self { hash: codebook.hash(), codebook, centroids }
+        let rows = codebook.iter().flat_map(|entry| entry.centroid).copied().collect();
+        Self { hash: codebook.hash(), codebook, rows, centroids }
     }
 
     /// The codebook's epoch.
@@ -52,6 +55,15 @@ impl Basis {
     #[must_use]
     pub const fn hash(&self) -> Hash {
         self.hash
+    }
+
+    /// By a plain search: the codebook's own lookup is made for batches, and packs all entries for each call.
+    fn nearest(&self, values: &[f32]) -> Option<Centroid> {
+        let rows = DenseView::new(&self.rows, self.codebook.len(), self.codebook.dimension()).ok()?;
+        let query = DenseView::new(values, 1, values.len()).ok()?;
+        let found =
+            crate::kernels::shared().ok()?.search(rows, query, self.codebook.metric(), Wanted::Top(1));
+        self.centroid(found.ok()?.value.first()?.first()?.row.try_into().ok()?)
     }
 
     fn centroid(&self, index: u16) -> Option<Centroid> {
@@ -92,7 +104,7 @@ impl Vector {
         let tolerance = tolerance.unwrap_or_else(|| largest(values.iter().copied()) * DEFAULT_TOLERANCE);
         let plain = Self::against(None, values, tolerance)
             .ok_or(CrdtError::Invalid("the vector's components must be finite"))?;
-        let nearest = basis.and_then(|basis| basis.centroid(basis.codebook.quantize(values).ok()?.0));
+        let nearest = basis.and_then(|basis| basis.nearest(values));
         let relative = nearest.and_then(|centroid| Self::against(Some(centroid), values, tolerance));
         Ok(relative
             .filter(|relative| relative.error() <= tolerance && relative.wire_bytes() < plain.wire_bytes())

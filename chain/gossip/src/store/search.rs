@@ -1,7 +1,7 @@
 //! Search among the patterns: nearest neighbours, near copies and open conflicts.
 
 use std::ops::Bound;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use tensor_kernels::{Decimal, DenseView, IndexError, KernelError, Kernels, Metric, Wanted};
 
@@ -150,8 +150,6 @@ fn check_limit(limit: usize) -> Result<(), SearchError> {
     if (1..=MAX_RESULTS).contains(&limit) { Ok(()) } else { Err(SearchError::Limit(limit)) }
 }
 
-/// One thread pool for all stores of the process, started by the first search.
 fn kernels() -> Result<&'static Kernels, SearchError> {
-    static KERNELS: OnceLock<Result<Kernels, KernelError>> = OnceLock::new();
-    KERNELS.get_or_init(Kernels::detect).as_ref().map_err(|error| SearchError::Index(error.to_string()))
+    crate::kernels::shared().map_err(|error| SearchError::Index(error.to_string()))
 }
