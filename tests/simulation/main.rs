@@ -31,6 +31,7 @@ mod linearizable;
 mod machine;
 mod network;
 mod operator;
+mod outcomes;
 mod random;
 mod trace;
 mod transactions;
