@@ -142,8 +142,11 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
         disk_limit_percent,
         kernels,
     };
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(network_threads()).enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(network_threads())
+        .max_blocking_threads(blocking_threads())
+        .enable_all()
+        .build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
     let ended = runtime.block_on(serve(config, options, security, moved));
     if let Some(measuring) = measuring {
@@ -170,6 +173,12 @@ fn security(api: &ApiSettings) -> Result<Security, Failure> {
 /// apply entries, sync logs and run kernels.
 fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |processors| processors.get().div_ceil(2))
+}
+
+/// Threads for disk access and queries. Tokio starts another whenever none is idle, and under steady load none stays idle
+/// long enough to end, so without a limit a busy machine collects hundreds. Long searches take at most 18 of them.
+fn blocking_threads() -> usize {
+    32 + 4 * network_threads()
 }
 
 async fn serve(
