@@ -44,9 +44,9 @@ run() {
     pauses) CLUSTER_PAUSES=100 tests cluster pause:: ;;
     partitions) CLUSTER_PARTITIONS=200 tests cluster partitions_lose ;;
     soak)
-      # The caches fill after about 200,000 writes, which only a release build makes in the first quarter.
+      # With the small storage sizes the caches are full within the first quarter, so that only a leak can grow.
       cargo build --release --locked -q -p tensor-node -p tensor-bench &&
-        CLUSTER_PROGRAM=$CARGO_TARGET_DIR/release/tensorchain TENSOR_CHAIN_TEST_SMALL_STORAGE= tests cluster --ignored soak::
+        CLUSTER_PROGRAM=$CARGO_TARGET_DIR/release/tensorchain small_storage tests cluster --ignored soak::
       ;;
     syscalls) CLUSTER_SYSCALLS=200 tests cluster disk::a_node_alone ;;
     faults) CLUSTER_FAULTS=200 tests cluster disk::a_fault ;;

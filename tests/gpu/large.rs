@@ -14,6 +14,7 @@ fn rows() -> Vec<i8> {
 }
 
 #[test]
+#[ignore = "takes minutes on a software adapter; run it with .ci/full gpu"]
 fn rows_in_several_buffers_are_searched() {
     let Some(gpu) = shared() else { return };
     let mut codes = rows();
@@ -30,6 +31,7 @@ fn rows_in_several_buffers_are_searched() {
 }
 
 #[test]
+#[ignore = "takes minutes on a software adapter; run it with .ci/full gpu"]
 fn rows_in_several_buffers_are_clustered() {
     let Some(gpu) = shared() else { return };
     let codes = rows();
