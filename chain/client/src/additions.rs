@@ -76,11 +76,11 @@ impl Session {
     }
 }
 
-fn add(key: &str, addition: &Add) -> Request {
+pub(crate) fn add(key: &str, addition: &Add) -> Request {
     json_body(format!("/v1/add/{}", encoded(key)), addition)
 }
 
-fn post_batch(batch: &WriteBatch) -> Request {
+pub(crate) fn post_batch(batch: &WriteBatch) -> Request {
     json_body("/v1/batch".to_owned(), batch)
 }
 

@@ -52,7 +52,7 @@ impl Client {
     }
 
     async fn parsed<T: FromStr>(&self, target: String) -> Result<T, ClientError> {
-        let answer = self.exchange().send(&Request::read(target)).await?;
+        let answer = self.send(&Request::read(target)).await?;
         let parsed = std::str::from_utf8(&answer.body).ok().and_then(|text| text.parse().ok());
         parsed.ok_or_else(|| self.unintelligible(&answer))
     }

@@ -78,6 +78,8 @@ pub struct Found {
 pub struct Client {
     exchange: Arc<Exchange>,
     pub(crate) consistency: Consistency,
+    /// The shard that heights refer to.
+    pub(crate) shard: Option<u16>,
 }
 
 impl Client {
@@ -112,7 +114,7 @@ impl Client {
         let endpoints: Result<Vec<Endpoint>, _> =
             endpoints.into_iter().map(|endpoint| endpoint.as_ref().parse()).collect();
         let exchange = Arc::new(Exchange::new(endpoints?, config)?.with_credentials(credentials));
-        Ok(Self { exchange, consistency: Consistency::default() })
+        Ok(Self { exchange, consistency: Consistency::default(), shard: None })
     }
 
     /// Returns a client that uses this consistency level for gets, lists, histories, proofs, blocks and
@@ -133,13 +135,12 @@ impl Client {
         Ok(Session::new(self.clone(), session.client_id))
     }
 
-    /// Begins a transaction at the latest state.
+    /// Begins a transaction at the latest state. On a sharded cluster it may touch keys of any shards.
     ///
     /// # Errors
     /// No node responds before the deadline.
     pub async fn begin(&self) -> Result<Workspace, ClientError> {
-        let begun: wire::Begun = self.json(&Request::read("/v1/begin".to_owned())).await?;
-        Ok(Workspace::new(self.clone(), begun.height))
+        Ok(Workspace::new(self.clone(), &self.latest_state().await?))
     }
 
     /// Reads the value of a key.
@@ -160,9 +161,18 @@ impl Client {
         at: Option<u64>,
         consistency: Consistency,
     ) -> Result<Found, ClientError> {
-        let path = format!("/v1/kv/{}", encoded(key));
-        let target = with_query(&path, &[("at", at.map(|at| at.to_string())), consistency.param()]);
-        match self.exchange.send(&Request::read(target)).await {
+        self.find(key, at.map(|at| at.to_string()), consistency).await
+    }
+
+    /// Reads a key at a height or a token.
+    pub(crate) async fn find(
+        &self,
+        key: &str,
+        at: Option<String>,
+        consistency: Consistency,
+    ) -> Result<Found, ClientError> {
+        let target = with_query(&format!("/v1/kv/{}", encoded(key)), &[("at", at), consistency.param()]);
+        match self.send(&Request::read(target)).await {
             Ok(answer) => {
                 let height = answer.height.ok_or_else(|| self.unintelligible(&answer))?;
                 Ok(Found { value: Some(answer.body), height })
@@ -228,7 +238,7 @@ impl Client {
         &self,
         request: &Request,
     ) -> Result<Vec<Result<wire::Commit, Problem>>, ClientError> {
-        let answer = self.exchange.send(request).await?;
+        let answer = self.send(request).await?;
         let wire::CommitOutcomes { outcomes } = self.read(&answer)?;
         let outcome = |outcome: wire::CommitOutcome| match outcome.into_result() {
             // An earlier attempt may have been applied, unless this is its verdict.
@@ -304,7 +314,7 @@ impl Client {
     /// Subscribes to blocks, starting at height `from`.
     #[must_use]
     pub fn watch(&self, from: u64) -> Watch {
-        Watch::new(Arc::clone(&self.exchange), from)
+        Watch::new(Arc::clone(&self.exchange), from, self.shard)
     }
 
     /// Returns one node's status: that of the node that responded last or, if it is down, of the next one.
@@ -337,6 +347,12 @@ impl Client {
         &self.exchange
     }
 
+    /// Sends a request until it has an outcome. It names the client's shard if its route takes one.
+    pub(crate) async fn send(&self, request: &Request) -> Result<Answer, ClientError> {
+        let in_shard = self.shard.and_then(|shard| request.in_shard(shard));
+        self.exchange.send(in_shard.as_ref().unwrap_or(request)).await
+    }
+
     pub(crate) async fn look_up<T: DeserializeOwned, const N: usize>(
         &self,
         path: &str,
@@ -363,12 +379,12 @@ impl Client {
 
     /// Sends a request whose answer says no more than that it was done.
     pub(crate) async fn done(&self, request: &Request) -> Result<(), ClientError> {
-        self.exchange.send(request).await.map(|_| ())
+        self.send(request).await.map(|_| ())
     }
 
     /// Sends a request and reads its answer.
     pub(crate) async fn json<T: DeserializeOwned>(&self, request: &Request) -> Result<T, ClientError> {
-        self.read(&self.exchange.send(request).await?)
+        self.read(&self.send(request).await?)
     }
 
     fn read<T: DeserializeOwned>(&self, answer: &Answer) -> Result<T, ClientError> {

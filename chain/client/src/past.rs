@@ -61,19 +61,24 @@ impl Client {
         self.look_up(&format!("/v1/blocks/{height}"), [("vectors", Some("true".to_owned()))]).await
     }
 
-    /// Lists all keys that start with `prefix` in one state: that at the height `at`, or else the latest.
+    /// Lists all keys that start with `prefix` in one state: that at the height `at`, or else the latest. On a
+    /// sharded cluster the keys are from one consistent state of all shards, and the height is 0.
     ///
     /// # Errors
     /// As [`list_at`](Self::list_at).
     pub async fn list_all(&self, prefix: &str, at: Option<u64>) -> Result<wire::Keys, ClientError> {
-        let mut all = match at {
-            Some(height) => self.list_at(prefix, None, height).await?,
-            None => self.list(prefix, None).await?,
+        let page = |after, at| {
+            self.look_up::<wire::KeyPage, 3>(
+                "/v1/kv",
+                [("prefix", Some(prefix.to_owned())), ("after", after), ("at", at)],
+            )
         };
+        let wire::KeyPage { page: mut all, token } = page(None, at.map(|at| at.to_string())).await?;
+        let state = token.unwrap_or_else(|| all.height.to_string());
         while all.more {
-            let page = self.list_at(prefix, all.keys.last().map(String::as_str), all.height).await?;
-            all.keys.extend(page.keys);
-            all.more = page.more;
+            let next = page(all.keys.last().cloned(), Some(state.clone())).await?.page;
+            all.keys.extend(next.keys);
+            all.more = next.more;
         }
         Ok(all)
     }

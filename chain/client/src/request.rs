@@ -10,6 +10,9 @@ use http_body_util::Full;
 use crate::endpoint::Endpoint;
 use crate::wire::{CLIENT_ID_HEADER, IDEMPOTENCY_KEY_HEADER, Problem, SEQUENCE_HEADER};
 
+/// The routes that can act on one shard, by their first segment after `/v1/`.
+const SHARD_ROUTES: &str = "add audit batch batches begin blocks codebook conflict contract-check drift height history kv nearest proof similar vectors";
+
 /// What is asked.
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
@@ -46,6 +49,15 @@ impl Request {
             once_per_node: false,
             is_search: false,
         }
+    }
+
+    /// The same request for one shard. `None` if it concerns the whole cluster.
+    pub(crate) fn in_shard(&self, shard: u16) -> Option<Self> {
+        let route = self.target.strip_prefix("/v1/")?.split(['/', '?']).next()?;
+        let installs_codebook = route == "codebook" && self.method == Method::PUT;
+        let mark = if self.target.contains('?') { '&' } else { '?' };
+        (SHARD_ROUTES.split(' ').any(|name| name == route) && !installs_codebook)
+            .then(|| Self { target: format!("{}{mark}shard={shard}", self.target), ..self.clone() })
     }
 
     /// Builds the HTTP request for one node. Fails if a caller's text cannot be part of one.
@@ -98,6 +110,16 @@ fn invalid(what: &str, reason: impl Display) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_routes_of_one_chain_name_the_shard() {
+        let target = |target: &str| Some(Request::read(target.to_owned()).in_shard(2)?.target);
+        assert_eq!(target("/v1/kv/a%3F").unwrap(), "/v1/kv/a%3F?shard=2");
+        assert_eq!(target("/v1/kv?prefix=a").unwrap(), "/v1/kv?prefix=a&shard=2");
+        for whole in ["/status", "/v1/session", "/v1/contract", "/v1/tx", "/v1/admin/remove", "/v1/crdt/kv"] {
+            assert_eq!(target(whole), None, "{whole}");
+        }
+    }
 
     #[test]
     fn neither_a_token_nor_a_session_can_begin_a_line_of_its_own() {

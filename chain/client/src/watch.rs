@@ -22,6 +22,7 @@ const SILENCE: Duration = Duration::from_secs(45);
 #[derive(Debug)]
 pub struct Watch {
     exchange: Arc<Exchange>,
+    shard: Option<u16>,
     next: u64,
     /// Hash of the block before `next`, once one was returned.
     last_hash: Option<String>,
@@ -33,8 +34,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub(crate) const fn new(exchange: Arc<Exchange>, from: u64) -> Self {
-        Self { exchange, next: from, last_hash: None, stream: None, pause: FIRST_PAUSE, failing: None }
+    pub(crate) const fn new(exchange: Arc<Exchange>, from: u64, shard: Option<u16>) -> Self {
+        Self { exchange, shard, next: from, last_hash: None, stream: None, pause: FIRST_PAUSE, failing: None }
     }
 
     /// Waits for the next block. Reconnects after a disconnect, and fails over if a node is unreachable or
@@ -50,7 +51,9 @@ impl Watch {
                 None => {
                     // The last block is requested again, because a restored chain reuses heights.
                     let from = self.next - u64::from(self.last_hash.is_some());
-                    let target = with_query("/v1/watch", &[("from", Some(from.to_string()))]);
+                    let shard = self.shard.map(|shard| shard.to_string());
+                    let target =
+                        with_query("/v1/watch", &[("from", Some(from.to_string())), ("shard", shard)]);
                     let failed = self.failing.as_ref().map(|(endpoint, _)| endpoint);
                     let (endpoint, body) = self.exchange.open_stream(&Request::read(target), failed).await?;
                     self.stream.insert(Stream {

@@ -6,11 +6,13 @@ use tensor_chain::encoding::Encode;
 
 use crate::client::{Client, Consistency};
 use crate::error::ClientError;
+use crate::request::Request;
 use crate::session::Session;
 use crate::text::Data;
-use crate::wire::{Batch, BatchError, Operation, Receipt, parse_vector};
+use crate::wire::{Batch, BatchError, Begin, Operation, Receipt, Tx, Vector, parse_vector};
+use crate::{client, transactions};
 
-/// An open transaction: it reads the state at one height, and commits its operations atomically.
+/// An open transaction: it reads one state, and commits its operations atomically.
 ///
 /// ```no_run
 /// # async fn example(client: tensor_client::Client) -> Result<(), tensor_client::ClientError> {
@@ -26,17 +28,27 @@ use crate::wire::{Batch, BatchError, Operation, Receipt, parse_vector};
 pub struct Workspace {
     client: Client,
     begin_height: u64,
+    /// Takes the place of the height on a sharded cluster.
+    token: Option<String>,
     reads: BTreeSet<String>,
     ops: Vec<Operation>,
     embedding: Option<Vec<f32>>,
 }
 
 impl Workspace {
-    pub(crate) const fn new(client: Client, begin_height: u64) -> Self {
-        Self { client, begin_height, reads: BTreeSet::new(), ops: Vec::new(), embedding: None }
+    pub(crate) fn new(client: Client, state: &Begin) -> Self {
+        let token = state.sharded_token().map(str::to_owned);
+        Self {
+            client,
+            begin_height: state.height,
+            token,
+            reads: BTreeSet::new(),
+            ops: Vec::new(),
+            embedding: None,
+        }
     }
 
-    /// Returns the height of the state that it reads.
+    /// Returns the height of the state that it reads. On a sharded cluster, see [`Begin::height`].
     #[must_use]
     pub const fn begin_height(&self) -> u64 {
         self.begin_height
@@ -52,8 +64,8 @@ impl Workspace {
             return Ok(written(operation)?);
         }
         self.reads.insert(key.to_owned());
-        let found = self.client.get_with(key, Some(self.begin_height), Consistency::Linearizable).await?;
-        Ok(found.value)
+        let at = self.token.clone().unwrap_or_else(|| self.begin_height.to_string());
+        Ok(self.client.find(key, Some(at), Consistency::Linearizable).await?.value)
     }
 
     /// Adds a write.
@@ -82,8 +94,8 @@ impl Workspace {
     /// [`Problem::KeyConflict`](crate::wire::Problem::KeyConflict) or another conflict if a concurrent commit
     /// won: retry the transaction. [`ClientError::Unknown`] if it may have been committed.
     pub async fn commit(self) -> Result<Receipt, ClientError> {
-        let (client, batch) = self.into_batch();
-        client.commit(&batch).await
+        let (client, request) = self.into_request();
+        client.json(&request).await
     }
 
     /// Commits the transaction in a session, so that it is applied exactly once.
@@ -91,13 +103,21 @@ impl Workspace {
     /// # Errors
     /// As [`commit`](Self::commit).
     pub async fn commit_in(self, session: &Session) -> Result<Receipt, ClientError> {
-        session.commit(&self.into_batch().1).await
+        session.send(self.into_request().1).await
     }
 
-    fn into_batch(self) -> (Client, Batch) {
-        let Self { client, begin_height, reads, ops, embedding } = self;
+    fn into_request(self) -> (Client, Request) {
+        let Self { client, begin_height, token, reads, ops, embedding } = self;
         let reads = reads.into_iter().collect();
-        (client, Batch { begin_height: Some(begin_height), reads, ops, embedding })
+        let request = match token {
+            None => client::commit(&Batch { begin_height: Some(begin_height), reads, ops, embedding }),
+            begin => {
+                let (ops, embedding) =
+                    (ops.into_iter().map(Into::into).collect(), embedding.map(Vector::Dense));
+                transactions::post_tx(&Tx { begin, reads, embedding, ..Tx::new(ops) })
+            }
+        };
+        (client, request)
     }
 }
 

@@ -15,6 +15,7 @@ mod crdt_status;
 mod drift;
 mod local_codebook;
 mod members;
+mod merged;
 mod node;
 mod parameters;
 mod past;
@@ -24,7 +25,9 @@ mod requests;
 mod rule;
 mod scope;
 mod search;
+mod shards;
 mod tokens;
+mod transactions;
 mod vector;
 mod version;
 mod write_batch;
@@ -44,6 +47,7 @@ pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
 pub use local_codebook::{LocalCodebook, LocalEntry};
 pub use members::{GossipMember, MemberState, Members, Partition};
+pub use merged::{InShard, KeyPage, MergedNearest, MergedSimilar, MergedTransactions};
 pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
 pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
@@ -56,7 +60,9 @@ pub use search::{
     BlockWithDelta, DeltaQuery, MetricName, NearKey, NearTransaction, Nearest, NearestQuery, PutVector,
     SimilarBy, SimilarTransactions, VectorValue, When,
 };
+pub use shards::{Route, RouteQuery, ShardInfo, ShardMap, ShardedGenesis};
 pub use tokens::{CreatedToken, TokenInfo, TokenList};
+pub use transactions::{Begin, PendingTx, PendingTxs, Tx, TxCommit};
 pub use vector::{InvalidVector, SparseVector, Vector};
 pub use version::{MemberVersion, Versions};
 pub use write_batch::{WriteBatch, WriteBatches, WriteOperation};
@@ -76,3 +82,5 @@ pub const HEIGHT_HEADER: &str = "x-height";
 pub const APPLIED_INDEX_HEADER: &str = "x-applied-index";
 /// Response header of a write: the index of the log entry that contains it.
 pub const LOG_INDEX_HEADER: &str = "x-log-index";
+/// Response header on a sharded cluster: the shard that the response's heights refer to.
+pub const SHARD_HEADER: &str = "x-shard";
