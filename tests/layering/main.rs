@@ -171,7 +171,9 @@ fn what_every_node_must_agree_on_knows_no_float_clock_or_map_order() {
         "replicated/finality.rs",
         "replicated/outcome.rs",
         "replicated/sessions.rs",
+        "replicated/shard.rs",
         "replicated/tokens.rs",
+        "replicated/two_phase",
     ]
     .map(|place| Path::new("chain/core/src").join(place));
     for place in &deterministic {

@@ -70,7 +70,7 @@ pub use delta::merge::manager::{
 };
 pub use delta::merge::{MergeRejection, MergeResult, RejectedPair};
 pub use error::{ApplyError, ChainError, CommitError, TransactionFailure, WorkspaceState};
-pub use ledger::store::TensorStore;
+pub use ledger::store::{StoreOptions, TensorStore};
 pub use model::block::{
     BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, ProposerSignature, RejectedDigest, Stamp, Tip,
     ValidatorSignature,

@@ -65,6 +65,7 @@ impl Ledger {
         clock: Arc<dyn Clock>,
     ) -> Self {
         let tip = RwLock::new(head.tip);
+        let values = ValueCache::new(store.memory_shares());
         Self {
             store,
             rules: Arc::new(rules),
@@ -75,7 +76,7 @@ impl Ledger {
             next_in_line: Mutex::default(),
             failure: Mutex::default(),
             tip,
-            values: ValueCache::default(),
+            values,
         }
     }
 

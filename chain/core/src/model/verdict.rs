@@ -66,6 +66,58 @@ pub enum Refusal {
         /// The cluster version.
         cluster: u32,
     },
+    /// A transaction across shards holds a lock that it needs. A session does not cache this refusal, so the same request
+    /// can be sent again.
+    #[error("{} is locked by a transaction across shards: retry", locked(key.as_deref()))]
+    Locked {
+        /// A locked key; `None` if the deltas conflict, or a lock is on the whole shard.
+        key: Option<String>,
+    },
+    /// It is part of a transaction across shards that was aborted.
+    #[error(transparent)]
+    Aborted(#[from] AbortCause),
+}
+
+fn locked(key: Option<&str>) -> String {
+    key.map_or_else(|| "the shard or a similar delta".to_owned(), |key| format!("key {key:?}"))
+}
+
+/// Why a transaction across shards was aborted although no shard found fault with its operations. A retry with the same
+/// sequence number gets the same answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum AbortCause {
+    /// It was the victim of a deadlock.
+    #[error("the transaction was aborted to break a deadlock: run it again")]
+    Deadlock,
+    /// It waited too long for a lock.
+    #[error("the transaction was aborted after waiting too long for a lock: run it again")]
+    LockTimeout,
+    /// Its driver failed or could not reach a participant.
+    #[error("the transaction was aborted because a node or a shard did not respond in time: run it again")]
+    Abandoned,
+    /// A shard has too many pending transactions.
+    #[error(
+        "the transaction was aborted because a shard has too many pending transactions: run it again later"
+    )]
+    Overloaded,
+    /// It started before transactions that a shard has already forgotten.
+    #[error(
+        "the transaction was aborted because it started too long ago: check the nodes' clocks and run it again"
+    )]
+    TooOld,
+    /// A shard does not know its session. An earlier attempt may have committed.
+    #[error("the session has expired: open a new one, and check whether an earlier attempt was applied")]
+    SessionExpired,
+    /// A shard no longer caches the outcome of its sequence number. An earlier attempt may have committed.
+    #[error("the sequence number is too old: the session accepts {oldest} and above")]
+    SequenceTooOld {
+        /// The lowest sequence number that is still accepted.
+        oldest: u64,
+    },
+    /// Its session used the same sequence number for a different request.
+    #[error("the sequence number was used for a different request: use a new one")]
+    SequenceReused,
 }
 
 impl Refusal {
@@ -75,9 +127,11 @@ impl Refusal {
         match self {
             Self::Rejected(rejection) => rejection.clone(),
             Self::Addition(fault) => fault.to_rejection(),
-            Self::Contract(_) | Self::ContractRecord(_) | Self::ClusterTooOld { .. } => {
-                Rejection::DetailsForgotten
-            }
+            Self::Contract(_)
+            | Self::ContractRecord(_)
+            | Self::ClusterTooOld { .. }
+            | Self::Locked { .. }
+            | Self::Aborted(_) => Rejection::DetailsForgotten,
         }
     }
 }
@@ -87,6 +141,8 @@ const CONTRACT: u8 = 64;
 const CONTRACT_RECORD: u8 = 65;
 const ADDITION: u8 = 66;
 const CLUSTER_TOO_OLD: u8 = 67;
+const LOCKED: u8 = 68;
+const ABORTED: u8 = 69;
 
 impl Encode for Refusal {
     fn encode(&self, writer: &mut Writer) {
@@ -109,6 +165,15 @@ impl Encode for Refusal {
                 writer.u32(*needed);
                 writer.u32(*cluster);
             }
+            Self::Locked { key } => {
+                writer.u8(LOCKED);
+                writer.bool(key.is_some());
+                key.iter().for_each(|key| writer.str(key));
+            }
+            Self::Aborted(cause) => {
+                writer.u8(ABORTED);
+                cause.encode(writer);
+            }
         }
     }
 }
@@ -123,7 +188,45 @@ impl Decode for Refusal {
             CONTRACT_RECORD => RecordFault::decode(reader).map(Self::ContractRecord),
             ADDITION => Fault::decode(reader).map(Self::Addition),
             CLUSTER_TOO_OLD => Ok(Self::ClusterTooOld { needed: reader.u32()?, cluster: reader.u32()? }),
+            LOCKED => {
+                Ok(Self::Locked { key: reader.bool()?.then(|| reader.str().map(str::to_owned)).transpose()? })
+            }
+            ABORTED => AbortCause::decode(reader).map(Self::Aborted),
             got => Err(DecodeError::UnknownTag { what: "refusal", got }),
         }
+    }
+}
+
+impl Encode for AbortCause {
+    fn encode(&self, writer: &mut Writer) {
+        writer.u8(match self {
+            Self::Deadlock => 0,
+            Self::LockTimeout => 1,
+            Self::Abandoned => 2,
+            Self::Overloaded => 3,
+            Self::TooOld => 4,
+            Self::SessionExpired => 5,
+            Self::SequenceTooOld { .. } => 6,
+            Self::SequenceReused => 7,
+        });
+        if let Self::SequenceTooOld { oldest } = self {
+            writer.varint(*oldest);
+        }
+    }
+}
+
+impl Decode for AbortCause {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(match reader.u8()? {
+            0 => Self::Deadlock,
+            1 => Self::LockTimeout,
+            2 => Self::Abandoned,
+            3 => Self::Overloaded,
+            4 => Self::TooOld,
+            5 => Self::SessionExpired,
+            6 => Self::SequenceTooOld { oldest: reader.varint()? },
+            7 => Self::SequenceReused,
+            got => return Err(DecodeError::UnknownTag { what: "cause of an abort", got }),
+        })
     }
 }

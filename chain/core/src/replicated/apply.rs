@@ -2,17 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use super::chain::ReplicatedChain;
 use super::entry::{LogPosition, ReplicatedBatch, SessionRequest, Write};
 use super::outcome::{DetailedOutcome, Remembered, WriteOutcome};
 use super::sessions::{Admission, RequestDigest, Sessions, request_digest};
+use super::shard::ShardInfo;
+use super::two_phase::Locks;
 use super::version::{REQUEST_DIGESTS, check_supported};
 use crate::apply::{self, Applied, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::block::{CommitReceipt, Omitted, Tip};
 use crate::model::changeset::Changeset;
-use crate::model::verdict::Accepted;
+use crate::model::verdict::{Accepted, Refusal};
 use crate::primitives::encoding::Encode;
+use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{IndexOp, Space};
 
@@ -27,19 +31,21 @@ pub(super) fn applied_op(position: LogPosition) -> IndexOp {
 /// Validates the writes of a batch, writes a block of the accepted ones, and caches each client's outcome. Block,
 /// state, sessions and log position reach the index atomically.
 pub(super) fn apply_batch(
+    chain: &ReplicatedChain,
     ledger: &Ledger,
     position: LogPosition,
     batch: &ReplicatedBatch,
-    version: u32,
 ) -> Result<Vec<DetailedOutcome>, ChainError> {
+    let (version, adopts) = (chain.cluster_version(), chain.shard().is_some_and(ShardInfo::adopts_sessions));
     let mut head = ledger.writable_head()?;
     let (store, rules, stamp) = (ledger.store(), ledger.rules(), batch.stamp());
     if stamp.timestamp_ms < head.tip.timestamp_ms || !batch.is_signed(rules.params.chain_id) {
         store.write(vec![applied_op(position)])?;
         return Ok(vec![DetailedOutcome::skipped(WriteOutcome::BadStamp); batch.writes().len()]);
     }
-    let mut sessions = Sessions::new(store.index(), position.index);
-    let Admitted { fresh, mut outcomes, repeats } = admit(ledger, batch, version, &mut sessions)?;
+    let mut sessions = Sessions::new(store.index(), position.index).adopting(adopts);
+    let Admitted { fresh, mut outcomes, repeats } =
+        admit(ledger, batch, version, &chain.locks(), &mut sessions)?;
 
     let changesets: Vec<Changeset> = fresh.iter().map(|(_, write)| write.changeset.clone()).collect();
     let mut validated = apply::validate(rules, &head, store.state()?, changesets)?;
@@ -79,7 +85,7 @@ pub(super) fn apply_batch(
         }
         outcomes[row] = Some(outcome);
     }
-    ops.extend(sessions.into_ops());
+    ops.extend(sessions.into_ops()?);
     ops.push(applied_op(position));
     match written {
         Some((block, bytes, tip, tree)) => {
@@ -113,6 +119,7 @@ fn admit<'b>(
     ledger: &Ledger,
     batch: &'b ReplicatedBatch,
     version: u32,
+    locks: &Locks,
     sessions: &mut Sessions<'_>,
 ) -> Result<Admitted<'b>, ChainError> {
     let rows = batch.writes().len();
@@ -120,6 +127,16 @@ fn admit<'b>(
         Admitted { fresh: Vec::with_capacity(rows), outcomes: vec![None; rows], repeats: Vec::new() };
     let mut asked = BTreeMap::<SessionRequest, usize>::new();
     let mut told = None;
+    // A locked write is not remembered, so it can be sent again with the same sequence number.
+    let unless_locked = |admitted: &mut Admitted<'b>, row: usize, write: &'b Write| {
+        match locks.blocking_write(ledger.rules(), &write.changeset)? {
+            Some(blocked) => {
+                admitted.outcomes[row] = Some(DetailedOutcome::refused(Refusal::Locked { key: blocked.key }))
+            }
+            None => admitted.fresh.push((row, write)),
+        }
+        Ok::<_, ChainError>(())
+    };
     for (row, write) in batch.writes().iter().enumerate() {
         // Before the session is asked, so that the request can be sent again after an upgrade.
         if let Err(refusal) = check_supported(&write.changeset, version) {
@@ -127,7 +144,7 @@ fn admit<'b>(
             continue;
         }
         let Some(request) = write.session else {
-            admitted.fresh.push((row, write));
+            unless_locked(&mut admitted, row, write)?;
             continue;
         };
         if let Some(&first) = asked.get(&request) {
@@ -142,7 +159,7 @@ fn admit<'b>(
         let outcome = match sessions.admit(request, digest(write, version))? {
             Admission::Fresh => {
                 asked.insert(request, row);
-                admitted.fresh.push((row, write));
+                unless_locked(&mut admitted, row, write)?;
                 continue;
             }
             Admission::Known(remembered) => recall(ledger, remembered, &mut told)?,
@@ -153,6 +170,10 @@ fn admit<'b>(
         admitted.outcomes[row] = Some(outcome);
     }
     Ok(admitted)
+}
+
+pub(super) fn receipt_at(ledger: &Ledger, height: Height) -> Result<CommitReceipt, StoreError> {
+    Ok(CommitReceipt { height, hash: ledger.store().header(height)?.hash() })
 }
 
 /// What a client was answered. `told` is the last receipt that was told again: of a request with many writes they are in one
@@ -166,10 +187,7 @@ fn recall(
         Remembered::Committed { height, log_index, merges } => {
             let receipt = match told.filter(|receipt| receipt.height == height) {
                 Some(receipt) => receipt,
-                None => {
-                    let block = ledger.store().block(height)?.ok_or(StoreError::Misplaced { height })?;
-                    *told.insert(CommitReceipt { height, hash: block.hash() })
-                }
+                None => *told.insert(receipt_at(ledger, height)?),
             };
             DetailedOutcome::committed(receipt, log_index, merges)
         }

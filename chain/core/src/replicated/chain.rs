@@ -10,9 +10,11 @@ use super::entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
 use super::finality::{Electorate, Finality, MAX_CHECKPOINTS};
 use super::outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 use super::sessions;
+use super::two_phase::Locks;
 use crate::chain::TensorChain;
 use crate::config::ChainConfig;
 use crate::error::{ChainError, TransactionFailure};
+use crate::ledger::Ledger;
 use crate::ledger::group_commit::BlockWriter;
 use crate::ledger::recovery::new_params;
 use crate::ledger::store::TensorStore;
@@ -48,6 +50,8 @@ pub struct ReplicatedChain {
     finality: Mutex<Finality>,
     /// As the index has it.
     control: Mutex<Control>,
+    /// As the index has it.
+    locks: Mutex<Locks>,
 }
 
 impl ReplicatedChain {
@@ -66,7 +70,8 @@ impl ReplicatedChain {
         let finality = record.map(|bytes| Finality::from_bytes(&bytes)).transpose();
         let finality = finality.map_err(StoreError::Finality)?.unwrap_or_default();
         let control = Mutex::new(Control::load(chain.store().index())?);
-        Ok(Self { chain, config, finality: Mutex::new(finality), control })
+        let locks = Mutex::new(Locks::load(chain.store().index())?);
+        Ok(Self { chain, config, finality: Mutex::new(finality), control, locks })
     }
 
     /// The chain, for reads. It rejects direct writes.
@@ -168,7 +173,7 @@ impl ReplicatedChain {
             self.advance(position, None)?;
             return Ok(vec![DetailedOutcome::skipped(WriteOutcome::BadStamp); batch.writes().len()]);
         };
-        apply_batch(ledger, position, batch, self.cluster_version())
+        apply_batch(self, ledger, position, batch)
     }
 
     /// Counts a vote. Where it makes a block final that this node does not have, this node is put out of use.
@@ -245,6 +250,10 @@ impl ReplicatedChain {
         self.control.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn locks(&self) -> MutexGuard<'_, Locks> {
+        self.locks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn lock_finality(&self) -> MutexGuard<'_, Finality> {
         self.finality.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -293,9 +302,13 @@ impl ReplicatedChain {
         not_before_ms: u64,
     ) -> Result<Option<ReplicatedBatch>, ChainError> {
         let ledger = self.chain.ledger()?;
-        let now_ms = self.config.clock.now_ms().max(not_before_ms).max(ledger.tip().timestamp_ms);
+        let now_ms = self.next_timestamp(ledger, not_before_ms);
         let chain_id = ledger.rules().params.chain_id;
         Ok(ReplicatedBatch::sign(self.chain.store().identity()?, chain_id, now_ms, writes))
+    }
+
+    pub(super) fn next_timestamp(&self, ledger: &Ledger, not_before_ms: u64) -> u64 {
+        self.config.clock.now_ms().max(not_before_ms).max(ledger.tip().timestamp_ms)
     }
 
     /// Verifies a batch's signature ahead of time and caches the result for [`apply`](Self::apply). Call it while

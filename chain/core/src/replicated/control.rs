@@ -13,8 +13,10 @@ use super::apply::applied_op;
 use super::chain::ReplicatedChain;
 use super::entry::{LogPosition, ReplicatedEntry};
 use super::sessions;
+use super::shard::{ShardInfo, Sharding};
 use super::tokens::{TokenChange, TokenRecord, TokenRefusal, Tokens};
-use super::version::{self, FIRST_VERSION};
+use super::two_phase::{ShardId, TwoPhaseEntry};
+use super::version::{self, FIRST_VERSION, SHARDS};
 use crate::error::ChainError;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
@@ -31,6 +33,8 @@ pub enum LogEntry {
     Chain(ReplicatedEntry),
     /// An entry that may be proposed only if every member supports [its version](ControlEntry::since).
     Control(ControlEntry),
+    /// A step of two-phase commit. Only a [shard](ControlEntry::Shard) may get one.
+    TwoPhase(TwoPhaseEntry),
 }
 
 /// A log entry that version 1 cannot decode.
@@ -47,6 +51,20 @@ pub enum ControlEntry {
     },
     /// Creates or revokes a token.
     Token(TokenChange),
+    /// Makes the chain a shard, for good. It must come before the first session.
+    Shard {
+        /// Its number, below `count`.
+        number: ShardId,
+        /// The number of shards, at most [`MAX_SHARDS`](super::two_phase::MAX_SHARDS).
+        count: ShardId,
+    },
+    /// Replaces the shard map.
+    ShardMap {
+        /// The current epoch plus one. The first is 1.
+        epoch: u64,
+        /// The caller's own encoding, of at most [`MAX_SHARD_MAP_BYTES`](super::MAX_SHARD_MAP_BYTES).
+        map: Vec<u8>,
+    },
 }
 
 /// The outcome of applying a [`ControlEntry`].
@@ -64,6 +82,8 @@ pub enum ControlOutcome {
     TokenRefused(TokenRefusal),
     /// The entry was ignored because the cluster version is below [`ControlEntry::since`].
     ClusterTooOld,
+    /// The entry was ignored: the chain is another shard, the map has another epoch, or a limit is exceeded.
+    Stale,
 }
 
 impl ControlEntry {
@@ -73,6 +93,7 @@ impl ControlEntry {
         match self {
             Self::Version(_) => FIRST_VERSION,
             Self::Session { .. } | Self::Token(_) => 2,
+            Self::Shard { .. } | Self::ShardMap { .. } => SHARDS,
         }
     }
 }
@@ -82,6 +103,7 @@ impl ControlEntry {
 pub(super) struct Control {
     pub(super) version: u32,
     pub(super) tokens: Arc<Tokens>,
+    pub(super) sharding: Sharding,
 }
 
 impl Control {
@@ -93,6 +115,7 @@ impl Control {
         Ok(Self {
             version: version.map_err(StoreError::Session)?,
             tokens: Arc::new(tokens.map_err(StoreError::Session)?),
+            sharding: Sharding::load(index)?,
         })
     }
 }
@@ -134,6 +157,13 @@ impl ReplicatedChain {
                 tracing::info!(version = raised, "raised the cluster version");
                 Ok(ControlOutcome::Done)
             }
+            &ControlEntry::Shard { number, count } => {
+                self.become_shard(position, ShardInfo { number, count })
+            }
+            ControlEntry::ShardMap { epoch, map } => self.replace_map(position, *epoch, map),
+            &ControlEntry::Session { offset } if self.shard().is_some() => {
+                self.open_shared_session(position, offset)
+            }
             &ControlEntry::Session { offset } => {
                 let client = sessions::unused_id(store.index(), offset.wrapping_add(position.index))?;
                 let mut ops = sessions::open_as(store.index(), client, position.index)?;
@@ -168,11 +198,20 @@ impl From<ControlEntry> for LogEntry {
     }
 }
 
+impl From<TwoPhaseEntry> for LogEntry {
+    fn from(entry: TwoPhaseEntry) -> Self {
+        Self::TwoPhase(entry)
+    }
+}
+
 // The tags continue those of `ReplicatedEntry`.
 const VERSION: u8 = 4;
 const SESSION: u8 = 5;
 const CREATE_TOKEN: u8 = 6;
 const REVOKE_TOKEN: u8 = 7;
+const SHARD: u8 = 8;
+const SHARD_MAP: u8 = 9;
+const TWO_PHASE: u8 = 10;
 
 impl Encode for ControlEntry {
     fn encode(&self, writer: &mut Writer) {
@@ -193,6 +232,16 @@ impl Encode for ControlEntry {
                 writer.u8(REVOKE_TOKEN);
                 writer.str(name);
             }
+            Self::Shard { number, count } => {
+                writer.u8(SHARD);
+                writer.u16(*number);
+                writer.u16(*count);
+            }
+            Self::ShardMap { epoch, map } => {
+                writer.u8(SHARD_MAP);
+                writer.varint(*epoch);
+                writer.bytes(map);
+            }
         }
     }
 }
@@ -204,6 +253,8 @@ impl Decode for ControlEntry {
             SESSION => Self::Session { offset: reader.u64()? },
             CREATE_TOKEN => Self::Token(TokenChange::Create(TokenRecord::decode(reader)?)),
             REVOKE_TOKEN => Self::Token(TokenChange::Revoke { name: reader.str()?.to_owned() }),
+            SHARD => Self::Shard { number: reader.u16()?, count: reader.u16()? },
+            SHARD_MAP => Self::ShardMap { epoch: reader.varint()?, map: reader.bytes()?.to_vec() },
             got => return Err(DecodeError::UnknownTag { what: "entry", got }),
         })
     }
@@ -214,6 +265,10 @@ impl Encode for LogEntry {
         match self {
             Self::Chain(entry) => entry.encode(writer),
             Self::Control(entry) => entry.encode(writer),
+            Self::TwoPhase(entry) => {
+                writer.u8(TWO_PHASE);
+                entry.encode(writer);
+            }
         }
     }
 
@@ -221,6 +276,7 @@ impl Encode for LogEntry {
         match self {
             Self::Chain(entry) => entry.size_hint(),
             Self::Control(_) => 0,
+            Self::TwoPhase(entry) => entry.size_hint(),
         }
     }
 }
@@ -229,6 +285,7 @@ impl Decode for LogEntry {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match reader.clone().u8()? {
             ..VERSION => ReplicatedEntry::decode(reader).map(Self::Chain),
+            TWO_PHASE => reader.u8().and_then(|_| TwoPhaseEntry::decode(reader)).map(Self::TwoPhase),
             _ => ControlEntry::decode(reader).map(Self::Control),
         }
     }

@@ -13,8 +13,10 @@ mod entry;
 mod finality;
 mod outcome;
 mod sessions;
+mod shard;
 mod snapshot;
 mod tokens;
+pub mod two_phase;
 mod version;
 
 pub use chain::{MembershipChange, ReplicatedChain};
@@ -24,8 +26,9 @@ pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, W
 pub use finality::{Electorate, Finality, VoterSet};
 pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
+pub use shard::{MAX_SHARD_MAP_BYTES, ShardInfo};
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader, SnapshotTip};
 pub use tokens::{
     AccessRole, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal, Tokens, UnknownRole,
 };
-pub use version::{FIRST_VERSION, NODE_VERSION, VECTOR_RULES, check_supported};
+pub use version::{FIRST_VERSION, NODE_VERSION, SHARDS, VECTOR_RULES, check_supported};

@@ -10,7 +10,11 @@
 //! u that index, client   the same the other way round, for finding the most silent one
 //! r client, slot         sequence number and outcome of the newest request whose number, modulo
 //!                        [`REMEMBERED_PER_SESSION`], is the slot; from cluster version 2 on, also its digest
+//! w                      in a shard that adopts sessions, the highest id that it has evicted
 //! ```
+//!
+//! Shard 0 issues the ids of a sharded cluster, in ascending order. Another shard adopts an id on its first use there,
+//! unless it may have evicted it before: a retry would then be applied again.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -33,7 +37,7 @@ const USE_NOTED_EVERY: u64 = 1_024;
 pub const REMEMBERED_PER_SESSION: u64 = 1_024;
 
 /// Ids from an offset lie between this and its double: above every log index, and exact as JSON numbers.
-const FIRST_OFFSET_ID: u64 = 1 << 52;
+pub(super) const FIRST_OFFSET_ID: u64 = 1 << 52;
 
 /// The first half of a changeset's digest. It tells a retry from a different request with the same number.
 pub(super) type RequestDigest = [u8; 16];
@@ -67,6 +71,7 @@ pub(super) enum Admission {
 pub(super) struct Sessions<'i> {
     index: &'i dyn Index,
     log_index: u64,
+    adopts: bool,
     clients: BTreeMap<u64, Client>,
     outcomes: BTreeMap<SessionRequest, (Remembered, Option<RequestDigest>)>,
 }
@@ -74,6 +79,7 @@ pub(super) struct Sessions<'i> {
 /// A client before the entry and after it.
 struct Client {
     before: Known,
+    is_adopted: bool,
     highest: Option<u64>,
 }
 
@@ -86,7 +92,12 @@ struct Known {
 
 impl<'i> Sessions<'i> {
     pub(super) const fn new(index: &'i dyn Index, log_index: u64) -> Self {
-        Self { index, log_index, clients: BTreeMap::new(), outcomes: BTreeMap::new() }
+        Self { index, log_index, adopts: false, clients: BTreeMap::new(), outcomes: BTreeMap::new() }
+    }
+
+    /// Whether unknown ids are adopted.
+    pub(super) fn adopting(self, adopts: bool) -> Self {
+        Self { adopts, ..self }
     }
 
     /// Whether a request may be applied. One that may be counts as asked from here on. An outcome that was
@@ -98,10 +109,16 @@ impl<'i> Sessions<'i> {
     ) -> Result<Admission, StoreError> {
         let SessionRequest { client, sequence } = request;
         if !self.clients.contains_key(&client) {
-            let Some(before) = known(self.index, client)? else { return Ok(Admission::Expired) };
-            self.clients.insert(client, Client { before, highest: before.highest });
+            let (before, is_adopted) = match known(self.index, client)? {
+                Some(before) => (before, false),
+                None if self.adopts && client > number(self.index, WATERMARK)? => {
+                    (Known { last_used: self.log_index, highest: None }, true)
+                }
+                None => return Ok(Admission::Expired),
+            };
+            self.clients.insert(client, Client { before, is_adopted, highest: before.highest });
         }
-        let Some(Client { before, highest }) = self.clients.get_mut(&client) else {
+        let Some(Client { before, highest, .. }) = self.clients.get_mut(&client) else {
             return Ok(Admission::Expired);
         };
         let oldest = oldest(*highest);
@@ -130,11 +147,19 @@ impl<'i> Sessions<'i> {
     }
 
     /// What the index has to write.
-    pub(super) fn into_ops(self) -> Vec<IndexOp> {
+    pub(super) fn into_ops(self) -> Result<Vec<IndexOp>, StoreError> {
         let mut ops = Vec::new();
-        for (&client, Client { before, highest }) in &self.clients {
+        let adopted = self.clients.values().filter(|client| client.is_adopted).count();
+        if adopted > 0
+            && let Some(evicted) = make_room(self.index, adopted, &self.clients, &mut ops)?
+        {
+            ops.push(put_number(WATERMARK, evicted.max(number(self.index, WATERMARK)?)));
+        }
+        for (&client, Client { before, is_adopted, highest }) in &self.clients {
             let mut now = Known { highest: *highest, ..*before };
-            if self.log_index.saturating_sub(before.last_used) >= USE_NOTED_EVERY {
+            if *is_adopted {
+                ops.push(used(client, now));
+            } else if self.log_index.saturating_sub(before.last_used) >= USE_NOTED_EVERY {
                 now.last_used = self.log_index;
                 ops.push(IndexOp::delete(Space::Sessions, used_key(before.last_used, client)));
                 ops.push(used(client, now));
@@ -151,7 +176,7 @@ impl<'i> Sessions<'i> {
             }
             ops.push(IndexOp::put(Space::Sessions, slot_key(request), row.into_bytes()));
         }
-        ops
+        Ok(ops)
     }
 }
 
@@ -175,12 +200,22 @@ pub(super) fn unused_id(index: &dyn Index, mut number: u64) -> Result<u64, Store
 pub(super) fn open_as(index: &dyn Index, id: u64, log_index: u64) -> Result<Vec<IndexOp>, StoreError> {
     let new = Known { last_used: log_index, highest: None };
     let mut ops = vec![record(id, new), used(id, new)];
-    let mut count = match index.get(Space::Sessions, COUNT)? {
-        Some(bytes) => decode(&bytes, |reader| reader.u64())?,
-        None => 0,
-    };
-    if count >= MAX_SESSIONS {
-        for (last_used, client) in most_silent(index, FORGOTTEN_AT_ONCE)? {
+    make_room(index, 1, &BTreeMap::new(), &mut ops)?;
+    Ok(ops)
+}
+
+/// Counts `added` new sessions. If that makes too many, evicts those idle for longest, other than the ones `in_use`,
+/// and returns the highest id among them.
+fn make_room(
+    index: &dyn Index,
+    added: usize,
+    in_use: &BTreeMap<u64, Client>,
+    ops: &mut Vec<IndexOp>,
+) -> Result<Option<u64>, StoreError> {
+    let (mut count, mut evicted) = (number(index, COUNT)? + added as u64, None);
+    if count > MAX_SESSIONS {
+        let idle = most_silent(index, FORGOTTEN_AT_ONCE.max(in_use.len()))?;
+        for (last_used, client) in idle.into_iter().filter(|(_, client)| !in_use.contains_key(client)) {
             let Some(Known { highest, .. }) = known(index, client)? else { continue };
             ops.push(IndexOp::delete(Space::Sessions, client_key(client)));
             ops.push(IndexOp::delete(Space::Sessions, used_key(last_used, client)));
@@ -189,10 +224,20 @@ pub(super) fn open_as(index: &dyn Index, id: u64, log_index: u64) -> Result<Vec<
             let slots = (0..used).map(|sequence| slot_key(SessionRequest { client, sequence }));
             ops.extend(slots.map(|key| IndexOp::delete(Space::Sessions, key)));
             count -= 1;
+            evicted = evicted.max(Some(client));
         }
     }
-    ops.push(IndexOp::put(Space::Sessions, COUNT.to_vec(), (count + 1).to_le_bytes().to_vec()));
-    Ok(ops)
+    ops.push(put_number(COUNT, count));
+    Ok(evicted)
+}
+
+/// The number in a row; 0 if there is none.
+fn number(index: &dyn Index, key: &[u8]) -> Result<u64, StoreError> {
+    index.get(Space::Sessions, key)?.map_or(Ok(0), |bytes| decode(&bytes, |reader| reader.u64()))
+}
+
+fn put_number(key: &[u8], number: u64) -> IndexOp {
+    IndexOp::put(Space::Sessions, key.to_vec(), number.to_le_bytes().to_vec())
 }
 
 /// The lowest sequence number that is accepted from a client whose highest is given.
@@ -259,6 +304,7 @@ fn decode<T>(
 }
 
 const COUNT: &[u8] = b"n";
+const WATERMARK: &[u8] = b"w";
 
 fn client_key(client: u64) -> Vec<u8> {
     [b"c".as_slice(), &client.to_be_bytes()].concat()
@@ -305,7 +351,7 @@ mod tests {
         if admission == Admission::Fresh {
             sessions.remember(request, None, committed(sequence, log_index));
         }
-        index.write(sessions.into_ops()).unwrap();
+        index.write(sessions.into_ops().unwrap()).unwrap();
         admission
     }
 
@@ -349,7 +395,7 @@ mod tests {
             assert_eq!(sessions.admit(request, None).unwrap(), Admission::Fresh);
             sessions.remember(request, None, Remembered::Refused(Rejection::DetailsForgotten.into()));
         }
-        index.write(sessions.into_ops()).unwrap();
+        index.write(sessions.into_ops().unwrap()).unwrap();
         let forgotten = Admission::Known(Remembered::Refused(Rejection::DetailsForgotten.into()));
         assert_eq!(ask(&index, 3, CLIENT, 5_121), forgotten, "of the same slot as 1");
         assert_eq!(rows(&index), 4);
@@ -368,6 +414,25 @@ mod tests {
         assert_eq!(noted(), [(late, CLIENT)]);
         // Client, its place among the silent, the number of clients, three outcomes.
         assert_eq!(rows(&index), 3 + 3);
+    }
+
+    #[test]
+    fn a_shard_adopts_an_id_once_and_never_after_evicting_it() {
+        let index = MemoryIndex::new();
+        let adopt = |log_index, clients: &[u64]| {
+            let mut sessions = Sessions::new(&index, log_index).adopting(true);
+            let admit = |&client: &u64| sessions.admit(SessionRequest { client, sequence: 1 }, None).unwrap();
+            let admissions: Vec<_> = clients.iter().map(admit).collect();
+            index.write(sessions.into_ops().unwrap()).unwrap();
+            admissions
+        };
+        assert_eq!(adopt(1, &[10, 20]), [Admission::Fresh, Admission::Fresh]);
+        assert_eq!(number(&index, COUNT).unwrap(), 2);
+        index.write(vec![put_number(COUNT, MAX_SESSIONS)]).unwrap();
+        // 20 is evicted, and 10 is in use.
+        assert_eq!(adopt(2, &[10, 30]), [Admission::Fresh, Admission::Fresh]);
+        assert_eq!(adopt(3, &[10, 15, 20]), [Admission::Fresh, Admission::Expired, Admission::Expired]);
+        assert_eq!(number(&index, COUNT).unwrap(), MAX_SESSIONS);
     }
 
     #[test]

@@ -27,6 +27,7 @@ use super::chain::{MEMBERSHIP, ReplicatedChain};
 use super::control::Control;
 use super::entry::LogPosition;
 use super::finality::Finality;
+use super::two_phase::Locks;
 use super::version::{self, FIRST_VERSION};
 use crate::chain::TensorChain;
 use crate::error::ChainError;
@@ -301,6 +302,7 @@ impl ReplicatedChain {
         self.write_finality(header.finality.clone(), ops)?;
         let control = Control::load(store.index())?;
         *self.control() = control;
+        *self.locks() = Locks::load(store.index())?;
         self.sync()?;
         Ok(header)
     }

@@ -10,13 +10,15 @@ use crate::primitives::encoding::{DecodeError, Reader};
 use crate::storage::dir::{NEWEST_FORMAT, VECTOR_RULES_FORMAT, format_for};
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 3;
+pub const NODE_VERSION: u32 = 4;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
 pub(super) const REQUEST_DIGESTS: u32 = 2;
 /// From this version on, a cluster accepts additions and contracts.
 pub const VECTOR_RULES: u32 = 3;
+/// From this version on, a chain can be a shard and take part in two-phase commit.
+pub const SHARDS: u32 = 4;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
@@ -27,7 +29,7 @@ const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VE
 /// # Errors
 /// [`ClusterTooOld`](Refusal::ClusterTooOld).
 pub fn check_supported(changeset: &Changeset, cluster: u32) -> Result<(), Refusal> {
-    if cluster >= NODE_VERSION {
+    if cluster >= VECTOR_RULES {
         return Ok(());
     }
     match format_for(std::slice::from_ref(changeset)) {

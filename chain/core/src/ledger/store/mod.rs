@@ -2,6 +2,7 @@
 
 mod behind_log;
 mod open;
+mod options;
 mod tree;
 
 use std::ops::ControlFlow;
@@ -9,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
+pub use options::StoreOptions;
 
 use crate::apply::active_codebook::{self, ActiveCodebook};
 use crate::apply::contract_record::stored_contract;
@@ -45,6 +47,8 @@ pub struct TensorStore {
     torn_tail: Option<TornTail>,
     index: Box<dyn Index>,
     source: Source,
+    /// The number of stores that divide the memory budgets.
+    memory_shares: usize,
     /// Once the cluster's voters have signed another chain.
     divergence: OnceLock<Divergence>,
     /// The directory of a store that was opened without its lock.
@@ -80,6 +84,7 @@ impl TensorStore {
             torn_tail: None,
             index,
             source: Source::Commits,
+            memory_shares: 1,
             divergence: OnceLock::new(),
             read_only_dir: None,
             dir: None,
@@ -112,7 +117,11 @@ impl TensorStore {
         self.shared_identity().map(AsRef::as_ref)
     }
 
-    pub(crate) fn shared_identity(&self) -> Result<&Arc<Identity>, IdentityError> {
+    /// Like [`identity`](Self::identity), for passing on to [`StoreOptions::with_identity`].
+    ///
+    /// # Errors
+    /// Same as [`identity`](Self::identity).
+    pub fn shared_identity(&self) -> Result<&Arc<Identity>, IdentityError> {
         match self.identity.get() {
             Some(identity) => Ok(identity),
             None => {
@@ -162,6 +171,10 @@ impl TensorStore {
             Some(dir) => Some((dir.path().join(VECTORS), self.source != Source::StoppedNode)),
             None => self.read_only_dir.as_ref().map(|dir| (dir.join(VECTORS), false)),
         }
+    }
+
+    pub(crate) const fn memory_shares(&self) -> usize {
+        self.memory_shares
     }
 
     pub(crate) fn index(&self) -> &dyn Index {

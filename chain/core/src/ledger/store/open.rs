@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use super::behind_log::{BehindLog, Log};
-use super::{Source, TensorStore};
+use super::{Source, StoreOptions, TensorStore};
 use crate::primitives::identity::Identity;
 use crate::storage::dir::{DataDir, check_readable, holds_chain, is_replicated};
 use crate::storage::error::StoreError;
@@ -32,7 +32,7 @@ impl TensorStore {
     /// # Errors
     /// Same as [`open`](Self::open).
     pub fn open_locked(dir: DataDir) -> Result<Self, StoreError> {
-        Self::open_in(dir, false)
+        Self::open_in(dir, false, &StoreOptions::default())
     }
 
     /// Opens the store in `dir` as it is now, without locking or writing anything. The index is built in memory by
@@ -62,7 +62,15 @@ impl TensorStore {
     /// The directory holds a standalone chain, or one that diverged from the cluster. Otherwise the same as
     /// [`open`](Self::open).
     pub fn open_replicated(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
-        Self::open_in(replicated_dir(dir)?, true)
+        Self::open_replicated_with(dir, &StoreOptions::default())
+    }
+
+    /// Like [`open_replicated`](Self::open_replicated), with options.
+    ///
+    /// # Errors
+    /// Same as [`open_replicated`](Self::open_replicated).
+    pub fn open_replicated_with(dir: impl AsRef<Path>, options: &StoreOptions) -> Result<Self, StoreError> {
+        Self::open_in(replicated_dir(dir)?, true, options)
     }
 
     /// Like [`open_replicated`](Self::open_replicated), for simulations: uses `index`, which the caller keeps across
@@ -72,16 +80,34 @@ impl TensorStore {
     /// # Errors
     /// Same as [`open_replicated`](Self::open_replicated).
     pub fn open_replicated_over(dir: impl AsRef<Path>, index: Box<dyn Index>) -> Result<Self, StoreError> {
-        Self::open_over(replicated_dir(dir)?, true, |_, log| {
-            Ok(Box::new(BufferedIndex::deterministic(BehindLog { index, log })))
+        Self::open_replicated_over_with(dir, index, &StoreOptions::default())
+    }
+
+    /// Like [`open_replicated_over`](Self::open_replicated_over), with options.
+    ///
+    /// # Errors
+    /// Same as [`open_replicated`](Self::open_replicated).
+    pub fn open_replicated_over_with(
+        dir: impl AsRef<Path>,
+        index: Box<dyn Index>,
+        options: &StoreOptions,
+    ) -> Result<Self, StoreError> {
+        Self::open_over(replicated_dir(dir)?, true, options, |_, log| {
+            Ok(Box::new(
+                BufferedIndex::deterministic(BehindLog { index, log })
+                    .with_memory_shares(options.memory_shares),
+            ))
         })
     }
 
-    fn open_in(dir: DataDir, is_led: bool) -> Result<Self, StoreError> {
-        Self::open_over(dir, is_led, |dir, log| {
-            let index = open_index(dir)?;
+    fn open_in(dir: DataDir, is_led: bool, options: &StoreOptions) -> Result<Self, StoreError> {
+        let shares = options.memory_shares;
+        Self::open_over(dir, is_led, options, |dir, log| {
+            let index = open_index(dir, shares)?;
             Ok(match is_led {
-                true => Box::new(BufferedIndex::new(BehindLog { index: Box::new(index), log })),
+                true => Box::new(
+                    BufferedIndex::new(BehindLog { index: Box::new(index), log }).with_memory_shares(shares),
+                ),
                 false => Box::new(BufferedIndex::new(index)),
             })
         })
@@ -90,9 +116,13 @@ impl TensorStore {
     fn open_over(
         dir: DataDir,
         is_led: bool,
+        options: &StoreOptions,
         index: impl FnOnce(&DataDir, Log) -> Result<Box<dyn Index>, IndexError>,
     ) -> Result<Self, StoreError> {
-        let identity = Identity::load_or_create(dir.identity_path())?;
+        let identity = match &options.identity {
+            Some(identity) => Arc::clone(identity),
+            None => Arc::new(Identity::load_or_create(dir.identity_path())?),
+        };
         let (log, torn_tail) = match FileLog::open(dir.path()) {
             Ok((log, torn_tail)) => (OnceLock::from(Box::new(log) as Box<dyn BlockLog>), torn_tail),
             Err(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -112,7 +142,7 @@ impl TensorStore {
             let file = dir.path().join(LOG_FILE_NAME);
             tip::refuse_loss(&*index, log.get().map(AsRef::as_ref), &file)?;
         }
-        let identity = OnceLock::from(Arc::new(identity));
+        let identity = OnceLock::from(identity);
         let dir = Some(dir);
         let store = Self {
             identity,
@@ -120,6 +150,7 @@ impl TensorStore {
             torn_tail,
             index,
             source,
+            memory_shares: options.memory_shares,
             divergence: OnceLock::new(),
             read_only_dir: None,
             dir,
@@ -147,11 +178,11 @@ fn replicated_dir(dir: impl AsRef<Path>) -> Result<DataDir, StoreError> {
 }
 
 /// The index of a directory. One whose files are damaged is thrown away: the log has everything.
-fn open_index(dir: &DataDir) -> Result<DiskIndex, IndexError> {
-    match DiskIndex::open(dir.index_path()) {
+fn open_index(dir: &DataDir, shares: usize) -> Result<DiskIndex, IndexError> {
+    match DiskIndex::open_share(&dir.index_path(), shares) {
         Err(error) if error.needs_rebuild() => {
             tracing::warn!("{error}: rebuilding the index");
-            DiskIndex::create_anew(dir.index_path())
+            DiskIndex::create_share(&dir.index_path(), shares)
         }
         opened => opened,
     }

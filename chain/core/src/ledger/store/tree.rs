@@ -23,7 +23,8 @@ impl TensorStore {
 
     /// Takes the tree from a head, or reads it where that has none at hand.
     pub(crate) fn take_tree(&self, head: &mut Head) -> Result<StateTree, StoreError> {
-        head.tree.take().map_or_else(|| self.tree(head.tip), Ok)
+        let tree = head.tree.take().map_or_else(|| self.tree(head.tip), Ok)?;
+        Ok(tree.with_memory_shares(self.memory_shares))
     }
 
     /// Brings the tree in the index up to a head, unless the store is only read.

@@ -39,6 +39,8 @@ pub(crate) struct BufferedIndex<I: Index + 'static> {
     flush_thread: Option<FlushThread>,
     /// See [`FLUSH_AGE`].
     flush_age: Duration,
+    /// The number of indexes that divide the buffer sizes.
+    memory_shares: usize,
 }
 
 /// Changes that the index below need not have yet, the newest first.
@@ -92,13 +94,13 @@ impl FlushThread {
 
 impl Pending {
     /// Whether the newest buffer should be flushed. The older one is shared for as long as it is being written.
-    fn is_due(&self, flush_age: Duration) -> bool {
+    fn is_due(&self, flush_age: Duration, shares: usize) -> bool {
         let is_flush_thread_idle = Arc::strong_count(&self.older) == 1;
         // The state tree is saved when enough has happened that would have to be done again after a crash.
-        let is_worth_it = self.newest.bytes() >= FLUSH_BYTES
+        let is_worth_it = self.newest.bytes() >= FLUSH_BYTES / shares
             || self.newest.touches(Space::Tree)
             || self.since.is_some_and(|since| since.elapsed() >= flush_age);
-        is_flush_thread_idle && is_worth_it || self.newest.bytes() >= MOST_BYTES
+        is_flush_thread_idle && is_worth_it || self.newest.bytes() >= MOST_BYTES / shares
     }
 
     /// What has become of a key; `None` where only the index below knows.
@@ -124,7 +126,12 @@ impl<I: Index + 'static> BufferedIndex<I> {
     /// An index whose flushes depend only on the writes: the writer flushes, and there is no age limit.
     pub(crate) fn deterministic(below: I) -> Self {
         let (below, pending, in_flight) = (Arc::new(below), RwLock::default(), Mutex::default());
-        Self { below, pending, in_flight, flush_thread: None, flush_age: Duration::MAX }
+        Self { below, pending, in_flight, flush_thread: None, flush_age: Duration::MAX, memory_shares: 1 }
+    }
+
+    pub(crate) const fn with_memory_shares(mut self, shares: usize) -> Self {
+        self.memory_shares = shares;
+        self
     }
 
     // Nothing that can panic runs under the write lock, so a poisoned lock says nothing about the maps.
@@ -242,7 +249,7 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
             ops.iter().for_each(|op| pending.newest.add(op));
         }
         pending.since.get_or_insert_with(Instant::now);
-        if !pending.is_due(self.flush_age) {
+        if !pending.is_due(self.flush_age, self.memory_shares) {
             return Ok(());
         }
         drop(pending);

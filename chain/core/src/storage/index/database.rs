@@ -59,19 +59,19 @@ pub(super) struct Database {
 }
 
 impl Database {
-    /// Opens the one in a directory, or makes an empty one.
-    pub(super) fn open(dir: &Path) -> Result<Self, IndexError> {
+    /// Opens the one in a directory, or makes an empty one. `shares` databases divide the memory budget.
+    pub(super) fn open(dir: &Path, shares: usize) -> Result<Self, IndexError> {
         let was_there = dir.join(FILES).exists();
-        let database = Self::open_as_it_is(dir)?;
+        let database = Self::open_as_it_is(dir, shares)?;
         // An earlier version may have emptied it by fjall's `clear`, which every opening would do again: to later tables too.
         if was_there && database.is_unused() {
             drop(database);
-            return Self::create_anew(dir);
+            return Self::create_anew(dir, shares);
         }
         Ok(database)
     }
 
-    fn open_as_it_is(dir: &Path) -> Result<Self, IndexError> {
+    fn open_as_it_is(dir: &Path, shares: usize) -> Result<Self, IndexError> {
         unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
         let (files, seal) = (dir.join(FILES), dir.join(SEAL));
         match seal::check(&files, &seal).map_err(classify)? {
@@ -80,7 +80,7 @@ impl Database {
             Verdict::Unsealed => {}
         }
         let database = fjall::Database::builder(&files)
-            .cache_size(CACHE_BYTES)
+            .cache_size(CACHE_BYTES / shares as u64)
             .max_journaling_size(JOURNAL_BYTES)
             .worker_threads(1);
         // After a crash there is no seal, and fjall trusts lengths in its journal: what it panics at is damage.
@@ -88,7 +88,7 @@ impl Database {
         let db = opened.unwrap_or(Err(fjall::Error::Unrecoverable)).map_err(classify)?;
         let options = || {
             KeyspaceCreateOptions::default()
-                .max_memtable_size(MEMTABLE_BYTES)
+                .max_memtable_size(MEMTABLE_BYTES / shares as u64)
                 .data_block_compression_policy(CompressionPolicy::all(CompressionType::None))
                 // A whole filter or index may be too large for the cache, and would be read for every key.
                 .filter_block_partitioning_policy(PartitioningPolicy::all(true))
@@ -99,7 +99,7 @@ impl Database {
     }
 
     /// Removes what is in a directory, readable or not, and makes an empty one there.
-    pub(super) fn create_anew(dir: &Path) -> Result<Self, IndexError> {
+    pub(super) fn create_anew(dir: &Path, shares: usize) -> Result<Self, IndexError> {
         // Half of the files might pass for a database, so first all of them go at once.
         unless_absent(fs::remove_dir_all(dir.join(DROPPED)))?;
         unless_absent(
@@ -107,7 +107,7 @@ impl Database {
                 .and_then(|()| sync_dir(dir).map_err(io::Error::from)),
         )?;
         unless_absent(fs::remove_dir_all(dir))?;
-        Self::open_as_it_is(dir)
+        Self::open_as_it_is(dir, shares)
     }
 
     /// Whether it holds nothing, not even the trace of a removal.
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn long_batches_go_through_the_journal_while_merging_does_not_keep_up() {
         let dir = tempfile::tempdir().unwrap();
-        let mut database = Database::open(dir.path()).unwrap();
+        let mut database = Database::open(dir.path(), 1).unwrap();
         let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
         let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
         database.entries = database.db.keyspace("unmerged", options).unwrap();
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn tables_outlast_an_opening_where_an_earlier_version_had_fjall_clear_everything() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Database::open(dir.path()).unwrap();
+        let open = || Database::open(dir.path(), 1).unwrap();
         let earlier = open();
         earlier.entries.clear().unwrap();
         drop(earlier);
@@ -257,15 +257,15 @@ mod tests {
         for was_closed in [false, true] {
             let dir = tempfile::tempdir().unwrap();
             let path = |name| dir.path().join(name);
-            write_long(&Database::open(dir.path()).unwrap(), 1);
+            write_long(&Database::open(dir.path(), 1).unwrap(), 1);
             fs::rename(path(FILES), path(DROPPED)).unwrap();
             fs::remove_file(path(DROPPED).join("version")).unwrap();
             if !was_closed {
                 fs::remove_file(path(SEAL)).unwrap();
             }
-            let database = Database::open(dir.path()).unwrap_or_else(|error| {
+            let database = Database::open(dir.path(), 1).unwrap_or_else(|error| {
                 assert!(was_closed && error.needs_rebuild(), "{error}");
-                Database::create_anew(dir.path()).unwrap()
+                Database::create_anew(dir.path(), 1).unwrap()
             });
             assert!(database.is_unused() && !path(DROPPED).exists(), "closed: {was_closed}");
         }
@@ -274,12 +274,12 @@ mod tests {
     #[test]
     fn what_a_long_batch_has_removed_does_not_come_back_from_the_journal() {
         let dir = tempfile::tempdir().unwrap();
-        let database = Database::open(dir.path()).unwrap();
+        let database = Database::open(dir.path(), 1).unwrap();
         database.write([Ok(([0].into(), Some([1].into())))].into_iter()).unwrap();
         database.write((0..LONG_BATCH as u8).map(|key| Ok(([key].into(), None)))).unwrap();
         database.entries.major_compact().unwrap();
         drop(database);
-        assert_eq!(Database::open(dir.path()).unwrap().get(&[0]).unwrap(), None);
+        assert_eq!(Database::open(dir.path(), 1).unwrap().get(&[0]).unwrap(), None);
     }
 
     #[test]

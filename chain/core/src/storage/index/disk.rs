@@ -21,6 +21,8 @@ const CRC_BYTES: usize = 4;
 /// An [`Index`] stored in its own directory.
 pub struct DiskIndex {
     dir: PathBuf,
+    /// The number of indexes that divide the memory budget.
+    shares: usize,
     /// `None` where it was to be made anew, and could not.
     database: RwLock<Option<Arc<Database>>>,
 }
@@ -31,7 +33,7 @@ impl DiskIndex {
     /// # Errors
     /// The files are corrupt (see [`IndexError::needs_rebuild`]), or an I/O error occurs.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::over(Database::open(path.as_ref())?, path.as_ref()))
+        Self::open_share(path.as_ref(), 1)
     }
 
     /// Deletes the directory's contents, even if they are corrupt, and creates an empty index there.
@@ -39,11 +41,21 @@ impl DiskIndex {
     /// # Errors
     /// An I/O error occurs.
     pub fn create_anew(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Ok(Self::over(Database::create_anew(path.as_ref())?, path.as_ref()))
+        Self::create_share(path.as_ref(), 1)
     }
 
-    fn over(database: Database, dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), database: RwLock::new(Some(Arc::new(database))) }
+    /// Like [`open`](Self::open), for one of `shares` indexes that divide the memory budget.
+    pub(crate) fn open_share(dir: &Path, shares: usize) -> Result<Self, IndexError> {
+        Ok(Self::over(Database::open(dir, shares)?, dir, shares))
+    }
+
+    /// Likewise for [`create_anew`](Self::create_anew).
+    pub(crate) fn create_share(dir: &Path, shares: usize) -> Result<Self, IndexError> {
+        Ok(Self::over(Database::create_anew(dir, shares)?, dir, shares))
+    }
+
+    fn over(database: Database, dir: &Path, shares: usize) -> Self {
+        Self { dir: dir.to_owned(), shares, database: RwLock::new(Some(Arc::new(database))) }
     }
 
     fn database(&self) -> Result<Arc<Database>, IndexError> {
@@ -141,7 +153,7 @@ impl Index for DiskIndex {
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         if !database.as_deref().is_some_and(Database::is_unused) {
             *database = None; // closed before its files go
-            *database = Some(Arc::new(Database::create_anew(&self.dir)?));
+            *database = Some(Arc::new(Database::create_anew(&self.dir, self.shares)?));
         }
         Ok(())
     }

@@ -45,6 +45,8 @@ pub(crate) struct StateTree {
     /// Pages that the index may have and the tree has lost since it was saved.
     removed: Vec<Path>,
     lag_bytes: usize,
+    /// The number of trees that divide the memory budget; 0 counts as 1.
+    memory_shares: usize,
 }
 
 impl StateTree {
@@ -53,6 +55,14 @@ impl StateTree {
         let mut tree = Self::default();
         tree.height = page::load_root(&mut tree.nodes, index)?;
         Ok(tree)
+    }
+
+    pub(crate) fn with_memory_shares(self, memory_shares: usize) -> Self {
+        Self { memory_shares, ..self }
+    }
+
+    fn is_over_budget(&self) -> bool {
+        self.nodes.bytes() >= StorageThresholds::get().tree_bytes / self.memory_shares.max(1)
     }
 
     /// The height of the last block that was applied to it.
@@ -97,7 +107,7 @@ impl StateTree {
         // First, as there may be a new page where one was removed.
         let mut ops: Vec<_> = self.removed.drain(..).map(page::delete).collect();
         page::save(&mut self.nodes, self.height, &mut ops);
-        if self.nodes.bytes() >= StorageThresholds::get().tree_bytes {
+        if self.is_over_budget() {
             self.nodes = self.nodes.root_alone();
         }
         ops
@@ -105,8 +115,7 @@ impl StateTree {
 
     /// As [`save`](Self::save) where the tree in the index lags too far or this one takes too much memory; else nothing.
     pub(crate) fn save_if_due(&mut self) -> Vec<IndexOp> {
-        let limits = StorageThresholds::get();
-        let is_due = self.lag_bytes >= limits.tree_lag_bytes || self.nodes.bytes() >= limits.tree_bytes;
+        let is_due = self.lag_bytes >= StorageThresholds::get().tree_lag_bytes || self.is_over_budget();
         if is_due { self.save() } else { Vec::new() }
     }
 

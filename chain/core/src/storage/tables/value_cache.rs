@@ -25,13 +25,13 @@ impl Weighter<OpPosition, Vec<u8>> for Bytes {
     }
 }
 
-impl Default for ValueCache {
-    fn default() -> Self {
-        Self(Cache::with_weighter(MOST_BYTES / 1_024, MOST_BYTES as u64, Bytes))
-    }
-}
-
 impl ValueCache {
+    /// One of `shares` caches that divide the budget.
+    pub(crate) fn new(shares: usize) -> Self {
+        let bytes = MOST_BYTES / shares;
+        Self(Cache::with_weighter(bytes / 1_024, bytes as u64, Bytes))
+    }
+
     /// The value that was written at a place: as it was kept, or else as `read` finds it.
     pub(crate) fn get_or<E>(
         &self,
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn what_was_read_is_kept_under_its_own_place_and_within_bounds() {
-        let cache = ValueCache::default();
+        let cache = ValueCache::new(1);
         let at = |height, position| OpPosition { height: Height(height), position };
         let read = |place, len| cache.get_or(place, || Ok::<_, ()>(vec![0; len])).unwrap().len();
         let kept = |place| cache.get_or(place, || Err(())).map_or(0, |value| value.len());
