@@ -174,7 +174,8 @@ pub enum WriteError {
 
 impl WriteError {
     /// The error, unless it is a verdict: one that was reached in log order, so that later writes may follow.
-    pub(crate) const fn undecided(&self) -> Option<&SubmitError> {
+    #[must_use]
+    pub const fn undecided(&self) -> Option<&SubmitError> {
         match self {
             Self::Refused(_)
             | Self::Submit(SubmitError::SequenceTooOld { .. } | SubmitError::SessionExpired) => None,

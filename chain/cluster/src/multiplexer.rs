@@ -47,6 +47,8 @@ pub enum ServiceId {
     Gossip = 6,
     /// Replication, repair and checkpoints of the CRDT store.
     Repair = 7,
+    /// The Raft groups of the other shards, and requests to their replicas.
+    Shard = 8,
 }
 
 /// The services of one node, by number.

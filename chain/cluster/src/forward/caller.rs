@@ -26,8 +26,12 @@ impl Caller {
         Self::Token(sha256(&[secret.as_bytes()]))
     }
 
-    fn is_accepted(&self, tokens: &Tokens) -> bool {
-        !tokens.required() || matches!(self, Self::Token(hash) if tokens.has_hash(hash))
+    /// Whether a cluster with these tokens accepts the caller.
+    #[must_use]
+    pub fn is_accepted(&self, tokens: &Tokens) -> bool {
+        *self == Self::Trusted
+            || !tokens.required()
+            || matches!(self, Self::Token(hash) if tokens.has_hash(hash))
     }
 
     /// Whether the cluster accepts the caller now. It waits only on a new leader, and before a refusal.

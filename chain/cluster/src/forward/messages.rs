@@ -1,11 +1,12 @@
 //! The frames of forwarding: a version byte, then a list of requests or of their responses, in order.
 //!
 //! Merges, and refusals by contracts or additions, have tags that cluster version 2 lacks. They occur only once every
-//! member has version 3.
+//! member has version 3. Steps of two-phase commit occur only in a sharded cluster, which has version 4.
 
 use bytes::Bytes;
 use tensor_chain::addition::Merge;
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use tensor_chain::replicated::two_phase::{Step, StepOutcome};
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{BlockHash, CodebookFault, ConflictCause, Height, Rejection};
 
@@ -23,18 +24,22 @@ const MAX_ITEMS: usize = FULL_FRAME_BYTES / OVERHEAD_BYTES;
 /// Maximum bytes of stored values that the failed compare-and-swaps of one response show. All else in a
 /// rejection is short or repeats the request, so a response always fits a frame.
 const MAX_SHOWN_BYTES: usize = 3 << 19;
+/// What a step costs beside its bytes. Its outcome may be much longer than itself, so a frame takes few.
+const STEP_OVERHEAD_BYTES: usize = 32 << 10;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Request {
     /// Writes that are applied in order.
     Writes(Caller, Vec<Write>),
     Session(Caller),
+    Step(Caller, Box<Step>),
 }
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Response {
     Writes(Vec<WriteResult>),
     Session(Result<u64, SubmitError>),
+    Step(Result<StepOutcome, SubmitError>),
     /// The cluster does not accept the caller. Nothing was done.
     Denied,
 }
@@ -49,14 +54,15 @@ impl Request {
         match self {
             Self::Writes(_, writes) => writes.iter().map(cost).sum(),
             Self::Session(_) => OVERHEAD_BYTES,
+            Self::Step(_, step) => step.to_bytes().len() + STEP_OVERHEAD_BYTES,
         }
     }
 
-    /// Number of writes. Opening a session counts as one.
+    /// Number of writes. Opening a session counts as one, and so does a step.
     pub(super) fn writes(&self) -> usize {
         match self {
             Self::Writes(_, writes) => writes.len(),
-            Self::Session(_) => 1,
+            Self::Session(_) | Self::Step(..) => 1,
         }
     }
 }
@@ -76,6 +82,11 @@ pub(super) fn decode_frame<T: Decode>(frame: &[u8]) -> Result<Vec<T>, DecodeErro
     }
     let items = decode_list(&mut reader, T::decode)?;
     reader.finish().map(|()| items)
+}
+
+/// Whether the bytes are a frame of requests or of responses.
+pub(crate) fn fuzz_frames(bytes: &[u8]) -> bool {
+    decode_frame::<Request>(bytes).is_ok() | decode_frame::<Response>(bytes).is_ok()
 }
 
 /// Encodes responses, leaving out the values that exceed [`MAX_SHOWN_BYTES`].
@@ -113,6 +124,7 @@ fn decode_list<T>(
 const WRITES: u8 = 0;
 const SESSION: u8 = 1;
 const DENIED: u8 = 2;
+const STEP: u8 = 3;
 
 impl Encode for Request {
     fn encode(&self, writer: &mut Writer) {
@@ -126,11 +138,16 @@ impl Encode for Request {
                 writer.u8(SESSION);
                 caller.encode(writer);
             }
+            Self::Step(caller, step) => {
+                writer.u8(STEP);
+                caller.encode(writer);
+                step.encode(writer);
+            }
         }
     }
 
     fn size_hint(&self) -> usize {
-        self.cost()
+        if let Self::Step(_, step) = self { step.size_hint() } else { self.cost() }
     }
 }
 
@@ -139,6 +156,7 @@ impl Decode for Request {
         match reader.u8()? {
             WRITES => Ok(Self::Writes(Caller::decode(reader)?, decode_list(reader, Write::decode)?)),
             SESSION => Caller::decode(reader).map(Self::Session),
+            STEP => Ok(Self::Step(Caller::decode(reader)?, Box::new(Step::decode(reader)?))),
             got => Err(DecodeError::UnknownTag { what: "forwarded request", got }),
         }
     }
@@ -159,6 +177,14 @@ impl Encode for Response {
                     Err(error) => encode_error(error, writer),
                 }
             }
+            Self::Step(result) => {
+                writer.u8(STEP);
+                writer.bool(result.is_ok());
+                match result {
+                    Ok(outcome) => outcome.encode(writer),
+                    Err(error) => encode_error(error, writer),
+                }
+            }
             Self::Denied => writer.u8(DENIED),
         }
     }
@@ -170,6 +196,8 @@ impl Decode for Response {
             WRITES => decode_list(reader, decode_outcome).map(Self::Writes),
             SESSION if reader.bool()? => Ok(Self::Session(Ok(reader.varint()?))),
             SESSION => Ok(Self::Session(Err(decode_error(reader)?))),
+            STEP if reader.bool()? => Ok(Self::Step(Ok(StepOutcome::decode(reader)?))),
+            STEP => Ok(Self::Step(Err(decode_error(reader)?))),
             DENIED => Ok(Self::Denied),
             got => Err(DecodeError::UnknownTag { what: "forwarded response", got }),
         }
@@ -325,6 +353,7 @@ mod tests {
     use super::*;
     use crate::api::SessionRequest;
     use crate::link::MAX_FRAME_BYTES;
+    use tensor_chain::replicated::two_phase::TxId;
     use tensor_chain::{Changeset, MAX_KEY_BYTES, MAX_TOLD_BYTES, Transaction};
 
     #[test]
@@ -352,6 +381,8 @@ mod tests {
             Response::Writes(errors.map(|error| Err(error.into())).chain([Ok(committed.into())]).collect()),
             Response::Session(Ok(u64::MAX)),
             Response::Session(Err(SubmitError::Busy)),
+            Response::Step(Ok(StepOutcome::Blocked { holders: vec![TxId([4; 16])] })),
+            Response::Step(Err(SubmitError::Unknown)),
             Response::Denied,
         ];
         assert_eq!(decode_frame(&encode_frame(&responses)), Ok(responses));
@@ -369,6 +400,7 @@ mod tests {
         let requests = vec![
             Request::Writes(Caller::with_secret("secret"), vec![write]),
             Request::Session(Caller::Trusted),
+            Request::Step(Caller::Anonymous, Box::new(Step::Forget { ids: vec![TxId([4; 16])] })),
         ];
         let frame = encode_frame(&requests);
         assert_eq!(decode_frame(&frame), Ok(requests));

@@ -10,6 +10,7 @@
 mod batcher;
 mod caller;
 mod messages;
+mod remote;
 mod service;
 
 use std::fmt;
@@ -18,12 +19,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tensor_chain::replicated::check_supported;
+use tensor_chain::replicated::two_phase::{Step, StepOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::batcher::{Batcher, Job, Undelivered};
 pub use self::caller::Caller;
+pub(crate) use self::messages::fuzz_frames;
 use self::messages::{FULL_FRAME_BYTES, Request, Response, cost};
+pub use self::remote::Remote;
 use self::service::Service;
 use crate::Replica;
 use crate::api::{Committed, Peer, SubmitError, Write, WriteError, WriteResult, without_details};
@@ -244,7 +248,32 @@ impl Forwarder {
                 Ok(Response::Session(Ok(client))) => return Ok(Ok(client)),
                 Ok(Response::Session(Err(error))) => without_leader(error),
                 Ok(Response::Denied) => return Err(Denied),
-                Ok(Response::Writes(_)) => SubmitError::Unknown,
+                Ok(_) => SubmitError::Unknown,
+                Err(error) => error,
+            };
+            if let Err(error) = self.pause_for_retry(error, &mut attempts).await {
+                return Ok(Err(error));
+            }
+        }
+    }
+
+    /// Like [`Replica::propose`], on any member, if the leader accepts the caller.
+    ///
+    /// # Errors
+    /// The leader does not accept the caller.
+    pub async fn propose_for(
+        &self,
+        caller: Caller,
+        step: Step,
+    ) -> Result<Result<StepOutcome, SubmitError>, Denied> {
+        let request = || Request::Step(caller, Box::new(step.clone()));
+        let mut attempts = Attempts::of(request().cost());
+        loop {
+            let error = match self.send(self.0.replica.route(), request(), &mut attempts).await {
+                Ok(Response::Step(Ok(outcome))) => return Ok(Ok(outcome)),
+                Ok(Response::Step(Err(error))) => without_leader(error),
+                Ok(Response::Denied) => return Err(Denied),
+                Ok(_) => SubmitError::Unknown,
                 Err(error) => error,
             };
             if let Err(error) = self.pause_for_retry(error, &mut attempts).await {

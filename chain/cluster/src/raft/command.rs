@@ -66,6 +66,7 @@ impl fmt::Display for Command {
             }
             Some(LogEntry::Control(ControlEntry::Version(version))) => write!(f, "version {version}"),
             Some(LogEntry::Control(ControlEntry::Token(_))) => f.write_str("token change"),
+            Some(LogEntry::TwoPhase(_)) => f.write_str("two-phase step"),
             Some(_) => write!(f, "{} bytes", self.len()),
             None => write!(f, "{} bytes, applied", self.len()),
         }

@@ -37,6 +37,7 @@ pub use replica::genesis::InitError;
 pub use replica::restore::{
     RestoreError, Restored, check_export, check_export_at, migrate, restore, restore_at,
 };
+pub use replica::sharding::ShardingError;
 #[cfg(feature = "simulation")]
 pub use replica::simulation;
 pub use replica::tokens::TokenError;

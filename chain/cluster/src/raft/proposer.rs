@@ -53,7 +53,12 @@ pub(super) struct Queue {
     waiting: Arc<AtomicUsize>,
     /// What is left of the bytes that may wait.
     room: Arc<Semaphore>,
+    last_ms: LastStamp,
 }
+
+/// The timestamp of this node's latest batch or step, which may not be applied yet. Held from signing an entry until
+/// it is proposed, so that timestamps never go back in the log.
+type LastStamp = Arc<tokio::sync::Mutex<u64>>;
 
 /// A write that waits for its outcome.
 #[derive(Debug)]
@@ -128,8 +133,19 @@ impl Queue {
     pub(super) fn new() -> (Self, QueueEnd) {
         let (sender, receiver) = mpsc::channel(WAITING);
         let waiting = Arc::new(AtomicUsize::new(0));
-        let end = QueueEnd { receiver, waiting: Arc::clone(&waiting) };
-        (Self { sender, waiting, room: Arc::new(Semaphore::new(WAITING_BYTES)) }, end)
+        let last_ms = LastStamp::default();
+        let end = QueueEnd { receiver, waiting: Arc::clone(&waiting), last_ms: Arc::clone(&last_ms) };
+        (Self { sender, waiting, room: Arc::new(Semaphore::new(WAITING_BYTES)), last_ms }, end)
+    }
+
+    /// Takes room for an entry that bypasses the queue, for as long as it is in flight.
+    pub(super) fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, SubmitError> {
+        let bytes = u32::try_from(bytes + OVERHEAD_BYTES).map_err(|_| SubmitError::Busy)?;
+        Arc::clone(&self.room).try_acquire_many_owned(bytes).map_err(|_| SubmitError::Busy)
+    }
+
+    pub(super) fn last_ms(&self) -> &tokio::sync::Mutex<u64> {
+        &self.last_ms
     }
 
     /// Lets the writes of a request wait, from the first on as many as there is room for. The receivers fail only when
@@ -182,6 +198,7 @@ impl Queue {
 pub(super) struct QueueEnd {
     receiver: mpsc::Receiver<Vec<Waiting>>,
     waiting: Arc<AtomicUsize>,
+    last_ms: LastStamp,
 }
 
 impl QueueEnd {
@@ -281,8 +298,6 @@ pub(super) async fn run(
     let mut in_flight = InFlight::default();
     // Those who may go next, and those who may not before an entry is done.
     let (mut waiting, mut kept) = (Vec::new(), Vec::new());
-    // Times of this node's batches never go back, though the one before may not be applied yet.
-    let mut last_ms = 0;
     let mut too_long = pin!(sleep(LONGEST_WAIT));
     loop {
         while !in_flight.may_follow(waiting.len()) {
@@ -321,15 +336,17 @@ pub(super) async fn run(
             batch.into_iter().map(|Waiting { write, caller }| (write, caller)).unzip();
         callers.iter().for_each(Caller::begin);
         let (responder, result) = ProgressResponder::complete_only();
-        let refused = match chain.propose(writes, last_ms) {
+        let mut last_ms = queue.last_ms.lock().await;
+        let refused = match chain.propose(writes, *last_ms) {
             Ok(Some(batch)) => {
-                last_ms = batch.stamp().timestamp_ms;
+                *last_ms = batch.stamp().timestamp_ms;
                 let command = Command::new(ReplicatedEntry::Batch(batch));
                 raft.client_write_ff(command, Some(responder)).await.err().map(|_| SubmitError::Stopped)
             }
             // What was chosen fits a block; a chain that can choose can sign.
             _ => Some(SubmitError::Retry),
         };
+        drop(last_ms);
         if let Some(error) = refused {
             callers.into_iter().for_each(|caller| caller.end(Err(error.clone().into())));
             continue;

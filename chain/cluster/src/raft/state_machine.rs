@@ -89,6 +89,10 @@ impl StateMachine {
                     self.publish_tokens();
                     applied.map(|outcome| Answer { control: Some(outcome), ..Answer::default() })
                 }
+                LogEntry::TwoPhase(entry) => {
+                    let applied = self.chain.apply_step(position, entry);
+                    applied.map(|outcome| Answer { step: Some(outcome), ..Answer::default() })
+                }
                 other => return Err(io::Error::other(format!("cannot apply the entry {other:?}"))),
             },
             Payload::Membership(membership) => {

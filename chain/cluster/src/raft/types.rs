@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::NodeId;
+use tensor_chain::replicated::two_phase::StepOutcome;
 use tensor_chain::replicated::{ControlOutcome, DetailedOutcome, EntryOutcome, LogPosition};
 
 use crate::api::Peer;
@@ -93,6 +94,8 @@ pub(super) struct Answer {
     pub(super) control: Option<ControlOutcome>,
     #[serde(skip)]
     pub(super) writes: Option<Vec<DetailedOutcome>>,
+    #[serde(skip)]
+    pub(super) step: Option<StepOutcome>,
 }
 
 impl fmt::Display for Answer {

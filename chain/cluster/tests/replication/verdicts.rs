@@ -104,7 +104,7 @@ async fn additions_and_contracts_are_neither_forwarded_nor_logged_until_every_me
     assert_eq!(nodes[1].statistics().writes, 2);
 
     cluster.node(old).register(ServiceId::Version, Arc::new(Reports(3)));
-    until_async("the version rises", async || cluster.node(leader).cluster_version() == 3).await;
+    until_async("the version rises", async || cluster.node(leader).cluster_version() >= 3).await;
     nodes[1].submit_detailed(add(None, &[1.0])).await.unwrap();
     nodes[1].submit_detailed(contract()).await.unwrap();
 }

@@ -93,6 +93,16 @@ impl LogStore {
         counters: Arc<Counters>,
         failure: FirstFailure,
     ) -> io::Result<Self> {
+        Self::open_shared(dir, counters, failure, 1)
+    }
+
+    /// Like [`open`](Self::open), for one of `shares` logs that divide the cache between them.
+    pub(in crate::raft) fn open_shared(
+        dir: &Path,
+        counters: Arc<Counters>,
+        failure: FirstFailure,
+        shares: usize,
+    ) -> io::Result<Self> {
         settle_dir(dir).map_err(io::Error::other)?;
         let has_version = format::check(dir)?;
         let before = file_lengths(dir)?;
@@ -105,8 +115,10 @@ impl LogStore {
             flush_batch_wait: Some(LINGER),
             ..raft_log::chunked_wal::Config::default()
         };
+        // Entries in flight stay cached, however many shares there are.
+        let cache_bytes = (CACHE_BYTES / shares.max(1)).max(SEND_BYTES);
         let config =
-            raft_log::Config { wal, log_cache_max_items: None, log_cache_capacity: Some(CACHE_BYTES) };
+            raft_log::Config { wal, log_cache_max_items: None, log_cache_capacity: Some(cache_bytes) };
         let config = Arc::new(config);
         let log = with_exact_timers(|| match RaftLog::open(Arc::clone(&config)) {
             Err(error) if error.raw_os_error().is_none() && torn_tail::cut(&config)? => RaftLog::open(config),

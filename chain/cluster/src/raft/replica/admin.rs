@@ -184,6 +184,22 @@ impl Replica {
         }
     }
 
+    /// Completes a change of voters that a lost leader left half done. Returns false at once if there is none.
+    ///
+    /// # Errors
+    /// See [`AdminError`].
+    pub async fn finish_membership_change(&self) -> Result<bool, AdminError> {
+        let seen = self.seen();
+        if seen.membership_config.membership().get_joint_config().len() <= 1 {
+            return Ok(false);
+        }
+        self.check_leads()?;
+        // Any change completes the earlier one instead, and reports that as being in progress.
+        let changed = self.change(&seen, ChangeMembers::AddVoterIds(BTreeSet::new()), false).await;
+        let is_joint = self.seen().membership_config.membership().get_joint_config().len() > 1;
+        if is_joint { changed.map(|()| true) } else { Ok(true) }
+    }
+
     /// Starts a leadership transfer to another voter. Does not wait for it; watch the status for the result.
     ///
     /// # Errors

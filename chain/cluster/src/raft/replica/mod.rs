@@ -12,6 +12,7 @@ mod membership_checks;
 mod peer_service;
 pub(super) mod restore;
 mod route;
+pub(super) mod sharding;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod start;

@@ -7,6 +7,22 @@ use crate::raft::replica::Replica;
 use crate::raft::types::{peer, position};
 
 impl Replica {
+    /// Returns whether this node believes it is the leader. Cheaper than the [status](Self::status).
+    #[must_use]
+    pub fn leads(&self) -> bool {
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.running_state.is_ok() && metrics.current_leader == Some(metrics.id)
+    }
+
+    /// Returns whether this node is a voter according to its own log.
+    #[must_use]
+    pub fn is_voter(&self) -> bool {
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.membership().voter_ids().any(|voter| voter == metrics.id)
+    }
+
     pub(crate) fn route(&self) -> Route {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();

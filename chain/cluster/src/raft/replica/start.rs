@@ -11,7 +11,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Raft, ServerState};
 use tensor_chain::replicated::ReplicatedChain;
-use tensor_chain::{ChainError, StoreError, TensorStore};
+use tensor_chain::replicated::two_phase::ShardId;
+use tensor_chain::{ChainError, Identity, StoreError, StoreOptions, TensorStore};
 use tokio::task::JoinSet;
 
 use super::{Inner, Replica};
@@ -46,6 +47,12 @@ use crate::raft::types::TypeConfig;
 /// Between attempts of a leader to begin the chain.
 const BEGIN_PAUSE: Duration = Duration::from_millis(10);
 
+/// What a further replica of a node takes from the first.
+struct Sibling {
+    identity: Arc<Identity>,
+    count: ShardId,
+}
+
 impl Replica {
     /// Opens the data directory and rejoins its cluster. A new replica waits to be initialized or added to
     /// one.
@@ -57,16 +64,36 @@ impl Replica {
         link: Arc<dyn PeerLink>,
     ) -> BoxFuture<'static, Result<Self, ReplicaError>> {
         // Boxed: the consensus library is compiled with this crate, not again with each that starts a replica.
-        Box::pin(Self::open(config, link))
+        Box::pin(Self::open(config, link, None))
     }
 
-    async fn open(config: ReplicaConfig, link: Arc<dyn PeerLink>) -> Result<Self, ReplicaError> {
+    /// Starts this node's replica of another shard, in `config.dir`. It has this replica's identity, and one
+    /// `count`th of the usual memory budgets.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub fn start_shard(
+        &self,
+        config: ReplicaConfig,
+        link: Arc<dyn PeerLink>,
+        count: ShardId,
+    ) -> BoxFuture<'static, Result<Self, ReplicaError>> {
+        let identity = self.chain().store().shared_identity().cloned().map_err(ChainError::from);
+        Box::pin(async move { Self::open(config, link, Some(Sibling { identity: identity?, count })).await })
+    }
+
+    async fn open(
+        config: ReplicaConfig,
+        link: Arc<dyn PeerLink>,
+        sibling: Option<Sibling>,
+    ) -> Result<Self, ReplicaError> {
         let raft_config = config.raft().map_err(ReplicaError::Config)?;
         let session_offset = session_offset(&config)?;
         let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
         let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
         let open = move || -> Result<_, ReplicaError> {
-            let store = open_store(&opening).map_err(ChainError::from)?;
+            let shares = sibling.as_ref().map_or(1, |sibling| sibling.count.into());
+            let store = open_store(&opening, sibling).map_err(ChainError::from)?;
             let node = store.identity().map_err(ChainError::from)?.node_id();
             let chain = Arc::new(ReplicatedChain::open(store, opening.chain)?);
             let snapshots = Snapshots::open(&opening.dir, &chain).map_err(|error| {
@@ -75,7 +102,7 @@ impl Replica {
                     None => ReplicaError::Snapshot(error),
                 }
             })?;
-            let log = LogStore::open(&opening.dir.join("raft"), counting, first_failure);
+            let log = LogStore::open_shared(&opening.dir.join("raft"), counting, first_failure, shares);
             let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
             #[cfg(feature = "simulation")]
             let log = log.on(opening.simulated.map(|simulated| simulated.disk));
@@ -193,12 +220,15 @@ async fn stop_on_panic(task: &str, run: impl Future<Output = ()>, raft: Raft<Typ
     }
 }
 
-fn open_store(config: &ReplicaConfig) -> Result<TensorStore, StoreError> {
+fn open_store(config: &ReplicaConfig, sibling: Option<Sibling>) -> Result<TensorStore, StoreError> {
+    let options = sibling.map_or_else(StoreOptions::default, |Sibling { identity, count }| {
+        StoreOptions::default().with_identity(identity).with_memory_shares(count.into())
+    });
     #[cfg(feature = "simulation")]
     if let Some(simulated) = &config.simulated {
-        return TensorStore::open_replicated_over(&config.dir, simulated.disk.index());
+        return TensorStore::open_replicated_over_with(&config.dir, simulated.disk.index(), &options);
     }
-    TensorStore::open_replicated(&config.dir)
+    TensorStore::open_replicated_with(&config.dir, &options)
 }
 
 /// Random, except in a simulation, which must be a function of its seed.
