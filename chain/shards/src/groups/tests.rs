@@ -1,0 +1,203 @@
+//! Two nodes and two shards. The first node is the only voter of both, so the second has to forward everything.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+
+use bytes::Bytes;
+use futures_util::future::{Either, select};
+use tempfile::TempDir;
+use tensor_chain::replicated::two_phase::{Decision, Part, Step, StepOutcome, Tx, TxId};
+use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
+use tensor_chain::{ChainConfig, Changeset, Parameters, TensorStore, Transaction};
+use tensor_cluster::api::{Peer, SessionRequest, SubmitError, Write, WriteResult};
+use tensor_cluster::forward::{Caller, Denied};
+use tensor_cluster::memory_link::MemoryNetwork;
+use tokio::time::timeout;
+
+use super::*;
+use crate::map::chain_id_of;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+struct Node {
+    dir: TempDir,
+    peer: Peer,
+    shards: Shards,
+}
+
+async fn start(network: &MemoryNetwork, dir: TempDir, lock_wait: Duration) -> Node {
+    let data = dir.path().join("data");
+    let node = TensorStore::open_replicated(&data).unwrap().identity().unwrap().node_id();
+    let config = ReplicaConfig::new(data, ChainConfig::default());
+    let root = Replica::start(config.clone(), Arc::new(network.link(node))).await.unwrap();
+    network.attach(node, root.service());
+    let config = ShardsConfig { lock_wait, ..ShardsConfig::new(config) };
+    let shards = Shards::start(Forwarder::new(root), config).await.unwrap();
+    Node {
+        dir,
+        peer: Peer { node, peer_address: "peer:1".to_owned(), http_address: "http:1".to_owned() },
+        shards,
+    }
+}
+
+async fn stop(network: &MemoryNetwork, node: Node) -> TempDir {
+    network.detach(node.peer.node);
+    node.shards.shutdown().await.unwrap();
+    node.shards.root().replica().shutdown().await.unwrap();
+    node.dir
+}
+
+async fn pair(network: &MemoryNetwork, lock_wait: Duration) -> (Node, Node) {
+    let host = start(network, tempfile::tempdir().unwrap(), lock_wait).await;
+    let other = start(network, tempfile::tempdir().unwrap(), lock_wait).await;
+    let root = host.shards.root().replica();
+    root.initialize_with(host.peer.clone(), Parameters::default()).await.unwrap();
+    host.shards.initialize(1, 2).await.unwrap();
+    let map = ShardMap::new(vec![BTreeSet::from([host.peer.node]); 2]).unwrap();
+    assert_eq!(host.shards.set_map(&map).await, Ok(true));
+    assert_eq!(host.shards.set_map(&map).await, Ok(false), "the epoch is taken");
+    root.add_learner(other.peer.clone()).await.unwrap();
+    let mut status = other.shards.root().replica().watch();
+    let has_joined = status.until(|status| status.members.len() == 2 && other.shards.map().is_some());
+    timeout(DEADLINE, has_joined).await.unwrap();
+    assert_eq!(other.shards.map().as_deref(), Some(&map));
+    (host, other)
+}
+
+/// A key of shard 1.
+fn key(name: &str) -> String {
+    (0..).map(|tag| format!("{{{tag}}}{name}")).find(|key| shard_of(key, 2) == 1).unwrap()
+}
+
+fn put(name: &str, value: &str) -> Changeset {
+    Changeset::single(Transaction::Put { key: key(name), data: value.into() }).unwrap()
+}
+
+async fn submit(node: &Node, changeset: Changeset, session: Option<SessionRequest>) -> WriteResult {
+    node.shards.submit(1, Caller::Anonymous, vec![Write { changeset, session }]).await.unwrap().remove(0)
+}
+
+/// Locks a key of shard 1, and returns the step that commits its new value.
+async fn prepare(node: &Node, name: &str, value: &str) -> Step {
+    let tx = Tx::new(TxId([1; 16]), [0, 1], tensor_chain::Clock::now_ms(&tensor_chain::SystemClock));
+    let step = Step::Prepare { tx: tx.clone(), part: Part::Write(put(name, value)) };
+    let outcome = node.shards.propose(1, step).await;
+    assert!(matches!(outcome, Ok(StepOutcome::Prepared { .. })), "{outcome:?}");
+    Step::Finish { tx, decision: Decision::Commit { votes: [0, 1].into() } }
+}
+
+#[tokio::test]
+async fn a_node_without_a_replica_writes_once_reads_and_waits_for_locks() {
+    let network = MemoryNetwork::default();
+    let (host, other) = pair(&network, DEADLINE).await;
+    let client = host.shards.root().open_session().await.unwrap();
+    let session = Some(SessionRequest { client, sequence: 1 });
+    let first = submit(&other, put("a", "first"), session).await.unwrap();
+    assert_eq!(submit(&host, put("a", "first"), session).await, Ok(first));
+    let made_up = Some(SessionRequest { client: client + 1_000_000, sequence: 1 });
+    assert_eq!(submit(&other, put("a", "never"), made_up).await, Err(SubmitError::SessionExpired.into()));
+    assert_eq!(other.shards.read(&key("a")).await, Ok(Some("first".into())));
+    assert_eq!(host.shards.root().replica().chain().get(&key("a")).unwrap(), None);
+
+    let finish = prepare(&other, "a", "prepared").await;
+    let shard = host.shards.local(1).unwrap().replica().clone();
+    let before = shard.status().applied;
+    let writes = ["second", "third"].map(|value| Write { changeset: put("a", value), session: None });
+    let mut writing = pin!(other.shards.submit(1, Caller::Anonymous, writes.into()));
+    let mut status = shard.watch();
+    let was_refused = pin!(status.until(|status| status.applied > before));
+    assert!(matches!(select(&mut writing, was_refused).await, Either::Right(_)));
+    assert!(
+        matches!(other.shards.propose(1, finish).await, Ok(StepOutcome::Ended(end)) if end.is_committed())
+    );
+    assert!(writing.await.unwrap().iter().all(Result::is_ok));
+    assert_eq!(other.shards.read(&key("a")).await, Ok(Some("third".into())));
+}
+
+#[tokio::test]
+async fn a_lock_that_stays_and_a_missing_token_are_reported() {
+    let network = MemoryNetwork::default();
+    let (host, other) = pair(&network, Duration::from_millis(100)).await;
+    let finish = prepare(&host, "a", "prepared").await;
+    assert_eq!(other.shards.read(&key("a")).await, Err(ShardError::Locked { shard: 1 }));
+    assert_eq!(other.shards.read(&key("b")).await, Ok(None));
+    let session =
+        Some(SessionRequest { client: other.shards.root().open_session().await.unwrap(), sequence: 1 });
+    assert_eq!(submit(&other, put("a", "plain"), session).await, Err(SubmitError::Busy.into()));
+    host.shards.propose(1, finish).await.unwrap();
+    assert_eq!(other.shards.read(&key("a")).await, Ok(Some("prepared".into())));
+    submit(&other, put("a", "plain"), session).await.expect("the sequence number is not used up");
+
+    let token = TokenChange::Create(TokenRecord::new("admin", AccessRole::Admin, "secret", 0));
+    host.shards.root().replica().change_tokens(token).await.unwrap();
+    other.shards.root().replica().read_barrier().await.unwrap();
+    let write = || vec![Write { changeset: put("b", "value"), session: None }];
+    assert_eq!(other.shards.submit(1, Caller::Anonymous, write()).await, Err(Denied));
+    assert!(other.shards.submit(1, Caller::with_secret("secret"), write()).await.unwrap()[0].is_ok());
+}
+
+#[tokio::test]
+async fn a_call_runs_on_the_host_and_its_response_may_exceed_a_frame() {
+    let network = MemoryNetwork::default();
+    let (host, other) = pair(&network, DEADLINE).await;
+    let pattern = Bytes::from((0..=250).collect::<Vec<u8>>().repeat(MAX_RESPONSE_BYTES / 251 + 1));
+    let served = pattern.clone();
+    host.shards.register(Topic::Http, move |call: Call| {
+        let len = usize::from_le_bytes(call.body[..].try_into().unwrap());
+        std::future::ready(Some(served.slice(..len)))
+    });
+    let call = |shard, len: usize| {
+        other.shards.call(shard, Topic::Http, len.to_le_bytes().to_vec().into(), DEADLINE)
+    };
+    for len in [0, 1 << 20, (5 << 20) + 1] {
+        assert!(call(1, len).await == Ok(pattern.slice(..len)), "{len} bytes");
+    }
+    let bytes = MAX_RESPONSE_BYTES + 1;
+    assert_eq!(call(1, bytes).await, Err(ShardError::TooLarge { bytes, limit: MAX_RESPONSE_BYTES }));
+    assert_eq!(call(2, 0).await, Err(ShardError::NoSuchShard { shard: 2, count: 2 }));
+    let unserved = other.shards.call_node(&host.peer, 1, Topic::Backup, Bytes::new(), DEADLINE).await;
+    assert_eq!(unserved, Err(ShardError::Unavailable { shard: 1 }));
+}
+
+#[tokio::test]
+async fn a_shard_survives_a_restart_moves_to_another_node_and_is_deleted() {
+    let network = MemoryNetwork::default();
+    let (host, other) = pair(&network, DEADLINE).await;
+    submit(&other, put("a", "kept"), None).await.unwrap();
+    let host = start(&network, stop(&network, host).await, DEADLINE).await;
+    let (root, old) = (host.shards.root().replica(), host.shards.local(1).unwrap().replica().clone());
+    for replica in [root, &old] {
+        timeout(
+            DEADLINE,
+            replica.watch().until(|status| status.leads() && status.applied == status.last_log),
+        )
+        .await
+        .unwrap();
+    }
+    assert_eq!(old.node(), host.peer.node);
+    let chain_id = |replica: &Replica| replica.chain().params().unwrap().chain_id;
+    assert_eq!(chain_id(&old), chain_id_of(chain_id(root), 1));
+
+    let new = other.shards.open(1).await.unwrap().replica().clone();
+    assert!(other.shards.serving(1).is_none());
+    assert_eq!(other.shards.read(&key("a")).await, Ok(Some("kept".into())));
+    old.add_learner(other.peer.clone()).await.unwrap();
+    timeout(DEADLINE, new.watch().until(|status| status.applied == old.status().last_log)).await.unwrap();
+    old.promote_by_force(other.peer.node).await.unwrap();
+    let voters = [host.peer.node, other.peer.node].map(|node| BTreeSet::from([node]));
+    let moved = host.shards.map().unwrap().with_voters(voters.into()).unwrap();
+    assert_eq!(host.shards.set_map(&moved).await, Ok(true));
+    old.remove(host.peer.node).await.unwrap();
+    host.shards.delete(1).await.unwrap();
+    assert_eq!(shards_in(&host.dir.path().join("data")).unwrap(), []);
+    assert!(
+        matches!(host.shards.open(1).await, Err(HostError::NotReady(1))),
+        "the old replica is still held"
+    );
+    assert!(matches!(host.shards.delete(0).await, Err(HostError::Number(0))));
+
+    timeout(DEADLINE, new.watch().until(|status| status.leads())).await.unwrap();
+    submit(&host, put("b", "moved"), None).await.unwrap();
+    assert_eq!(host.shards.read(&key("a")).await, Ok(Some("kept".into())));
+    assert_eq!(new.chain().get(&key("b")).unwrap(), Some("moved".into()));
+}
