@@ -120,6 +120,7 @@ impl Task {
                 continue;
             }
             tokio::select! {
+                biased;
                 job = jobs.recv() => self.waiting.extend(job),
                 Some(finished) = self.calls.join_next() => self.finish(finished),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
