@@ -1,8 +1,12 @@
 //! Shards: one Raft group and one chain each, and transactions across them by two-phase commit.
 //!
-//! [`map`] says which shard has a key. [`groups::Shards`] reaches that shard from any node.
+//! [`map`] says which shard has a key. [`groups::Shards`] reaches that shard from any node. [`driver::Driver`]
+//! commits transactions across shards, with the help of [`deadlock`], and takes a consistent [`cut`] for readers.
 
 #![forbid(unsafe_code)]
 
+pub mod cut;
+pub mod deadlock;
+pub mod driver;
 pub mod groups;
 pub mod map;

@@ -1,0 +1,223 @@
+//! One transaction, from its split to its outcome.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures_util::future::{FutureExt, try_join_all};
+use tensor_chain::addition::Merge;
+use tensor_chain::replicated::two_phase::{AbortCause, Decision, Outcome, Part, Step, StepOutcome, Tx, TxId};
+use tensor_chain::verdict::Refusal;
+use tensor_cluster::api::{Committed, SessionRequest, SubmitError, Write, WriteError};
+use tensor_cluster::forward::Caller;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::service::Request;
+use super::statistics::bump;
+use super::steps::{STEP_TIMEOUT, unexpected};
+use super::transaction::Split;
+use super::{Commit, CommitError, Driver, Transaction};
+use crate::map::ShardId;
+
+/// The merges of each shard that has voted yes.
+type Votes = BTreeMap<ShardId, Vec<Merge>>;
+
+impl Driver {
+    /// Commits a transaction in all of its shards or in none. It is serializable over the keys that it names.
+    ///
+    /// It returns as soon as the decision is durable. The other shards keep their locks until they have it too, so
+    /// every later read sees the commit. Dropping the future does not stop a transaction over several shards.
+    ///
+    /// # Errors
+    /// See [`CommitError`]. A deadlock or a lock timeout is a [`Refusal::Aborted`].
+    pub async fn commit(&self, caller: Caller, transaction: Transaction) -> Result<Commit, CommitError> {
+        let Transaction { session, priority, all_receipts, .. } = transaction;
+        let mut split = transaction.split(self.0.shards.count())?;
+        if split.parts.len() == 1
+            && let Some((shard, part)) = split.parts.pop_first()
+        {
+            // Boxed, or the callers' futures exceed the compiler's depth limit.
+            return self.commit_in(shard, caller, part, session).boxed().await;
+        }
+        let started_ms = self.0.config.clock.now_ms();
+        let id = match session {
+            Some(request) => TxId::of_request(request, split.parts.values()),
+            None => self.unique_id(started_ms),
+        };
+        let mut tx = Tx::new(id, split.parts.keys().copied(), started_ms);
+        (tx.priority, tx.session) = (priority, session);
+
+        let driver = self.clone();
+        let task = tokio::spawn(async move {
+            let began = Instant::now();
+            let result = driver.commit_across(caller, tx, split, all_receipts).await;
+            driver.0.counters.record(&result, began.elapsed());
+            result
+        });
+        task.await.unwrap_or_else(|_| Err(SubmitError::Unknown.into()))
+    }
+
+    /// One shard needs no second phase: its part is a plain write, or a check that writes no log entry.
+    async fn commit_in(
+        &self,
+        shard: ShardId,
+        caller: Caller,
+        part: Part,
+        session: Option<SessionRequest>,
+    ) -> Result<Commit, CommitError> {
+        bump(&self.0.counters.single_shard);
+        let mut commit =
+            Commit { id: None, participants: [shard].into(), receipts: BTreeMap::new(), merges: Vec::new() };
+        match part {
+            Part::Write(changeset) => {
+                let mut results =
+                    self.0.shards.submit(shard, caller, vec![Write { changeset, session }]).await?;
+                let applied = results.pop().ok_or(SubmitError::Unknown)??;
+                commit.receipts.insert(shard, applied.committed);
+                commit.merges = applied.merges;
+            }
+            reads => match self.ask(shard, &Request::CheckReads(reads), STEP_TIMEOUT).await {
+                Ok(None) => {}
+                Ok(Some(StepOutcome::Ended(Outcome::Aborted(refusal)))) => return Err(refused(refusal)),
+                Ok(Some(other)) => return Err(unexpected(other)),
+                Err(_) => return Err(SubmitError::NotLeader { leader: None }.into()),
+            },
+        }
+        Ok(commit)
+    }
+
+    async fn commit_across(
+        &self,
+        caller: Caller,
+        tx: Tx,
+        split: Split,
+        all_receipts: bool,
+    ) -> Result<Commit, CommitError> {
+        let (outcome, votes) = tokio::select! {
+            biased;
+            decided = self.reach_decision(caller, &tx, split.parts) => decided?,
+            never = self.send_heartbeats(&tx) => match never {},
+        };
+        let finishing = tokio::spawn(self.clone().finish(tx.clone(), outcome.decision(&tx)));
+        let mut outcomes = BTreeMap::new();
+        if all_receipts && outcome.is_committed() {
+            outcomes = finishing.await.unwrap_or_default();
+        }
+        if let Outcome::Aborted(refusal) = outcome {
+            return Err(votes.err().filter(is_disk_full).unwrap_or_else(|| refused(refusal)));
+        }
+        outcomes.insert(tx.decider(), outcome);
+        // Another driver of the same request has committed it. A retry gets the merges from the shards.
+        let votes = votes.map_err(|_| SubmitError::Unknown)?;
+        let mut merges: BTreeMap<_, _> =
+            votes.into_iter().map(|(shard, of)| (shard, of.into_iter())).collect();
+        Ok(Commit {
+            id: Some(tx.id),
+            participants: tx.participants,
+            receipts: outcomes
+                .iter()
+                .filter_map(|(&shard, outcome)| Some((shard, receipt(outcome)?)))
+                .collect(),
+            merges: split.additions.iter().filter_map(|shard| merges.get_mut(shard)?.next()).collect(),
+        })
+    }
+
+    /// Returns the decider's outcome, and the votes or why they are incomplete.
+    async fn reach_decision(
+        &self,
+        caller: Caller,
+        tx: &Tx,
+        parts: BTreeMap<ShardId, Part>,
+    ) -> Result<(Outcome, Result<Votes, CommitError>), CommitError> {
+        let prepares = parts.into_iter().map(|(shard, part)| self.prepare(shard, caller, tx, part));
+        let votes = try_join_all(prepares).await.map(Votes::from_iter);
+        let decision = match &votes {
+            Ok(votes) => Decision::Commit { votes: votes.keys().copied().collect() },
+            Err(CommitError::Write(WriteError::Refused(refusal))) => Decision::Abort(refusal.clone()),
+            // An abort would be recorded in a session that is not the caller's. Recovery frees what was prepared.
+            Err(
+                error @ (CommitError::Denied(_)
+                | CommitError::Write(WriteError::Submit(SubmitError::SessionExpired))),
+            ) => {
+                return Err(error.clone());
+            }
+            Err(error) => {
+                tracing::debug!(tx = %tx.id, %error, "a shard did not vote");
+                Decision::Abort(Refusal::Aborted(AbortCause::Abandoned))
+            }
+        };
+        Ok((self.decide(tx, decision).await?, votes))
+    }
+
+    /// Gets one shard's yes vote, waiting for locks if need be.
+    async fn prepare(
+        &self,
+        shard: ShardId,
+        caller: Caller,
+        tx: &Tx,
+        part: Part,
+    ) -> Result<(ShardId, Vec<Merge>), CommitError> {
+        let step = Step::Prepare { tx: tx.clone(), part };
+        let mut deadline = None;
+        loop {
+            let holders = match self.propose(shard, caller, &step).await? {
+                StepOutcome::Prepared { merges } | StepOutcome::Ended(Outcome::Committed { merges, .. }) => {
+                    return Ok((shard, merges));
+                }
+                StepOutcome::Ended(Outcome::Aborted(refusal)) => {
+                    return Err(WriteError::Refused(refusal).into());
+                }
+                StepOutcome::Blocked { holders } => holders,
+                other => return Err(unexpected(other)),
+            };
+            let deadline = *deadline.get_or_insert_with(|| {
+                bump(&self.0.counters.lock_waits);
+                Instant::now() + self.0.config.lock_timeout.min(MAX_LOCK_TIMEOUT)
+            });
+            let wait = Request::AwaitLocks { waiter: tx.id, holders };
+            tokio::select! {
+                biased;
+                () = sleep_until(deadline) => {
+                    return Err(WriteError::Refused(Refusal::Aborted(AbortCause::LockTimeout)).into());
+                }
+                // Whatever ends the wait, the next Prepare tells where the transaction stands.
+                _ = self.ask(shard, &wait, STEP_TIMEOUT) => {}
+                never = self.suspect_deadlock() => match never {},
+            }
+        }
+    }
+
+    /// Keeps recovery from aborting a transaction that is only slow.
+    async fn send_heartbeats(&self, tx: &Tx) -> Infallible {
+        let lease = self.0.config.lease;
+        loop {
+            sleep(lease / 4).await;
+            let _ = self.ask(tx.decider(), &Request::Heartbeat(tx.id), lease / 2).await;
+        }
+    }
+}
+
+/// Keeps a deadline from overflowing.
+const MAX_LOCK_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+
+/// Reports a session's problems as a write to one shard would.
+fn refused(refusal: Refusal) -> CommitError {
+    match refusal {
+        Refusal::Aborted(AbortCause::SessionExpired) => SubmitError::SessionExpired.into(),
+        Refusal::Aborted(AbortCause::SequenceTooOld { oldest }) => {
+            SubmitError::SequenceTooOld { oldest }.into()
+        }
+        Refusal::Aborted(AbortCause::SequenceReused) => SubmitError::SEQUENCE_REUSED.into(),
+        refusal => WriteError::Refused(refusal).into(),
+    }
+}
+
+/// A full disk needs an operator, so it is reported in place of the abort that it causes.
+const fn is_disk_full(error: &CommitError) -> bool {
+    matches!(error, CommitError::Write(WriteError::Submit(SubmitError::DiskFull { .. })))
+}
+
+const fn receipt(outcome: &Outcome) -> Option<Committed> {
+    let &Outcome::Committed { receipt, log_index, .. } = outcome else { return None };
+    Some(Committed { height: receipt.height, block_hash: receipt.hash, log_index })
+}
