@@ -10,3 +10,4 @@ pub mod deadlock;
 pub mod driver;
 pub mod groups;
 pub mod map;
+pub mod placement;
