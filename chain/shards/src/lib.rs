@@ -4,6 +4,8 @@
 //! commits transactions across shards, with the help of [`deadlock`], and takes a consistent [`cut`] for readers.
 
 #![forbid(unsafe_code)]
+// A future that reaches openraft through a shard and its forwarder nests deeper than the default allows.
+#![recursion_limit = "256"]
 
 pub mod cut;
 pub mod deadlock;
