@@ -100,6 +100,8 @@ pub use query::time::{TimedChange, TimedHistoryPage};
 pub use query::{ChainIterator, HistoryPage, MAX_BLOCKS_PER_CALL, MAX_HISTORY_PER_CALL};
 pub use storage::error::StoreError;
 pub use storage::quarantine::Divergence;
+#[doc(hidden)]
+pub use storage::thresholds::uses_small_storage;
 pub use tensor_kernels::ConflictClass;
 pub use transaction::manager::{MergeCandidate, TransactionManager};
 pub use transaction::workspace::TransactionWorkspace;

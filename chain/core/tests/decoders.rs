@@ -15,9 +15,12 @@ use proptest::prelude::*;
 use tensor_chain::addition::{Addition, Fault, Merge};
 use tensor_chain::contract::{Contract, RecordFault, Rule, Shape, Subject};
 use tensor_chain::encoding::{Decode, Encode};
+use tensor_chain::replicated::two_phase::{
+    AbortCause, Decision, Ended, Part, ShardStatus, Step, StepOutcome, Tx, TxId,
+};
 use tensor_chain::replicated::{
-    CheckpointVote, Electorate, LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry,
-    SnapshotHeader, Write,
+    CheckpointVote, ControlEntry, Electorate, LogEntry, LogPosition, MembershipChange, ReplicatedChain,
+    ReplicatedEntry, SHARDS, SnapshotHeader, Write,
 };
 use tensor_chain::state_tree::StateProof;
 use tensor_chain::verdict::Refusal;
@@ -38,7 +41,7 @@ fn reencode<T: Decode + Encode>(bytes: &[u8]) -> Option<Vec<u8>> {
     T::from_bytes(bytes).ok().map(|value| value.to_bytes())
 }
 
-const DECODERS: [Decoder; 19] = [
+const DECODERS: [Decoder; 25] = [
     ("Block", reencode::<Block>),
     ("BlockHeader", reencode::<BlockHeader>),
     ("Changeset", reencode::<Changeset>),
@@ -58,6 +61,12 @@ const DECODERS: [Decoder; 19] = [
     ("Refusal of a contract", reencode::<Refusal>),
     ("Contract", reencode::<Contract>),
     ("Refusal by a rule", reencode::<Refusal>),
+    ("Prepare of a write", reencode::<Step>),
+    ("Prepare of reads", reencode::<Step>),
+    ("Entry with an abort", reencode::<LogEntry>),
+    ("StepOutcome", reencode::<StepOutcome>),
+    ("ShardStatus", reencode::<ShardStatus>),
+    ("Ended", reencode::<Ended>),
 ];
 
 /// Decodes and checks what must hold for any bytes at all. Returns whether they are a value.
@@ -129,7 +138,42 @@ fn samples() -> Vec<(Decoder, Vec<u8>)> {
         contract().to_bytes(),
         Refusal::from(broken.findings[0].violation.clone()).to_bytes(),
     ];
-    DECODERS.into_iter().zip(values).collect()
+    DECODERS.into_iter().zip(values.into_iter().chain(two_phase())).collect()
+}
+
+/// The values of two-phase commit, from a shard where one transaction commits and another waits.
+fn two_phase() -> [Vec<u8>; 6] {
+    let node = ReplicatedChain::open(
+        TensorStore::replicated(Identity::from_bytes(&[1; 32])),
+        ChainConfig::default(),
+    )
+    .unwrap();
+    let at = |index| LogPosition { term: 1, index };
+    node.apply_control(at(1), &ControlEntry::Version(SHARDS)).unwrap();
+    node.apply_control(at(2), &ControlEntry::Shard { number: 0, count: 2 }).unwrap();
+    node.apply(at(3), &node.genesis_entry().unwrap()).unwrap();
+    let propose = |step: &Step| node.propose_step(step.clone(), 0).unwrap();
+    let apply = |index, step: &Step| node.apply_step(at(index), &propose(step)).unwrap();
+    let tx = |number| Tx::new(TxId([number; 16]), [0, 1], 7);
+    let write = Step::Prepare { tx: tx(1), part: Part::Write(Changeset::single(put("a", "value")).unwrap()) };
+    let keys = ["a", "b"].map(str::to_owned).into();
+    let read = Step::Prepare { tx: tx(2), part: Part::Read { begin: Some(Height(0)), keys } };
+    apply(4, &write);
+    let (blocked, status) = (apply(5, &read), node.shard_status());
+    apply(6, &Step::Decide { tx: tx(1), decision: Decision::Commit { votes: [0, 1].into() } });
+    let abort = Step::Decide {
+        tx: tx(2),
+        decision: Decision::Abort(AbortCause::SequenceTooOld { oldest: 9 }.into()),
+    };
+    let (abort, ended) = (LogEntry::from(propose(&abort)), node.ended(tx(1).id).unwrap().unwrap());
+    [
+        write.to_bytes(),
+        read.to_bytes(),
+        abort.to_bytes(),
+        blocked.to_bytes(),
+        status.to_bytes(),
+        ended.to_bytes(),
+    ]
 }
 
 /// A contract with a rule of every shape.

@@ -11,6 +11,7 @@ use tensor_chain::addition::Merge;
 use tensor_chain::contract::Contract;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
+use tensor_chain::replicated::two_phase::{Ended, ShardStatus, StepOutcome};
 use tensor_chain::replicated::{CheckpointVote, LogEntry, SnapshotHeader};
 use tensor_chain::state_tree::StateProof;
 use tensor_chain::verdict::Refusal;
@@ -57,6 +58,9 @@ pub fn changesets(bytes: &[u8]) -> bool {
         | canonical::<Refusal>(bytes)
         | canonical::<Contract>(bytes)
         | canonical::<LogEntry>(bytes)
+        | canonical::<StepOutcome>(bytes)
+        | canonical::<ShardStatus>(bytes)
+        | canonical::<Ended>(bytes)
         | canonical::<CheckpointVote>(bytes)
 }
 

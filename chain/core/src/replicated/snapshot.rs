@@ -282,6 +282,7 @@ impl ReplicatedChain {
     ) -> Result<SnapshotHeader, SnapshotError> {
         let mut snapshot = Digesting { inner: snapshot, digest: Sha256::new() };
         let (header, version) = SnapshotHeader::read_with_version(&mut snapshot)?;
+        self.locks().stale_at.get_or_insert(self.chain().height());
         if let Some(tip) = header.tip {
             self.compare_with(&header)?;
             self.replay_to(tip, blocks)?;

@@ -7,4 +7,4 @@ pub mod log;
 pub(crate) mod quarantine;
 pub mod state_tree;
 pub(crate) mod tables;
-mod thresholds;
+pub(crate) mod thresholds;

@@ -17,15 +17,32 @@ pub(super) struct StorageThresholds {
     pub(super) tree_bytes: usize,
     /// Bytes of changesets by which the saved state tree may lag behind the tip.
     pub(super) tree_lag_bytes: usize,
+    /// Bytes of the index's block cache, and of the short batches that it collects before they become a table.
+    pub(super) index_bytes: usize,
+    /// Bytes of the value cache.
+    pub(super) value_cache_bytes: usize,
 }
 
 impl StorageThresholds {
     /// The tree holds about 1.5 million keys in memory, and catches up in a few seconds after a crash.
-    const SHIPPED: Self = Self { long_batch: 50_000, tree_bytes: 256 << 20, tree_lag_bytes: 256 << 20 };
-    /// For integration and fault tests, so that their crashes hit both write paths and a saved tree.
-    const SMALL: Self = Self { long_batch: 60, tree_bytes: 256 << 10, tree_lag_bytes: 16 << 10 };
+    const SHIPPED: Self = Self {
+        long_batch: 50_000,
+        tree_bytes: 256 << 20,
+        tree_lag_bytes: 256 << 20,
+        index_bytes: 32 << 20,
+        value_cache_bytes: 8 << 20,
+    };
+    /// For integration and fault tests, so that their crashes hit both write paths and a saved tree, and caches fill.
+    const SMALL: Self = Self {
+        long_batch: 60,
+        tree_bytes: 256 << 10,
+        tree_lag_bytes: 16 << 10,
+        index_bytes: 1 << 20,
+        value_cache_bytes: 1 << 20,
+    };
     /// For this crate's unit tests, which write only a few keys.
-    pub(super) const UNIT_TESTS: Self = Self { long_batch: 6, tree_bytes: 4 << 10, tree_lag_bytes: 16 << 10 };
+    pub(super) const UNIT_TESTS: Self =
+        Self { long_batch: 6, tree_bytes: 4 << 10, tree_lag_bytes: 16 << 10, ..Self::SHIPPED };
 
     /// The thresholds of this process. The environment is read once.
     pub(super) fn get() -> Self {
@@ -39,6 +56,13 @@ impl StorageThresholds {
     fn for_setting(setting: Option<&OsStr>) -> Self {
         if setting.is_some_and(|value| value == "1") { Self::SMALL } else { Self::SHIPPED }
     }
+}
+
+/// Whether this process uses the small thresholds, for other crates that shrink their own.
+#[doc(hidden)]
+#[must_use]
+pub fn uses_small_storage() -> bool {
+    StorageThresholds::get() == StorageThresholds::SMALL
 }
 
 #[cfg(test)]

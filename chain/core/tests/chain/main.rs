@@ -20,5 +20,6 @@ mod read_only;
 mod reopen;
 mod replicated;
 mod transactions;
+mod two_phase;
 mod vectors;
 mod verdicts;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::locks::{self, Blocked, Holder, Intent};
 use super::query::{Ended, Pending, PendingState};
-use super::step::{Decision, Outcome, Step, StepOutcome, TwoPhaseEntry};
+use super::step::{Decision, MAX_FORGOTTEN, Outcome, Step, StepOutcome, TwoPhaseEntry};
 use super::tx::{Part, ShardId, Tx, TxId};
 use super::{prepare, rows};
 use crate::apply::head::Head;
@@ -168,6 +168,9 @@ impl Turn<'_> {
         if let Some(Intent { merges, .. }) = holder.and_then(|holder| holder.intent.as_ref()) {
             return Ok(StepOutcome::Prepared { merges: merges.clone() });
         }
+        if let Err(fault) = part.check() {
+            return Ok(invalid(tx, &fault.to_string()));
+        }
         let is_too_old = holder.is_none() && tx.started_ms < rows::horizon(self.ledger.store().index())?;
         let has_room = self.chain.locks().has_room_for(tx.id, part);
         let cause = session_fault
@@ -284,6 +287,11 @@ impl Turn<'_> {
     }
 
     fn forget(&mut self, ids: &[TxId]) -> Result<StepOutcome, ChainError> {
+        if ids.len() > MAX_FORGOTTEN {
+            return Ok(StepOutcome::Invalid(format!(
+                "at most {MAX_FORGOTTEN} transactions can be forgotten at once"
+            )));
+        }
         let index = self.ledger.store().index();
         let mut horizon_ms = rows::horizon(index)?;
         for &id in ids {

@@ -1,10 +1,12 @@
 //! The canonical encodings of two-phase commit: in the log, in the index, and between nodes.
+//!
+//! Whatever can be encoded decodes. Limits are checked when a step is applied, because a follower cannot skip an entry.
 
 use std::collections::BTreeSet;
 
 use super::query::{Ended, Pending, PendingState, ShardStatus};
-use super::step::{Decision, MAX_FORGOTTEN, Outcome, Step, StepOutcome, TwoPhaseEntry};
-use super::tx::{MAX_SHARDS, Part, ShardId, Tx, TxId};
+use super::step::{Decision, Outcome, Step, StepOutcome, TwoPhaseEntry};
+use super::tx::{Part, ShardId, Tx, TxId};
 use crate::model::block::{CommitReceipt, decode_list, encode_list};
 use crate::model::changeset::Changeset;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
@@ -32,10 +34,7 @@ fn encode_shards(shards: &BTreeSet<ShardId>, writer: &mut Writer) {
 }
 
 fn decode_shards(reader: &mut Reader<'_>) -> Decoded<BTreeSet<ShardId>> {
-    decode_set(reader, |reader| reader.u16()).and_then(|shards| match shards.len() <= MAX_SHARDS.into() {
-        true => Ok(shards),
-        false => Err(DecodeError::Invalid { what: "number of shards" }),
-    })
+    decode_set(reader, |reader| reader.u16())
 }
 
 fn decode_set<T: Ord>(
@@ -116,7 +115,7 @@ impl Encode for Part {
 
 impl Decode for Part {
     fn decode(reader: &mut Reader<'_>) -> Decoded<Self> {
-        let part = match reader.u8()? {
+        Ok(match reader.u8()? {
             0 => Self::Write(Changeset::decode_and_digest(reader)?),
             1 => Self::Read {
                 begin: decode_option(reader, Decode::decode)?,
@@ -124,8 +123,7 @@ impl Decode for Part {
             },
             2 => Self::Exclusive,
             got => return Err(DecodeError::UnknownTag { what: "part", got }),
-        };
-        part.check().map(|()| part).map_err(|_| DecodeError::Invalid { what: "part" })
+        })
     }
 }
 
@@ -184,10 +182,7 @@ impl Decode for Step {
             0 => Self::Prepare { tx: Tx::decode(reader)?, part: Part::decode(reader)? },
             1 => Self::Decide { tx: Tx::decode(reader)?, decision: Decision::decode(reader)? },
             2 => Self::Finish { tx: Tx::decode(reader)?, decision: Decision::decode(reader)? },
-            3 => match decode_list(reader)? {
-                ids if ids.len() <= MAX_FORGOTTEN => Self::Forget { ids },
-                _ => return Err(DecodeError::Invalid { what: "number of transactions to forget" }),
-            },
+            3 => Self::Forget { ids: decode_list(reader)? },
             got => return Err(DecodeError::UnknownTag { what: "step", got }),
         })
     }

@@ -15,6 +15,7 @@ use crate::contract::CONTRACT_KEY;
 use crate::model::addition::Merge;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Transaction;
+use crate::primitives::ids::Height;
 
 /// Maximum transactions that are prepared or waiting in a shard.
 pub const MAX_PENDING: usize = 4_096;
@@ -58,6 +59,8 @@ pub(in crate::replicated) struct Locks {
     bytes: usize,
     /// See [`ShardStatus::balance`](super::ShardStatus::balance).
     pub(super) balance: u128,
+    /// The height that this table belongs to, while the installation of a snapshot moves the tip away from it.
+    pub(in crate::replicated) stale_at: Option<Height>,
 }
 
 impl Locks {

@@ -74,7 +74,8 @@ impl ReplicatedChain {
     pub fn shard_status(&self) -> ShardStatus {
         // A commit moves the tip and releases its locks under this guard.
         let locks = self.locks();
-        ShardStatus { height: self.chain().height(), balance: locks.balance, pending: locks.pending() }
+        let height = locks.stale_at.unwrap_or_else(|| self.chain().height());
+        ShardStatus { height, balance: locks.balance, pending: locks.pending() }
     }
 
     /// Whether a transaction is prepared or waiting here.

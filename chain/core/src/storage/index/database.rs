@@ -30,10 +30,6 @@ const DROPPED: &str = "dropped";
 /// The file beside it with their [checksums](seal).
 const SEAL: &str = "SEAL";
 
-/// Bytes of blocks of the index that are kept in memory.
-const CACHE_BYTES: u64 = 32 << 20;
-/// Bytes of short batches that are collected in memory before they become a table.
-const MEMTABLE_BYTES: u64 = 32 << 20;
 /// Bytes of journal before old parts are dropped: the least that fjall allows.
 const JOURNAL_BYTES: u64 = 64 << 20;
 #[cfg(test)]
@@ -79,8 +75,9 @@ impl Database {
             Verdict::Intact => seal::remove(&seal).map_err(classify)?,
             Verdict::Unsealed => {}
         }
+        let budget = (StorageThresholds::get().index_bytes / shares) as u64;
         let database = fjall::Database::builder(&files)
-            .cache_size(CACHE_BYTES / shares as u64)
+            .cache_size(budget)
             .max_journaling_size(JOURNAL_BYTES)
             .worker_threads(1);
         // After a crash there is no seal, and fjall trusts lengths in its journal: what it panics at is damage.
@@ -88,7 +85,7 @@ impl Database {
         let db = opened.unwrap_or(Err(fjall::Error::Unrecoverable)).map_err(classify)?;
         let options = || {
             KeyspaceCreateOptions::default()
-                .max_memtable_size(MEMTABLE_BYTES / shares as u64)
+                .max_memtable_size(budget)
                 .data_block_compression_policy(CompressionPolicy::all(CompressionType::None))
                 // A whole filter or index may be too large for the cache, and would be read for every key.
                 .filter_block_partitioning_policy(PartitioningPolicy::all(true))

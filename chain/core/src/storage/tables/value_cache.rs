@@ -7,9 +7,8 @@ use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
 use crate::storage::tables::position::OpPosition;
+use crate::storage::thresholds::StorageThresholds;
 
-/// Bytes of all values together.
-const MOST_BYTES: usize = 8 << 20;
 /// Beside the copy of a longer value its system call does not count.
 const MOST_VALUE_BYTES: usize = 16 << 10;
 
@@ -28,7 +27,7 @@ impl Weighter<OpPosition, Vec<u8>> for Bytes {
 impl ValueCache {
     /// One of `shares` caches that divide the budget.
     pub(crate) fn new(shares: usize) -> Self {
-        let bytes = MOST_BYTES / shares;
+        let bytes = StorageThresholds::get().value_cache_bytes / shares;
         Self(Cache::with_weighter(bytes / 1_024, bytes as u64, Bytes))
     }
 
@@ -53,6 +52,8 @@ impl ValueCache {
 mod tests {
     use super::*;
     use crate::primitives::ids::Height;
+
+    const MOST_BYTES: usize = StorageThresholds::UNIT_TESTS.value_cache_bytes;
 
     #[test]
     fn what_was_read_is_kept_under_its_own_place_and_within_bounds() {
