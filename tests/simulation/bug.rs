@@ -14,22 +14,30 @@ pub enum Bug {
     LeaderRestore,
     /// Applying an entry depends on the node: one of them loses some deletions.
     NodeDependentApply,
+    /// A prepared participant aborts without asking the decider.
+    TimesOutAlone,
+    /// A commit is decided when only the decider has voted.
+    IncompleteVotes,
+    /// A snapshot has no prepared transactions, and so no locks.
+    SnapshotWithoutLocks,
 }
 
 impl Bug {
-    pub const ALL: [Self; 5] = [
+    pub const UNSHARDED: [Self; 5] = [
         Self::SkippedSync,
         Self::ReadWithoutQuorum,
         Self::SnapshotWithoutSessions,
         Self::LeaderRestore,
         Self::NodeDependentApply,
     ];
+    pub const SHARDED: [Self; 3] = [Self::TimesOutAlone, Self::IncompleteVotes, Self::SnapshotWithoutLocks];
 
     /// What of it is the disk's, in the machine at a place.
     pub fn of_disk(self, place: usize) -> Option<DiskBug> {
         match self {
             Self::SkippedSync => Some(DiskBug::SyncsNothing),
             Self::SnapshotWithoutSessions => Some(DiskBug::ForgetsSessions),
+            Self::SnapshotWithoutLocks => Some(DiskBug::ForgetsLocks),
             Self::NodeDependentApply if place == 1 => Some(DiskBug::LosesDeletions),
             _ => None,
         }
@@ -45,6 +53,7 @@ impl Bug {
             Self::SnapshotWithoutSessions => 30,
             Self::LeaderRestore => 200,
             Self::NodeDependentApply => 50,
+            Self::TimesOutAlone | Self::IncompleteVotes | Self::SnapshotWithoutLocks => 30,
         }
     }
 
@@ -56,6 +65,8 @@ impl Bug {
             Self::LeaderRestore => &["Linearizable", "MonotoneReads", "LogMatching", "StateMachineSafety"],
             Self::SnapshotWithoutSessions => &["ExactlyOnce", "EqualState", "MonotoneReads"],
             Self::NodeDependentApply => &["EqualState", "ReadOfItsHeight", "Linearizable", "a node stopped"],
+            Self::TimesOutAlone | Self::IncompleteVotes => &["Atomic"],
+            Self::SnapshotWithoutLocks => &["EqualLocks"],
         }
     }
 }

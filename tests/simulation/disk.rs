@@ -22,6 +22,8 @@ use crate::random::Random;
 pub const SYNC_MS: Range<u64> = 1..4;
 /// The file in which a node notes how much of its block log it has synced: it begins with that length.
 const SYNCED_NOTE: &str = "REPLICATED";
+/// The first bytes of the keys of a pending transaction's rows.
+const PENDING_ROWS: [&[u8]; 2] = [b"p", b"q"];
 
 /// What the disk does wrong, to see it found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub enum DiskBug {
     SyncsNothing,
     /// Whoever copies the sessions out of the index gets none.
     ForgetsSessions,
+    /// Whoever copies them gets all rows but those of pending transactions.
+    ForgetsLocks,
     /// It loses every so-manieth deletion of a value.
     LosesDeletions,
 }
@@ -94,6 +98,11 @@ impl SimulatedDisk {
         };
         let (state, turn) = (Arc::new(Mutex::new(state)), Arc::default());
         Self { dir: dir.to_owned(), bug, thread: thread::current().id(), state, turn }
+    }
+
+    /// False before a replica has been opened on it, and after that replica was deleted.
+    pub fn has_replica(&self) -> bool {
+        self.dir.join(SYNCED_NOTE).exists()
     }
 
     pub fn set_sync_ms(&self, sync_ms: Range<u64>) {
@@ -269,6 +278,10 @@ impl Index for SimulatedIndex {
     fn entries(&self, space: Space) -> Result<Entries, IndexError> {
         match self.disk.bug {
             Some(DiskBug::ForgetsSessions) if space == Space::Sessions => Ok(Box::new(std::iter::empty())),
+            Some(DiskBug::ForgetsLocks) if space == Space::Sessions => {
+                let is_pending = |(key, _): &Entry| PENDING_ROWS.iter().any(|row| key.starts_with(row));
+                Ok(Box::new(self.live.entries(space)?.filter(move |row| !row.as_ref().is_ok_and(is_pending))))
+            }
             _ => self.live.entries(space),
         }
     }

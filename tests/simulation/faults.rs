@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::network::Weather;
+use crate::disk::{SYNC_MS, SimulatedDisk};
+use crate::machine::Machine;
+use crate::network::{Network, Weather};
 use crate::random::Random;
 
 /// What the world does at a tick.
@@ -172,7 +174,49 @@ impl Event {
         }
     }
 
-    pub fn weather(delay: Range, lost: u64, doubled: u64) -> Weather {
-        Weather { delay: delay.0..delay.1 + 1, lost, doubled }
+    /// The events that end all faults.
+    pub fn recovery(machines: usize) -> impl Iterator<Item = Self> {
+        let of_machine = |place| [Self::FastDisk(place), Self::Resume(place), Self::Start(place)];
+        [Self::Heal, Self::Fair].into_iter().chain((0..machines).flat_map(of_machine))
+    }
+
+    /// Makes it happen, and returns whether it took effect.
+    pub fn apply(&self, machines: &mut [Machine], network: &Network) -> Result<bool, String> {
+        match *self {
+            Self::Crash(place) | Self::Stop(place) | Self::Pause(place)
+                if machines[place].running.is_none() =>
+            {
+                return Ok(false);
+            }
+            Self::Start(place) if machines[place].running.is_some() => return Ok(false),
+            Self::Cut(ref pairs) if pairs.is_empty() => return Ok(false),
+            Self::Cut(ref pairs) => pairs.iter().for_each(|&(from, to)| network.cut(from, to)),
+            Self::Heal => network.heal(),
+            Self::Crash(place) => {
+                let lost = machines[place].crash();
+                network.line(format_args!("machine {place} {lost}"));
+            }
+            Self::LoseIndex(place) => machines[place].disks().iter().for_each(SimulatedDisk::lose_index),
+            Self::Stop(place) => machines[place].stop()?,
+            Self::Start(place) => {
+                let started = machines[place].start(network);
+                started.map_err(|error| format!("Recovery: machine {place} does not start: {error}"))?;
+            }
+            Self::Pause(place) => _ = machines[place].paused.get_or_insert(0),
+            Self::Resume(place) => machines[place].resume(),
+            Self::Clock(place, ms) => machines[place].clock.step(ms),
+            Self::Weather((least, most), lost, doubled) => {
+                network.set_weather(Weather { delay: least..most + 1, lost, doubled });
+            }
+            Self::Fair => network.set_weather(Weather::FAIR),
+            Self::SlowDisk(place, ms) => {
+                machines[place].disks().iter().for_each(|disk| disk.set_sync_ms(ms / 2..ms + 1));
+            }
+            Self::FastDisk(place) => {
+                machines[place].disks().iter().for_each(|disk| disk.set_sync_ms(SYNC_MS))
+            }
+            Self::Reset(place) => network.reset(place),
+        }
+        Ok(true)
     }
 }

@@ -23,6 +23,7 @@ use crate::disk::SimulatedDisk;
 use crate::gossip;
 use crate::network::Network;
 use crate::random::Random;
+use crate::shards::node::{Disks, Node};
 
 /// A tick of the world: what every machine's time goes on by.
 const TICK: Duration = Duration::from_millis(1);
@@ -36,6 +37,7 @@ const START_MS: u64 = 1_767_225_600_000;
 pub struct Tuning {
     pub snapshot_every: u64,
     pub keep_entries: u64,
+    pub is_sharded: bool,
     pub bug: Option<Bug>,
 }
 
@@ -43,6 +45,8 @@ pub struct Machine {
     pub place: usize,
     pub node: NodeId,
     pub disk: SimulatedDisk,
+    /// Those of the shards other than 0.
+    shard_disks: Disks,
     pub clock: Arc<WallClock>,
     pub running: Option<Running>,
     /// Ticks that have passed while it stood still; `None` while it does not.
@@ -59,6 +63,7 @@ pub struct Machine {
 pub struct Running {
     pub replica: Replica,
     pub gossip: Gossip,
+    pub sharded: Option<Node>,
     pub service: Arc<dyn PeerService>,
     seeds: AtomicU64,
     /// Last, so that tasks end when nobody asks them any more.
@@ -113,7 +118,8 @@ impl Machine {
         let clock = Arc::new(WallClock { ms: ms.into(), latest_ms: ms.into() });
         let store = Store::in_memory(random.number()).export().unwrap();
         let (node, running, paused) = (identity.node_id(), None, None);
-        Self { place, node, disk, clock, running, paused, identity, store, dir, random, tuning }
+        let shard_disks = Disks::new(bug);
+        Self { place, node, disk, shard_disks, clock, running, paused, identity, store, dir, random, tuning }
     }
 
     pub fn peer(&self) -> Peer {
@@ -145,7 +151,7 @@ impl Machine {
         };
         let runtime = runtime();
         let link = Arc::new(network.link(self.place, self.node));
-        let replica = runtime.block_on(seeded(self.random.number(), Replica::start(config, link)));
+        let replica = runtime.block_on(seeded(self.random.number(), Replica::start(config.clone(), link)));
         let replica = replica.map_err(|error| error.to_string())?;
         let store =
             Store::reopen_in_memory(&self.store, self.random.number()).map_err(|error| error.to_string())?;
@@ -154,7 +160,15 @@ impl Machine {
         let gossip =
             runtime.block_on(async { gossip::start(self.peer(), identity, store, &replica, clock, seed) });
         let (service, seeds) = (replica.service(), AtomicU64::new(self.random.number()));
-        self.running = Some(Running { replica, gossip, service, seeds, runtime });
+        let sharded = self.tuning.is_sharded.then(|| {
+            let node = Node::start(replica.clone(), config, self.shard_disks.clone(), self.random.fork());
+            runtime.block_on(seeded(self.random.number(), node))
+        });
+        let running = Running { replica, gossip, sharded: sharded.transpose()?, service, seeds, runtime };
+        if let Some(node) = &running.sharded {
+            running.spawn(node.clone().run());
+        }
+        self.running = Some(running);
         Ok(())
     }
 
@@ -177,25 +191,35 @@ impl Machine {
     /// Loses power, and what it had not synced. Returns what that was.
     pub fn crash(&mut self) -> String {
         self.paused = None;
-        self.disk.power_off();
+        let disks = self.disks();
+        disks.iter().for_each(SimulatedDisk::power_off);
         if let Some(running) = self.running.take() {
             self.store = running.export();
         }
-        self.disk.lose(&mut self.random)
+        disks.iter().map(|disk| disk.lose(&mut self.random)).collect::<Vec<_>>().join("; ")
     }
 
     /// Is shut down as an operator would.
     pub fn stop(&mut self) -> Result<(), String> {
         self.resume();
         let Some(running) = self.running.take() else { return Ok(()) };
+        if let Some(node) = &running.sharded {
+            let stopped = running.runtime.block_on(seeded(self.random.number(), node.shards.shutdown()));
+            stopped.map_err(|error| error.to_string())?;
+        }
         let stopped = running.runtime.block_on(seeded(self.random.number(), running.replica.shutdown()));
         // Last, because it waits for responses while the world stands still, and Raft must not run on meanwhile.
         running.runtime.block_on(running.gossip.shutdown());
         self.store = running.export();
         // Whoever has the log open writes and syncs all of it before letting go.
         drop(running);
-        self.disk.power_off();
+        self.disks().iter().for_each(SimulatedDisk::power_off);
         stopped.map_err(|error| error.to_string())
+    }
+
+    /// One for each replica that it has.
+    pub fn disks(&self) -> Vec<SimulatedDisk> {
+        std::iter::once(self.disk.clone()).chain(self.shard_disks.in_use()).collect()
     }
 
     pub fn replica(&self) -> Option<&Replica> {

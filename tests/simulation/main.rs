@@ -6,6 +6,7 @@
 //! clocks, slow disks; and meanwhile members come and go, the leader hands over, snapshots are made and logs purged. After every
 //! tick `invariants.rs` looks at all nodes; at the end, when the faults are over, `world.rs` judges what clients were told.
 //! Every machine also runs gossip and takes writes to its CRDT store, and the stores must converge (`gossip.rs`).
+//! `shards/` runs a sharded cluster on the same machines, network and faults.
 //!
 //! ```text
 //! tests/simulation.sh                              12 fresh seeds, and what proves that this finds bugs
@@ -33,6 +34,7 @@ mod network;
 mod operator;
 mod outcomes;
 mod random;
+mod shards;
 mod trace;
 mod transactions;
 mod world;
@@ -144,28 +146,32 @@ fn a_leader_with_a_slow_disk_hands_over_once_and_where_all_are_slow_nobody_does(
     }
 }
 
-/// Each by one of its signs, within its number of seeds. A bug has other effects too, such as a node that does not start
-/// again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
 #[test]
 fn planted_bugs_are_found() {
-    let find = |bug: Bug| {
-        let first = number("SIM_SEED").unwrap_or_else(fresh);
-        let is_found = (0..bug.seeds()).any(|n| {
-            let seed = first.wrapping_add(n);
-            let Err(violation) = world::run(seed, Some(bug)) else { return false };
-            let why = violation.lines().find(|line| line.starts_with("seed ")).unwrap_or_default();
-            let is_sign = bug.signs().iter().any(|sign| why.contains(sign));
-            let what = if is_sign { "found" } else { "another effect" };
-            eprintln!("{bug:?}: {what} in the {}. of the seeds tried: {why}", n + 1);
-            if !is_sign && let Err(violation) = world::run(seed, None) {
-                panic!("without {bug:?} too:\n{violation}\nreproduce: {}", reproduce(seed));
-            }
-            is_sign
-        });
-        assert!(is_found, "{bug:?} was not found by {:?} in {} seeds from {first}", bug.signs(), bug.seeds());
-    };
     // In parallel, because the search for a rare bug can outlast all other tests.
-    std::thread::scope(|scope| Bug::ALL.into_iter().for_each(|bug| drop(scope.spawn(move || find(bug)))));
+    std::thread::scope(|scope| {
+        Bug::UNSHARDED.into_iter().for_each(|bug| drop(scope.spawn(move || find(bug, world::run))));
+    });
+}
+
+/// Finds a bug by one of its signs, within its number of seeds. A bug has other effects too, such as a node that does not
+/// start again: where a seed ends with one of those, it has to hold without the bug, and the search goes on.
+#[expect(clippy::panic, reason = "it is the body of tests")]
+fn find<R>(bug: Bug, run: fn(u64, Option<Bug>) -> Result<R, String>) {
+    let first = number("SIM_SEED").unwrap_or_else(fresh);
+    let is_found = (0..bug.seeds()).any(|n| {
+        let seed = first.wrapping_add(n);
+        let Err(violation) = run(seed, Some(bug)) else { return false };
+        let why = violation.lines().find(|line| line.starts_with("seed ")).unwrap_or_default();
+        let is_sign = bug.signs().iter().any(|sign| why.contains(sign));
+        let what = if is_sign { "found" } else { "another effect" };
+        eprintln!("{bug:?}: {what} in the {}. of the seeds tried: {why}", n + 1);
+        if !is_sign && let Err(violation) = run(seed, None) {
+            panic!("without {bug:?} too:\n{violation}\nreproduce: {}", reproduce(seed));
+        }
+        is_sign
+    });
+    assert!(is_found, "{bug:?} was not found by {:?} in {} seeds from {first}", bug.signs(), bug.seeds());
 }
 
 /// One run for a process of its own, see below.

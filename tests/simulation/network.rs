@@ -210,11 +210,24 @@ impl Network {
     where
         F: Future<Output: Debug + Send> + Send + 'static,
     {
+        self.ask_machine(to, what, |running| question(running.replica.clone())).await
+    }
+
+    /// Like [`ask`](Self::ask), for anything that runs on the machine.
+    pub async fn ask_machine<F>(
+        &self,
+        to: usize,
+        what: &str,
+        question: impl FnOnce(&Running) -> F + Send + 'static,
+    ) -> Option<F::Output>
+    where
+        F: Future<Output: Debug + Send> + Send + 'static,
+    {
         let (reply, answer) = oneshot::channel();
         let (network, reply) = (self.clone(), self.owed(reply));
         let arrival: Arrival = Box::new(move |running| {
             let Some(running) = running else { return };
-            let asked = question(running.replica.clone());
+            let asked = question(running);
             running.spawn(async move {
                 let (answer, reply) = (asked.await, reply.take());
                 let text = format!("{answer:?}");

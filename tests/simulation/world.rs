@@ -14,14 +14,13 @@ use tokio::runtime::Runtime;
 use crate::additions;
 use crate::bug::Bug;
 use crate::client::{Client, Outside};
-use crate::disk::SYNC_MS;
 use crate::faults::{Event, Faults};
 use crate::gossip::{self, Writer};
 use crate::history::{Action, History, Operation, Outcome};
 use crate::invariants::{CALM, Invariants};
 use crate::linearizable;
 use crate::machine::{Machine, Running, Tuning, pass, runtime};
-use crate::network::{Network, OUTSIDE, Weather};
+use crate::network::{Network, OUTSIDE};
 use crate::operator::{Deeds, Operator};
 use crate::outcomes::{acknowledged_stays, exactly_once, reads_are_of_their_height};
 use crate::random::Random;
@@ -62,25 +61,33 @@ fn run_as(
     bug: Option<Bug>,
     live: impl FnOnce(&mut World) -> Result<(), String>,
 ) -> Result<Report, String> {
-    let root = tempfile::tempdir_in(root()).unwrap();
+    let root = directory();
     let mut world = World::new(seed, bug, root.path());
-    let result = catch_unwind(AssertUnwindSafe(|| live(&mut world)));
-    let result = result.unwrap_or_else(|panic| {
+    explained(seed, &world.network.clone(), || live(&mut world))?;
+    Ok(world.report())
+}
+
+/// Puts the last events before a run's violation. A panic is a violation too.
+pub fn explained(
+    seed: u64,
+    network: &Network,
+    run: impl FnOnce() -> Result<(), String>,
+) -> Result<(), String> {
+    let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("?");
         Err(format!("panic: {text}"))
     });
-    let report = world.report();
-    result.map(|()| report).map_err(|violation| {
-        let lines = world.network.trace(|trace| trace.lines());
-        format!("{lines}seed {seed} after {} ticks: {violation}", world.now)
+    result.map_err(|violation| {
+        let lines = network.trace(|trace| trace.lines());
+        format!("{lines}seed {seed} after {} ticks: {violation}", network.now())
     })
 }
 
 /// Memory where there is a file system in it: what is lost in a crash is simulated, so nothing has to be synced.
-fn root() -> std::path::PathBuf {
+pub fn directory() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
-    if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() }
+    tempfile::tempdir_in(if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() }).unwrap()
 }
 
 struct World {
@@ -106,7 +113,12 @@ impl World {
         let network = Network::new(random.fork());
         let voters = if random.percent(70) { 3 } else { 5 };
         let count = voters + random.index(3);
-        let tuning = Tuning { snapshot_every: random.of(30..300), keep_entries: random.of(0..40), bug };
+        let tuning = Tuning {
+            snapshot_every: random.of(30..300),
+            keep_entries: random.of(0..40),
+            is_sharded: false,
+            bug,
+        };
         let machines: Vec<_> =
             (0..count).map(|place| Machine::new(place, root, random.fork(), tuning)).collect();
         let outside = runtime();
@@ -260,97 +272,22 @@ impl World {
         let name = event.name();
         self.network.line(format_args!("{event:?}"));
         let took_effect = match event {
-            Event::Cut(pairs) => {
-                pairs.iter().for_each(|&(from, to)| self.network.cut(from, to));
-                !pairs.is_empty()
-            }
-            Event::Heal => {
-                self.network.heal();
-                true
-            }
-            Event::Crash(place) => {
-                let runs = self.machines[place].running.is_some();
-                if runs {
-                    let lost = self.machines[place].crash();
-                    self.invariants.crashed(place);
-                    self.network.line(format_args!("machine {place} {lost}"));
-                }
-                runs
-            }
-            Event::LoseIndex(place) => {
-                self.machines[place].disk.lose_index();
-                !retired.contains(&place)
-            }
-            Event::Stop(place) => {
-                let runs = self.machines[place].running.is_some();
-                self.machines[place].stop()?;
-                self.invariants.crashed(place);
-                runs
-            }
-            Event::Start(place) => {
-                if self.machines[place].running.is_none() && !retired.contains(&place) {
-                    self.start(place)?;
-                }
-                true
-            }
-            Event::Pause(place) => {
-                let runs = self.machines[place].running.is_some();
-                if runs && self.machines[place].paused.is_none() {
-                    self.machines[place].paused = Some(0);
-                }
-                runs
-            }
-            Event::Resume(place) => {
-                self.machines[place].resume();
-                true
-            }
-            Event::Clock(place, ms) => {
-                self.machines[place].clock.step(ms);
-                true
-            }
-            Event::Weather(delay, lost, doubled) => {
-                self.network.set_weather(Event::weather(delay, lost, doubled));
-                true
-            }
-            Event::Fair => {
-                self.network.set_weather(Weather::FAIR);
-                true
-            }
-            Event::SlowDisk(place, ms) => {
-                self.machines[place].disk.set_sync_ms(ms / 2..ms + 1);
-                true
-            }
-            Event::FastDisk(place) => {
-                self.machines[place].disk.set_sync_ms(SYNC_MS);
-                true
-            }
-            Event::Reset(place) => {
-                self.network.reset(place);
-                true
-            }
+            Event::Start(place) | Event::LoseIndex(place) if retired.contains(&place) => false,
+            _ => event.apply(&mut self.machines, &self.network)?,
         };
+        if let (Event::Crash(place), true) | (Event::Stop(place), _) = (&event, took_effect) {
+            self.invariants.crashed(*place);
+        }
         if let (Some(name), true) = (name, took_effect) {
             *self.counts.entry(name).or_default() += 1;
         }
         Ok(())
     }
 
-    fn start(&mut self, place: usize) -> Result<(), String> {
-        let started = self.machines[place].start(&self.network);
-        started.map_err(|error| format!("Recovery: machine {place} does not start: {error}"))
-    }
-
     /// The faults are over.
     fn calm(&mut self) -> Result<(), String> {
         self.network.line(format_args!("the faults are over"));
-        self.network.heal();
-        self.network.set_weather(Weather::FAIR);
-        for place in 0..self.machines.len() {
-            self.happen(Event::FastDisk(place))?;
-            self.happen(Event::Resume(place))?;
-            self.happen(Event::Start(place))?;
-        }
-        Ok(())
+        Event::recovery(self.machines.len()).try_for_each(|event| self.happen(event))
     }
 
     fn until(&mut self, ticks: u64, otherwise: &str, is: impl Fn(&Self) -> bool) -> Result<(), String> {
