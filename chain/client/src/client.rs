@@ -161,7 +161,7 @@ impl Client {
         at: Option<u64>,
         consistency: Consistency,
     ) -> Result<Found, ClientError> {
-        self.find(key, at.map(|at| at.to_string()), consistency).await
+        Ok(self.find(key, at.map(|at| at.to_string()), consistency).await?.item)
     }
 
     /// Reads a key at a height or a token.
@@ -170,14 +170,16 @@ impl Client {
         key: &str,
         at: Option<String>,
         consistency: Consistency,
-    ) -> Result<Found, ClientError> {
+    ) -> Result<wire::InShard<Found>, ClientError> {
         let target = with_query(&format!("/v1/kv/{}", encoded(key)), &[("at", at), consistency.param()]);
         match self.send(&Request::read(target)).await {
             Ok(answer) => {
                 let height = answer.height.ok_or_else(|| self.unintelligible(&answer))?;
-                Ok(Found { value: Some(answer.body), height })
+                Ok(wire::InShard::new(Found { value: Some(answer.body), height }, answer.shard))
             }
-            Err(ClientError::Refused(Problem::NoValue { height, .. })) => Ok(Found { value: None, height }),
+            Err(ClientError::Refused(Problem::NoValue { height, .. })) => {
+                Ok(wire::InShard::new(Found { value: None, height }, self.shard))
+            }
             Err(error) => Err(error),
         }
     }

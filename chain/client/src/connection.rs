@@ -19,7 +19,7 @@ use hyper_util::rt::TokioIo;
 use tokio::task::coop::unconstrained;
 
 use crate::socket::Stream;
-use crate::wire::HEIGHT_HEADER;
+use crate::wire::{HEIGHT_HEADER, SHARD_HEADER};
 
 /// Limit of a response's header, and of the read buffer.
 const MAX_BUFFER_BYTES: usize = 128 << 10;
@@ -72,7 +72,8 @@ impl Connection {
             })?;
         let height =
             response.headers().get(HEIGHT_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let head = Head { status: response.status(), height };
+        let shard = response.headers().get(SHARD_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let head = Head { status: response.status(), height, shard };
         Ok(Body { head, incoming: response.into_body(), connection: self })
     }
 }
@@ -114,6 +115,8 @@ pub(crate) struct Head {
     pub(crate) status: StatusCode,
     /// Height of the state that was read.
     pub(crate) height: Option<u64>,
+    /// The shard that the height refers to.
+    pub(crate) shard: Option<u16>,
 }
 
 /// A response whose body is still arriving.

@@ -38,6 +38,7 @@ pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     /// Of the state that was read.
     pub(crate) height: Option<u64>,
+    pub(crate) shard: Option<u16>,
     pub(crate) body: Vec<u8>,
     /// Whether an attempt before this one may have done it as well.
     pub(crate) may_be_done_before: bool,
@@ -199,7 +200,13 @@ impl Exchange {
         if let Some(connection) = coming.into_connection() {
             self.pool.keep(endpoint, connection);
         }
-        Ok(Answer { status: head.status, height: head.height, body, may_be_done_before: false })
+        Ok(Answer {
+            status: head.status,
+            height: head.height,
+            shard: head.shard,
+            body,
+            may_be_done_before: false,
+        })
     }
 
     /// The node to ask first.

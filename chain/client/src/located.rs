@@ -1,7 +1,7 @@
-//! Writes and searches whose results name their shards. The result types of [`Client`]'s own methods cannot grow,
+//! Reads and writes whose results name their shards. The result types of [`Client`]'s own methods cannot grow,
 //! because callers build and destructure them.
 
-use crate::client::{self, Client};
+use crate::client::{self, Client, Found};
 use crate::error::ClientError;
 use crate::wire::{self, TxCommit};
 use crate::{additions, vectors};
@@ -11,7 +11,7 @@ use crate::{additions, vectors};
 pub struct Located<'a>(&'a Client);
 
 impl Client {
-    /// Returns the writes and searches whose results name their shards.
+    /// Returns the requests whose results name their shards.
     #[must_use]
     pub const fn located(&self) -> Located<'_> {
         Located(self)
@@ -20,6 +20,11 @@ impl Client {
 
 #[expect(clippy::missing_errors_doc, reason = "each fails as the method that it links to")]
 impl Located<'_> {
+    /// See [`Client::get_with`].
+    pub async fn get(self, key: &str, at: Option<u64>) -> Result<wire::InShard<Found>, ClientError> {
+        self.0.find(key, at.map(|at| at.to_string()), self.0.consistency).await
+    }
+
     /// See [`Client::put`].
     pub async fn put(self, key: &str, value: impl Into<Vec<u8>>) -> Result<TxCommit, ClientError> {
         self.0.json(&client::put(key, value.into())).await

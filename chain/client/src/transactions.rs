@@ -20,7 +20,7 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get), or the token is not from this cluster.
     pub async fn get_at_token(&self, key: &str, token: &str) -> Result<Found, ClientError> {
-        self.find(key, Some(token.to_owned()), Consistency::Linearizable).await
+        Ok(self.find(key, Some(token.to_owned()), Consistency::Linearizable).await?.item)
     }
 
     /// Commits operations on any keys atomically, by two-phase commit if they are in several shards.

@@ -65,7 +65,7 @@ impl Workspace {
         }
         self.reads.insert(key.to_owned());
         let at = self.token.clone().unwrap_or_else(|| self.begin_height.to_string());
-        Ok(self.client.find(key, Some(at), Consistency::Linearizable).await?.value)
+        Ok(self.client.find(key, Some(at), Consistency::Linearizable).await?.item.value)
     }
 
     /// Adds a write.

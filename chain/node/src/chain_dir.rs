@@ -14,6 +14,8 @@ use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{device, notice};
 
+/// The folder in a node's directory that holds its replicas of the shards above 0.
+pub(crate) const SHARDS_DIR: &str = "shards";
 /// How long a command waits for the lock before it says so. Waiting behind a few other commands is not worth a line.
 const QUIET_WAIT: Duration = Duration::from_secs(1);
 
@@ -60,9 +62,16 @@ pub fn open(config: &Config) -> Result<TensorChain, Failure> {
 /// Opens an existing chain for a command that only reads. Nothing is written to a read-only directory.
 ///
 /// # Errors
-/// As [`open`].
+/// As [`open`]; exit 2 if the directory has several shards and none is chosen.
 pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
     let dir = &config.data_dir;
+    if config.client.shard.is_none() && dir.join(SHARDS_DIR).is_dir() && holds_chain(dir) {
+        let message = format!(
+            "{} belongs to a sharded cluster: choose one shard with --shard, or use --endpoint for all",
+            dir.display()
+        );
+        return Err(Failure::new(Exit::Usage, message));
+    }
     if !holds_chain(dir) || !is_read_only(dir) {
         return open(config);
     }

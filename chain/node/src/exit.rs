@@ -302,6 +302,14 @@ impl From<StoreError> for Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
+        if let ClientError::Refused(Problem::InvalidRequest { what, reason }) = &error
+            && what == "shard"
+        {
+            return Self::new(
+                Exit::Usage,
+                format!("--shard: {reason}; `tensorchain shards` lists the shards"),
+            );
+        }
         let exit = match &error {
             ClientError::BadEndpoint { .. } | ClientError::NoEndpoint => Exit::BadConfig,
             _ if error.is_tls_failure() => Exit::BadConfig,

@@ -75,6 +75,14 @@ pub enum Refused {
     /// The node has already applied a different write with this idempotency key. Nothing was applied.
     #[error("the idempotency key was already used for a different write")]
     IdempotencyKeyReused,
+    /// A transaction across shards was aborted, for example to break a deadlock. No shard applied it. Run it again,
+    /// with a new sequence number.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Aborted {
+        /// Why.
+        reason: String,
+    },
 }
 
 /// A margin is finite.
@@ -90,6 +98,9 @@ impl Refused {
     /// Reads the fields from the ledger's message, which is all that a [`Problem`] carries. The user's key comes between
     /// them, so each is read from its own end of the text.
     fn from_verdict_text(text: &str) -> Option<Self> {
+        if text.starts_with("the transaction was aborted ") {
+            return Some(Self::Aborted { reason: text.to_owned() });
+        }
         if let Some(rest) = text.strip_prefix("rule \"") {
             let (rule, rest) = rest.split_once('"')?;
             let rest = rest.strip_prefix(" refuses the write to ")?;
@@ -113,7 +124,8 @@ impl Refused {
             Self::NotAVector
             | Self::WrongCrdtType { .. }
             | Self::ContractViolated { .. }
-            | Self::AdditionConflict { .. } => 409,
+            | Self::AdditionConflict { .. }
+            | Self::Aborted { .. } => 409,
         }
     }
 
@@ -132,9 +144,10 @@ impl Refused {
             Self::IdempotencyKeyReused => {
                 Problem::InvalidRequest { what: super::IDEMPOTENCY_KEY_HEADER.to_owned(), reason }
             }
-            Self::PreconditionFailed | Self::ContractViolated { .. } | Self::AdditionConflict { .. } => {
-                Problem::TransactionFailed { reason }
-            }
+            Self::PreconditionFailed
+            | Self::ContractViolated { .. }
+            | Self::AdditionConflict { .. }
+            | Self::Aborted { .. } => Problem::TransactionFailed { reason },
             Self::SequenceReused { .. } => {
                 Problem::InvalidRequest { what: super::SEQUENCE_HEADER.to_owned(), reason }
             }

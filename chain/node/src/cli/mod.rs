@@ -8,8 +8,10 @@ pub(crate) mod released;
 use clap::{Args, Parser, Subcommand};
 use tensor_client::Consistency;
 use tensor_datasets::Name;
+use tensor_shards::map::MAX_SHARDS;
 
 pub use self::released::{Cli, Command};
+use crate::chain_dir::SHARDS_DIR;
 use crate::commands::{
     BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs, DumpArgs,
     FileCommand, GetArgs, HistoryArgs, ListArgs, MigrateArgs, ProveArgs, PutArgs, ReadyArgs, RunNodeArgs,
@@ -51,6 +53,10 @@ pub struct Program {
     /// More flags of every command.
     #[command(flatten)]
     pub connection: ConnectionArgs,
+    /// Use only this shard of a sharded cluster. Needed with a height, as each shard has its own.
+    #[arg(long, global = true, value_name = "N", help_heading = "Global options",
+        value_parser = clap::value_parser!(u16).range(..i64::from(MAX_SHARDS)))]
+    pub shard: Option<u16>,
     /// The command.
     #[command(subcommand)]
     pub command: AnyCommand,
@@ -62,10 +68,15 @@ impl Program {
     /// # Errors
     /// As [`Config::load`].
     pub fn config(&self) -> Result<Config, Failure> {
-        match &self.command {
+        let mut config = match &self.command {
             AnyCommand::Node(args) => Config::load_with(&self.global, &self.connection, &args.api),
             _ => Config::load_with(&self.global, &self.connection, &ApiArgs::default()),
+        }?;
+        config.client.shard = self.shard;
+        if let Some(shard @ 1..) = self.shard {
+            config.data_dir.extend([SHARDS_DIR, &shard.to_string()]);
         }
+        Ok(config)
     }
 }
 
@@ -83,6 +94,10 @@ pub enum AnyCommand {
     /// Show the status of a cluster, or change its membership.
     #[command(subcommand)]
     Cluster(ClusterAction),
+    /// Show each shard's leader, replicas and size, or the shard of a key or a vector.
+    ///
+    /// Needs --endpoint. Exits with 3 if a shard has no leader.
+    Shards(crate::commands::ShardsArgs),
     /// Check whether nodes are ready to serve, or wait until they are.
     ///
     /// Exits with 0 if all are ready, 4 if one is not, and 7 if --wait times out.
@@ -129,7 +144,7 @@ pub enum AnyCommand {
     Add(crate::commands::AddArgs),
     /// Apply several writes atomically, if all conditions hold.
     ///
-    /// Either all writes are committed in one block, or none is. Exits with 8 if a condition or a compare fails. Creates
+    /// Either all writes are committed, in one block of each shard, or none is. Exits with 8 if a condition or a compare fails. Creates
     /// the chain if needed.
     #[command(after_help = tx::HELP)]
     Tx(TxArgs),

@@ -52,7 +52,7 @@ pub(super) fn run(config: &Config, args: AddArgs) -> Result<(), Failure> {
     if let Some(node) = source::cluster(config)? {
         let mut add = wire::Add::new(Vector::Sparse((&vector).into()));
         (add.begin_height, add.deduplicate) = (begin_height, deduplicate);
-        let commit = node.wait(node.client().add(&key, &add)).map_err(Failure::of_transaction)?;
+        let commit = node.wait(node.client().located().add(&key, &add)).map_err(Failure::of_transaction)?;
         return Ok(output::answer(config.output, &commit)?);
     }
     let chain = match begin_height {

@@ -8,8 +8,9 @@ use serde::Serialize;
 use tensor_chain::Parameters;
 use tensor_client::blocking::Node;
 use tensor_client::{Admin, ClientConfig, ClientError, wire};
+use tensor_shards::map::MAX_SHARDS;
 
-use super::{InitArgs, cluster_status, crdt};
+use super::{InitArgs, cluster_status, crdt, shards};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::http::Token;
@@ -25,7 +26,7 @@ const ID_DIGITS: usize = 64;
 #[non_exhaustive]
 pub enum ClusterAction {
     /// Bootstrap a new cluster with this node as its only voter. Its parameters cannot be changed later.
-    Init(InitArgs),
+    Init(ClusterInitArgs),
     /// Show the members and their health. Exits with 0 if healthy, 3 if degraded, 4 without a quorum or a response.
     Status,
     /// Show which members one node sees as healthy, suspect, failed or left. Needs no quorum.
@@ -59,8 +60,28 @@ pub enum ClusterAction {
         /// The node id, or a unique prefix of it.
         node: String,
     },
+    /// Spread the shards' replicas over all members, and wait until they have moved.
+    ///
+    /// The cluster keeps serving. Exits with 7 if --wait times out; the moves continue.
+    Rebalance {
+        /// How long to wait; 0 only starts the moves.
+        #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+        wait: u64,
+    },
     /// Make the node take a Raft snapshot and compact its log.
     Snapshot,
+}
+
+/// Arguments of `cluster init`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct ClusterInitArgs {
+    /// The parameters of the chain.
+    #[command(flatten)]
+    pub chain: InitArgs,
+    /// Split the keys over N shards, 1 to 64, each with its own chain and replicas [default: 1].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_SHARDS)))]
+    pub shards: Option<u16>,
 }
 
 /// A node and where it listens.
@@ -125,9 +146,12 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
     let admin = || admin(config, &node);
     match command {
         ClusterAction::Init(args) => {
-            let parameters = args.parameters()?;
-            init(config, &node, &admin()?, parameters)
+            let parameters = args.chain.parameters()?;
+            let Some(count @ 2..) = args.shards else { return init(config, &node, &admin()?, parameters) };
+            node.wait(admin()?.initialize_sharded(count, parameters.into())).map_err(shards::failure)?;
+            done(config, "initialized", Ok(()))
         }
+        ClusterAction::Rebalance { wait } => shards::rebalance(config, &node, Duration::from_secs(wait)),
         ClusterAction::Status => cluster_status::run(config),
         ClusterAction::Members => {
             let node = status_client(config)?;

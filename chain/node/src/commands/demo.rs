@@ -4,8 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tensor_datasets::EcbFx;
+use tensor_shards::map::MAX_SHARDS;
 
 use crate::config::Config;
+use crate::demo::nodes::Workload;
 use crate::exit::Failure;
 use crate::{demo, device, output};
 
@@ -22,6 +24,10 @@ pub struct DemoArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9),
         conflicts_with_all = ["report", "data_dir"])]
     nodes: Option<u8>,
+    /// With --nodes: give the cluster N shards, and run transfers between accounts instead of replaying the rates.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(2..=i64::from(MAX_SHARDS)),
+        requires = "nodes", conflicts_with = "threshold")]
+    shards: Option<u16>,
 }
 
 impl DemoArgs {
@@ -33,6 +39,9 @@ impl DemoArgs {
 }
 
 pub(super) fn run(config: &Config, args: DemoArgs) -> Result<(), Failure> {
+    if let (Some(nodes), Some(shards)) = (args.nodes, args.shards) {
+        return demo::nodes::run_workload(config, nodes.into(), Workload::Bank { shards });
+    }
     if let Some(nodes) = args.nodes {
         return demo::nodes::run(config, nodes.into(), args.threshold.unwrap_or(EcbFx::DEFAULT_THRESHOLD));
     }

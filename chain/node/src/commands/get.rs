@@ -7,11 +7,11 @@ use serde::Serialize;
 use tensor_chain::Height;
 use tensor_chain::encoding::Decode;
 use tensor_client::text::Data;
-use tensor_client::wire::{Problem, Refused};
+use tensor_client::wire::{InShard, Problem, Refused};
 use tensor_client::{ClientError, Found};
 use tensor_kernels::DeltaVector;
 
-use super::source::{Source, reader};
+use super::source::{Source, reader, shard_reader};
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::{Config, Format};
@@ -21,6 +21,9 @@ use crate::output;
 #[derive(Serialize)]
 struct Value {
     key: String,
+    /// The shard that the height refers to, on a sharded cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u16>,
     height: u64,
     value: Data,
     /// The components, if the value was written as a vector.
@@ -59,16 +62,16 @@ pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
     let GetArgs { key, at, raw, freshness } = args;
     let source = Source::open(config)?;
     let at = at.map(|at| source.height(at, freshness)).transpose()?;
-    let Found { value, height } = match &source {
+    let InShard { item: Found { value, height }, shard, .. } = match &source {
         Source::Dir(chain) => {
             let height = at.map_or(chain.height(), Height);
-            Found { value: chain.get_at(&key, height)?, height: height.0 }
+            InShard::new(Found { value: chain.get_at(&key, height)?, height: height.0 }, config.client.shard)
         }
-        Source::Cluster(node) => node.wait(node.client().get_with(&key, at, freshness.consistency()))?,
+        Source::Cluster(node) => node.wait(reader(node, freshness).located().get(&key, at))?,
     };
     // Most values do not decode as a vector, and need no second request.
     let vector = match !raw && value.as_deref().is_some_and(|bytes| DeltaVector::from_bytes(bytes).is_ok()) {
-        true => stored_vector(&source, &key, Some(height), freshness)?,
+        true => stored_vector(&source, &key, shard, Some(height), freshness)?,
         false => None,
     };
     source.close()?;
@@ -78,7 +81,7 @@ pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
     match (config.output, vector) {
         (Format::Table, None) => Ok(output::value(&bytes)?),
         (format, vector) => {
-            Ok(output::answer(format, &Value { key, height, value: Data::of(&bytes), vector })?)
+            Ok(output::answer(format, &Value { key, shard, height, value: Data::of(&bytes), vector })?)
         }
     }
 }
@@ -87,12 +90,13 @@ pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
 pub(super) fn stored_vector(
     source: &Source,
     key: &str,
+    shard: Option<u16>,
     at: Option<u64>,
     freshness: Freshness,
 ) -> Result<Option<Vec<f32>>, Failure> {
     match source {
         Source::Dir(chain) => Ok(chain.get_vector(key, at.map(Height))?.map(|stored| stored.values)),
-        Source::Cluster(node) => match node.wait(reader(node, freshness).get_vector(key, at)) {
+        Source::Cluster(node) => match node.wait(shard_reader(node, freshness, shard).get_vector(key, at)) {
             Err(error) if error.refused() == Some(Refused::NotAVector) => Ok(None),
             // A node of release 0.1.0 serves every value as bytes.
             Err(ClientError::Refused(Problem::NoSuchRoute)) => Ok(None),

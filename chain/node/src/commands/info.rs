@@ -6,10 +6,11 @@ use serde::Serialize;
 use tensor_chain::Parameters;
 use tensor_client::wire;
 
+use super::shards::is_sharded;
 use super::source::Source;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::output;
+use crate::{notice, output};
 
 #[derive(Serialize)]
 struct Info {
@@ -34,6 +35,12 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
         Source::Cluster(node) => {
             let parameters = node.wait(node.client().parameters())?;
             let wire::Status { height, tip_hash, state_hash, .. } = node.wait(node.client().status())?;
+            if is_sharded(node).is_ok_and(|is_sharded| is_sharded) {
+                notice::info(
+                    config,
+                    format_args!("this is the tip of shard 0; `tensorchain shards` lists all"),
+                );
+            }
             Info { parameters, height, tip_hash, state_root: state_hash }
         }
     };

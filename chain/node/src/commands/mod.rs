@@ -36,6 +36,7 @@ mod ready;
 mod relocation;
 mod report;
 mod search;
+mod shards;
 mod snapshot;
 mod source;
 mod target;
@@ -51,7 +52,7 @@ mod write;
 pub use add::AddArgs;
 pub use backup::BackupArgs;
 pub use cert::CertArgs;
-pub use cluster::{ClusterAction, PeerArgs};
+pub use cluster::{ClusterAction, ClusterInitArgs, PeerArgs};
 pub use codebook::CodebookAction;
 pub use conflicts::ConflictsArgs;
 pub use contract::{CheckArgs, ContractAction, RuleArgs};
@@ -72,6 +73,7 @@ pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use report::ReportArgs;
 pub use search::{SimilarArgs, SimilarBy};
+pub use shards::ShardsArgs;
 pub use snapshot::SnapshotAction;
 pub use token::TokenAction;
 pub use trust::TrustArgs;
@@ -96,6 +98,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         notice::warning(config, warning);
     }
     refuse_other_source(&command, config)?;
+    target::check_shard(&command, config)?;
     if config.data_dir.starts_with("~") {
         let dir = config.data_dir.display();
         tracing::warn!(
@@ -107,6 +110,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Demo(args) => demo::run(config, args),
         AnyCommand::Node(args) => node::run(config, args),
         AnyCommand::Cluster(command) => cluster::run(config, command),
+        AnyCommand::Shards(args) => shards::run(config, &args),
         AnyCommand::Ready(args) => ready::run(config, &args),
         AnyCommand::Snapshot(command) => snapshot::run(config, command),
         AnyCommand::Migrate(args) => migrate::run(config, args),

@@ -54,32 +54,37 @@ pub(super) fn run(config: &Config, args: NearestArgs) -> Result<(), Failure> {
     let at = at.map(|at| source.height(at, freshness)).transpose()?;
     let vector = match (vector, key) {
         (Some(vector), _) => vector,
-        (None, Some(key)) => match stored_vector(&source, &key, at, freshness)? {
+        (None, Some(key)) => match stored_vector(&source, &key, None, at, freshness)? {
             Some(values) => SparseVec::from_dense(&values)?,
             None => return Err(Failure::new(Exit::Unexpected, format!("{key:?} holds no vector"))),
         },
         (None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --key is required")),
     };
-    let nearest = match &source {
-        Source::Dir(chain) => answers::nearest(chain, &vector, k, metric, &prefix, at.map(Height))?,
+    let say_if_empty = |found: usize, height: Option<u64>| {
+        if found == 0 && k > 0 {
+            let keys = if prefix.is_empty() { "key" } else { "key with this prefix" };
+            let when = height.map(|height| format!(" at height {height}")).unwrap_or_default();
+            notice::info(
+                config,
+                format_args!("no {keys} holds a vector{when}; write one with `put --vector` or `import`"),
+            );
+        }
+    };
+    match &source {
+        Source::Dir(chain) => {
+            let nearest = answers::nearest(chain, &vector, k, metric, &prefix, at.map(Height))?;
+            source.close()?;
+            say_if_empty(nearest.results.len(), Some(nearest.height));
+            Ok(output::answer(config.output, &nearest)?)
+        }
         Source::Cluster(node) => {
             let mut query = NearestQuery::new(&vector.to_dense(), k).metric(metric).prefix(&*prefix);
             if let Some(height) = at {
                 query = query.at(height);
             }
-            node.wait(reader(node, freshness).nearest(&query))?
+            let nearest = node.wait(reader(node, freshness).located().nearest(&query))?;
+            say_if_empty(nearest.results.len(), nearest.token.is_none().then_some(nearest.height));
+            Ok(output::answer(config.output, &nearest)?)
         }
-    };
-    source.close()?;
-    if nearest.results.is_empty() && k > 0 {
-        let keys = if prefix.is_empty() { "key" } else { "key with this prefix" };
-        let height = nearest.height;
-        notice::info(
-            config,
-            format_args!(
-                "no {keys} holds a vector at height {height}; write one with `put --vector` or `import`"
-            ),
-        );
     }
-    Ok(output::answer(config.output, &nearest)?)
 }

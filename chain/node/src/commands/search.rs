@@ -68,7 +68,9 @@ pub(super) fn similar(config: &Config, args: SimilarArgs) -> Result<(), Failure>
         (Source::Dir(chain), Some(vector), _) => answers::similar_to_vector(chain, &vector, k)?,
         (Source::Dir(chain), None, Some(block)) => answers::similar_to_block(chain, Height(block), k)?,
         (Source::Cluster(node), Some(vector), _) => {
-            node.wait(reader(node, freshness).similar_to_vector(vector.to_dense(), k))?
+            let similar =
+                node.wait(reader(node, freshness).located().similar_to_vector(vector.to_dense(), k))?;
+            return Ok(output::answer(config.output, &similar)?);
         }
         (Source::Cluster(node), None, Some(block)) => {
             node.wait(reader(node, freshness).similar_to_block(block, k))?
@@ -89,7 +91,9 @@ fn similar_transactions(config: &Config, args: SimilarArgs) -> Result<(), Failur
         Source::Dir(chain) => answers::similar_transactions(chain, &vector, k, prefix.as_deref(), from, to)?,
         Source::Cluster(node) => {
             let query = DeltaQuery::new(&vector.to_dense(), k).prefix(prefix.unwrap_or_default());
-            node.wait(reader(node, freshness).similar_transactions(&query.heights(from, to)))?
+            let query = query.heights(from, to);
+            let similar = node.wait(reader(node, freshness).located().similar_transactions(&query))?;
+            return Ok(output::answer(config.output, &similar)?);
         }
     };
     source.close()?;

@@ -53,6 +53,12 @@ pub(super) fn reader(node: &Node, freshness: Freshness) -> Client {
     node.client().with_consistency(freshness.consistency())
 }
 
+/// Like [`reader`], for one shard if one is given.
+pub(super) fn shard_reader(node: &Node, freshness: Freshness, shard: Option<u16>) -> Client {
+    let client = reader(node, freshness);
+    shard.map(|shard| client.on_shard(shard)).unwrap_or(client)
+}
+
 /// The cluster that the configuration names, if it names one.
 pub(super) fn cluster(config: &Config) -> Result<Option<Node>, Failure> {
     if let Some(ambiguity) = &config.ambiguity {

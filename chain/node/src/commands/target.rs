@@ -1,8 +1,10 @@
-//! Makes sure that `--data-dir` and `--endpoint` are never silently ignored.
+//! Makes sure that `--data-dir`, `--endpoint` and `--shard` are never silently ignored.
 //!
 //! Only flags count: a configuration file or an environment is shared by many commands, each of which takes what it needs.
 
-use super::SnapshotAction;
+use tensor_chain::dir::holds_chain;
+
+use super::{ContractAction, SnapshotAction};
 use crate::cli::AnyCommand;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -89,6 +91,34 @@ pub(super) fn check(command: &AnyCommand, config: &Config) -> Result<Option<Stri
         Target::Neither(reason) if names_cluster => Ok(Some(format!("ignoring --endpoint: {reason}"))),
         _ => Ok(None),
     }
+}
+
+/// Refuses `--shard` where it would have no effect, or would change one shard's directory behind the cluster's back.
+pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), Failure> {
+    use AnyCommand as C;
+    let Some(shard) = config.client.shard else { return Ok(()) };
+    let on_cluster = !config.endpoints.is_empty();
+    let applies = match command {
+        C::Get(_) | C::List(_) | C::History(_) | C::Nearest(_) | C::Similar(_) | C::Export(_) => true,
+        C::Watch(_) | C::Drift(_) | C::Conflicts(_) | C::Report(_) => true,
+        C::Contract(action) => matches!(action, ContractAction::Check(_)),
+        C::Dump(args) => args.dir.is_none(),
+        C::Info => !on_cluster,
+        C::Tx(args) => on_cluster && !args.is_list(),
+        C::Put(_) | C::Delete(_) | C::Cas(_) | C::Add(_) | C::Codebook(_) => on_cluster,
+        C::Prove(_) | C::Keys | C::Checkpoint => on_cluster,
+        _ => false,
+    };
+    if !applies {
+        let place = if on_cluster { "" } else { " without --endpoint" };
+        return Err(Failure::new(Exit::Usage, format!("this command does not accept --shard{place}")));
+    }
+    if !on_cluster && !holds_chain(&config.data_dir) {
+        let dir = config.data_dir.display();
+        let message = format!("no replica of shard {shard} in {dir}; `tensorchain shards` names its nodes");
+        return Err(Failure::new(Exit::Failed, message));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -48,7 +48,11 @@ pub(super) fn run(config: &Config, args: &WatchArgs) -> Result<(), Failure> {
 
 fn watch_cluster(config: &Config, node: &Node, printer: &mut Printer<'_>) -> Result<(), Failure> {
     let client = node.client();
-    let first_new = node.wait(client.begin())?.begin_height().saturating_add(1);
+    let state = node.wait(client.latest_state())?;
+    if state.sharded_token().is_some() && config.client.shard.is_none() {
+        return Err(Failure::new(Exit::Usage, "each shard has its own blocks: choose one with --shard"));
+    }
+    let first_new = state.height.saturating_add(1);
     let mut next = printer.args.from.unwrap_or(first_new);
     if next > first_new {
         return Err(beyond_the_tip(next, first_new));

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, TensorChain, Transaction};
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, Receipt};
+use tensor_client::wire::{Batch, Operation, TxCommit};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use super::source;
@@ -59,11 +59,11 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
     let dim = vector.as_ref().and_then(|vector| NonZeroU32::new(vector.dim()));
     let changeset = changeset(Transaction::Put { key: key.clone(), data: data.clone() }, vector.as_ref())?;
     match (source::cluster(config)?, vector) {
-        (Some(node), None) => acknowledge(config, &node.wait(node.client().put(&key, data))?),
+        (Some(node), None) => acknowledge(config, &node.wait(node.client().located().put(&key, data))?),
         (Some(node), Some(vector)) => {
             let (ops, embedding) = (vec![Operation::Put { key, value: Data::of(&data) }], vector.to_dense());
             let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding: Some(embedding) };
-            acknowledge(config, &node.wait(node.client().commit(&batch))?)
+            acknowledge(config, &node.wait(node.client().located().commit_batch(&batch.into()))?)
         }
         (None, _) => commit(config, chain_dir::open_or_create(config, dim)?, changeset),
     }
@@ -71,7 +71,10 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
 
 fn put_vector(config: &Config, key: String, vector: &SparseVec) -> Result<(), Failure> {
     if let Some(node) = source::cluster(config)? {
-        return acknowledge(config, &node.wait(node.client().put_vector(&key, &vector.to_dense()))?);
+        return acknowledge(
+            config,
+            &node.wait(node.client().located().put_vector(&key, &vector.to_dense()))?,
+        );
     }
     let changeset = changeset(Transaction::Embed { key, vector: DeltaVector::from_sparse(vector)? }, None)?;
     let chain = chain_dir::open_or_create(config, NonZeroU32::new(vector.dim()))?;
@@ -90,7 +93,7 @@ pub struct DeleteArgs {
 pub(super) fn delete(config: &Config, args: DeleteArgs) -> Result<(), Failure> {
     let DeleteArgs { key } = args;
     match source::cluster(config)? {
-        Some(node) => acknowledge(config, &node.wait(node.client().delete(&key))?),
+        Some(node) => acknowledge(config, &node.wait(node.client().located().delete(&key))?),
         None => {
             let changeset = changeset(Transaction::Delete { key }, None)?;
             commit(config, chain_dir::open(config)?, changeset)
@@ -115,7 +118,7 @@ pub(super) fn cas(config: &Config, args: CasArgs) -> Result<(), Failure> {
     let CasArgs { key, expected, new } = args;
     let expected = expected.map(String::into_bytes);
     if let Some(node) = source::cluster(config)? {
-        let swap = node.client().cas(&key, expected.as_deref(), new.as_bytes());
+        let swap = node.client().located().cas(&key, expected.as_deref(), new.as_bytes());
         return acknowledge(config, &node.wait(swap)?);
     }
     let expects_none = expected.is_none();
@@ -142,7 +145,7 @@ pub(super) fn commit(config: &Config, chain: TensorChain, changeset: Changeset) 
     answered.and(chain_dir::close(chain))
 }
 
-fn acknowledge(config: &Config, receipt: &Receipt) -> Result<(), Failure> {
+fn acknowledge(config: &Config, receipt: &TxCommit) -> Result<(), Failure> {
     Ok(output::answer(config.output, receipt)?)
 }
 

@@ -17,12 +17,18 @@ pub struct ClientSettings {
     pub ca_file: Option<PathBuf>,
     /// The bearer token.
     pub token: Option<String>,
+    /// The shard that `--shard` names.
+    pub shard: Option<u16>,
 }
 
 impl fmt::Debug for ClientSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let token = self.token.as_ref().map(|_| HIDDEN);
-        f.debug_struct("ClientSettings").field("ca_file", &self.ca_file).field("token", &token).finish()
+        f.debug_struct("ClientSettings")
+            .field("ca_file", &self.ca_file)
+            .field("token", &token)
+            .field("shard", &self.shard)
+            .finish()
     }
 }
 
@@ -51,7 +57,8 @@ impl Config {
             (None, Some(admin)) => credentials.with_optional_token(admin.reveal().to_owned()),
             (None, None) => credentials,
         };
-        Ok(Client::with_credentials(endpoints, timeouts, credentials)?)
+        let client = Client::with_credentials(endpoints, timeouts, credentials)?;
+        Ok(self.client.shard.map(|shard| client.on_shard(shard)).unwrap_or(client))
     }
 
     /// A blocking client for these endpoints.

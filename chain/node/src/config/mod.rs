@@ -292,7 +292,7 @@ impl Config {
         let token = secret("token", &raw.token, &raw.token_file, &origin)?;
         let admin_token = secret("admin_token", &raw.admin_token, &raw.admin_token_file, &origin)?;
         Ok(Self {
-            client: ClientSettings { ca_file: optional_path(&raw.ca_file)?, token },
+            client: ClientSettings { ca_file: optional_path(&raw.ca_file)?, token, shard: None },
             api: ApiSettings {
                 tls_cert: optional_path(&raw.tls_cert)?,
                 tls_key: optional_path(&raw.tls_key)?,

@@ -5,6 +5,7 @@
 
 mod analysis;
 mod answer;
+mod bank;
 mod ledger;
 pub mod nodes;
 pub mod report;

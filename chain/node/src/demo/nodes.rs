@@ -1,4 +1,4 @@
-//! `demo --nodes N`: replays the rates into a cluster of local child processes.
+//! `demo --nodes N`: starts a cluster of local child processes, and replays the rates into it.
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read};
@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tensor_chain::ChainId;
+use tensor_chain::{ChainId, Parameters};
 use tensor_client::blocking::Node as Client;
 use tensor_client::text::Data;
 use tensor_client::{ClientConfig, ClientError, wire};
@@ -78,6 +78,20 @@ impl fmt::Display for ClusterDemo {
 /// # Errors
 /// Nodes that cannot be started or do not agree in time.
 pub fn run(config: &Config, nodes: usize, threshold: f64) -> Result<(), Failure> {
+    run_workload(config, nodes, Workload::Rates { threshold })
+}
+
+/// What the cluster is to do.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Workload {
+    /// Replay the rates into one chain.
+    Rates { threshold: f64 },
+    /// Transfer between accounts in several shards.
+    Bank { shards: u16 },
+}
+
+/// Like [`run`], for either workload.
+pub(crate) fn run_workload(config: &Config, nodes: usize, workload: Workload) -> Result<(), Failure> {
     let interrupted = watch_for_signals().map_err(|error| {
         Failure::new(Exit::Failed, format!("cannot install the signal handlers: {error}"))
     })?;
@@ -88,11 +102,30 @@ pub fn run(config: &Config, nodes: usize, threshold: f64) -> Result<(), Failure>
         Ok(()) => Err(Failure::silent(Exit::Interrupted)),
         Err(_) => Ok(()),
     };
-    let nodes = start(config, &folder.0, nodes, &token, &is_interrupted)?;
+    let nodes = start(config, &folder.0, nodes, workload, &token, &is_interrupted)?;
     let endpoints: Vec<String> =
         nodes.iter().map(|node| format!("http://{}", node.said.http_address)).collect();
     // Not `config.connect`: the user's token and CA belong to another cluster.
     let client = Client::new(&endpoints, ClientConfig::default())?;
+    match workload {
+        Workload::Rates { threshold } => {
+            output::answer(config.output, &replay(config, &client, &endpoints, threshold, &is_interrupted)?)?;
+        }
+        Workload::Bank { .. } => {
+            output::answer(config.output, &super::bank::run(config, &client, endpoints, &is_interrupted)?)?;
+        }
+    }
+    let _ = interrupted.recv();
+    Ok(())
+}
+
+fn replay(
+    config: &Config,
+    client: &Client,
+    endpoints: &[String],
+    threshold: f64,
+    is_interrupted: &dyn Fn() -> Result<(), Failure>,
+) -> Result<ClusterDemo, Failure> {
     let fx = EcbFx::embedded()?;
     let (began, progress) = (Instant::now(), Progress::new(config, "chain", fx.dates().len()));
     for day in 0..fx.dates().len() {
@@ -102,11 +135,9 @@ pub fn run(config: &Config, nodes: usize, threshold: f64) -> Result<(), Failure>
     }
     let replay_s = began.elapsed().as_secs_f64();
     drop(progress);
-    let mut answer = agreement(&endpoints)?;
+    let mut answer = agreement(endpoints)?;
     (answer.days, answer.replay_s) = (fx.dates().len(), super::round(replay_s, 1e3));
-    output::answer(config.output, &answer)?;
-    let _ = interrupted.recv();
-    Ok(())
+    Ok(answer)
 }
 
 /// Hears of Ctrl-C, SIGTERM and SIGHUP, which would end this process and leave its nodes.
@@ -221,13 +252,19 @@ fn start(
     config: &Config,
     folder: &Path,
     count: usize,
+    workload: Workload,
     token: &str,
     is_interrupted: &dyn Fn() -> Result<(), Failure>,
 ) -> Result<Vec<Node>, Failure> {
     let first = Node::start(config, &folder.join("1"), token, None)?;
     let client = Client::new([format!("http://{}", first.said.http_address)], ClientConfig::default())?;
     let admin = client.client().admin(token);
-    client.wait(admin.initialize())?;
+    match workload {
+        Workload::Rates { .. } => client.wait(admin.initialize())?,
+        Workload::Bank { shards } => {
+            client.wait(admin.initialize_sharded(shards, Parameters::default().into()))?;
+        }
+    }
     let mut nodes = vec![first];
     while nodes.len() < count {
         is_interrupted()?;
@@ -245,7 +282,7 @@ fn start(
 }
 
 /// Waits a little; fails where that has been going on for too long.
-fn in_time(began: Instant, what: &str) -> Result<(), Failure> {
+pub(super) fn in_time(began: Instant, what: &str) -> Result<(), Failure> {
     if began.elapsed() > TIMEOUT {
         return Err(Failure::new(Exit::Failed, format!("{what} within {} s", TIMEOUT.as_secs())));
     }

@@ -16,6 +16,7 @@ mod import;
 mod inputs;
 mod ledger;
 mod parameters;
+mod shards;
 mod tx;
 mod vectors;
 mod workdir;

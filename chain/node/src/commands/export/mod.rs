@@ -1,6 +1,6 @@
 //! `export`: writes a chain's state, history or vectors to a table file.
 //!
-//! All three come from the blocks up to one height, which never change, so writes during an export do not affect it.
+//! All three come from the blocks up to one height in each shard, which never change, so writes during an export do not affect it.
 //! `writes` reads the blocks and `rows` formats the table.
 
 mod rows;
@@ -17,13 +17,14 @@ use tensor_client::wire::OperationName;
 use tensor_datasets::files::write::FileFormat;
 
 use self::rows::Rows;
-use self::writes::Writes;
+use self::writes::{Write, Writes};
 use super::files::Destination;
+use super::shards::is_sharded;
 use super::source::{Source, reader};
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::Config;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::format::counted;
 use crate::output;
 use crate::progress::Progress;
@@ -65,12 +66,26 @@ pub enum ExportKind {
 struct Exported {
     file: String,
     rows: u64,
-    height: u64,
+    #[serde(flatten)]
+    state: State,
+}
+
+/// The state that was exported.
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum State {
+    Height(u64),
+    /// One for each shard.
+    Heights(Vec<u64>),
 }
 
 impl fmt::Display for Exported {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "exported {} to {}, as of block {}", counted(self.rows, "row"), self.file, self.height)
+        write!(f, "exported {} to {}, as of ", counted(self.rows, "row"), self.file)?;
+        match &self.state {
+            State::Height(height) => write!(f, "block {height}"),
+            State::Heights(heights) => write!(f, "one consistent state of {} shards", heights.len()),
+        }
     }
 }
 
@@ -79,36 +94,57 @@ pub(super) fn run(config: &Config, args: &ExportArgs) -> Result<(), Failure> {
     let source = Source::open(config)?;
     let written = write(config, args, &source, &destination);
     let closed = source.close();
-    let (rows, height) = written?;
+    let (rows, heights) = written?;
     closed?;
-    Ok(output::answer(config.output, &Exported { file: destination.commit()?, rows, height })?)
+    let state = if let [height] = heights[..] { State::Height(height) } else { State::Heights(heights) };
+    Ok(output::answer(config.output, &Exported { file: destination.commit()?, rows, state })?)
 }
 
-/// Writes the table, and returns its number of rows and its height.
+/// Writes the table, and returns its number of rows and its height in each shard.
 fn write(
     config: &Config,
     args: &ExportArgs,
     source: &Source,
     destination: &Destination,
-) -> Result<(u64, u64), Failure> {
-    let height = height(source, args)?;
-    let writes = Writes::new(source, args.freshness, args.prefix.as_deref().unwrap_or_default());
-    let mut rows = Rows::new(args.kind, destination);
-    if args.kind == ExportKind::History {
-        let progress = Progress::new(config, "exporting", height as usize);
-        writes.read(1..=height, true, &progress, |write| rows.add(&write))?;
-    } else {
-        let live = live_writes(config, &writes, height, args.kind)?;
-        let heights: BTreeSet<u64> = live.iter().map(|&(height, _)| height).collect();
-        let progress = Progress::new(config, "exporting", heights.len());
-        writes.read(heights, true, &progress, |write| {
-            match live.contains(&(write.height, write.position)) {
-                true => rows.add(&write),
-                false => Ok(()),
+) -> Result<(u64, Vec<u64>), Failure> {
+    let heights = match source {
+        Source::Cluster(node) if config.client.shard.is_none() && is_sharded(node)? => {
+            if args.at.is_some() || args.freshness.stale {
+                let message = "on a sharded cluster, --at and --stale need --shard";
+                return Err(Failure::new(Exit::Usage, message));
             }
-        })?;
+            node.wait(node.client().latest_state())?.heights
+        }
+        _ => vec![height(source, args)?],
+    };
+    let is_merged = heights.len() > 1;
+    let mut rows = Rows::new(args.kind, destination, is_merged);
+    for (shard, &height) in (0..).zip(&heights) {
+        let prefix = args.prefix.as_deref().unwrap_or_default();
+        let writes = Writes::new(source, is_merged.then_some(shard), args.freshness, prefix);
+        write_chain(config, args.kind, &writes, height, |write| rows.add(shard, &write))?;
     }
-    Ok((rows.finish(config)?, height))
+    Ok((rows.finish(config)?, heights))
+}
+
+/// Passes the wanted writes of one chain to `add`.
+fn write_chain(
+    config: &Config,
+    kind: ExportKind,
+    writes: &Writes<'_>,
+    height: u64,
+    mut add: impl FnMut(Write) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    if kind == ExportKind::History {
+        return writes.read(1..=height, true, &Progress::new(config, "exporting", height as usize), add);
+    }
+    let live = live_writes(config, writes, height, kind)?;
+    let heights: BTreeSet<u64> = live.iter().map(|&(height, _)| height).collect();
+    let progress = Progress::new(config, "exporting", heights.len());
+    writes.read(heights, true, &progress, |write| match live.contains(&(write.height, write.position)) {
+        true => add(write),
+        false => Ok(()),
+    })
 }
 
 fn height(source: &Source, args: &ExportArgs) -> Result<u64, Failure> {

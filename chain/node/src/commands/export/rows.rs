@@ -16,6 +16,7 @@ use crate::notice;
 
 const KEY: Column = Column::new("key", ColumnType::Text);
 const HEIGHT: Column = Column::new("height", ColumnType::Integer);
+const SHARD: Column = Column::new("shard", ColumnType::Integer);
 const TIME: Column = Column::new("time", ColumnType::Text);
 const OPERATION: Column = Column::new("operation", ColumnType::Text);
 const ENCODING: Column = Column::new("encoding", ColumnType::Text);
@@ -25,6 +26,8 @@ const VALUE: Column = Column::new("value", ColumnType::Text);
 pub(super) struct Rows<'a> {
     kind: ExportKind,
     destination: &'a Destination,
+    /// Whether the rows are from several shards, so that each height needs its shard.
+    has_shards: bool,
     /// Started with the first row, which gives the dimension of the vectors.
     table: Option<TableWriter>,
     dim: usize,
@@ -34,11 +37,11 @@ pub(super) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub(super) const fn new(kind: ExportKind, destination: &'a Destination) -> Self {
-        Self { kind, destination, table: None, dim: 0, count: 0, altered_keys: 0 }
+    pub(super) const fn new(kind: ExportKind, destination: &'a Destination, has_shards: bool) -> Self {
+        Self { kind, destination, has_shards, table: None, dim: 0, count: 0, altered_keys: 0 }
     }
 
-    pub(super) fn add(&mut self, write: &Write) -> Result<(), Failure> {
+    pub(super) fn add(&mut self, shard: u16, write: &Write) -> Result<(), Failure> {
         let (key, height) = (Cell::Text(&write.key), Cell::Integer(write.height.cast_signed()));
         if self.is_csv() && (looks_like_formula(&write.key) || write.key.trim() != write.key) {
             self.altered_keys += 1;
@@ -50,11 +53,14 @@ impl<'a> Rows<'a> {
         }
         let (encoding, value) = self.text(write.value.as_ref());
         let (encoding, value) = (Cell::Text(encoding), Cell::Text(&value));
+        let (shard, unused) = (Cell::Integer(shard.into()), usize::from(!self.has_shards));
         if self.kind == ExportKind::History {
             let (time, operation) = (rfc3339(write.timestamp_ms), write.operation.to_string());
-            return self.row(&[height, Cell::Text(&time), key, Cell::Text(&operation), encoding, value]);
+            return self.row(
+                &[shard, height, Cell::Text(&time), key, Cell::Text(&operation), encoding, value][unused..],
+            );
         }
-        self.row(&[key, height, encoding, value])
+        self.row(&[shard, key, height, encoding, value][unused..])
     }
 
     /// Completes the file and returns its number of rows.
@@ -115,12 +121,15 @@ impl<'a> Rows<'a> {
     }
 
     fn start(&self) -> Result<TableWriter, Failure> {
-        let columns = match self.kind {
+        let mut columns = match self.kind {
             ExportKind::State => vec![KEY, HEIGHT, ENCODING, VALUE],
             ExportKind::History => vec![HEIGHT, TIME, KEY, OPERATION, ENCODING, VALUE],
             // No height: in CSV, `import` would take it for a component.
             ExportKind::Vectors => vec![KEY, Column::new("vector", ColumnType::Vector(self.dim))],
         };
+        if self.has_shards && self.kind != ExportKind::Vectors {
+            columns.insert(0, SHARD);
+        }
         self.destination.write(|file| TableWriter::new(file, self.destination.format(), &columns))
     }
 

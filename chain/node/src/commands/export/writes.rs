@@ -7,7 +7,7 @@ use tensor_client::wire::{self, OperationName};
 use tensor_kernels::DeltaVector;
 
 use crate::cli::Freshness;
-use crate::commands::source::{Source, reader};
+use crate::commands::source::{Source, shard_reader};
 use crate::exit::{Exit, Failure};
 use crate::progress::Progress;
 
@@ -33,13 +33,19 @@ pub(super) enum Value {
 
 pub(super) struct Writes<'a> {
     source: &'a Source,
+    shard: Option<u16>,
     freshness: Freshness,
     prefix: &'a str,
 }
 
 impl<'a> Writes<'a> {
-    pub(super) const fn new(source: &'a Source, freshness: Freshness, prefix: &'a str) -> Self {
-        Self { source, freshness, prefix }
+    pub(super) const fn new(
+        source: &'a Source,
+        shard: Option<u16>,
+        freshness: Freshness,
+        prefix: &'a str,
+    ) -> Self {
+        Self { source, shard, freshness, prefix }
     }
 
     /// Calls `take` with each write in these blocks whose key has the prefix, in order. Import markers are left out.
@@ -79,7 +85,7 @@ impl<'a> Writes<'a> {
                 }
             }
             Source::Cluster(node) => {
-                let client = &reader(node, self.freshness);
+                let client = &shard_reader(node, self.freshness, self.shard);
                 let block = |&height: &u64| async move {
                     match with_values {
                         true => client.block_with_vectors(height).await,

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use tensor_chain::{IMPORT_KEY_PREFIX, Transaction};
 
-use super::sink::Sink;
+use super::sink::{Sink, Spread};
 use crate::exit::{Exit, Failure};
 
 /// The most operations that [`Marker::advance`] adds to a changeset.
@@ -31,9 +31,10 @@ pub(super) struct Start {
 }
 
 impl Marker {
-    /// `fingerprint` identifies everything that the import writes.
-    pub(super) fn new(fingerprint: u128, rows: usize) -> Self {
-        let counter_key = format!("{IMPORT_KEY_PREFIX}{fingerprint:032x}");
+    /// `fingerprint` identifies everything that the import writes. If the rows go to one shard, so does the marker.
+    pub(super) fn new(fingerprint: u128, rows: usize, spread: &Spread) -> Self {
+        let tag = if let Spread::OneShard { tag, .. } = spread { tag.as_str() } else { "" };
+        let counter_key = format!("{IMPORT_KEY_PREFIX}{fingerprint:032x}{tag}");
         Self { finished_key: format!("{counter_key}:done"), counter_key, rows }
     }
 

@@ -20,7 +20,7 @@ use tensor_chain::Changeset;
 
 use self::batches::Batches;
 use self::marker::Marker;
-use self::sink::Sink;
+use self::sink::{Position, Sink};
 use self::table::Table;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -89,11 +89,15 @@ struct Imported {
     skipped: usize,
     /// The block of the last row or, if this run wrote none, the tip.
     height: u64,
+    /// The shard of the last block that this run wrote, on a sharded cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u16>,
 }
 
 impl fmt::Display for Imported {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, height, .. } = self;
+        let Self { file, height, shard, .. } = self;
+        let height = shard.map_or(height.to_string(), |shard| format!("{height} of shard {shard}"));
         let rows = counted(self.imported as u64, "row");
         match (self.imported, self.skipped) {
             (0, _) => write!(f, "{file} is already imported; nothing was written (--again writes it again)"),
@@ -108,8 +112,9 @@ impl fmt::Display for Imported {
 
 pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let table = Table::load(config, args)?;
-    let marker = Marker::new(table.check(config)?, table.rows());
-    let sink = Sink::open(config, &table)?;
+    let fingerprint = table.check(config)?;
+    let sink = Sink::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
+    let marker = Marker::new(fingerprint, table.rows(), sink.spread());
     let start = marker.read(&sink, args.again)?;
     let mut imported = Imported {
         file: args.file.display().to_string(),
@@ -118,6 +123,7 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
         imported: 0,
         skipped: start.row,
         height: start.height,
+        shard: None,
     };
     if (1..table.rows()).contains(&start.row) {
         notice::info(config, format_args!("resuming at row {}", grouped(start.row as u64)));
@@ -132,7 +138,7 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
 
 /// Commits the batches in order, while other threads prepare the next ones.
 fn write(config: &Config, sink: &Sink, batches: &Batches<'_>, done: &mut Imported) -> Result<(), Failure> {
-    let ranges = batches.ranges(sink.is_cluster());
+    let ranges = batches.ranges(sink);
     let progress = Progress::new(config, "importing", done.rows - done.skipped);
     let workers = thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
     let prepare = |rows: &Range<usize>| -> Result<Vec<Changeset>, Failure> {
@@ -155,7 +161,8 @@ fn write(config: &Config, sink: &Sink, batches: &Batches<'_>, done: &mut Importe
             let changesets = queue.recv().map_err(|error| broken(&error))??;
             let rows_each = rows.len() / changesets.len();
             for outcome in sink.commit(&changesets)? {
-                done.height = outcome?;
+                let Position { shard, height } = outcome?;
+                (done.shard, done.height) = (shard, height);
                 done.imported += rows_each;
             }
             progress.advance(rows.len());

@@ -3,26 +3,67 @@
 use tensor_chain::{Changeset, DEFAULT_EMBEDDING_DIM, Parameters, TensorChain, Transaction};
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, Problem};
+use tensor_client::wire::{Batch, Operation, Problem, Tx, TxCommit};
 use tensor_client::{ClientError, Session};
 use tensor_kernels::DeltaVector;
+use tensor_shards::map::tag_of;
 
-use super::table::Table;
+use super::table::{Mode, Table};
 use crate::commands::source;
 use crate::config::Config;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::{chain_dir, notice};
+
+/// The longest tag that the marker's keys repeat.
+const MAX_TAG_BYTES: usize = 32;
 
 #[expect(clippy::large_enum_variant, reason = "one a process, and never in a collection")]
 pub(super) enum Sink {
     Dir(TensorChain),
     /// The session lets the client retry a write whose response was lost.
-    Cluster(Node, Session),
+    Cluster(Node, Session, Spread),
+}
+
+/// Where the rows go in a cluster.
+pub(super) enum Spread {
+    /// The cluster has one chain.
+    Unsharded,
+    /// To the shard of the tag in their prefix.
+    OneShard { shard: u16, tag: String },
+    /// To all shards, by two-phase commit. Holds the token of a state before the marker was read.
+    AllShards(String),
+}
+
+/// The block of a commit.
+pub(super) struct Position {
+    pub(super) shard: Option<u16>,
+    pub(super) height: u64,
+}
+
+impl Spread {
+    fn of(node: &Node, table: &Table<'_>, prefix: &str) -> Result<Self, Failure> {
+        let state = node.wait(node.client().latest_state())?;
+        let Some(token) = state.sharded_token() else { return Ok(Self::Unsharded) };
+        let tag = tag_of(prefix);
+        if tag != prefix && (1..=MAX_TAG_BYTES).contains(&tag.len()) {
+            let tag = format!("{{{tag}}}");
+            return Ok(Self::OneShard { shard: node.wait(node.client().route_key(&tag))?.shard, tag });
+        }
+        if table.mode() == Mode::Vectors {
+            return Ok(Self::AllShards(token.to_owned()));
+        }
+        // Each delta would be stored in the marker's shard too, and a series would have no order.
+        let message = format!(
+            "on a sharded cluster, deltas and series go into one shard: give --prefix a tag of at most \
+             {MAX_TAG_BYTES} bytes, such as '{{rates}}/'"
+        );
+        Err(Failure::new(Exit::Usage, message))
+    }
 }
 
 impl Sink {
     /// Opens the chain, which must have the table's dimension. A directory without a chain gets one.
-    pub(super) fn open(config: &Config, table: &Table<'_>) -> Result<Self, Failure> {
+    pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<Self, Failure> {
         if let Some(node) = source::cluster(config)? {
             let dim = match node.wait(node.client().parameters()) {
                 // Clusters of release 0.1.0 cannot have another dimension.
@@ -30,8 +71,13 @@ impl Sink {
                 parameters => parameters?.dim,
             };
             table.check_dim(dim, "a cluster with `tensorchain cluster init`")?;
-            let session = node.wait(node.client().session())?;
-            return Ok(Self::Cluster(node, session));
+            let spread = Spread::of(&node, table, prefix)?;
+            let client = match spread {
+                Spread::OneShard { shard, .. } => node.client().on_shard(shard),
+                _ => node.client().clone(),
+            };
+            let session = node.wait(client.session())?;
+            return Ok(Self::Cluster(node, session, spread));
         }
         let mut dense = Parameters::dense();
         dense.dim = table.dim();
@@ -55,11 +101,18 @@ impl Sink {
         matches!(self, Self::Cluster(..))
     }
 
+    pub(super) const fn spread(&self) -> &Spread {
+        match self {
+            Self::Dir(_) => &Spread::Unsharded,
+            Self::Cluster(.., spread) => spread,
+        }
+    }
+
     /// The latest value of a key, and the height of that state.
     pub(super) fn get(&self, key: &str) -> Result<(Option<Vec<u8>>, u64), Failure> {
         Ok(match self {
             Self::Dir(chain) => (chain.get(key)?, chain.height().0),
-            Self::Cluster(node, _) => {
+            Self::Cluster(node, ..) => {
                 let found = node.wait(node.client().get(key))?;
                 (found.value, found.height)
             }
@@ -69,7 +122,7 @@ impl Sink {
     pub(super) fn has_history(&self, key: &str) -> Result<bool, Failure> {
         Ok(match self {
             Self::Dir(chain) => !chain.history(key)?.is_empty(),
-            Self::Cluster(node, _) => !node.wait(node.client().history(key, 0))?.changes.is_empty(),
+            Self::Cluster(node, ..) => !node.wait(node.client().history(key, 0))?.changes.is_empty(),
         })
     }
 
@@ -81,21 +134,32 @@ impl Sink {
         Ok(())
     }
 
-    /// Commits changesets in order, and returns for each the height of its block.
-    pub(super) fn commit(&self, changesets: &[Changeset]) -> Result<Vec<Result<u64, Failure>>, Failure> {
+    /// Commits changesets in order, and returns for each its block.
+    pub(super) fn commit(&self, changesets: &[Changeset]) -> Result<Vec<Result<Position, Failure>>, Failure> {
+        let shard = if let Spread::OneShard { shard, .. } = self.spread() { Some(*shard) } else { None };
+        let at = |height| Position { shard, height };
         Ok(match self {
             Self::Dir(chain) => {
                 let outcomes = chain.commit_changesets_detailed(changesets)?.into_iter();
                 outcomes
-                    .map(|outcome| outcome.map(|commit| commit.receipt.height.0).map_err(Failure::from))
+                    .map(|outcome| outcome.map(|commit| at(commit.receipt.height.0)).map_err(Failure::from))
                     .collect()
             }
-            Self::Cluster(node, session) => {
+            Self::Cluster(node, session, Spread::AllShards(token)) => {
+                let commit = |changeset: &Changeset| {
+                    let mut tx = Tx::new(batch(changeset).ops.into_iter().map(Into::into).collect());
+                    tx.begin = changeset.begin_height().map(|_| token.clone());
+                    let TxCommit { shard, commit, .. } = node.wait(session.commit_tx(&tx))?;
+                    Ok(Position { shard, height: commit.receipt.height })
+                };
+                changesets.iter().map(commit).collect()
+            }
+            Self::Cluster(node, session, _) => {
                 let outcomes = node.wait(session.commit_many(changesets.iter().map(batch).collect()))?;
                 let refused = |problem| Failure::from(ClientError::Refused(problem));
                 outcomes
                     .into_iter()
-                    .map(|outcome| outcome.map(|receipt| receipt.height).map_err(refused))
+                    .map(|outcome| outcome.map(|receipt| at(receipt.height)).map_err(refused))
                     .collect()
             }
         })

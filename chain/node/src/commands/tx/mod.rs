@@ -15,12 +15,12 @@ use clap::Args;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{ChainError, Changeset, CommitError, ConflictCause, Height, Rejection};
 use tensor_client::blocking::Node;
-use tensor_client::wire::{Batch, Operation, Problem, Vector, WriteBatch, WriteOperation};
+use tensor_client::wire::{Batch, Operation, Problem, Refused, Tx, Vector, WriteBatch, WriteOperation};
 use tensor_client::{ClientError, Consistency};
 
 use self::script::{Condition, Script};
 use super::json_input::{check_dim, decode_text};
-use super::source;
+use super::{shards, source};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{answers, chain_dir, output};
@@ -29,6 +29,8 @@ use crate::{answers, chain_dir, output};
 const MAX_INPUT_BYTES: u64 = 8 << 20;
 /// How often conditions are checked if other clients keep writing the same keys.
 const MAX_ATTEMPTS: usize = 32;
+/// The attempt from which an abort is final. Each may have waited for the lock timeout.
+const MAX_ABORTS: usize = 3;
 
 /// The end of `tx --help`.
 pub(crate) const HELP: &str = "Writes, applied in order:
@@ -44,6 +46,8 @@ Conditions, checked before the first write:
   exists KEY               the key has a value
   absent KEY               the key has no value
   read KEY                 the key was not written after --begin-height
+
+`tensorchain tx list` shows the transactions of a sharded cluster that hold or wait for locks.
 
 Examples:
   tensorchain tx cas alice 100 70 cas bob 20 50
@@ -71,7 +75,17 @@ pub struct TxArgs {
     pub deduplicate: bool,
 }
 
+impl TxArgs {
+    /// Whether the command is `tx list`. No step has that name.
+    pub(super) fn is_list(&self) -> bool {
+        self.steps == ["list"]
+    }
+}
+
 pub(super) fn run(config: &Config, args: TxArgs) -> Result<(), Failure> {
+    if args.is_list() {
+        return shards::list_transactions(config);
+    }
     let script = parse(args)?;
     // Validated first, so that a refused transaction does not create a chain.
     let mut batch = script.batch.clone();
@@ -149,17 +163,26 @@ fn on_cluster(config: &Config, node: &Node, script: Script, request: &Changeset)
     let mut attempts = 0;
     loop {
         attempts += 1;
-        if begins_here {
-            batch.begin_height = Some(node.wait(client.begin())?.begin_height());
-        }
+        let state = begins_here.then(|| node.wait(client.latest_state())).transpose()?;
+        batch.begin_height = state.as_ref().map(|state| state.height).or(batch.begin_height);
+        let token = state.as_ref().and_then(|state| state.sharded_token());
         for (key, condition) in &conditions {
-            let found = node.wait(client.get_with(key, batch.begin_height, Consistency::Linearizable))?;
+            let found = match token {
+                Some(token) => node.wait(client.get_at_token(key, token))?,
+                None => node.wait(client.get_with(key, batch.begin_height, Consistency::Linearizable))?,
+            };
             check(key, condition, found.value.as_deref())?;
         }
-        match node.wait(client.commit_batch(&batch)) {
+        let committed = match token {
+            Some(token) => node.wait(client.commit_tx(&at_token(&batch, token))),
+            None => node.wait(client.located().commit_batch(&batch)),
+        };
+        match committed {
             // A rejected transaction changed nothing, so it is safe to check again and retry.
             Err(ClientError::Refused(Problem::KeyConflict { .. }))
                 if begins_here && attempts < MAX_ATTEMPTS => {}
+            Err(error)
+                if matches!(error.refused(), Some(Refused::Aborted { .. })) && attempts < MAX_ABORTS => {}
             Err(error @ ClientError::Refused(Problem::DeltaConflict { with, .. })) => {
                 // The rejection stands even if no node can explain it.
                 return Err(match explain_conflict(node, request, with) {
@@ -172,6 +195,14 @@ fn on_cluster(config: &Config, node: &Node, script: Script, request: &Changeset)
             }
         }
     }
+}
+
+/// The batch as a transaction that began in the state of `token`.
+fn at_token(batch: &WriteBatch, token: &str) -> Tx {
+    let WriteBatch { reads, ops, embedding, .. } = batch.clone();
+    let mut tx = Tx::new(ops);
+    (tx.begin, tx.reads, tx.embedding) = (Some(token.to_owned()), reads, embedding);
+    tx
 }
 
 /// Why the supplied delta conflicts with the block at `with`.

@@ -1,0 +1,112 @@
+//! `shards`, `cluster rebalance` and `tx list`: where the shards are, and what is in flight between them.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use tensor_client::ClientError;
+use tensor_client::blocking::Node;
+use tensor_client::wire::{Problem, ShardMap};
+
+use super::{cluster, source, vector_input};
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::counted;
+use crate::progress::Progress;
+use crate::{notice, output};
+
+/// How often `cluster rebalance` asks whether the replicas have moved.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Arguments of `shards`.
+#[derive(Debug, Default, Args)]
+#[non_exhaustive]
+pub struct ShardsArgs {
+    /// Print only the shard of this key.
+    #[arg(long, value_name = "KEY")]
+    pub key: Option<String>,
+    /// Print the tag of this vector's nearest codebook entry, and its shard. JSON, a JSON or .npy file with one vector,
+    /// or - for JSON on standard input.
+    #[arg(long, value_name = "VECTOR", conflicts_with = "key")]
+    pub vector: Option<String>,
+}
+
+pub(super) fn run(config: &Config, args: &ShardsArgs) -> Result<(), Failure> {
+    let node = connect(config)?;
+    let route = match (&args.key, &args.vector) {
+        (Some(key), _) => node.wait(node.client().route_key(key)),
+        (None, Some(vector)) => {
+            node.wait(node.client().route_vector(&vector_input::argument(vector)?.to_dense()))
+        }
+        (None, None) => {
+            let map = node.wait(node.client().shards()).map_err(failure)?;
+            output::answer(config.output, &map)?;
+            return degraded(map.shards.iter().filter(|shard| shard.leader.is_none()).count(), "no leader");
+        }
+    };
+    Ok(output::answer(config.output, &route.map_err(failure)?)?)
+}
+
+pub(super) fn list_transactions(config: &Config) -> Result<(), Failure> {
+    let node = connect(config)?;
+    let pending = node.wait(node.client().pending_transactions()).map_err(failure)?;
+    output::answer(config.output, &pending)?;
+    degraded(pending.unreachable.len(), "no response")
+}
+
+pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<(), Failure> {
+    let mut map = node.wait(cluster::admin(config, node)?.rebalance()).map_err(failure)?;
+    let unsettled = |map: &ShardMap| map.shards.iter().filter(|shard| !shard.is_settled()).count() as u64;
+    let (epoch, started) = (map.epoch, Instant::now());
+    match unsettled(&map) {
+        0 => notice::info(config, format_args!("every replica is already in its place")),
+        moving => notice::info(config, format_args!("moving replicas of {}", counted(moving, "shard"))),
+    }
+    let progress = Progress::spinner(config, "moving");
+    while unsettled(&map) > 0 && started.elapsed() < wait {
+        thread::park_timeout(POLL_INTERVAL);
+        let seen = node.wait(node.client().shards())?;
+        // A node that lags still reports the old placement, which was settled.
+        if seen.epoch >= epoch {
+            map = seen;
+        }
+    }
+    drop(progress);
+    output::answer(config.output, &map)?;
+    if unsettled(&map) > 0 && !wait.is_zero() {
+        let message =
+            format!("replicas are still moving after {wait:?}; follow them with `tensorchain shards`");
+        return Err(Failure::new(Exit::Timeout, message));
+    }
+    Ok(())
+}
+
+/// Whether the cluster has more than one shard.
+pub(super) fn is_sharded(node: &Node) -> Result<bool, Failure> {
+    match node.wait(node.client().shards()) {
+        Err(ClientError::Refused(Problem::NoSuchRoute)) => Ok(false),
+        map => Ok(map?.shards.len() > 1),
+    }
+}
+
+/// Explains the response of a node that predates shards.
+pub(super) fn failure(error: ClientError) -> Failure {
+    match error {
+        ClientError::Refused(Problem::NoSuchRoute) => {
+            Failure::new(Exit::Failed, "the node runs an older version, which has no shards: upgrade it")
+        }
+        error => error.into(),
+    }
+}
+
+fn connect(config: &Config) -> Result<Node, Failure> {
+    let missing = "this command needs a running node: use --endpoint";
+    source::cluster(config)?.ok_or_else(|| Failure::new(Exit::Usage, missing))
+}
+
+fn degraded(shards: usize, cause: &str) -> Result<(), Failure> {
+    match shards {
+        0 => Ok(()),
+        _ => Err(Failure::new(Exit::Degraded, format!("{}: {cause}", counted(shards as u64, "shard")))),
+    }
+}
