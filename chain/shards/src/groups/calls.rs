@@ -172,7 +172,7 @@ impl Shards {
                 sleep(RETRY_PAUSE).await;
             }
         };
-        timeout(within, attempts).await.unwrap_or(Err(ShardError::Unavailable { shard }))
+        timeout(within, Box::pin(attempts)).await.unwrap_or(Err(ShardError::Unavailable { shard }))
     }
 
     /// Makes one attempt. `None` is this node. The limits hold there too, so that no result depends on placement.

@@ -60,7 +60,7 @@ impl Shards {
         let asked = Instant::now();
         let mut searched = leader.searched.lock().await;
         if known().is_none() && searched.is_none_or(|ended| ended + RETRY_PAUSE <= asked) {
-            let host = self.search(shard).await;
+            let host = Box::pin(self.search(shard)).await;
             *leader.found() = host.map(Arc::new);
             *searched = Some(Instant::now());
         }

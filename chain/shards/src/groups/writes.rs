@@ -88,7 +88,7 @@ impl Shards {
         let began = Instant::now();
         loop {
             if let Some(local) = self.serving(shard) {
-                return local.propose_for(caller, step).await;
+                return Box::pin(local.propose_for(caller, step)).await;
             }
             if let Some(host) = self.locate(shard).await.filter(|host| host.leads) {
                 let result = host.remote.propose(step.clone()).await;
@@ -132,7 +132,7 @@ impl Shards {
 
     async fn catch_up_with_root(&self) -> Result<(), SubmitError> {
         let began = Instant::now();
-        while self.root().replica().read_barrier().await.is_err() {
+        while Box::pin(self.root().replica().read_barrier()).await.is_err() {
             if !self.root().wait_for_leader(began).await {
                 return Err(NO_LEADER);
             }
@@ -191,7 +191,7 @@ impl Shards {
         while !writes.is_empty() {
             if let Some(local) = self.serving(shard) {
                 // Only shard 0 denies, and it is served from the first write on.
-                results.append(&mut local.submit_for_detailed(caller, writes).await?);
+                results.append(&mut Box::pin(local.submit_for_detailed(caller, writes)).await?);
                 break;
             }
             let mut error = SubmitError::Retry;
