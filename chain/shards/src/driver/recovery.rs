@@ -95,7 +95,7 @@ impl Driver {
         let is_expired =
             |ended_ms| Duration::from_millis(now_ms.saturating_sub(ended_ms)) > self.0.config.retention;
         let page = chain.ended_from(Height(0), None, MAX_FORGOTTEN).ok()?;
-        let expired = page.into_iter().filter(|ended| is_expired(ended.ended_ms));
+        let expired = page.into_iter().filter(|ended| is_expired(ended.ended_ms.max(ended.tx.started_ms)));
         let mut ids: Vec<TxId> = expired.map(|ended| ended.tx.id).collect();
         let found = Some(ids.len()).filter(|&found| found > 0)?;
 
