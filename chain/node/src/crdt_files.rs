@@ -11,7 +11,7 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read, Seek};
 use std::path::Path;
 
 use serde::Serialize;
@@ -20,6 +20,7 @@ use tensor_gossip::store::{self, Store, StoreError};
 
 use crate::exit::{self, Exit, Failure};
 use crate::node::restore::of_snapshot;
+use crate::shard_files::{self, Section, read_array};
 
 /// The store's directory within a data directory.
 const DIR_NAME: &str = "crdt";
@@ -105,6 +106,8 @@ pub(crate) struct SnapshotFile<'p> {
     pub(crate) store: StoreCopy,
     /// Where the ledger's export starts.
     pub(crate) ledger_offset: u64,
+    /// The shards other than 0.
+    pub(crate) shards: Vec<Section>,
 }
 
 impl<'p> SnapshotFile<'p> {
@@ -112,11 +115,14 @@ impl<'p> SnapshotFile<'p> {
         let invalid = |why: String| Failure::new(Exit::Mismatch, format!("{}: {why}", path.display()));
         let unreadable = |error: io::Error| match error.kind() {
             ErrorKind::UnexpectedEof => of_snapshot(path, RestoreError::CutShort),
+            ErrorKind::InvalidData => invalid(error.to_string()),
             _ => of_snapshot(path, error.into()),
         };
         let mut file = File::open(path).map_err(unreadable)?;
+        let shards = shard_files::read_header(&mut file).map_err(unreadable)?;
+        let start = file.stream_position().map_err(unreadable)?;
         if read_array::<{ MAGIC.len() }>(&mut file).map_err(unreadable)? != MAGIC {
-            return Ok(Self { path, store: StoreCopy::default(), ledger_offset: 0 });
+            return Ok(Self { path, store: StoreCopy::default(), ledger_offset: start, shards });
         }
         let version = u16::from_le_bytes(read_array(&mut file).map_err(unreadable)?);
         if version != VERSION {
@@ -130,13 +136,8 @@ impl<'p> SnapshotFile<'p> {
         }
         let mut export = Vec::new();
         file.take(len).read_to_end(&mut export).map_err(unreadable)?;
-        let ledger_offset = snapshot_header(export.len()).len() as u64 + len;
+        let ledger_offset = start + snapshot_header(export.len()).len() as u64 + len;
         let store = StoreCopy::verify(export).map_err(|error| invalid(error.to_string()))?;
-        Ok(Self { path, store, ledger_offset })
+        Ok(Self { path, store, ledger_offset, shards })
     }
-}
-
-fn read_array<const N: usize>(file: &mut File) -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    file.read_exact(&mut bytes).map(|()| bytes)
 }

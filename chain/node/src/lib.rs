@@ -26,6 +26,8 @@ pub mod node;
 mod notice;
 pub mod output;
 pub mod progress;
+mod shard_exports;
+mod shard_files;
 mod token_store;
 pub mod upstream;
 

@@ -15,6 +15,9 @@ use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::{InitError, VersionReport};
 use tensor_gossip::service::Gossip;
+use tensor_shards::driver::Driver;
+use tensor_shards::groups::Shards;
+use tensor_shards::placement::Placement;
 use tokio::sync::watch;
 
 pub use crate::token_store::TokenStore;
@@ -58,6 +61,12 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Returns the view of the members and the CRDT store. Without them, their routes answer 404.
     fn gossip(&self) -> Option<&Gossip> {
+        None
+    }
+
+    /// Returns the node's access to all shards. Every cluster node has it; the cluster is sharded if it has a map.
+    /// The other methods concern shard 0.
+    fn sharding(&self) -> Option<&Sharding> {
         None
     }
 
@@ -118,6 +127,18 @@ pub trait Upstream: Send + Sync + 'static {
 
     /// Carries out an admin request.
     fn administer(&self, change: AdminRequest) -> BoxFuture<'_, Result<(), AdminError>>;
+}
+
+/// A node's access to all shards, wherever they are hosted.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Sharding {
+    /// The map, and reads and writes of single shards.
+    pub shards: Shards,
+    /// Transactions across shards.
+    pub driver: Driver,
+    /// The shards' replicas and their moves.
+    pub placement: Placement,
 }
 
 fn detailed(result: Result<Committed, SubmitError>) -> WriteResult {

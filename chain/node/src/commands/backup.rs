@@ -7,11 +7,12 @@ use clap::Args;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use serde::Serialize;
+use tensor_shards::groups::shards_in;
 
 use crate::chain_dir;
 use crate::config::Config;
 use crate::crdt_files::{KeysCopied, StoreCopy};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::output;
 
 #[derive(Serialize)]
@@ -44,6 +45,14 @@ pub struct BackupArgs {
 
 pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
     let BackupArgs { to } = args;
+    // A node holds only some shards, and may have stopped between the parts of a transaction.
+    if config.client.shard.is_none() && shards_in(&config.data_dir).is_ok_and(|shards| !shards.is_empty()) {
+        let message = format!(
+            "{} belongs to a sharded cluster: `snapshot save` makes a consistent copy of all shards, and --shard N copies one",
+            config.data_dir.display()
+        );
+        return Err(Failure::new(Exit::Usage, message));
+    }
     let chain = chain_dir::open_for_reading(config)?;
     let store = StoreCopy::of_dir(&config.data_dir)?;
     // Who can read the copy can read the chain.

@@ -46,6 +46,7 @@ pub(crate) mod tx;
 mod vector_input;
 mod verify;
 mod verify_proof;
+mod verify_shards;
 mod watch;
 mod write;
 

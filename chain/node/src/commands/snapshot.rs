@@ -17,6 +17,7 @@ use crate::config::{Config, NodeConfig};
 use crate::crdt_files::{KeysCopied, SnapshotFile};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
+use crate::node::in_shard;
 use crate::node::restore::{of_snapshot, restore_from};
 use crate::{device, output};
 
@@ -35,7 +36,7 @@ pub enum SnapshotAction {
         /// The file to write.
         file: PathBuf,
         /// Save this node's local state without a quorum check, for when the quorum is lost. May miss acknowledged
-        /// writes.
+        /// writes, or hold part of a transaction across shards.
         #[arg(long)]
         stale: bool,
     },
@@ -54,20 +55,42 @@ pub enum SnapshotAction {
     },
 }
 
+/// The number of shards in a snapshot. It displays after the tip, or not at all if it is one.
+#[derive(Serialize)]
+struct ShardCount(usize);
+
+impl ShardCount {
+    const fn of(snapshot: &SnapshotFile<'_>) -> Self {
+        Self(snapshot.shards.len() + 1)
+    }
+
+    const fn is_one(&self) -> bool {
+        self.0 == 1
+    }
+}
+
+impl fmt::Display for ShardCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_one() { Ok(()) } else { write!(f, " in shard 0, {} shards", self.0) }
+    }
+}
+
 #[derive(Serialize)]
 struct Saved<'f> {
     file: &'f Path,
     bytes: u64,
     height: u64,
     tip_hash: String,
+    #[serde(skip_serializing_if = "ShardCount::is_one")]
+    shards: ShardCount,
     #[serde(skip_serializing_if = "KeysCopied::is_none")]
     crdt_keys: KeysCopied,
 }
 
 impl fmt::Display for Saved<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, bytes, height, tip_hash, crdt_keys } = self;
-        write!(f, "saved to {}: {bytes} bytes, tip {height} {tip_hash}{crdt_keys}", file.display())
+        let Self { file, bytes, height, tip_hash, shards, crdt_keys } = self;
+        write!(f, "saved to {}: {bytes} bytes, tip {height} {tip_hash}{shards}{crdt_keys}", file.display())
     }
 }
 
@@ -77,14 +100,16 @@ struct RestoredNode<'d> {
     node: String,
     cluster: String,
     height: u64,
+    #[serde(skip_serializing_if = "ShardCount::is_one")]
+    shards: ShardCount,
     #[serde(skip_serializing_if = "KeysCopied::is_none")]
     crdt_keys: KeysCopied,
 }
 
 impl fmt::Display for RestoredNode<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { data_dir, node, cluster, height, crdt_keys } = self;
-        writeln!(f, "restored to {}: tip {height}{crdt_keys}", data_dir.display())?;
+        let Self { data_dir, node, cluster, height, shards, crdt_keys } = self;
+        writeln!(f, "restored to {}: tip {height}{shards}{crdt_keys}", data_dir.display())?;
         writeln!(f, "node      {node}")?;
         write!(f, "cluster   {cluster}")
     }
@@ -112,14 +137,17 @@ fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     // What is no snapshot would only be found when it is needed, and must not replace one that is.
     let written = writer.settle().map_err(failed)?;
     let snapshot = SnapshotFile::open(written)?;
-    let crdt_keys = snapshot.store.keys();
+    let (shards, crdt_keys) = (ShardCount::of(&snapshot), snapshot.store.keys());
+    for section in &snapshot.shards {
+        section.check(written).map_err(|error| in_shard(section.shard, &of_snapshot(file, error)))?;
+    }
     let checked = tensor_cluster::check_export_at(written, snapshot.ledger_offset);
     let tip = checked.and_then(|header| header.tip.ok_or(RestoreError::NoChain));
     let tip = tip.map_err(|error| of_snapshot(file, error))?;
     writer.commit().map_err(failed)?;
     let bytes = std::fs::metadata(file).map_err(ExportError::Io)?.len();
     let (height, tip_hash) = (tip.height.0, tip.hash.to_string());
-    Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash, crdt_keys })?)
+    Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash, shards, crdt_keys })?)
 }
 
 fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<(), Failure> {
@@ -138,6 +166,7 @@ fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<()
         node: restored.node.to_string(),
         cluster: cluster.to_string(),
         height: restored.height.0,
+        shards: ShardCount::of(&snapshot),
         crdt_keys: snapshot.store.keys(),
     };
     Ok(output::answer(config.output, &answer)?)

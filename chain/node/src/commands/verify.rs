@@ -1,18 +1,24 @@
-//! `verify` and `dump`: read the block log directly, without opening the chain or writing anything.
+//! `verify` and `dump`: read the block log directly, without opening the chain or writing anything. Only the
+//! [comparison of shards](super::verify_shards) opens them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::audit::audit_dir;
+use tensor_chain::audit::{DirAudit, audit_dir};
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
+use tensor_shards::groups::shard_dir;
+use tensor_shards::map::{ROOT, ShardId};
 
 use super::trust::{TrustArgs, read_checkpoint};
+use super::verify_shards::{self, Outcomes};
 use crate::answers;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
+use crate::node::in_shard;
 use crate::{device, output};
 
 #[derive(Serialize)]
@@ -71,6 +77,22 @@ impl fmt::Display for Verified {
     }
 }
 
+/// The shards of a node. In JSON, shard 0 is also at the top level, where an unsharded chain is.
+#[derive(Serialize)]
+struct VerifiedShards<'v> {
+    #[serde(flatten)]
+    root: Option<&'v Verified>,
+    shards: &'v BTreeMap<ShardId, Verified>,
+    transactions: Outcomes,
+}
+
+impl fmt::Display for VerifiedShards<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.shards.iter().try_for_each(|(shard, verified)| writeln!(f, "shard {shard}\n{verified}\n"))?;
+        self.transactions.fmt(f)
+    }
+}
+
 /// Arguments of `verify`.
 #[derive(Debug, Default, Args)]
 #[non_exhaustive]
@@ -88,10 +110,13 @@ pub struct VerifyArgs {
     /// With --trust, a quorum of the keys must have signed it, and one of them each later block.
     #[arg(long, value_name = "FILE")]
     pub checkpoint: Option<PathBuf>,
+    /// Take the shards that DIR lacks from another node's directory. May be repeated.
+    #[arg(long, value_name = "OTHER")]
+    pub with: Vec<PathBuf>,
 }
 
 pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
-    let VerifyArgs { dir, full, keys, checkpoint } = args;
+    let VerifyArgs { dir, full, keys, checkpoint, with } = args;
     let (depth, says) = match full {
         false => (VerifyDepth::Links, "hashes, links, times and signatures"),
         true => (VerifyDepth::Full, "hashes, links, times, signatures, verdicts and state roots"),
@@ -100,9 +125,42 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, "--quorum needs --checkpoint: a block has only one signer"));
     }
     let (trusted, checkpoint) = (keys.load()?, checkpoint.as_deref().map(read_checkpoint).transpose()?);
-    let dir = dir.as_deref().unwrap_or(&config.data_dir);
-    let audit = audit_dir(dir, depth, device::open(config)?, trusted.as_ref(), checkpoint.as_ref())?;
-    let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } = audit.report;
+    // `--shard` has already been applied to the data directory.
+    let dir = &dir
+        .map_or_else(|| config.data_dir.clone(), |dir| shard_dir(&dir, config.client.shard.unwrap_or(ROOT)));
+    let kernels = device::open(config)?;
+    let verify_chain = |dir: &Path| -> Result<_, Failure> {
+        let audit = audit_dir(dir, depth, kernels.clone(), trusted.as_ref(), checkpoint.as_ref())?;
+        Ok(summarize(
+            &audit,
+            says,
+            trusted.is_some(),
+            checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.head().size),
+        ))
+    };
+    let holders = verify_shards::holders(dir, &with)?;
+    if holders.len() == 1 || config.client.shard.is_some() {
+        return Ok(output::answer(config.output, &verify_chain(dir)?)?);
+    }
+    if checkpoint.is_some() {
+        return Err(Failure::new(Exit::Usage, "a checkpoint covers one shard: name it with --shard N"));
+    }
+    let mut shards = BTreeMap::new();
+    for (&shard, data) in &holders {
+        shards.insert(
+            shard,
+            verify_chain(&shard_dir(data, shard)).map_err(|failure| in_shard(shard, &failure))?,
+        );
+    }
+    let transactions = verify_shards::compare(&holders, &kernels)?;
+    Ok(output::answer(
+        config.output,
+        &VerifiedShards { root: shards.get(&ROOT), shards: &shards, transactions },
+    )?)
+}
+
+fn summarize(audit: &DirAudit, depth: &'static str, trusted: bool, checkpoint_blocks: u64) -> Verified {
+    let VerifyReport { blocks, transactions, height, tip_hash, torn_tail } = audit.report.clone();
     let signers = audit.signers.iter().map(|signer| Signer {
         node: signer.key.node().to_string(),
         key: signer.key.to_string(),
@@ -110,19 +168,18 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         first_height: signer.first.0,
         last_height: signer.last.0,
     });
-    let verified = Verified {
+    Verified {
         blocks,
         operations: transactions,
         height: height.0,
         tip_hash: tip_hash.to_string(),
-        depth: says,
+        depth,
         torn_tail_bytes: torn_tail.map_or(0, |tail| tail.bytes),
         chain_id: audit.chain.to_string(),
         signers: signers.collect(),
-        trusted: trusted.is_some(),
-        checkpoint_blocks: checkpoint.map_or(0, |checkpoint| checkpoint.head().size),
-    };
-    Ok(output::answer(config.output, &verified)?)
+        trusted,
+        checkpoint_blocks,
+    }
 }
 
 /// Arguments of `dump`.

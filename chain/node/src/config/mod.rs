@@ -19,6 +19,7 @@ use tensor_chain::dir::holds_chain;
 use tensor_cluster::Timing;
 use tensor_gossip::members;
 use tensor_kernels::{ISA_ENV, Threads};
+use tensor_shards::driver::DriverConfig;
 
 pub use self::connect::ClientSettings;
 pub use self::flags::{ApiArgs, ConnectionArgs, GlobalArgs};
@@ -98,6 +99,8 @@ struct Raw {
     lock_timeout_ms: u64,
     probe_interval_ms: u64,
     suspicion_ms: u64,
+    deadlock_victim: String,
+    transaction_timeout_ms: u64,
 }
 
 impl Default for Raw {
@@ -129,6 +132,8 @@ impl Default for Raw {
             lock_timeout_ms: 30_000,
             probe_interval_ms: members::Config::default().probe_interval().as_millis() as u64,
             suspicion_ms: 0,
+            deadlock_victim: DriverConfig::default().victim.to_string(),
+            transaction_timeout_ms: DriverConfig::default().lock_timeout.as_millis() as u64,
         }
     }
 }
@@ -166,6 +171,8 @@ pub struct Config {
     pub lock_timeout: Duration,
     /// How often a node probes another member, and how long a suspect has to refute.
     pub failure_detector: members::Config,
+    /// How long a transaction across shards waits for locks, and which one a deadlock aborts.
+    pub(crate) transactions: DriverConfig,
     settings: Vec<Setting>,
     warnings: Vec<String>,
 }
@@ -301,6 +308,8 @@ impl Config {
             lock_timeout: Duration::from_millis(raw.lock_timeout_ms),
             failure_detector: failure_detector(&raw)
                 .map_err(|(key, ms, expected)| parse_error(key, &ms.to_string(), expected))?,
+            transactions: transactions(&raw)
+                .map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
             ambiguity,
             data_dir_given: origin("data_dir") != "default",
             // A directory on the command line means the directory, whatever the environment says.
@@ -416,6 +425,22 @@ fn failure_detector(raw: &Raw) -> Result<members::Config, (&'static str, u64, &'
     members::Config::new(interval, suspicion).map_err(|_| ("suspicion_ms", raw.suspicion_ms, expected))
 }
 
+/// The settings of transactions across shards, or the key, the value and the valid values of the one that is wrong.
+fn transactions(raw: &Raw) -> Result<DriverConfig, (&'static str, String, &'static str)> {
+    let mut config = DriverConfig::default();
+    let policies = "youngest, oldest, lowest-priority or most-locks";
+    config.victim = raw
+        .deadlock_victim
+        .parse()
+        .map_err(|_| ("deadlock_victim", raw.deadlock_victim.clone(), policies))?;
+    config.lock_timeout = match raw.transaction_timeout_ms {
+        // A write as a whole times out after 10 s.
+        ms @ 10..=10_000 => Duration::from_millis(ms),
+        other => return Err(("transaction_timeout_ms", other.to_string(), "10 to 10000")),
+    };
+    Ok(config)
+}
+
 /// A path that may be unset, with `~` expanded.
 fn optional_path(path: &Path) -> Result<Option<PathBuf>, Failure> {
     (!path.as_os_str().is_empty()).then(|| home::expand(path)).transpose()
@@ -432,6 +457,7 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("ca_file", raw.ca_file.display().to_string()),
         ("checkpoint_every", raw.checkpoint_every.to_string()),
         ("data_dir", raw.data_dir.display().to_string()),
+        ("deadlock_victim", raw.deadlock_victim.clone()),
         ("device", raw.device.clone()),
         ("disk_limit_percent", raw.disk_limit_percent.to_string()),
         ("endpoint", raw.endpoint.clone()),
@@ -450,6 +476,7 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("tls_key", raw.tls_key.display().to_string()),
         ("token", hidden(&raw.token)),
         ("token_file", raw.token_file.display().to_string()),
+        ("transaction_timeout_ms", raw.transaction_timeout_ms.to_string()),
     ];
     let mut settings: Vec<_> = values
         .into_iter()

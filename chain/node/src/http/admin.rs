@@ -12,15 +12,18 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
 use tensor_gossip::members::State as MemberState;
 use tensor_gossip::service::{Gossip, GossipError};
+use tensor_shards::placement::PlacementError;
 use tokio::time::timeout;
 
 use super::body::Json;
-use super::refusal::Refusal;
+use super::refusal::{AsProblem, Refusal};
 use super::service::Service;
 use crate::upstream::AdminRequest;
 
 /// How long a removal waits for the member to hand over its CRDT writes. Clients wait little longer for the response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long it waits for the member's replicas to move. After that the client retries.
+const EVACUATION_TIMEOUT: Duration = Duration::from_secs(2);
 const RESUME_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Done = Result<StatusCode, Refusal>;
@@ -58,6 +61,18 @@ fn node_id(text: &str) -> Result<NodeId, Refusal> {
         reason: error.to_string(),
     };
     text.parse().map_err(|error| invalid(error).into())
+}
+
+impl AsProblem for PlacementError {
+    fn problem(self) -> Problem {
+        match self {
+            Self::Admin(error) => error.problem(),
+            Self::Count(_) => Problem::InvalidRequest { what: "shards".to_owned(), reason: self.to_string() },
+            // Clients retry this one.
+            Self::Creating | Self::Moving { .. } => Problem::MembershipChangeInProgress,
+            refused => Problem::AdminRefused { reason: refused.to_string() },
+        }
+    }
 }
 
 async fn administer(service: &Service, change: AdminRequest) -> Done {
@@ -148,7 +163,8 @@ pub(super) async fn promote(
     administer(&service, AdminRequest::Promote { node: node_id(&node)?, force }).await
 }
 
-/// Removes a member. If it is reachable, it first hands over the CRDT writes that only it holds.
+/// Removes a member. If it is reachable, it first hands over the CRDT writes that only it holds. Its replicas of shards
+/// move to other members first; until they have, the response is `membership_change_in_progress`.
 #[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody,
     responses((status = 204, description = "Done"),
         (status = 409, description = "The member could not be drained, or the quorum would be lost", body = wire::ProblemBody)))]
@@ -162,6 +178,10 @@ pub(super) async fn remove(
     let may_remove = status.leads()
         && status.members.iter().any(|member| member.peer.node == node)
         && status.members.iter().any(|member| member.voter && member.peer.node != node);
+    if let Some(sharding) = service.upstream.sharding().filter(|_| may_remove) {
+        let evacuated = sharding.placement.evacuate(node, EVACUATION_TIMEOUT).await;
+        evacuated.inspect_err(|error| tracing::info!(%error, "a removal has to wait"))?;
+    }
     let Some(gossip) = service.upstream.gossip().filter(|_| may_remove) else {
         return administer(&service, AdminRequest::Remove(node)).await;
     };

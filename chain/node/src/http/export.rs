@@ -6,8 +6,8 @@ use std::sync::Arc;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use futures_util::Stream;
-use futures_util::stream::try_unfold;
+use futures_util::stream::{self, try_unfold};
+use futures_util::{Stream, StreamExt};
 use serde::Deserialize;
 use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
 use tensor_cluster::api::{AdminError, Export};
@@ -16,6 +16,7 @@ use super::refusal::Refusal;
 use super::request::{Consistency, Params};
 use super::service::Service;
 use crate::crdt_files::snapshot_header;
+use crate::{shard_exports, shard_files};
 
 /// Bytes of a part.
 const PART_BYTES: u64 = 1 << 18;
@@ -30,7 +31,7 @@ pub(super) struct ExportParams {
 }
 
 /// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`. It includes this
-/// node's copy of the CRDT store.
+/// node's copy of the CRDT store, and all shards. A stale copy of shards can hold part of a transaction.
 #[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), responses(
     (status = 200, description = "The snapshot", body = [u8], content_type = "application/octet-stream"),
     (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
@@ -39,9 +40,22 @@ pub(super) async fn export(
     Params(params): Params<ExportParams>,
 ) -> Result<Response, Refusal> {
     service.read_point(params.consistency).await?;
-    let Export { log_index, height, len, bytes } = service.upstream.export().await?;
+    let (root, shards_len, shards) =
+        match service.upstream.sharding().filter(|sharding| sharding.shards.count() > 1) {
+            None => (service.upstream.export().await?, 0, stream::empty().boxed()),
+            Some(sharding) => {
+                let stale = matches!(params.consistency, Consistency::Stale);
+                let (root, others) = shard_exports::start_all(sharding, stale).await?;
+                let lens: Vec<_> = others.iter().map(|export| export.len).collect();
+                let (header, shards) = (shard_files::header(&lens), sharding.shards.clone());
+                let len = header.len() as u64 + lens.iter().sum::<u64>();
+                let exports = stream::iter(others).flat_map(move |export| export.parts(shards.clone()));
+                (root, len, stream::iter([Ok(Bytes::from(header))]).chain(exports).boxed())
+            }
+        };
+    let Export { log_index, height, len, bytes } = root;
     let (header, store) = store_section(&service).await?;
-    let len = len + (header.len() + store.len()) as u64;
+    let len = shards_len + len + (header.len() + store.len()) as u64;
     let bytes = Box::new(Cursor::new(header).chain(Cursor::new(store)).chain(bytes));
     let headers = [
         ("content-type", "application/octet-stream".to_owned()),
@@ -49,7 +63,7 @@ pub(super) async fn export(
         (HEIGHT_HEADER, height.to_string()),
         (APPLIED_INDEX_HEADER, log_index.to_string()),
     ];
-    Ok((headers, Body::from_stream(parts(bytes))).into_response())
+    Ok((headers, Body::from_stream(shards.chain(parts(bytes)))).into_response())
 }
 
 /// The header and the export of the CRDT store. Both are empty if it has no keys, so that such a snapshot keeps the

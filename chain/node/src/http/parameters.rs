@@ -8,6 +8,8 @@ use axum::http::StatusCode;
 use tensor_chain::{ChainError, Parameters};
 use tensor_client::wire::{self, Problem};
 use tensor_cluster::InitError;
+use tensor_cluster::api::AdminError;
+use tensor_shards::placement::Placement;
 
 use super::body::Json;
 use super::health;
@@ -44,11 +46,37 @@ pub(super) async fn genesis(
     State(service): State<Arc<Service>>,
     Json(body): Json<wire::Parameters>,
 ) -> Result<StatusCode, Refusal> {
+    match initialize(&service, body).await? {
+        true => Ok(StatusCode::NO_CONTENT),
+        false => Err(AdminError::AlreadyInitialized.into()),
+    }
+}
+
+/// Like `/v1/admin/genesis`, with shards. All start on this node. Responds once they exist.
+#[utoipa::path(post, path = "/v1/admin/shards", request_body = wire::ShardedGenesis,
+    responses((status = 204, description = "Done")))]
+#[allow(dead_code, reason = "not yet in the route table")]
+pub(super) async fn genesis_sharded(
+    State(service): State<Arc<Service>>,
+    Json(body): Json<wire::ShardedGenesis>,
+) -> Result<StatusCode, Refusal> {
+    let unsupported = || Problem::AdminRefused { reason: "this server cannot have shards".to_owned() };
+    let placement = &service.upstream.sharding().ok_or_else(unsupported)?.placement;
+    Placement::check_count(body.shards)?;
+    // If shard 0 exists, an earlier attempt may have been interrupted. `create` refuses one that is in use.
+    initialize(&service, body.parameters).await?;
+    placement.create(body.shards).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns false if the cluster already exists with these parameters.
+async fn initialize(service: &Service, body: wire::Parameters) -> Result<bool, Refusal> {
     let chosen = Parameters::try_from(body).map_err(|reason| invalid("parameters", reason))?;
     chosen.check().map_err(|error| invalid("parameters", error))?;
     tracing::info!(%chosen, "admin request to initialize");
     match service.upstream.initialize_with(chosen).await {
-        Ok(()) => Ok(StatusCode::NO_CONTENT),
+        Ok(()) => Ok(true),
+        Err(InitError::Admin(AdminError::AlreadyInitialized)) => Ok(false),
         Err(InitError::Admin(error)) => Err(error.into()),
         Err(error @ InitError::OtherParameters(_)) => {
             Err(Problem::AdminRefused { reason: error.to_string() }.into())

@@ -10,6 +10,7 @@ mod open_files;
 pub(crate) mod relocation;
 pub mod restore;
 pub mod service_manager;
+mod shards;
 mod supervisor;
 mod tickets;
 mod upstream;
@@ -20,13 +21,12 @@ use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::FutureExt;
 use tensor_chain::dir::{DataDir, holds_chain};
 use tensor_chain::{ChainConfig, ChainId, Identity, NodeId, StoreError};
 use tensor_client::Client;
-use tensor_cluster::api::{Peer, Role};
+use tensor_cluster::api::Peer;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
@@ -34,9 +34,10 @@ use tensor_cluster::{Replica, ReplicaConfig, Timing};
 use tensor_gossip::members;
 use tensor_gossip::service::Gossip;
 use tensor_kernels::Kernels;
+use tensor_shards::driver::DriverConfig;
+use tensor_shards::groups::Shards;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::exit::{Exit, Failure};
 use crate::http::server::{BindError, Server};
@@ -46,11 +47,9 @@ use advertised::Advertised;
 pub(crate) use cluster_id::stored_ids;
 use exposure::Exposure;
 use gossip::ReplicaHost;
+pub(crate) use shards::in_shard;
 use supervisor::Supervisor;
 use upstream::ReplicaUpstream;
-
-/// Timeout of the leadership transfer at shutdown, in addition to two round trips.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Settings of a node.
 #[derive(Debug)]
@@ -87,6 +86,7 @@ pub struct Node {
     me: Peer,
     cluster: ChainId,
     replica: Replica,
+    shards: Shards,
     transport: Transport,
     known: KnownNodes,
     advertised: Advertised,
@@ -109,7 +109,8 @@ impl Node {
     /// # Errors
     /// As [`start`](Self::start), or other machines could reach the API and it lacks TLS or a token.
     pub async fn start_with(options: NodeOptions, security: Security) -> Result<Self, Failure> {
-        Self::start_joining(options, security, None, members::Config::default()).await
+        Self::start_joining(options, security, None, members::Config::default(), DriverConfig::default())
+            .await
     }
 
     /// `join_client` presents the ticket. Without one, its members are asked over plain HTTP.
@@ -118,6 +119,7 @@ impl Node {
         security: Security,
         join_client: Option<Client>,
         detector: members::Config,
+        transactions: DriverConfig,
     ) -> Result<Self, Failure> {
         let exposure = Exposure::check(&options, &security)?;
         let NodeOptions {
@@ -186,7 +188,7 @@ impl Node {
             disk_limit_percent,
             ..ReplicaConfig::new(data_dir.clone(), chain)
         };
-        let replica = Replica::start(config, Arc::new(transport.clone())).await?;
+        let replica = Replica::start(config.clone(), Arc::new(transport.clone())).await?;
         let advertised = Advertised::load(&data_dir, &me, &replica).await;
         let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
         let started = exposure.check_tokens(&replica).and_then(|()| host.start(identity, store, detector));
@@ -198,7 +200,20 @@ impl Node {
                 return Err(refused);
             }
         };
+        // Before peers connect: they take a node without these services for an older version.
+        let forwarder = Forwarder::new(replica.clone());
+        let sharding = match shards::start(forwarder.clone(), config, transactions).await {
+            Ok(sharding) => sharding,
+            Err(failure) => {
+                gossip.shutdown().await;
+                replica.shutdown().await?;
+                transport.shutdown().await;
+                return Err(failure);
+            }
+        };
+        let shards = sharding.shards.clone();
         let mut tasks = Supervisor::new();
+        shards::run(&sharding, &mut tasks);
         tasks.run("codebook", move || Arc::clone(&host).follow_codebook().map(Ok::<_, Infallible>));
         relocation::serve(&replica, &known);
         let (watching, allowlist) = (replica.clone(), known.clone());
@@ -207,12 +222,11 @@ impl Node {
         });
         let reporting = replica.clone();
         tasks.run("silence", move || membership::report_silence(reporting.clone()).map(Ok::<_, Infallible>));
-        // Before peers connect: they take a node without it for an older version.
-        let forwarder = Forwarder::new(replica.clone());
         transport.listen(listener, replica.service()).map_err(|error| Failure::new(Exit::Failed, error))?;
 
         let (stop_http, stop) = watch::channel(false);
-        let upstream = Arc::new(ReplicaUpstream::new(forwarder, gossip.clone(), me.clone(), cluster));
+        let upstream =
+            Arc::new(ReplicaUpstream::new(forwarder, sharding, gossip.clone(), me.clone(), cluster));
         let auditor = upstream.auditor.clone();
         tasks.run("block_tree", move || auditor.clone().follow().map(Ok::<_, Infallible>));
         let shown = Arc::clone(&upstream);
@@ -236,7 +250,8 @@ impl Node {
                 membership::join(asking.watch(), me.clone(), ticket.clone(), join_client.clone())
             });
         }
-        let mut node = Self { me, cluster, replica, transport, known, advertised, gossip, stop_http, tasks };
+        let mut node =
+            Self { me, cluster, replica, shards, transport, known, advertised, gossip, stop_http, tasks };
         if node.advertised.has_moved() {
             node.register_addresses();
         }
@@ -257,39 +272,11 @@ impl Node {
 
     /// Waits until the node stops because of a fatal error, and returns that error.
     pub async fn failed(&self) -> Failure {
-        let why = tokio::select! {
-            () = self.replica.stopped() => {
-                if let Some(divergence) = self.replica.chain().store().divergence() {
-                    return Failure::new(Exit::Divergence, format!("this node has diverged from the cluster: {divergence}"));
-                }
-                if let Some(failure) = self.replica.failure() {
-                    return Failure::of_replica(failure);
-                }
-                "the node stopped; see its last log lines for the cause".to_owned()
-            }
-            error = self.gossip.failed() => return gossip::failure(error),
-            why = self.tasks.given_up() => why,
-        };
-        Failure::new(Exit::Failed, why)
-    }
-
-    /// Transfers leadership before shutdown, so that the cluster does not wait for an election timeout.
-    async fn transfer_leadership(&self) {
-        let status = self.replica.status();
-        if status.role != Role::Leader {
-            return;
-        }
-        let votes = |node| status.members.iter().any(|member| member.voter && member.peer.node == node);
-        let round_trip = self.replica.diagnosis().farthest().map_or(Duration::ZERO, |(_, time)| time);
-        let limit = TRANSFER_TIMEOUT + 2 * round_trip;
-        let answers = |last: Option<Duration>| last.is_some_and(|last| last < limit);
-        let followers = self.replica.statistics().followers;
-        let heirs = followers.into_iter().filter(|heir| votes(heir.node) && answers(heir.last_contact));
-        let Some(heir) = heirs.min_by_key(|heir| heir.lag) else { return };
-        if self.replica.transfer_leader(heir.node).await.is_ok() {
-            let mut status = self.replica.watch();
-            // If nobody has taken over by then, the others elect one.
-            let _ = timeout(limit, status.until(|status| status.role != Role::Leader)).await;
+        tokio::select! {
+            () = self.replica.stopped() => failure_of(&self.replica),
+            (shard, replica) = self.shards.failed() => in_shard(shard, &failure_of(&replica)),
+            error = self.gossip.failed() => gossip::failure(error),
+            why = self.tasks.given_up() => Failure::new(Exit::Failed, why),
         }
     }
 
@@ -299,17 +286,30 @@ impl Node {
     /// # Errors
     /// Storage cannot be written. Acknowledged writes are still durable.
     pub async fn shutdown(self) -> Result<(), Failure> {
-        self.transfer_leadership().await;
+        shards::transfer_leadership(&self.shards).await;
         self.stop_http.send_replace(true);
         // Until the API has ended: writes that it has taken still get their outcomes.
         self.stop_http.closed().await;
         self.gossip.shutdown().await;
-        let closed = self.replica.shutdown().await;
+        let others = self.shards.shutdown().await;
+        let closed = self.replica.shutdown().await.and(others);
         self.transport.shutdown().await;
         // They watch a replica that has stopped.
         self.tasks.ended().await;
         Ok(closed?)
     }
+}
+
+/// Why a replica has stopped by itself.
+fn failure_of(replica: &Replica) -> Failure {
+    if let Some(divergence) = replica.chain().store().divergence() {
+        return Failure::new(
+            Exit::Divergence,
+            format!("this node has diverged from the cluster: {divergence}"),
+        );
+    }
+    let unknown = || Failure::new(Exit::Failed, "the node stopped; see its last log lines for the cause");
+    replica.failure().map_or_else(unknown, Failure::of_replica)
 }
 
 /// The cluster and the identity of the node whose data are in a directory.

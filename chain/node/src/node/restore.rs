@@ -13,11 +13,13 @@ use tensor_chain::{ChainConfig, ChainId, StoreError, VerifyDepth, VerifyReport, 
 use tensor_cluster::api::Peer;
 use tensor_cluster::{RestoreError, Restored};
 use tensor_kernels::Kernels;
+use tensor_shards::groups::shard_dir;
 
-use super::cluster_id;
+use super::{cluster_id, in_shard};
 use crate::crdt_files::{self, SnapshotFile};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
+use crate::shard_files::Section;
 
 /// Creates a node's data directory from a snapshot, with a new key and a new cluster id. The data is built in
 /// a temporary directory (inside `dir` if that exists, otherwise beside it) and moved into place once
@@ -44,12 +46,40 @@ pub(crate) async fn restore_from(
     let building = begin(dir, "restore")?;
     let chain = ChainConfig { kernels: Some(kernels), ..ChainConfig::new("tensorchain") };
     let at = |node| Peer { node, peer_address, http_address };
-    let restored =
-        tensor_cluster::restore_at(snapshot.path, snapshot.ledger_offset, &building.path, chain, at)
-            .await
-            .map_err(|error| of_snapshot(snapshot.path, error))?;
+    let restored = tensor_cluster::restore_at(
+        snapshot.path,
+        snapshot.ledger_offset,
+        &building.path,
+        chain.clone(),
+        at.clone(),
+    )
+    .await
+    .map_err(|error| of_snapshot(snapshot.path, error))?;
+    for section in &snapshot.shards {
+        let shard =
+            restore_shard(snapshot.path, section, &building.path, chain.clone(), at.clone()(restored.node));
+        shard.await.map_err(|error| in_shard(section.shard, &of_snapshot(snapshot.path, error)))?;
+    }
     snapshot.store.restore(&building.path)?;
     Ok((restored, finish(building, dir)?))
+}
+
+/// Makes `me`, whose data directory is `data`, the only voter of a shard. The map follows once the node runs.
+async fn restore_shard(
+    snapshot: &Path,
+    section: &Section,
+    data: &Path,
+    chain: ChainConfig,
+    me: Peer,
+) -> Result<(), RestoreError> {
+    let (dir, export) = (shard_dir(data, section.shard), data.join("export"));
+    io::copy(&mut section.open(snapshot)?, &mut fs::File::create(&export)?)?;
+    // A restore takes the key from its directory. A running shard gets it from the node.
+    let key_of = |dir: &Path| DataDir::open(dir).map(|dir| dir.identity_path()).map_err(io::Error::other);
+    let key = key_of(&dir)?;
+    fs::copy(key_of(data)?, &key)?;
+    tensor_cluster::restore(&export, &dir, chain, |_| me).await?;
+    Ok(fs::remove_file(key).and_then(|()| fs::remove_file(export))?)
 }
 
 /// Like [`restore`], from the embedded chain in `source`, which is only read. Also returns the verification of the copy.

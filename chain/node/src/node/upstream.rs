@@ -19,13 +19,14 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::tickets::Tickets;
-use crate::upstream::{AdminRequest, TokenStore, Upstream};
+use crate::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
 
 /// The replica of this node.
 #[derive(Debug)]
 pub(super) struct ReplicaUpstream {
     replica: Replica,
     forwarder: Forwarder,
+    sharding: Sharding,
     gossip: Gossip,
     me: Peer,
     cluster: ChainId,
@@ -35,11 +36,27 @@ pub(super) struct ReplicaUpstream {
 }
 
 impl ReplicaUpstream {
-    pub(super) fn new(forwarder: Forwarder, gossip: Gossip, me: Peer, cluster: ChainId) -> Self {
+    pub(super) fn new(
+        forwarder: Forwarder,
+        sharding: Sharding,
+        gossip: Gossip,
+        me: Peer,
+        cluster: ChainId,
+    ) -> Self {
         let replica = forwarder.replica().clone();
         let heights = watch::Sender::new(replica.chain().height());
         let auditor = Auditor::register(&replica);
-        Self { replica, forwarder, gossip, me, cluster, auditor, heights, tickets: Tickets::default() }
+        Self {
+            replica,
+            forwarder,
+            sharding,
+            gossip,
+            me,
+            cluster,
+            auditor,
+            heights,
+            tickets: Tickets::default(),
+        }
     }
 
     /// The status, if this node leads.
@@ -106,6 +123,10 @@ impl Upstream for ReplicaUpstream {
 
     fn gossip(&self) -> Option<&Gossip> {
         Some(&self.gossip)
+    }
+
+    fn sharding(&self) -> Option<&Sharding> {
+        Some(&self.sharding)
     }
 
     fn check_disk(&self) -> Result<(), SubmitError> {

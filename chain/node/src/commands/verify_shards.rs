@@ -1,0 +1,175 @@
+//! The part of `verify` that compares the outcomes of transactions between shards.
+//!
+//! Outcomes are replicated state, not blocks. Reading them opens each replica as a starting node would, so that node
+//! must be stopped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Serialize;
+use tensor_chain::dir::{DataDir, DirError};
+use tensor_chain::log::LOG_FILE_NAME;
+use tensor_chain::replicated::ReplicatedChain;
+use tensor_chain::replicated::two_phase::{Ended, Outcome};
+use tensor_chain::verdict::{AbortCause, Refusal};
+use tensor_chain::{ChainConfig, Height, Identity, StoreError, StoreOptions, TensorStore};
+use tensor_kernels::Kernels;
+use tensor_shards::groups::{shard_dir, shards_in};
+use tensor_shards::map::{ROOT, ShardId};
+
+use crate::exit::{Exit, Failure};
+use crate::node::{in_shard, stored_ids};
+
+/// Outcomes that are read at once.
+const PAGE: usize = 1_024;
+
+/// For each shard, the data directory of a node that has it.
+pub(super) type Holders = BTreeMap<ShardId, PathBuf>;
+
+/// Finds the shards in `dir`, and then those that it lacks in the `others`.
+pub(super) fn holders(dir: &Path, others: &[PathBuf]) -> Result<Holders, Failure> {
+    for other in others {
+        if stored_ids(other)?.0 != stored_ids(dir)?.0 {
+            let message = format!("{} and {} belong to different clusters", dir.display(), other.display());
+            return Err(Failure::new(Exit::Usage, message));
+        }
+    }
+    let mut holders = Holders::from([(ROOT, dir.to_owned())]);
+    for data in [dir].into_iter().chain(others.iter().map(PathBuf::as_path)).filter(|data| data.is_dir()) {
+        let shards = shards_in(data)
+            .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", data.display())))?;
+        // A replica that waits to be added has no blocks yet.
+        let has_blocks = |shard: &ShardId| shard_dir(data, *shard).join(LOG_FILE_NAME).exists();
+        for shard in shards.into_iter().filter(has_blocks) {
+            holders.entry(shard).or_insert_with(|| data.to_owned());
+        }
+    }
+    Ok(holders)
+}
+
+#[derive(Default, Serialize)]
+pub(super) struct Outcomes {
+    /// Why nothing was compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<String>,
+    /// Transactions that have ended, the same way, in at least two of these shards.
+    compared: u64,
+    /// Transactions that have not ended in one of these shards.
+    pending: usize,
+    /// The cluster's shards that are in none of the directories.
+    missing_shards: Vec<ShardId>,
+    /// Whether every commit, including those whose records have expired, is in all of its shards.
+    balanced: bool,
+}
+
+impl fmt::Display for Outcomes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { skipped, compared, pending, missing_shards, balanced } = self;
+        if let Some(reason) = skipped {
+            return write!(f, "SKIPPED: the outcomes of transactions were not compared: {reason}");
+        }
+        writeln!(
+            f,
+            "ok: {compared} recent transactions have the same outcome in their shards; {pending} are pending"
+        )?;
+        match (balanced, &missing_shards[..]) {
+            (true, _) => write!(f, "ok: every transaction ever committed is in all of its shards"),
+            (false, []) => write!(
+                f,
+                "SKIPPED: some commits are not in all of their shards here, as when a node stops under load; verify \
+                 again after it has stopped while idle"
+            ),
+            (false, missing) => {
+                write!(f, "SKIPPED: shards {missing:?} are on other nodes; add their directories with --with")
+            }
+        }
+    }
+}
+
+/// Fails if a transaction has committed in one shard and aborted in another.
+pub(super) fn compare(holders: &Holders, kernels: &Kernels) -> Result<Outcomes, Failure> {
+    let mut identities = BTreeMap::new();
+    for data in holders.values().collect::<BTreeSet<_>>() {
+        let skipped = |reason| Ok(Outcomes { skipped: Some(reason), ..Outcomes::default() });
+        let dir = match DataDir::open(data) {
+            Ok(dir) => dir,
+            Err(DirError::Locked { .. }) => {
+                return skipped(format!("stop the node in {} first", data.display()));
+            }
+            Err(error) => return skipped(error.to_string()),
+        };
+        // Fails unless the directory is a node's, so that no key is created.
+        stored_ids(data)?;
+        identities
+            .insert(data, Arc::new(Identity::load_or_create(dir.identity_path()).map_err(StoreError::from)?));
+    }
+    let mut chains = BTreeMap::new();
+    for (&shard, data) in holders {
+        let options = StoreOptions::default()
+            .with_identity(Arc::clone(&identities[data]))
+            .with_memory_shares(holders.len() as u32);
+        let open = || -> Result<_, Failure> {
+            let config = ChainConfig { kernels: Some(kernels.clone()), ..ChainConfig::new("tensorchain") };
+            Ok(ReplicatedChain::open(
+                TensorStore::open_replicated_with(shard_dir(data, shard), &options)?,
+                config,
+            )?)
+        };
+        chains.insert(shard, open().map_err(|failure| in_shard(shard, &failure))?);
+    }
+    let outcomes = compare_open(&chains);
+    chains.values().try_for_each(ReplicatedChain::close)?;
+    outcomes
+}
+
+fn compare_open(chains: &BTreeMap<ShardId, ReplicatedChain>) -> Result<Outcomes, Failure> {
+    let mut compared = 0;
+    for (&shard, chain) in chains {
+        let mut page = chain.ended_from(Height(0), None, PAGE)?;
+        while let Some(last) = page.last() {
+            for ended in &page {
+                compared += u64::from(compare_one(shard, ended, chains)?);
+            }
+            page = chain.ended_from(last.height, Some(last.tx.id), PAGE)?;
+        }
+    }
+    let statuses: Vec<_> = chains.values().map(ReplicatedChain::shard_status).collect();
+    let pending: BTreeSet<_> =
+        statuses.iter().flat_map(|status| &status.pending).map(|pending| pending.tx.id).collect();
+    let count = chains.values().find_map(ReplicatedChain::shard).map_or(1, |shard| shard.count);
+    let missing_shards: Vec<_> = (0..count).filter(|shard| !chains.contains_key(shard)).collect();
+    let balanced =
+        missing_shards.is_empty() && statuses.iter().fold(0, |sum, status| sum ^ status.balance) == 0;
+    Ok(Outcomes { skipped: None, compared, pending: pending.len(), missing_shards, balanced })
+}
+
+/// Returns whether other shards have ended the transaction too, and this is the first of them.
+fn compare_one(
+    shard: ShardId,
+    ended: &Ended,
+    chains: &BTreeMap<ShardId, ReplicatedChain>,
+) -> Result<bool, Failure> {
+    let Some(committed) = verdict(ended) else { return Ok(false) };
+    let (id, mut first_other) = (ended.tx.id, None);
+    for other in ended.tx.participants.iter().filter(|other| **other != shard) {
+        let there = chains.get(other).map(|chain| chain.ended(id)).transpose()?.flatten();
+        match there.as_ref().and_then(verdict) {
+            Some(there) if there != committed => {
+                let (yes, no) = if committed { (shard, *other) } else { (*other, shard) };
+                let message = format!("transaction {id} committed in shard {yes} but aborted in shard {no}");
+                return Err(Failure::new(Exit::Mismatch, message));
+            }
+            Some(_) => first_other = first_other.or(Some(*other)),
+            None => {}
+        }
+    }
+    Ok(first_other.is_some_and(|other| other > shard))
+}
+
+/// Whether it committed. `None` for a late Prepare that a shard refused because it may have forgotten the outcome.
+fn verdict(ended: &Ended) -> Option<bool> {
+    let is_late = matches!(ended.outcome, Outcome::Aborted(Refusal::Aborted(AbortCause::TooOld)));
+    (!is_late).then(|| ended.outcome.is_committed())
+}
