@@ -71,10 +71,15 @@ impl Cluster {
 
     /// Voters that agree.
     pub fn of(count: usize, setup: Setup) -> Self {
+        Self::initialized_with(&[], count, setup)
+    }
+
+    /// As [`of`](Self::of), with flags for `cluster init`.
+    pub fn initialized_with(flags: &[&str], count: usize, setup: Setup) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster = Self { nodes: Vec::new(), network: Network::new(), setup, dir };
         cluster.launch(None);
-        cluster.run(&["cluster", "init"]);
+        cluster.run(&[&["cluster", "init"], flags].concat());
         for n in 1..count {
             let ticket = cluster.run(&["cluster", "ticket"]);
             cluster.launch(Some(ticket.trim()));

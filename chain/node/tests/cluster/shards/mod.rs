@@ -1,0 +1,146 @@
+//! A sharded cluster runs a bank while its nodes are killed, cut off, added and removed.
+
+mod bank;
+
+use std::time::Duration;
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+use serde_json::Value;
+use tensor_client::wire::ShardInfo;
+use tensor_tests::faults::dose;
+
+use crate::process::{Cluster, Setup, await_that, client, seed, tensorchain};
+use bank::Bank;
+
+/// Each way to kill is taken in turn. SHARD_KILLS says how many processes die in all.
+#[test]
+fn kill_9_loses_halves_and_doubles_no_transfer() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let mut cluster = sharded(3, false);
+    let bank = Bank::open(&cluster, 3, &mut random);
+    let (kills, mut killed, mut turn) = (dose("SHARD_KILLS", 4), 0, 0);
+    while killed < kills {
+        bank.await_transfers(random.next_u32() as usize % 5 + 3);
+        let one = random.next_u32() as usize % 3;
+        let victims: Vec<usize> = match turn % 4 {
+            0 => vec![leader_of(&cluster, one)],
+            1 => vec![one, (one + 1) % 3, (one + 2) % 3],
+            2 => vec![one, (one + 1) % 3],
+            _ => vec![one],
+        };
+        victims.iter().for_each(|&node| cluster.kill(node));
+        if victims.len() == 1 {
+            bank.await_transfers(3);
+        }
+        if turn % 4 >= 2 {
+            cluster.start_and_kill(victims[0], Duration::from_millis(u64::from(random.next_u32() % 400)));
+            killed += 1;
+        }
+        victims.iter().for_each(|&node| cluster.start(node));
+        killed += victims.len() as u32;
+        turn += 1;
+    }
+    bank.await_transfers(5);
+    bank.close(&cluster);
+
+    cluster.terminate(0);
+    let output =
+        tensorchain(&["verify", "--full", "--output", "json"]).arg(&cluster.nodes[0].dir).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let verified: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(verified["transactions"]["compared"].as_u64().unwrap() > 0, "{verified}");
+}
+
+/// The leader of a shard is cut off, in both directions or in one. SHARD_PARTITIONS says how often.
+#[test]
+#[ignore = "runs in the full checks"]
+fn partitions_lose_halve_and_double_no_transfer() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let cluster = sharded(3, true);
+    let bank = Bank::open(&cluster, 3, &mut random);
+    for turn in 0..dose("SHARD_PARTITIONS", 3) {
+        bank.await_transfers(5);
+        let one = leader_of(&cluster, random.next_u32() as usize % 3);
+        let others = [(one + 1) % 3, (one + 2) % 3];
+        if turn % 3 != 1 {
+            cluster.network.cut(others.map(|other| (one, other)));
+        }
+        if turn % 3 != 2 {
+            cluster.network.cut(others.map(|other| (other, one)));
+        }
+        bank.await_transfers(5);
+        cluster.network.heal();
+    }
+    bank.await_transfers(5);
+    bank.close(&cluster);
+}
+
+/// SHARD_JOINS says how many nodes join, one after the other.
+#[test]
+fn a_node_joins_and_takes_over_replicas_under_load() {
+    const SHARDS: u16 = 4;
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let mut cluster = sharded(SHARDS, false);
+    let bank = Bank::open(&cluster, SHARDS, &mut random);
+    for _ in 0..dose("SHARD_JOINS", 1) {
+        bank.await_transfers(3);
+        let node = cluster.join();
+        let id = cluster.nodes[node].id.clone();
+        await_that("the node is promoted", || {
+            cluster.try_run(&["cluster", "promote", &id, "--force"]).is_ok()
+        });
+        cluster.run(&["cluster", "rebalance"]);
+        await_placement(&cluster);
+    }
+    // Placement depends on the nodes' random ids, and may have passed the new node over. Without node 0 it cannot.
+    let leaving = cluster.nodes[0].id.clone();
+    cluster.run(&["cluster", "remove", &leaving]);
+    let shards = await_placement(&cluster);
+    assert!(shards.iter().all(|shard| !shard.voters.contains(&leaving)), "{shards:?}");
+    cluster.kill(0);
+    bank.await_transfers(3);
+    bank.close(&cluster);
+}
+
+/// Three nodes that all vote in every shard.
+fn sharded(shards: u16, proxied: bool) -> Cluster {
+    let setup = Setup { env: vec![("TENSORCHAIN_TIMING", "default")], proxied, ..Setup::default() };
+    let cluster = Cluster::initialized_with(&["--shards", &shards.to_string()], 3, setup);
+    await_placement(&cluster);
+    cluster
+}
+
+/// Waits until each shard has its three voters, and only they and the learners of shard 0 have its files.
+fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
+    let shards = await_shards(cluster, "every shard has its three voters", |shard| {
+        shard.is_settled() && shard.voters.len() >= 3
+    });
+    await_that("replicas that have moved are deleted", || {
+        let members = cluster
+            .nodes
+            .iter()
+            .filter(|node| shards[0].voters.contains(&node.id) || shards[0].learners.contains(&node.id));
+        members.into_iter().all(|node| {
+            let has_files = |shard: &ShardInfo| node.dir.join(format!("shards/{}", shard.shard)).exists();
+            shards[1..].iter().all(|shard| has_files(shard) == shard.voters.contains(&node.id))
+        })
+    });
+    shards
+}
+
+fn leader_of(cluster: &Cluster, shard: usize) -> usize {
+    let shards = await_shards(cluster, "every shard has a leader", |shard| shard.leader.is_some());
+    cluster.nodes.iter().position(|node| Some(&node.id) == shards[shard].leader.as_ref()).unwrap()
+}
+
+fn await_shards(cluster: &Cluster, what: &str, holds: impl Fn(&ShardInfo) -> bool) -> Vec<ShardInfo> {
+    // The last node is never removed.
+    let node = client(&[cluster.endpoint(cluster.nodes.len() - 1)]);
+    let mut shards = Vec::new();
+    await_that(what, || {
+        shards = node.wait(node.client().shards()).map(|map| map.shards).unwrap_or_default();
+        shards.len() > 1 && shards.iter().all(&holds)
+    });
+    shards
+}
