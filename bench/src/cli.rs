@@ -41,7 +41,7 @@ enum Command {
     Int8(Run),
     /// Commit throughput and latency, in memory and on disk, as the chain grows; validation of deltas; contracts.
     Chain(Run),
-    /// A three-node cluster on this machine: throughput, latency, forwarding, TLS, deltas, additions, the CRDT store, failover, catch-up and memory.
+    /// A three-node cluster on this machine: throughput, latency, forwarding, TLS, deltas, additions, the CRDT store, shards, failover, catch-up and memory.
     Cluster {
         #[command(flatten)]
         run: Run,

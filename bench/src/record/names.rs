@@ -38,6 +38,20 @@ pub(crate) const CRDT_VECTORS: &str = "cluster crdt vectors";
 pub(crate) const CRDT_VECTORS_DEFAULT: &str = "codebook";
 /// The key in its `params` for the size of the vectors as dense f32 over their size as sent.
 pub(crate) const TIMES_FEWER: &str = "times_fewer";
+/// One client's commits within a shard and across two.
+pub(crate) const SHARD_COMMITS: &str = "cluster shards commit";
+/// Single writes to a cluster without shards and to one with three.
+pub(crate) const SHARD_WRITES: &str = "cluster shards writes";
+/// Two transactions that wait for each other in two shards.
+pub(crate) const SHARD_DEADLOCK: &str = "cluster shards deadlock";
+/// The search for cycles in a wait-for graph.
+pub(crate) const SHARD_CYCLES: &str = "cluster shards cycles";
+/// The memory of idle nodes without shards and with 16.
+pub(crate) const SHARD_MEMORY: &str = "cluster shards memory";
+/// The size of each node's directory as nodes are added.
+pub(crate) const SHARD_DISK: &str = "cluster shards disk";
+/// The key in their `params` for a case's figure divided by that of its baseline.
+pub(crate) const RATIO: &str = "ratio";
 /// The workload under which the limits of the machine are recorded.
 pub const WORKLOAD: &str = "limits";
 /// The key in `params` that marks a peer as the baseline of its workload.

@@ -3,7 +3,8 @@
 use crate::record::names::{
     CLUSTER, CRDT_REPAIR, CRDT_VECTORS, CRDT_VECTORS_DEFAULT, CRDT_WRITES, CRDT_WRITES_LEDGER,
     CRDT_WRITES_STORE, DELTAS, DELTAS_BASELINE, HOT_VECTOR, HOT_VECTOR_ADD, HOT_VECTOR_SWAP,
-    OVERHEAD_PER_KEY, PATH_FOLLOWER, PATH_LEADER, PATH_TLS, TIMES_FEWER,
+    OVERHEAD_PER_KEY, PATH_FOLLOWER, PATH_LEADER, PATH_TLS, RATIO, SHARD_COMMITS, SHARD_CYCLES,
+    SHARD_DEADLOCK, SHARD_MEMORY, SHARD_WRITES, TIMES_FEWER,
 };
 use crate::record::timing::{median, quantile};
 use crate::record::{Case, Record};
@@ -67,6 +68,13 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
         asked: format!("{least}x"),
         met: got.is_some_and(|got| got >= least),
     };
+    let times_at_most = |what, got: Option<f64>, most: f64| TargetResult {
+        asked: format!("at most {most}x"),
+        met: got.is_some_and(|got| got <= most),
+        ..times(what, got, most)
+    };
+    let recorded_ratio = |workload| other(workload).find_map(|case| case.params.get(RATIO).copied());
+    let slowest = |workload, q: f64| other(workload).map(|case| quantile(&case.wall_s, q)).reduce(f64::max);
     let ms = |what, got: Option<f64>, most: Option<f64>| TargetResult {
         what,
         got: got.map(|got| format!("{:.2} ms", got * 1e3)),
@@ -116,11 +124,15 @@ pub(super) fn target_results(record: &Record) -> Vec<TargetResult> {
             asked: "100000".to_owned(),
             met: apply.is_some_and(|rate| rate >= 1e5),
         },
-        TargetResult {
-            what: "memory after all writes relative to that after a fifth",
-            got: grown.map(|grown| format!("{grown:.2}x")),
-            asked: "at most 1.25x".to_owned(),
-            met: grown.is_some_and(|grown| grown <= 1.25),
-        },
+        times_at_most("memory after all writes relative to that after a fifth", grown, 1.25),
+        times_at_most("p50 of a commit in two shards relative to one", recorded_ratio(SHARD_COMMITS), 1.5),
+        times("writes/s on three shards relative to none", recorded_ratio(SHARD_WRITES), 0.9),
+        ms("longest deadlock across shards", slowest(SHARD_DEADLOCK, 1.0), Some(0.3)),
+        ms("p50 of a search of 100,000 wait-for edges", slowest(SHARD_CYCLES, 0.5), Some(0.02)),
+        times_at_most(
+            "memory of an idle node with 16 shards relative to none",
+            recorded_ratio(SHARD_MEMORY),
+            2.0,
+        ),
     ]
 }

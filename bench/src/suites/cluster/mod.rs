@@ -1,7 +1,7 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `validation`, `additions`, `crdt`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked).
+//! `paths`, `validation`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked).
 //! The table and its targets are in `report`.
 
 mod additions;
@@ -15,6 +15,7 @@ mod memory;
 mod ours;
 mod paths;
 mod process;
+mod shards;
 mod system;
 mod validation;
 
@@ -98,6 +99,7 @@ fn measured(
             validation::run(bench, options, &program).await?;
             additions::run(bench, options, &program).await?;
             crdt::run(bench, options, &program).await?;
+            shards::run(bench, options, &program).await?;
             failover::run(bench, &program).await?;
             catch_up::run(bench, &program).await?;
             memory::run(bench, &program).await

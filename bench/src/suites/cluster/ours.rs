@@ -54,6 +54,8 @@ pub(super) struct Setup {
     pub(super) device: Option<String>,
     /// Initializes the cluster with this dimension and the dense preset.
     pub(super) dense_dim: Option<u32>,
+    /// Initializes the cluster with so many shards.
+    pub(super) shards: Option<u16>,
 }
 
 #[derive(Debug)]
@@ -120,25 +122,38 @@ impl Nodes {
         let mut nodes =
             Self { program: program.to_owned(), folder, nodes: Vec::new(), secure, entry: None, setup };
         nodes.nodes.push(nodes.launch(0, "127.0.0.1:0", "127.0.0.1:0", None)?);
+        let mut init = command(program);
+        init.args(["cluster", "init", "--endpoint", &nodes.endpoints().join(",")]);
         if let Some(dim) = nodes.setup.dense_dim {
-            let mut init = command(program);
-            init.args(["cluster", "init", "--preset", "dense", "--dim", &dim.to_string()]);
-            output(init.args(["--endpoint", &nodes.endpoints().join(",")]))?;
+            output(init.args(["--preset", "dense", "--dim", &dim.to_string()]))?;
+        } else if let Some(shards) = nodes.setup.shards {
+            output(init.args(["--shards", &shards.to_string()]))?;
         } else {
             nodes.admin()?.initialize().await?;
         }
-        for number in 1..3 {
-            let ticket = nodes.admin()?.issue_ticket(PATIENCE.as_secs()).await?;
-            let node = nodes.launch(number, "127.0.0.1:0", "127.0.0.1:0", Some(&ticket))?;
-            let began = Instant::now();
+        for _ in 1..3 {
+            let (id, began) = (nodes.join().await?, Instant::now());
             // It has a vote once it has been let in.
-            while nodes.admin()?.promote(&node.said.node).await.is_err() {
+            while nodes.admin()?.promote(&id).await.is_err() {
                 pause(began, "a node to join").await?;
             }
-            nodes.nodes.push(node);
         }
         nodes.leader().await?;
         Ok(nodes)
+    }
+
+    /// Starts one more node with a join ticket, and returns its id.
+    pub(super) async fn join(&mut self) -> Result<String, ClusterError> {
+        let ticket = self.admin()?.issue_ticket(PATIENCE.as_secs()).await?;
+        let node = self.launch(self.nodes.len(), "127.0.0.1:0", "127.0.0.1:0", Some(&ticket))?;
+        let id = node.said.node.clone();
+        self.nodes.push(node);
+        Ok(id)
+    }
+
+    /// The nodes' ids, in order.
+    pub(super) fn ids(&self) -> Vec<String> {
+        self.nodes.iter().map(|node| node.said.node.clone()).collect()
     }
 
     /// Starts a process and waits until it listens.

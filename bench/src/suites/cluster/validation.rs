@@ -94,7 +94,8 @@ impl Row {
             Device::Gpu(number) => format!("gpu:{number}"),
         };
         let dense_dim = self.mix.filter(|mix| mix.profile.is_none()).map(|_| DENSE_DIM);
-        let mut nodes = Nodes::start_with(program, Setup { device: Some(device), dense_dim }).await?;
+        let mut nodes =
+            Nodes::start_with(program, Setup { device: Some(device), dense_dim, shards: None }).await?;
         let leader = nodes.leader().await?;
         let client = nodes.enter_through(leader)?;
         let result = match self.mix {
