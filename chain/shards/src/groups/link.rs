@@ -84,6 +84,10 @@ impl PeerService for Service {
             let first = requests.next().await?;
             let (shards, shard) = (Shards(inner.upgrade()?), *first.first()?);
             if shard == CALL {
+                // A call is one frame. Dropping the requests before their end would cancel the response too.
+                if requests.next().await.is_some() {
+                    return None;
+                }
                 return shards.serve_call(from, first.slice(1..)).await;
             }
             let frames = stream::iter([first]).chain(requests);
