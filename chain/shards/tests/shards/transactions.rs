@@ -290,7 +290,7 @@ async fn an_old_outcome_is_deleted_unless_a_participant_still_needs_it() {
 
 #[tokio::test]
 async fn every_cut_under_load_holds_whole_transactions() {
-    const CUTS: usize = 20;
+    const CUTS: usize = 10;
     let mut cluster = Cluster::of(3, patient()).await;
     cluster.join().await;
     let is_done = Cell::new(false);
@@ -305,7 +305,7 @@ async fn every_cut_under_load_holds_whole_transactions() {
     tokio::join!(join_all(writers), async {
         let (host, reader) = (&cluster.nodes[0], &cluster.nodes[1].driver);
         let mut cuts = BTreeSet::new();
-        while cuts.len() < CUTS {
+        while cuts.len() < CUTS || reader.statistics().holds == 0 {
             let cut = reader.cut().await.unwrap();
             let get = |key: String| {
                 let shard = host.shards.shard_of(&key);
