@@ -7,17 +7,23 @@ use axum::Json as Answer;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use serde::Deserialize;
-use tensor_chain::MAX_BLOCK_TRANSACTIONS;
+use serde::{Deserialize, Serialize};
+use tensor_chain::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use tensor_client::text::Data;
 use tensor_client::wire::{self, CommitOutcome, Kind, Problem, WriteBatch, WriteBatches};
 use tensor_cluster::api::{SessionRequest, Write};
+use tensor_kernels::DeltaVector;
+use tensor_shards::cut::Cut;
+use tensor_shards::map::{ROOT, ShardId};
 
+use super::auth::Verdict;
 use super::body::Json;
 use super::refusal::{Refusal, of_write};
 use super::request::{Consistency, Params, Session};
 use super::service::Service;
-use super::{conflict, kv};
+use super::shards::dispatch::Named;
+use super::shards::{check_key, needs_shard};
+use super::{conflict, kv, ledger};
 
 /// Maximum value bytes echoed in the compare-and-swap errors of one response.
 const MAX_ECHOED_BYTES: usize = 256 << 10;
@@ -45,24 +51,33 @@ pub(super) struct BeginParams {
     consistency: Consistency,
 }
 
-/// Begins a transaction: returns the height at which to read.
+/// Begins a transaction: returns the token, and the height, of the state in which to read.
 #[utoipa::path(get, path = "/v1/begin", params(BeginParams),
-    responses((status = 200, description = "The transaction's begin height", body = wire::Begun,
+    responses((status = 200, description = "The transaction's snapshot", body = wire::Begin,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]
 pub(super) async fn begin(
     State(service): State<Arc<Service>>,
+    Named(shard): Named,
     Params(params): Params<BeginParams>,
 ) -> Result<Response, Refusal> {
-    let point = service.read_point(params.consistency).await?;
-    let begun = wire::Begun { height: point.height.0 };
-    Ok(kv::as_read_at(point, Answer(begun)))
+    let Some(sharding) = service.sharded() else {
+        let point = service.read_point(params.consistency).await?;
+        let token = Cut::new(vec![point.height]).to_string();
+        return Ok(kv::as_read_at(point, Answer(wire::Begin::new(point.height.0, token, Vec::new()))));
+    };
+    // A transaction that only reads is never validated, so its snapshot must not hold half of another.
+    let (cut, shard) = (Box::pin(sharding.driver.cut()).await?, shard.unwrap_or(ROOT));
+    let height = ledger::height_in(&service, "shard", &cut, shard)?.0;
+    let begin =
+        wire::Begin::new(height, cut.to_string(), cut.heights().iter().map(|height| height.0).collect());
+    Ok(([(wire::HEIGHT_HEADER, height), (wire::SHARD_HEADER, shard.into())], Answer(begin)).into_response())
 }
 
 /// Commits a batch of operations atomically.
 #[utoipa::path(post, path = "/v1/batch", params(
     ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
     ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = WriteBatch, responses(
-    (status = 200, description = "Committed and durable", body = wire::Commit),
+    (status = 200, description = "Committed and durable", body = wire::TxCommit),
     (status = 400, description = "The operations are invalid", body = wire::ProblemBody),
     (status = 409, description = "Conflict with another commit, a failed precondition, or a broken rule of the contract", body = wire::ProblemBody),
     (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
@@ -70,22 +85,46 @@ pub(super) async fn begin(
 ))]
 pub(super) async fn batch(
     State(service): State<Arc<Service>>,
+    named: Named,
     session: Session,
     Json(batch): Json<WriteBatch>,
 ) -> Result<Response, Refusal> {
-    commit(&service, session, batch).await
+    commit(&service, named, session, batch).await
 }
 
 /// Commits one batch, and responds with its receipt or its explained refusal.
 pub(super) async fn commit(
     service: &Service,
+    Named(shard): Named,
     Session(session): Session,
     batch: WriteBatch,
 ) -> Result<Response, Refusal> {
-    let changeset = batch.into_changeset()?;
+    let changeset = checked(service, shard, batch)?;
     let delta = conflict::delta_at_risk(&changeset);
-    match service.commit(Write { changeset, session }).await?.map_err(|error| of_write(error, session)) {
-        Ok(applied) => Ok(kv::receipt(applied)),
+    respond(service, service.commit(Write { changeset, session }).await?, session, delta).await
+}
+
+/// The changeset of a batch, if all its keys are in the shard that is named. A begin height needs one.
+fn checked(service: &Service, shard: Option<ShardId>, batch: WriteBatch) -> Result<Changeset, Refusal> {
+    let changeset = batch.into_changeset()?;
+    if shard.is_some() {
+        let mut keys = changeset.writes().into_iter().chain(changeset.reads().iter().map(String::as_str));
+        keys.try_for_each(|key| check_key(service, key, shard))?;
+    } else if changeset.begin_height().is_some() && service.sharded().is_some() {
+        return Err(needs_shard("`begin_height`", Some("send the token of /v1/begin to /v1/tx")));
+    }
+    Ok(changeset)
+}
+
+/// The receipt of a write, or its explained refusal.
+pub(super) async fn respond(
+    service: &Service,
+    verdict: Verdict,
+    session: Option<SessionRequest>,
+    delta: Option<DeltaVector>,
+) -> Result<Response, Refusal> {
+    match verdict.map_err(|error| of_write(error, session)) {
+        Ok(written) => Ok(kv::receipt(written)),
         Err(problem @ Problem::DeltaConflict { .. }) => {
             let body = conflict::explained(service, problem, delta).await;
             Ok((StatusCode::CONFLICT, Answer(body)).into_response())
@@ -107,9 +146,10 @@ pub(super) async fn commit(
 ))]
 pub(super) async fn batches(
     State(service): State<Arc<Service>>,
+    Named(shard): Named,
     Session(session): Session,
     Json(WriteBatches { batches }): Json<WriteBatches>,
-) -> Result<Answer<wire::CommitOutcomes>, Refusal> {
+) -> Result<Answer<Outcomes>, Refusal> {
     let count = batches.len();
     if !(1..=MAX_BLOCK_TRANSACTIONS).contains(&count) {
         let reason = format!("expected 1 to {MAX_BLOCK_TRANSACTIONS}, got {count}");
@@ -124,20 +164,14 @@ pub(super) async fn batches(
     }
     let mut writes: Vec<Write> = Vec::with_capacity(count);
     let mut parse = |(number, batch): (u64, WriteBatch)| {
-        let changeset = batch.into_changeset()?;
+        let changeset = checked(&service, shard, batch).map_err(|refusal| refusal.0)?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
         let delta = conflict::delta_at_risk(&changeset);
         writes.push(Write { changeset, session });
         Ok(delta)
     };
     let parsed: Vec<Result<_, Problem>> = (0..).zip(batches).map(&mut parse).collect();
-    let requests: Vec<_> = writes.iter().map(|write| write.session).collect();
     let submitted = service.commit_many(writes).await?;
-    let submitted: Vec<_> = submitted
-        .into_iter()
-        .zip(requests)
-        .map(|(outcome, request)| outcome.map_err(|error| of_write(error, request)))
-        .collect();
     if let Some(problem) = answer_of_all(&submitted, session.is_some()) {
         return Err(problem.into());
     }
@@ -148,16 +182,24 @@ pub(super) async fn batches(
             Ok(delta) => (submitted.next().unwrap_or(Err(Problem::UnknownOutcome)), delta),
             Err(problem) => (Err(problem), None),
         };
-        outcomes.push(match outcome {
-            Ok(applied) => CommitOutcome::Durable(kv::receipt_body(&applied)),
+        let shard = outcome.as_ref().ok().and_then(|written| written.shard);
+        let outcome = match outcome {
+            Ok(written) => CommitOutcome::Durable(kv::receipt_body(&written.applied)),
             Err(problem @ Problem::DeltaConflict { .. }) if explained < MAX_EXPLAINED => {
                 explained += 1;
                 CommitOutcome::Refused(conflict::explained(&service, problem, delta).await)
             }
             Err(problem) => within(&mut room, problem).into(),
-        });
+        };
+        outcomes.push(wire::InShard::new(outcome, shard));
     }
-    Ok(Answer(wire::CommitOutcomes { outcomes }))
+    Ok(Answer(Outcomes { outcomes }))
+}
+
+/// [`wire::CommitOutcomes`], with the shard of each receipt.
+#[derive(Debug, Serialize)]
+pub(super) struct Outcomes {
+    outcomes: Vec<wire::InShard<CommitOutcome>>,
 }
 
 /// The problem, without the values that it tells where there is no room for them in the answer any more.

@@ -17,6 +17,8 @@ use super::refusal::{AsProblem, Refusal};
 use super::request::{Consistency, Params, Session, invalid};
 use super::search::as_of;
 use super::service::Service;
+use super::shards::calls::{self, Question};
+use super::shards::dispatch::Named;
 
 /// The largest codebook has 2^18 components, and a client may write each with the digits of an f64.
 const MAX_CODEBOOK_JSON_BYTES: usize = 8 << 20;
@@ -79,11 +81,11 @@ pub(super) async fn install(
     State(service): State<Arc<Service>>,
     Json(file): Json<wire::CodebookFile, MAX_CODEBOOK_JSON_BYTES>,
 ) -> Result<Answer<wire::Installed>, Refusal> {
-    let codebook = service.look_up(move |_| Ok(GlobalCodebook::try_from(file))).await?;
-    commit(&service, codebook.map_err(Error::from)?).await.map(Answer)
+    commit(&service, file).await.map(Answer)
 }
 
 /// Trains a codebook on vectors of the history, and installs it if asked to. Every node trains the same bytes.
+/// With shards, it trains on the named one and installs in all.
 #[utoipa::path(post, path = "/v1/codebook/train", operation_id = "train_codebook", request_body = wire::TrainQuery, responses(
     (status = 200, description = "The codebook, and where it was installed", body = wire::Trained),
     (status = 400, description = "An option is out of range, or there are no vectors to train on", body = wire::ProblemBody),
@@ -92,24 +94,38 @@ pub(super) async fn install(
 ))]
 pub(super) async fn train(
     State(service): State<Arc<Service>>,
+    Named(shard): Named,
     Json(query): Json<wire::TrainQuery>,
 ) -> Result<Answer<wire::Trained>, Refusal> {
-    service.read_point(Consistency::Linearizable).await?;
-    let (scope, options) = (query.scope(), query.options());
-    let trained = service.search(move |chain| chain.train_codebook(&scope, &options)).await?;
-    let mut answer = wire::Trained::from(&trained);
-    if query.install {
-        answer.installed = Some(commit(&service, trained.codebook).await?);
+    let install = query.install;
+    let mut trained = match service.sharded().zip(shard) {
+        Some((sharding, shard)) => calls::ask(sharding, shard, &Question::Train(query)).await?,
+        None => train_here(&service, &query).await?,
+    };
+    if install {
+        trained.installed = Some(commit(&service, trained.codebook.clone()).await?);
     }
-    Ok(Answer(answer))
+    Ok(Answer(trained))
 }
 
-async fn commit(service: &Service, codebook: GlobalCodebook) -> Result<wire::Installed, Refusal> {
+/// Trains on the service's own chain, and installs nothing.
+pub(super) async fn train_here(
+    service: &Service,
+    query: &wire::TrainQuery,
+) -> Result<wire::Trained, Refusal> {
+    service.read_point(Consistency::Linearizable).await?;
+    let (scope, options) = (query.scope(), query.options());
+    Ok(wire::Trained::from(&service.search(move |chain| chain.train_codebook(&scope, &options)).await?))
+}
+
+async fn commit(service: &Service, file: wire::CodebookFile) -> Result<wire::Installed, Refusal> {
+    let codebook =
+        service.look_up(move |_| Ok(GlobalCodebook::try_from(file))).await?.map_err(Error::from)?;
     // A follower that lags would propose an epoch that is already taken.
     service.read_point(Consistency::Linearizable).await?;
     let (changeset, next) = service.look_up(move |chain| Ok(chain.codebook_changeset(&codebook))).await??;
-    let committed = kv::commit(service, Session(None), changeset).await?;
-    Ok(wire::Installed::new(kv::receipt_body(&committed.into()).receipt, next.epoch()))
+    let written = kv::commit(service, Session(None), changeset).await?;
+    Ok(wire::Installed::new(kv::receipt_body(&written.applied).receipt, next.epoch()))
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]

@@ -5,17 +5,18 @@
 //! blocks, and the old value takes no room in them.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use tensor_chain::{Changeset, Height, Transaction};
 use tensor_client::wire::{BatchError, Problem, Refused};
-use tensor_cluster::api::Committed;
 
+use super::auth::Written;
 use super::kv;
+use super::ledger::{Past, View, keys};
 use super::preconditions::{Fingerprint, Preconditions, Tags};
 use super::refusal::Refusal;
-use super::request::{Consistency, Session};
+use super::request::Session;
 use super::service::Service;
+use crate::at::At;
 
 /// Attempts of a write whose condition stays true while others keep writing its key.
 const ATTEMPTS: usize = 16;
@@ -35,7 +36,7 @@ pub(super) async fn write(
     session: Session,
     preconditions: Preconditions,
     transaction: Transaction,
-) -> Result<Committed, Refusal> {
+) -> Result<Written, Refusal> {
     // The chain can decide by itself whether a key exists.
     let transaction = match (&preconditions.if_match, &preconditions.if_none_match, transaction) {
         (None, None, transaction) => transaction,
@@ -58,11 +59,7 @@ pub(super) async fn write(
 }
 
 /// Commits a compare-and-swap, also one whose two values do not fit a block together.
-pub(super) async fn swap(
-    service: &Service,
-    session: Session,
-    swap: Transaction,
-) -> Result<Committed, Refusal> {
+pub(super) async fn swap(service: &Service, session: Session, swap: Transaction) -> Result<Written, Refusal> {
     let is_large = swap.check().is_ok() && !swap.fits_a_block();
     match swap {
         Transaction::CompareAndSwap { key, expected: Some(expected), new } if is_large => {
@@ -80,8 +77,8 @@ async fn commit_if(
     session: Session,
     condition: Condition,
     transaction: Transaction,
-) -> Result<Option<Committed>, Refusal> {
-    let (key, condition) = (transaction.key(), Arc::new(condition));
+) -> Result<Option<Written>, Refusal> {
+    let key = transaction.key();
     if session.0.is_some() {
         // The session may already have an outcome for this request, which the state no longer shows, and it must
         // remember a failure too. So exactly one write goes to the log, even if the condition is false.
@@ -112,23 +109,22 @@ async fn commit_if(
 /// Evaluates the condition at a height, by default the latest. Returns that height if the condition is true.
 async fn evaluate(
     service: &Service,
-    condition: &Arc<Condition>,
+    condition: &Condition,
     key: &str,
     at: Option<Height>,
 ) -> Result<Option<Height>, Refusal> {
-    let latest = service.read_point(Consistency::Linearizable).await?.height;
-    let (height, condition, key) = (at.unwrap_or(latest), Arc::clone(condition), key.to_owned());
-    let holds = service.look_up(move |chain| {
-        let found = chain.get_with_height(&key, height)?;
-        Ok(match &*condition {
-            Condition::Value(expected) => found.is_some_and(|(_, value)| value == *expected),
-            Condition::Headers(headers) => {
-                let tag = found.map(|(written, value)| Fingerprint::of(&value).tag(written));
-                headers.match_holds(tag.as_deref()) && headers.none_match_holds(tag.as_deref())
-            }
-        })
-    });
-    Ok(holds.await?.then_some(height))
+    let view =
+        View { shard: service.shard_of(key), at: at.map(|at| Past::At(At::Height(at.0))), ..View::default() };
+    let read = keys::read(service, key, &view, false).await?;
+    let (height, found) = (read.point.height, read.found());
+    let holds = match condition {
+        Condition::Value(expected) => found.is_some_and(|(_, value)| value == *expected),
+        Condition::Headers(headers) => {
+            let tag = found.map(|(written, value)| Fingerprint::of(&value).tag(written));
+            headers.match_holds(tag.as_deref()) && headers.none_match_holds(tag.as_deref())
+        }
+    };
+    Ok(holds.then_some(height))
 }
 
 async fn commit(
@@ -136,7 +132,7 @@ async fn commit(
     session: Session,
     begin: Option<Height>,
     transaction: Transaction,
-) -> Result<Committed, Refusal> {
+) -> Result<Written, Refusal> {
     let changeset =
         Changeset::new(begin, BTreeSet::new(), vec![transaction], None).map_err(BatchError::from)?;
     kv::commit(service, session, changeset).await

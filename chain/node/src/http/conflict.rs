@@ -24,13 +24,16 @@ pub(super) fn delta_at_risk(changeset: &Changeset) -> Option<DeltaVector> {
 }
 
 /// The body of an error. The message of a delta conflict explains it, unless this node cannot read the other block.
+/// With shards it does not know which chain has that block.
 pub(super) async fn explained(
     service: &Service,
     problem: Problem,
     delta: Option<DeltaVector>,
 ) -> ProblemBody {
     let mut body = ProblemBody::from(problem);
-    if let (&Problem::DeltaConflict { with, .. }, Some(delta)) = (&body.error.problem, delta) {
+    if let (&Problem::DeltaConflict { with, .. }, Some(delta)) = (&body.error.problem, delta)
+        && service.sharded().is_none()
+    {
         let mut heights = service.upstream.heights();
         let arrived = async { heights.wait_for(|height| height.0 >= with).await.is_ok() };
         let _ = tokio::time::timeout(BLOCK_TIMEOUT, arrived).await;

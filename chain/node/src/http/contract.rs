@@ -69,7 +69,7 @@ async fn change(
         let edit = edit.clone();
         let changeset = service.look_up(move |chain| Ok(edit(chain))).await??;
         match service.commit(Write { changeset, session: None }).await? {
-            Ok(applied) => return Ok(kv::receipt(applied)),
+            Ok(written) => return Ok(kv::receipt(written)),
             Err(WriteError::Refused(verdict::Refusal::ContractRecord(RecordFault::Epoch { .. }))) => {}
             Err(error) => return Err(of_write(error, None).into()),
         }

@@ -40,6 +40,7 @@ enum Measure {
     KernelFaults,
     MembersFailed,
     Partitioned,
+    ShardsWithoutLeader,
 }
 
 /// Name of the value that says whether a node is without a leader that a quorum hears.
@@ -48,9 +49,10 @@ pub(crate) const QUORUM_MISSING: &str = "quorum_missing";
 pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 
 /// In order of importance.
-const MEASURES: [Measure; 18] = [
+const MEASURES: [Measure; 19] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
+    Measure::ShardsWithoutLeader,
     Measure::MembersReverted,
     Measure::RoundTrip,
     Measure::DiskUsed,
@@ -75,6 +77,8 @@ pub(super) struct Seen<'s> {
     pub(super) status: &'s ReplicaStatus,
     pub(super) statistics: &'s ReplicaStatistics,
     pub(super) diagnosis: &'s Diagnosis,
+    /// `None` on a cluster without shards.
+    pub(super) shards_without_leader: Option<usize>,
     /// Seconds that commits took lately.
     pub(super) commits: Distribution,
     /// Seconds that changes of the log took lately to reach the disk.
@@ -107,6 +111,7 @@ impl Measure {
             Self::KernelFaults => "kernel_faults",
             Self::MembersFailed => "members_failed",
             Self::Partitioned => "partitioned",
+            Self::ShardsWithoutLeader => "shards_without_leader",
         }
     }
 
@@ -130,6 +135,7 @@ impl Measure {
             Self::KernelFaults => "CPU fallbacks caused by a device fault",
             Self::MembersFailed => "members that gossip has declared failed",
             Self::Partitioned => "1 if gossip sees at most half of the voters as healthy",
+            Self::ShardsWithoutLeader => "shards on this node that are out of contact with a leader",
         }
     }
 
@@ -163,6 +169,8 @@ impl Measure {
             Self::EntriesSinceSnapshot => (100_000.0, f64::INFINITY),
             Self::WalSize => (8_589_934_592.0, f64::INFINITY), // 8 GiB
             Self::HttpConnections => (0.8, 1.0),
+            // The node still serves the other shards.
+            Self::ShardsWithoutLeader => (1.0, f64::INFINITY),
         };
         Bounds { warning, critical }
     }
@@ -195,6 +203,7 @@ impl Measure {
             Self::EntriesSinceSnapshot => Some(behind(statistics.snapshot, status.last_log) as f64),
             Self::WalSize => Some(statistics.log_bytes as f64),
             Self::HttpConnections => Some(seen.connections),
+            Self::ShardsWithoutLeader => seen.shards_without_leader.map(|count| count as f64),
             Self::KernelFaults => Some(faults(seen.fallbacks) as f64),
             Self::MembersFailed => {
                 Some(view?.members.iter().filter(|member| member.state == State::Failed).count() as f64)
@@ -323,9 +332,10 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 18] = [
+        let table: [(Measure, &[(f64, Band)]); 19] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::ShardsWithoutLeader, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
             (Measure::MembersReverted, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
             (Measure::RoundTrip, &[(1.09, Healthy), (1.1, Warning), (9.0, Warning)]),
             (Measure::DiskUsed, &[(0.89, Healthy), (0.9, Warning), (1.0, Critical)]),

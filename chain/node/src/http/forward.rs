@@ -161,7 +161,7 @@ pub(super) async fn serve(router: &Router, request: ForwardedRequest) -> Option<
     }))
 }
 
-fn pairs(headers: &HeaderMap) -> Vec<(String, String)> {
+pub(super) fn pairs(headers: &HeaderMap) -> Vec<(String, String)> {
     let texts = headers.iter().map(|(name, value)| (name, String::from_utf8_lossy(value.as_bytes())));
     texts.map(|(name, value)| (name.to_string(), value.into_owned())).collect()
 }

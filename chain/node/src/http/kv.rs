@@ -7,27 +7,24 @@ use axum::http::header::{CACHE_CONTROL, ETAG};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_chain::{Changeset, TensorChain, Transaction};
+use tensor_chain::{Changeset, Transaction};
 use tensor_client::wire::{self, Operation, Problem, Refused};
-use tensor_cluster::api::{Applied, Committed, Write};
+use tensor_cluster::api::{Applied, Write};
 
+use super::auth::Written;
 use super::body::{Json, Raw};
 use super::conditional;
+use super::ledger::keys::{self, KeyRange, MAX_PAGE};
+use super::ledger::{Past, View};
 use super::preconditions::{Fingerprint, Preconditions};
 use super::refusal::{Refusal, of_write};
 use super::request::{Consistency, Key, Params, Session};
 use super::service::{ReadPoint, Service};
-use crate::answers;
-use crate::at::At;
+use super::shards::dispatch::Named;
 
 const HEIGHT: HeaderName = HeaderName::from_static(wire::HEIGHT_HEADER);
 const APPLIED_INDEX: HeaderName = HeaderName::from_static(wire::APPLIED_INDEX_HEADER);
 const LOG_INDEX: HeaderName = HeaderName::from_static(wire::LOG_INDEX_HEADER);
-
-/// Most keys of one page.
-const MAX_PAGE: usize = 1_000;
-/// Bytes of keys from which on a page is full.
-const FULL_PAGE_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -36,9 +33,10 @@ pub(super) struct GetParams {
     /// Consistency level: linearizable (default) or stale.
     #[serde(default)]
     pub(super) consistency: Consistency,
-    /// Read an earlier value: at a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC.
+    /// Read an earlier value: at a block height, a token of `/v1/begin`, an RFC 3339 time, or the end of a date
+    /// (YYYY-MM-DD) in UTC.
     #[param(value_type = Option<String>)]
-    pub(super) at: Option<At>,
+    pub(super) at: Option<Past>,
 }
 
 /// Returns the value of a key as raw bytes.
@@ -55,22 +53,14 @@ pub(super) struct GetParams {
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Key(key): Key,
+    Named(shard): Named,
     Params(GetParams { consistency, at }): Params<GetParams>,
     preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    let point = service.read_point(consistency).await?;
-    let question = move |chain: &TensorChain| {
-        let height = at.map_or(Ok(point.height), |at| at.height(chain))?;
-        let found = chain.get_with_height(&key, height)?;
-        Ok((key, height, found.map(|(written, value)| (Fingerprint::of(&value).tag(written), value))))
-    };
-    let (key, height, found) = match at {
-        None => service.read_inline(question).await?,
-        // What a key held earlier is read from its block.
-        Some(_) => service.look_up(question).await?,
-    };
-    let (tag, value) = found.ok_or(Problem::NoValue { key, height: height.0 })?;
-    tagged(ReadPoint { height, ..point }, tag, &preconditions, value)
+    let read = keys::read(&service, &key, &View { shard, at, consistency }, false).await?;
+    let point = read.point;
+    let (written, value) = read.found().ok_or(Problem::NoValue { key, height: point.height.0 })?;
+    tagged(point, Fingerprint::of(&value).tag(written), &preconditions, value)
 }
 
 /// The response to a read of a value with this entity tag, under the request's conditions.
@@ -91,12 +81,12 @@ pub(super) fn tagged(
     Ok(as_read_at(point, ([(ETAG, tag)], [(CACHE_CONTROL, "no-cache")], answer)))
 }
 
-/// An answer with what its read saw, as headers.
-pub(super) fn as_read_at(point: ReadPoint, answer: impl IntoResponse) -> Response {
+/// An answer with what its read saw, as headers. A read of all shards has no such point.
+pub(super) fn as_read_at(point: impl Into<Option<ReadPoint>>, answer: impl IntoResponse) -> Response {
     let mut response = answer.into_response();
-    response.headers_mut().insert(HEIGHT, point.height.0.into());
-    if let Some(index) = point.applied {
-        response.headers_mut().insert(APPLIED_INDEX, index.into());
+    if let Some(ReadPoint { height, applied }) = point.into() {
+        response.headers_mut().insert(HEIGHT, height.0.into());
+        response.headers_mut().extend(applied.map(|index| (APPLIED_INDEX, index.into())));
     }
     response
 }
@@ -121,9 +111,9 @@ pub(super) async fn put(
     Raw(data): Raw,
 ) -> Result<Response, Refusal> {
     let fingerprint = Fingerprint::of(&data);
-    let committed =
+    let written =
         conditional::write(&service, session, preconditions, Transaction::Put { key, data }).await?;
-    Ok(([(ETAG, fingerprint.tag(committed.height))], receipt(committed)).into_response())
+    Ok(tagged_receipt(&fingerprint, written))
 }
 
 /// Deletes a key. Succeeds even if the key does not exist.
@@ -162,8 +152,8 @@ pub(super) async fn cas(
 ) -> Result<Response, Refusal> {
     let swap = Operation::Cas { key, expected, new }.into_transaction()?;
     let fingerprint = Fingerprint::of(&swap.written().unwrap_or_default());
-    let committed = conditional::swap(&service, session, swap).await?;
-    Ok(([(ETAG, fingerprint.tag(committed.height))], receipt(committed)).into_response())
+    let written = conditional::swap(&service, session, swap).await?;
+    Ok(tagged_receipt(&fingerprint, written))
 }
 
 /// Commits a changeset.
@@ -171,19 +161,27 @@ pub(super) async fn commit(
     service: &Service,
     Session(session): Session,
     changeset: Changeset,
-) -> Result<Committed, Refusal> {
+) -> Result<Written, Refusal> {
     let result = service.commit(Write { changeset, session }).await?;
-    Ok(result.map_err(|error| of_write(error, session))?.committed)
+    Ok(result.map_err(|error| of_write(error, session))?)
 }
 
 /// The response that says where a write went, and how its additions merged.
-pub(super) fn receipt(applied: impl Into<Applied>) -> Response {
-    let applied = applied.into();
+pub(super) fn receipt(Written { applied, shard, across }: Written) -> Response {
     let headers = [(HEIGHT, applied.committed.height.0), (LOG_INDEX, applied.committed.log_index)];
-    (headers, axum::Json(receipt_body(&applied))).into_response()
+    let mut body = wire::TxCommit::new(receipt_body(&applied), shard);
+    if let Some((id, participants)) = across {
+        (body.id, body.participants) = (Some(id), participants);
+    }
+    (headers, shard.map(|shard| [(wire::SHARD_HEADER, u64::from(shard))]), axum::Json(body)).into_response()
 }
 
-/// The body of a [`receipt`].
+/// A [`receipt`] with the entity tag of the value that was written.
+pub(super) fn tagged_receipt(value: &Fingerprint, written: Written) -> Response {
+    ([(ETAG, value.tag(written.applied.committed.height))], receipt(written)).into_response()
+}
+
+/// The part of a [`receipt`] that is the same with and without shards.
 pub(super) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire::Commit {
     let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
     wire::Commit::new(receipt, merges)
@@ -198,10 +196,10 @@ pub(super) struct ListParams {
     prefix: String,
     /// Return only keys that sort after this one. Pass the last key of the previous page.
     after: Option<String>,
-    /// List an earlier state: at a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC. Pass
-    /// `height` of the first page to get further pages of the same state.
+    /// List an earlier state: at a block height, a token, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC.
+    /// Pass `token` of the first page, or else its `height`, to get further pages of the same state.
     #[param(value_type = Option<String>)]
-    at: Option<At>,
+    at: Option<Past>,
     /// Maximum keys per page, at most 1,000. A page of long keys may have fewer.
     limit: Option<usize>,
     /// Consistency level: linearizable (default) or stale.
@@ -211,28 +209,14 @@ pub(super) struct ListParams {
 
 /// Lists existing keys in ascending order, one page at a time.
 #[utoipa::path(get, path = "/v1/kv", params(ListParams),
-    responses((status = 200, description = "A page of keys", body = wire::Keys,
+    responses((status = 200, description = "A page of keys", body = wire::KeyPage,
         headers(("x-height" = u64), ("x-applied-index" = u64)))))]
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
-    Params(params): Params<ListParams>,
+    Named(shard): Named,
+    Params(ListParams { prefix, after, at, limit, consistency }): Params<ListParams>,
 ) -> Result<Response, Refusal> {
-    let point = service.read_point(params.consistency).await?;
-    let limit = params.limit.unwrap_or(MAX_PAGE).clamp(1, MAX_PAGE);
-    let (height, mut keys) = service
-        .look_up(move |chain| {
-            let height = params.at.map_or_else(|| Ok(chain.height()), |at| at.height(chain))?;
-            Ok((height, answers::keys_at(chain, &params.prefix, params.after.as_deref(), limit, height)?))
-        })
-        .await?;
-    let mut bytes = 0;
-    let fits = keys.keys.iter().take_while(|key| {
-        let is_full = bytes >= FULL_PAGE_BYTES;
-        bytes += key.len();
-        !is_full
-    });
-    let count = fits.count();
-    keys.more |= count < keys.keys.len();
-    keys.keys.truncate(count);
-    Ok(as_read_at(ReadPoint { height, ..point }, axum::Json(keys)))
+    let range = KeyRange { prefix, after, limit: limit.unwrap_or(MAX_PAGE) };
+    let (point, page) = keys::list(&service, range, &View { shard, at, consistency }).await?;
+    Ok(as_read_at(point, axum::Json(page)))
 }

@@ -1,13 +1,17 @@
 //! The OpenAPI document, derived from the handlers and the JSON types.
 
+use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
 use tensor_client::wire::{Problem, RefusedBody, VectorKind};
+use tensor_shards::map::MAX_SHARDS;
 use utoipa::OpenApi;
 
 use super::auth::Roles;
 use super::refusal::Refusal;
 use super::request::Consistency;
+use super::shards::dispatch::Scope;
 use super::statuses;
 use super::{
     admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, search, vectors, watch,
@@ -27,6 +31,8 @@ use super::{
         vectors::get, vectors::put, vectors::add, vectors::nearest,
         codebook::show, codebook::install, codebook::train, codebook::analysis, codebook::drift_series,
         contract::list, contract::put, contract::delete, contract::check,
+        super::transactions::commit, super::transactions::list, super::parameters::genesis_sharded,
+        super::shards::status::list, super::shards::status::route, super::shards::status::rebalance,
         super::version::version, super::members::list,
         crdt::reads::list, crdt::reads::get, crdt::reads::conflicts, crdt::writes::write, crdt::writes::delete, crdt::writes::resolve,
         crdt::search::nearest, crdt::search::duplicates, crdt::status::status, crdt::status::checkpoint,
@@ -45,7 +51,29 @@ struct Api;
 pub fn document() -> Result<String, serde_json::Error> {
     let mut document = serde_json::to_value(Api::openapi())?;
     statuses::add_to(&mut document);
+    add_shard_parameters(&mut document);
     serde_json::to_string_pretty(&document)
+}
+
+/// Adds `shard` to the operations that take it. The router handles it, so no handler declares it.
+fn add_shard_parameters(document: &mut Value) {
+    for (path, item) in document["paths"].as_object_mut().into_iter().flatten() {
+        for (method, operation) in item.as_object_mut().into_iter().flatten() {
+            let method = if method == "get" { Method::GET } else { Method::POST };
+            let description = match Scope::of(path, &method).filter(|scope| scope.takes_shard()) {
+                Some(scope) if scope.needs_shard() => "The shard. Required on a sharded cluster.",
+                Some(_) => "Use this shard alone. On a sharded cluster, required beside a height.",
+                None => continue,
+            };
+            let schema = json!({ "type": "integer", "minimum": 0, "maximum": MAX_SHARDS - 1 });
+            let parameter =
+                json!({ "name": "shard", "in": "query", "description": description, "schema": schema });
+            match operation["parameters"].as_array_mut() {
+                Some(parameters) => parameters.push(parameter),
+                None => operation["parameters"] = json!([parameter]),
+            }
+        }
+    }
 }
 
 /// Returns this OpenAPI document.
@@ -58,7 +86,6 @@ pub(super) async fn serve() -> Result<Response, Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::Value;
     use std::collections::BTreeSet;
 
     fn parsed() -> Value {

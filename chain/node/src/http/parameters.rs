@@ -55,7 +55,6 @@ pub(super) async fn genesis(
 /// Like `/v1/admin/genesis`, with shards. All start on this node. Responds once they exist.
 #[utoipa::path(post, path = "/v1/admin/shards", request_body = wire::ShardedGenesis,
     responses((status = 204, description = "Done")))]
-#[allow(dead_code, reason = "not yet in the route table")]
 pub(super) async fn genesis_sharded(
     State(service): State<Arc<Service>>,
     Json(body): Json<wire::ShardedGenesis>,

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure, verdict};
 use tensor_client::text::Data;
 use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, RefusedBody};
@@ -113,6 +114,10 @@ impl AsProblem for SubmitError {
 /// The problem of a write. Unlike the error alone, its session names a sequence number that was reused.
 pub(super) fn of_write(error: WriteError, session: Option<SessionRequest>) -> Problem {
     match (error, session) {
+        (
+            WriteError::Refused(verdict::Refusal::Aborted(AbortCause::SequenceReused)),
+            Some(SessionRequest { sequence, .. }),
+        ) => Refused::SequenceReused { sequence }.problem(),
         (WriteError::Refused(refusal), _) => refusal.problem(),
         (WriteError::Submit(error), Some(SessionRequest { sequence, .. }))
             if error == SubmitError::SEQUENCE_REUSED =>
@@ -127,6 +132,9 @@ impl AsProblem for verdict::Refusal {
     fn problem(self) -> Problem {
         match self {
             Self::Rejected(rejection) => rejection.problem(),
+            Self::Locked { .. } => Problem::Busy,
+            Self::Aborted(AbortCause::SessionExpired) => Problem::SessionExpired,
+            Self::Aborted(AbortCause::SequenceTooOld { oldest }) => Problem::SequenceTooOld { oldest },
             other => Refused::from_refusal(&other)
                 .map_or_else(|| Problem::TransactionFailed { reason: other.to_string() }, Refused::problem),
         }

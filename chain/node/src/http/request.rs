@@ -11,8 +11,8 @@ use axum::http::header::{HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use percent_encoding::percent_decode_str;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tensor_chain::{MAX_KEY_BYTES, TransactionError};
 use tensor_client::wire::{CLIENT_ID_HEADER, Problem, SEQUENCE_HEADER};
 use tensor_cluster::api::SessionRequest;
@@ -21,7 +21,7 @@ use super::refusal::Refusal;
 use super::service::Service;
 
 /// The consistency level of a read.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Consistency {
     /// Sees every write acknowledged before the read was sent.
@@ -59,12 +59,16 @@ pub(super) fn check_host<B>(request: &Request<B>, advertised: Option<&str>) -> R
 }
 
 /// The part of the address that its route leaves open, percent-decoded once.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Segment(Vec<u8>);
 
 impl Segment {
     pub(super) fn decoded(text: &str) -> Self {
         Self(Cow::from(percent_decode_str(text)).into_owned())
+    }
+
+    pub(super) fn text(&self) -> Option<&str> {
+        str::from_utf8(&self.0).ok()
     }
 
     fn take(parts: &mut Parts, what: &str) -> Result<String, Refusal> {

@@ -16,11 +16,12 @@ use super::auth::guard;
 use super::refusal::{self, Refusal};
 use super::request::Segment;
 use super::service::Service;
-use super::tokens;
+use super::shards::dispatch::{self, Scope};
 use super::{
-    admin, audit, batch, cluster, codebook, contract, crdt, export, forward, health, kv, openapi, outgoing,
+    admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, openapi, outgoing,
     preconditions, search, vectors, watch,
 };
+use super::{shards, tokens, transactions};
 
 /// Paths and their handlers. `auth::roles` states the role that each needs.
 pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
@@ -46,6 +47,9 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/begin", get(batch::begin)),
         ("/v1/batch", post(batch::batch)),
         ("/v1/batches", post(batch::batches)),
+        ("/v1/tx", get(transactions::list).post(transactions::commit)),
+        ("/v1/route", post(shards::status::route)),
+        ("/v1/shards", get(shards::status::list)),
         ("/v1/watch", get(watch::watch)),
         ("/v1/proof/{key}", get(search::proof)),
         ("/v1/history/{key}", get(search::history)),
@@ -75,6 +79,8 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/audit/consistency", get(audit::consistency)),
         ("/v1/admin/initialize", post(admin::initialize)),
         ("/v1/admin/genesis", post(super::parameters::genesis)),
+        ("/v1/admin/shards", post(super::parameters::genesis_sharded)),
+        ("/v1/admin/rebalance", post(shards::status::rebalance)),
         ("/v1/join", post(admin::join)),
         ("/v1/admin/tickets", post(admin::issue_ticket)),
         ("/v1/admin/learners", post(admin::add_learner)),
@@ -132,10 +138,14 @@ impl Router {
         let segment = params.iter().next().map(|(_, text)| Segment::decoded(text));
         request.extensions_mut().insert(segment.unwrap_or_default());
         let span = tracing::debug_span!("http", %method, path);
-        let checked = preconditions::refuse_ignored(&request, path);
+        let scope = Scope::of(path, &method).unwrap_or(Scope::OnShard);
+        let checked = dispatch::take_shard(&mut request, scope)
+            .and_then(|shard| preconditions::refuse_ignored(&request, path).map(|()| shard));
         let handle = |request| async move {
             match checked {
-                Ok(()) => forward::call(service, handler, request).instrument(span).await,
+                Ok(shard) => {
+                    dispatch::call(service, (path, scope, shard), handler, request).instrument(span).await
+                }
                 Err(refusal) => refusal.into_response(),
             }
         };
@@ -163,6 +173,6 @@ fn swap_address(method: &Method, path: &str) -> Option<String> {
     Some(format!("/v1/ cas/{key}"))
 }
 
-async fn no_such_method() -> Refusal {
+pub(super) async fn no_such_method() -> Refusal {
     Refusal(Problem::MethodNotAllowed)
 }

@@ -11,9 +11,13 @@ use tensor_chain::{ChainError, Height, VectorError};
 use tensor_client::wire::{self, SimilarBy};
 
 use super::body::Json;
+use super::ledger::View;
+use super::ledger::search::{self, Among};
 use super::refusal::Refusal;
 use super::request::{Consistency, HeightPath, Key, Params, invalid};
 use super::service::{ReadPoint, Service};
+use super::shards::dispatch::Named;
+use super::shards::needs_shard;
 use super::{kv, outgoing, vectors};
 use crate::answers;
 
@@ -30,12 +34,16 @@ pub(super) struct ReadParams {
 }
 
 /// An answer, and the applied state that it reflects at least.
-pub(super) fn as_of(point: ReadPoint, answer: impl Serialize) -> Response {
+pub(super) fn as_of(point: impl Into<Option<ReadPoint>>, answer: impl Serialize) -> Response {
     kv::as_read_at(point, Answer(answer))
 }
 
 /// The response to a posted search. Its keys can make it large, so it counts against the budget for responses.
-pub(super) fn search_results(service: &Service, point: ReadPoint, results: impl Serialize) -> Response {
+pub(super) fn search_results(
+    service: &Service,
+    point: impl Into<Option<ReadPoint>>,
+    results: impl Serialize,
+) -> Response {
     outgoing::hold(&service.outgoing_bytes, as_of(point, results))
 }
 
@@ -158,7 +166,8 @@ pub(super) struct SimilarParams {
     consistency: Consistency,
 }
 
-/// Finds the blocks whose deltas are most similar to that of a given block.
+/// Finds the blocks whose deltas are most similar to that of a given block. With shards, `shard` says whose block
+/// that is, and all shards are searched.
 #[utoipa::path(get, path = "/v1/similar", params(SimilarParams), responses(
     (status = 200, description = "The nearest blocks", body = wire::Similar,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
@@ -166,10 +175,17 @@ pub(super) struct SimilarParams {
 ))]
 pub(super) async fn similar_to_block(
     State(service): State<Arc<Service>>,
+    Named(shard): Named,
     Params(params): Params<SimilarParams>,
 ) -> Result<Response, Refusal> {
-    let point = service.read_point(params.consistency).await?;
     let (height, k) = (Height(params.block), params.k.unwrap_or(10).min(MAX_NEAR));
+    if let Some(sharding) = service.sharded() {
+        let shard = shard.ok_or_else(|| needs_shard("`block`", None))?;
+        let mut similar = wire::MergedSimilar::default();
+        similar.blocks = search::similar_to_block((&service, sharding), (shard, height.0), k).await?.results;
+        return Ok(as_of(None, similar));
+    }
+    let point = service.read_point(params.consistency).await?;
     let similar = service.search_index(move |chain| answers::similar_to_block(chain, height, k)).await?;
     Ok(as_of(point, similar))
 }
@@ -190,6 +206,7 @@ enum SimilarResults {
 ))]
 pub(super) async fn similar_to_vector(
     State(service): State<Arc<Service>>,
+    Named(shard): Named,
     Params(params): Params<ReadParams>,
     Json(wire::DeltaQuery { vector, k, by, prefix, from, to, .. }): Json<wire::DeltaQuery>,
 ) -> Result<Response, Refusal> {
@@ -202,6 +219,26 @@ pub(super) async fn similar_to_vector(
         return Err(invalid("from", format!("from {from} is greater than to {to}")));
     }
     let vector = vectors::validated(&service, vector)?;
+    if let Some(sharding) = service.sharded() {
+        if shard.is_none() && (from.is_some() || to.is_some()) {
+            return Err(needs_shard("a height in `from` or `to`", None));
+        }
+        let (ledger, view) =
+            ((&*service, sharding), View { shard, at: None, consistency: params.consistency });
+        if by == SimilarBy::Transaction {
+            let found =
+                search::in_shards(ledger, vector.to_dense(), k, Among::Deltas { prefix, from, to }, &view)
+                    .await?;
+            let mut similar = wire::MergedTransactions::default();
+            similar.transactions = found.results;
+            return Ok(search_results(&service, found.point, similar));
+        }
+        let among = Among::Blocks { except: None };
+        let found = search::in_shards(ledger, vector.to_dense(), k.min(MAX_NEAR), among, &view).await?;
+        let mut similar = wire::MergedSimilar::default();
+        similar.blocks = found.results;
+        return Ok(search_results(&service, found.point, similar));
+    }
     let point = service.read_point(params.consistency).await?;
     let results = service.search_index(move |chain| match by {
         SimilarBy::Transaction => {

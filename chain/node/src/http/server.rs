@@ -123,6 +123,7 @@ impl Server {
         let mut background = JoinSet::new();
         background.spawn(super::indexing::keep_current(Arc::clone(&service)));
         background.spawn(super::local_codebooks::keep_current(Arc::clone(&service.upstream)));
+        background.spawn(super::shards::hosted::serve(Arc::clone(&service)));
         let mut samples = interval(SAMPLE_INTERVAL);
         loop {
             tokio::select! {

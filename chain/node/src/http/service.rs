@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use serde::{Deserialize, Serialize};
 use tensor_chain::{ChainError, Height, TensorChain};
 use tensor_client::wire::{Health, Problem};
 use tensor_cluster::api::ReplicaStatus;
@@ -59,11 +60,16 @@ const INDEX_SEARCHES: usize = 16;
 const INDEX_QUEUE: usize = 1_024;
 
 /// Which applied state a read saw.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct ReadPoint {
+    #[serde(with = "HeightNumber")]
     pub(super) height: Height,
     pub(super) applied: Option<u64>,
 }
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Height")]
+struct HeightNumber(u64);
 
 impl Service {
     pub(super) fn new(
@@ -73,7 +79,9 @@ impl Service {
         stop: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            metrics: Metrics::new(&config).with_forwarder(upstream.forwarder()),
+            metrics: Metrics::new(&config)
+                .with_forwarder(upstream.forwarder())
+                .with_shards(upstream.sharding()),
             upstream,
             is_exposed: security.is_exposed(config.listen),
             scheme: security.scheme(),
@@ -90,6 +98,16 @@ impl Service {
             is_index_used: AtomicBool::new(false),
             detours: AtomicU32::new(0),
             config,
+        }
+    }
+
+    /// The state for reads of one shard's replica. It shares this node's limits on blocking work.
+    pub(super) fn for_replica(&self, upstream: Arc<dyn Upstream>) -> Self {
+        Self {
+            lookups: Arc::clone(&self.lookups),
+            searches: Arc::clone(&self.searches),
+            index_searches: Arc::clone(&self.index_searches),
+            ..Self::new(upstream, self.config.clone(), &Security::default(), self.stop.clone())
         }
     }
 
@@ -116,6 +134,7 @@ impl Service {
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
             members: self.upstream.gossip().map(Gossip::members),
             fallbacks: &self.fallbacks(),
+            shards_without_leader: self.shards_without_leader(),
         })
     }
 

@@ -28,8 +28,10 @@ impl Traits {
         let (is_get, commits) = (method == "get", takes(SEQUENCE_HEADER));
         // The node serves these alone.
         let is_local = path == "/v1/members" || path.starts_with("/v1/crdt") && path != "/v1/crdt-checkpoint";
-        let reads =
-            takes("consistency") || takes("last-event-id") || is_get && !is_local && path.starts_with("/v1/");
+        let reads = takes("consistency")
+            || takes("last-event-id")
+            || path == "/v1/route"
+            || is_get && !is_local && path.starts_with("/v1/");
         Self {
             is_get,
             has_body: operation.get("requestBody").is_some(),

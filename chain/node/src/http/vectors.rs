@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use axum::Json as Answer;
 use axum::extract::State;
-use axum::http::header::ETAG;
-use axum::response::{IntoResponse, Response};
-use tensor_chain::{TensorChain, Transaction, VectorError};
+use axum::response::Response;
+use tensor_chain::{Transaction, VectorError};
 use tensor_client::wire::{self, InvalidVector, Problem, Refused, When};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use super::body::Json;
 use super::kv::{self, GetParams};
+use super::ledger::{Past, View, keys, search};
 use super::preconditions::{Fingerprint, Preconditions};
 use super::refusal::{AsProblem, Refusal};
 use super::request::{Key, Params, Session, invalid};
 use super::search::{ReadParams, search_results};
-use super::service::{ReadPoint, Service};
+use super::service::Service;
+use super::shards::dispatch::Named;
 use super::{batch, conditional};
 use crate::answers;
 use crate::at::At;
@@ -36,21 +37,15 @@ use crate::at::At;
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Key(key): Key,
+    Named(shard): Named,
     Params(GetParams { consistency, at }): Params<GetParams>,
     preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    let point = service.read_point(consistency).await?;
-    let read = move |chain: &TensorChain| {
-        let height = at.map_or(Ok(point.height), |at| at.height(chain))?;
-        let found = chain.get_with_height(&key, height)?;
-        let tag = found.map(|(written, value)| Fingerprint::of(&value).tag(written));
-        let vector = chain.get_vector(&key, Some(height));
-        Ok((key, height, tag, vector))
-    };
-    let (key, height, tag, vector) = service.look_up(read).await?;
-    let tag = tag.ok_or(Problem::NoValue { key, height: height.0 })?;
-    let vector = vector?.ok_or(Refused::NotAVector)?.values;
-    kv::tagged(ReadPoint { height, ..point }, tag, &preconditions, Answer(wire::VectorValue { vector }))
+    let mut read = keys::read(&service, &key, &View { shard, at, consistency }, true).await?;
+    let (point, vector) = (read.point, read.vector.take());
+    let (written, value) = read.found().ok_or(Problem::NoValue { key, height: point.height.0 })?;
+    let vector = Answer(wire::VectorValue { vector: vector.ok_or(Refused::NotAVector)? });
+    kv::tagged(point, Fingerprint::of(&value).tag(written), &preconditions, vector)
 }
 
 /// Writes a vector as the key's value, in 16-bit fixed point. Responds when the write is durable.
@@ -73,8 +68,8 @@ pub(super) async fn put(
     let vector = DeltaVector::from_sparse(&validated(&service, vector)?).map_err(InvalidVector::from)?;
     let embed = Transaction::Embed { key, vector };
     let fingerprint = Fingerprint::of(&embed.written().unwrap_or_default());
-    let committed = conditional::write(&service, session, preconditions, embed).await?;
-    Ok(([(ETAG, fingerprint.tag(committed.height))], kv::receipt(committed)).into_response())
+    let written = conditional::write(&service, session, preconditions, embed).await?;
+    Ok(kv::tagged_receipt(&fingerprint, written))
 }
 
 /// Adds a vector to the one that a key holds. Concurrent additions merge. Responds when the write is durable.
@@ -89,14 +84,16 @@ pub(super) async fn put(
 pub(super) async fn add(
     State(service): State<Arc<Service>>,
     Key(key): Key,
+    named: Named,
     session: Session,
     Json(add): Json<wire::Add>,
 ) -> Result<Response, Refusal> {
     validated(&service, add.vector.clone())?;
-    batch::commit(&service, session, add.into_batch(key)).await
+    batch::commit(&service, named, session, add.into_batch(key)).await
 }
 
-/// Finds the keys whose vectors are nearest to a query: the exact k best, ties by key.
+/// Finds the keys whose vectors are nearest to a query: the exact k best, ties by key. With shards, each result
+/// names its `shard`, and a search of all has a `token` in place of its height.
 #[utoipa::path(post, path = "/v1/nearest", params(ReadParams), request_body = wire::NearestQuery, responses(
     (status = 200, description = "The nearest keys", body = wire::Nearest,
         headers(("x-height" = u64), ("x-applied-index" = u64))),
@@ -106,19 +103,17 @@ pub(super) async fn add(
 ))]
 pub(super) async fn nearest(
     State(service): State<Arc<Service>>,
-    Params(params): Params<ReadParams>,
+    Named(shard): Named,
+    Params(ReadParams { consistency }): Params<ReadParams>,
     Json(wire::NearestQuery { vector, k, metric, prefix, at, .. }): Json<wire::NearestQuery>,
 ) -> Result<Response, Refusal> {
     let vector = validated(&service, vector)?;
-    let at = at.map(point_in_past).transpose()?;
-    let point = service.read_point(params.consistency).await?;
-    let search = move |chain: &TensorChain| {
-        let at = at.map(|at| at.height(chain)).transpose().map_err(VectorError::Chain)?;
-        answers::nearest(chain, &vector, k, metric.into(), &prefix, at)
-    };
-    let nearest = service.search_index(search).await?;
-    let height = tensor_chain::Height(nearest.height);
-    Ok(search_results(&service, ReadPoint { height, ..point }, nearest))
+    let view = View { shard, at: at.map(point_in_past).transpose()?, consistency };
+    let found = search::nearest(&service, vector, k, (metric, prefix), &view).await?;
+    let mut nearest = wire::MergedNearest::default();
+    nearest.height = found.point.map_or(0, |point| point.height.0);
+    (nearest.token, nearest.results) = (found.cut.map(|cut| cut.to_string()), found.results);
+    Ok(search_results(&service, found.point, nearest))
 }
 
 /// Checks a vector against the chain's dimension, before the request waits for anything.
@@ -128,10 +123,10 @@ pub(super) fn validated(service: &Service, vector: wire::Vector) -> Result<Spars
     Ok(vector)
 }
 
-fn point_in_past(when: When) -> Result<At, Refusal> {
+fn point_in_past(when: When) -> Result<Past, Refusal> {
     match when {
-        When::Height(height) => Ok(At::Height(height)),
-        When::Time(text) => text.parse().map_err(|reason| invalid("at", reason)),
+        When::Height(height) => Ok(Past::At(At::Height(height))),
+        When::Time(text) => Past::try_from(text).map_err(|reason| invalid("at", reason)),
         _ => Err(invalid("at", "expected a height, a date or a time")),
     }
 }

@@ -3,6 +3,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -13,14 +14,21 @@ use futures_util::stream::{iter, unfold};
 use serde::Deserialize;
 use tensor_chain::{ChainError, Height};
 use tensor_client::wire::{self, Problem, ProblemBody};
+use tensor_shards::map::ShardId;
 use tokio::sync::watch::Receiver;
+use tokio::time::timeout;
 
 use super::health::{ALONE, is_led};
 use super::refusal::Refusal;
 use super::request::{Consistency, Params, invalid};
 use super::server::stopped;
-use super::service::Service;
+use super::service::{ReadPoint, Service};
+use super::shards::calls::{self, Question};
+use super::shards::dispatch::Named;
 use crate::answers;
+
+/// How long a shard's replica holds a request for a block that it does not have yet.
+const POLL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -42,10 +50,15 @@ pub(super) struct WatchParams {
 ))]
 pub(super) async fn watch(
     State(service): State<Arc<Service>>,
+    Named(shard): Named,
     Params(WatchParams { from, prefix }): Params<WatchParams>,
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
-    let (heights, tip) = (service.upstream.heights(), service.upstream.chain().height());
+    let tip = match shard {
+        // Successive calls may reach different replicas.
+        Some(_) => latest(&service, shard).await?,
+        None => service.upstream.chain().height(),
+    };
     let resumed = headers.get("last-event-id");
     let next = match (resumed, from) {
         (Some(last), _) => {
@@ -59,7 +72,7 @@ pub(super) async fn watch(
     // Either this node lags, or the client has seen blocks that the cluster no longer has. Waiting for that height
     // would then skip the blocks that replace them.
     if let Some(last) = next.previous().filter(|last| *last > tip)
-        && last > service.read_point(Consistency::Linearizable).await?.height
+        && last > latest(&service, shard).await?
     {
         return Err(Problem::NoBlock { height: last.0 }.into());
     }
@@ -68,11 +81,67 @@ pub(super) async fn watch(
         Some(last) => Event::default().id(last.to_string()),
         None => Event::default().comment(""),
     };
-    let watcher = Watcher { stop: service.stop.clone(), service, heights, prefix, next: Some(next) };
+    let watcher = Watcher { stop: service.stop.clone(), service, shard, prefix, next: Some(next) };
     let events = iter([Ok(first)]).chain(unfold(watcher, Watcher::step));
     // A proxy that buffers or compresses would hold events back.
     let unbuffered = [("cache-control", "no-cache, no-transform"), ("x-accel-buffering", "no")];
     Ok((unbuffered, Sse::new(events).keep_alive(KeepAlive::default())).into_response())
+}
+
+/// The height that covers every acknowledged write.
+async fn latest(service: &Service, shard: Option<ShardId>) -> Result<Height, Refusal> {
+    let point: ReadPoint = match service.sharded().zip(shard) {
+        Some((sharding, shard)) => calls::ask(sharding, shard, &Question::Tip).await?,
+        None => service.read_point(Consistency::Linearizable).await?,
+    };
+    Ok(point.height)
+}
+
+/// Waits for a block. `None` if the chain has stopped.
+async fn next_block(
+    service: &Service,
+    shard: Option<ShardId>,
+    height: Height,
+) -> Result<Option<wire::BlockSeen>, Refusal> {
+    if let Some((sharding, shard)) = service.sharded().zip(shard) {
+        // Asking anew each time follows the shard when it moves to other nodes.
+        loop {
+            if let Some(seen) = calls::ask(sharding, shard, &Question::NextBlock(height.0)).await? {
+                return Ok(Some(seen));
+            }
+        }
+    }
+    tokio::select! {
+        is_reached = reached(service, height) => if !is_reached { return Ok(None) },
+        // Others may have blocks that this node will not get.
+        () = cut_off(service) => return Err(Problem::NoLeader.into()),
+    }
+    read_block(service, height).await.map(Some)
+}
+
+/// Waits briefly for a block of the service's own chain. `None` if it has not come yet.
+pub(super) async fn next_block_here(
+    service: &Service,
+    height: Height,
+) -> Result<Option<wire::BlockSeen>, Refusal> {
+    match timeout(POLL, reached(service, height)).await {
+        Ok(true) => read_block(service, height).await.map(Some),
+        Ok(false) => Err(Problem::Stopping.into()),
+        Err(_) if is_led(&service.upstream.status(), &service.upstream.statistics()) => Ok(None),
+        Err(_) => Err(Problem::NoLeader.into()),
+    }
+}
+
+async fn reached(service: &Service, height: Height) -> bool {
+    service.upstream.heights().wait_for(|tip| *tip >= height).await.is_ok()
+}
+
+async fn read_block(service: &Service, height: Height) -> Result<wire::BlockSeen, Refusal> {
+    let read = move |chain: &tensor_chain::TensorChain| {
+        let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
+        Ok(answers::block_seen(&block))
+    };
+    service.look_up(read).await
 }
 
 /// Waits until the node has not heard of a leader for long.
@@ -88,7 +157,7 @@ async fn cut_off(service: &Service) {
 /// Where a watcher stands; nothing is read ahead of what its client takes.
 struct Watcher {
     service: Arc<Service>,
-    heights: Receiver<Height>,
+    shard: Option<ShardId>,
     stop: Receiver<bool>,
     prefix: String,
     /// The next block to be sent; none after a problem or the last height there can be.
@@ -99,20 +168,10 @@ impl Watcher {
     /// The next event; the stream ends when the server stops or the block cannot be read.
     async fn step(mut self) -> Option<(Result<Event, Infallible>, Self)> {
         let height = self.next?;
-        let is_cut_off = tokio::select! {
-            reached = self.heights.wait_for(|tip| *tip >= height) => reached.map(|_| false).ok()?,
+        let seen = tokio::select! {
+            seen = next_block(&self.service, self.shard, height) => seen.transpose()?,
             () = stopped(&mut self.stop) => return None,
-            () = cut_off(&self.service) => true,
         };
-        if is_cut_off {
-            // Others may have blocks that this node will not get.
-            return self.end_with(Problem::NoLeader);
-        }
-        let read = move |chain: &tensor_chain::TensorChain| {
-            let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-            Ok(answers::block_seen(&block))
-        };
-        let seen = self.service.look_up(read).await;
         let event = seen.and_then(|mut seen| {
             let event = Event::default().id(height.to_string());
             seen.operations.retain(|operation| operation.key.starts_with(&self.prefix));

@@ -18,6 +18,8 @@ mod past;
 mod raw;
 mod routes;
 mod rule_commands;
+mod sharded;
+mod shards;
 mod solo;
 mod tls;
 mod token_store;

@@ -413,7 +413,7 @@ fn the_description_is_true() {
             };
             let ticket = Ticket::issue(ChainId([2; 32]), vec![host], u64::MAX).unwrap().encode().unwrap();
             let body = match path.as_str() {
-                "/v1/batch" => json!({"ops": [{"op": "put", "key": "b", "value": {"text": "v"}}]}),
+                "/v1/batch" | "/v1/tx" => json!({"ops": [{"op": "put", "key": "b", "value": {"text": "v"}}]}),
                 "/v1/batches" => json!({"batches": [{"ops": [{"op": "delete", "key": "b"}]}]}),
                 "/v1/kv/{key}/cas" => json!({"new": {"text": "v"}}),
                 "/v1/similar" | "/v1/nearest" | "/v1/vectors/{key}" => json!({"vector": vec![1.0; 128]}),

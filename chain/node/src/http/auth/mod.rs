@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 pub(super) use self::openapi::Roles;
 use self::roles::Need;
+pub(super) use self::writes::{Verdict, Written};
 use super::refusal::Refusal;
 use super::request::check_host;
 use super::service::Service;

@@ -64,7 +64,7 @@ pub(in crate::http) async fn checkpoint(
     let put = Transaction::Put { key: CRDT_CHECKPOINT_KEY.to_owned(), data };
     let changeset = Changeset::new(None, [].into(), vec![put], None)
         .map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
-    let applied =
+    let written =
         service.commit(Write { changeset, session: None }).await?.map_err(|error| of_write(error, None))?;
-    Ok(Json(wire::CrdtCheckpoint { epoch, root, receipt: receipt_body(&applied).receipt }))
+    Ok(Json(wire::CrdtCheckpoint { epoch, root, receipt: receipt_body(&written.applied).receipt }))
 }

@@ -10,6 +10,7 @@ mod forwarding;
 mod gossip;
 mod process;
 mod replica;
+mod shards;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

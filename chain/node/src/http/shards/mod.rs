@@ -1,0 +1,85 @@
+//! The API on a sharded cluster.
+//!
+//! `dispatch` decides where each request runs. `calls` carries reads to a node that hosts the shard, where they run
+//! on that replica's own [`Service`] (`hosted`). Writes stay on the node that received them, and go through the driver.
+
+pub(super) mod calls;
+pub(super) mod dispatch;
+pub(super) mod hosted;
+pub(super) mod status;
+
+use tensor_client::wire::Problem;
+use tensor_shards::cut::CutError;
+use tensor_shards::groups::ShardError;
+use tensor_shards::map::ShardId;
+
+use super::health::is_led;
+use super::refusal::{AsProblem, Refusal};
+use super::request::invalid;
+use super::service::Service;
+use crate::upstream::Sharding;
+
+impl Service {
+    /// The access to all shards, if the cluster has more than one.
+    pub(super) fn sharded(&self) -> Option<&Sharding> {
+        self.upstream.sharding().filter(|sharding| sharding.shards.count() > 1)
+    }
+
+    pub(super) fn shard_count(&self) -> ShardId {
+        self.upstream.sharding().map_or(1, |sharding| sharding.shards.count())
+    }
+
+    /// How many of the replicas that serve on this node hear no leader. `None` if the cluster has no shards.
+    pub(super) fn shards_without_leader(&self) -> Option<usize> {
+        let shards = &self.sharded()?.shards;
+        let serving = (0..shards.count()).filter_map(|shard| shards.serving(shard));
+        Some(
+            serving.filter(|local| !is_led(&local.replica().status(), &local.replica().statistics())).count(),
+        )
+    }
+
+    /// The shard of a key. `None` if the cluster has no shards.
+    pub(super) fn shard_of(&self, key: &str) -> Option<ShardId> {
+        self.sharded().map(|sharding| sharding.shards.shard_of(key))
+    }
+}
+
+/// Refuses a request in which `what` makes sense only for one shard.
+pub(super) fn needs_shard(what: &str, alternative: Option<&str>) -> Refusal {
+    let alternative = alternative.map(|other| format!(", or {other}")).unwrap_or_default();
+    invalid(
+        "shard",
+        format!("each shard has its own chain, so {what} needs one: add shard=N (--shard N){alternative}"),
+    )
+}
+
+/// Refuses a key that is not in the shard that the request names.
+pub(super) fn check_key(service: &Service, key: &str, named: Option<ShardId>) -> Result<(), Refusal> {
+    match named.and_then(|named| service.shard_of(key).filter(|home| *home != named).zip(Some(named))) {
+        Some((home, named)) => {
+            Err(invalid("shard", format!("key {key:?} is in shard {home}, not in shard {named}")))
+        }
+        None => Ok(()),
+    }
+}
+
+impl AsProblem for ShardError {
+    fn problem(self) -> Problem {
+        match self {
+            Self::NoSuchShard { .. } => invalid("shard", self).0,
+            Self::Unavailable { .. } => Problem::NoQuorum,
+            Self::Locked { .. } => Problem::Busy,
+            Self::TooLarge { limit, .. } => {
+                Problem::TooLarge { what: "a message between nodes".to_owned(), limit: limit as u64 }
+            }
+            _ => Problem::NodeFailed { reason: self.to_string() },
+        }
+    }
+}
+
+impl AsProblem for CutError {
+    fn problem(self) -> Problem {
+        tracing::debug!(error = %self, "no consistent cut of the shards");
+        if matches!(self, Self::Unavailable(_)) { Problem::NoQuorum } else { Problem::Busy }
+    }
+}
