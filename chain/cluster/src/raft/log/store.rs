@@ -46,6 +46,8 @@ const FILE_BYTES: usize = 16 << 20;
 const READ_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept in memory; those of the newest file always are.
 const CACHE_BYTES: usize = 16 << 20;
+/// The size of a file and of the cache when a test asks for small storage, so that it soon fills them.
+const SMALL_BYTES: usize = 1 << 20;
 /// Bytes of entries, unless a single one has more, that are read at once to be sent to a peer.
 const SEND_BYTES: usize = 1 << 20;
 /// Entries that are read at once to be applied.
@@ -108,15 +110,16 @@ impl LogStore {
         let before = file_lengths(dir)?;
         // What a process that was killed had written is read as if it were on disk, and the leader is told so.
         before.iter().try_for_each(|(file, _)| File::open(file)?.sync_all())?;
+        let sized = |bytes| if tensor_chain::uses_small_storage() { SMALL_BYTES } else { bytes };
         let wal = raft_log::chunked_wal::Config {
             dir: path_text(dir)?,
             read_buffer_size: Some(READ_BYTES),
-            chunk_max_size: Some(FILE_BYTES),
+            chunk_max_size: Some(sized(FILE_BYTES)),
             flush_batch_wait: Some(LINGER),
             ..raft_log::chunked_wal::Config::default()
         };
         // Entries in flight stay cached, however many shares there are.
-        let cache_bytes = (CACHE_BYTES / shares.max(1)).max(SEND_BYTES);
+        let cache_bytes = (sized(CACHE_BYTES) / shares.max(1)).max(SEND_BYTES);
         let config =
             raft_log::Config { wal, log_cache_max_items: None, log_cache_capacity: Some(cache_bytes) };
         let config = Arc::new(config);
