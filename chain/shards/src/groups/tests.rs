@@ -1,4 +1,4 @@
-//! Two nodes and two shards. The first node is the only voter of both, so the second has to forward everything.
+//! Two nodes over TCP, and two shards. The first node is the only voter of both, so the second forwards everything.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -8,10 +8,10 @@ use futures_util::future::{Either, select};
 use tempfile::TempDir;
 use tensor_chain::replicated::two_phase::{Decision, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
-use tensor_chain::{ChainConfig, Changeset, Parameters, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, ChainId, Changeset, Identity, NodeId, Parameters, TensorStore, Transaction};
 use tensor_cluster::api::{Peer, SessionRequest, SubmitError, Write, WriteResult};
 use tensor_cluster::forward::{Caller, Denied};
-use tensor_cluster::memory_link::MemoryNetwork;
+use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tokio::time::timeout;
 
 use super::*;
@@ -19,37 +19,62 @@ use crate::map::chain_id_of;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-struct Node {
+/// What a node keeps across a restart.
+struct Machine {
     dir: TempDir,
-    peer: Peer,
-    shards: Shards,
+    identity: Arc<Identity>,
+    listener: std::net::TcpListener,
 }
 
-async fn start(network: &MemoryNetwork, dir: TempDir, lock_wait: Duration) -> Node {
-    let data = dir.path().join("data");
-    let node = TensorStore::open_replicated(&data).unwrap().identity().unwrap().node_id();
-    let config = ReplicaConfig::new(data, ChainConfig::default());
-    let root = Replica::start(config.clone(), Arc::new(network.link(node))).await.unwrap();
-    network.attach(node, root.service());
-    let config = ShardsConfig { lock_wait, ..ShardsConfig::new(config) };
-    let shards = Shards::start(Forwarder::new(root), config).await.unwrap();
-    Node {
-        dir,
-        peer: Peer { node, peer_address: "peer:1".to_owned(), http_address: "http:1".to_owned() },
-        shards,
+impl Machine {
+    fn new() -> Self {
+        let (dir, listener) =
+            (tempfile::tempdir().unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        listener.set_nonblocking(true).unwrap();
+        let store = TensorStore::open_replicated(dir.path().join("data")).unwrap();
+        Self { identity: Arc::clone(store.shared_identity().unwrap()), dir, listener }
+    }
+
+    async fn start(self, other: NodeId, lock_wait: Duration) -> Node {
+        let (node, peer_address) = (self.identity.node_id(), self.listener.local_addr().unwrap().to_string());
+        let known = KnownNodes::new(vec![node, other]);
+        let transport =
+            Transport::new(Arc::clone(&self.identity), ChainId([7; 32]), known, TransportConfig::default());
+        let config = ReplicaConfig::new(self.dir.path().join("data"), ChainConfig::default());
+        let root = Replica::start(config.clone(), Arc::new(transport.clone())).await.unwrap();
+        let listener = tokio::net::TcpListener::from_std(self.listener.try_clone().unwrap()).unwrap();
+        transport.listen(listener, root.service()).unwrap();
+        let config = ShardsConfig { lock_wait, ..ShardsConfig::new(config) };
+        let shards = Shards::start(Forwarder::new(root), config).await.unwrap();
+        Node {
+            machine: self,
+            transport,
+            peer: Peer { node, peer_address, http_address: "http:1".to_owned() },
+            shards,
+        }
     }
 }
 
-async fn stop(network: &MemoryNetwork, node: Node) -> TempDir {
-    network.detach(node.peer.node);
-    node.shards.shutdown().await.unwrap();
-    node.shards.root().replica().shutdown().await.unwrap();
-    node.dir
+struct Node {
+    transport: Transport,
+    peer: Peer,
+    shards: Shards,
+    machine: Machine,
 }
 
-async fn pair(network: &MemoryNetwork, lock_wait: Duration) -> (Node, Node) {
-    let host = start(network, tempfile::tempdir().unwrap(), lock_wait).await;
-    let other = start(network, tempfile::tempdir().unwrap(), lock_wait).await;
+impl Node {
+    async fn stop(self) -> Machine {
+        self.transport.shutdown().await;
+        self.shards.shutdown().await.unwrap();
+        self.shards.root().replica().shutdown().await.unwrap();
+        self.machine
+    }
+}
+
+async fn pair(lock_wait: Duration) -> (Node, Node) {
+    let (host, other) = (Machine::new(), Machine::new());
+    let host = host.start(other.identity.node_id(), lock_wait).await;
+    let other = other.start(host.peer.node, lock_wait).await;
     let root = host.shards.root().replica();
     root.initialize_with(host.peer.clone(), Parameters::default()).await.unwrap();
     host.shards.initialize(1, 2).await.unwrap();
@@ -88,8 +113,7 @@ async fn prepare(node: &Node, name: &str, value: &str) -> Step {
 
 #[tokio::test]
 async fn a_node_without_a_replica_writes_once_reads_and_waits_for_locks() {
-    let network = MemoryNetwork::default();
-    let (host, other) = pair(&network, DEADLINE).await;
+    let (host, other) = pair(DEADLINE).await;
     let client = host.shards.root().open_session().await.unwrap();
     let session = Some(SessionRequest { client, sequence: 1 });
     let first = submit(&other, put("a", "first"), session).await.unwrap();
@@ -116,8 +140,7 @@ async fn a_node_without_a_replica_writes_once_reads_and_waits_for_locks() {
 
 #[tokio::test]
 async fn a_lock_that_stays_and_a_missing_token_are_reported() {
-    let network = MemoryNetwork::default();
-    let (host, other) = pair(&network, Duration::from_millis(100)).await;
+    let (host, other) = pair(Duration::from_millis(100)).await;
     let finish = prepare(&host, "a", "prepared").await;
     assert_eq!(other.shards.read(&key("a")).await, Err(ShardError::Locked { shard: 1 }));
     assert_eq!(other.shards.read(&key("b")).await, Ok(None));
@@ -138,8 +161,7 @@ async fn a_lock_that_stays_and_a_missing_token_are_reported() {
 
 #[tokio::test]
 async fn a_call_runs_on_the_host_and_its_response_may_exceed_a_frame() {
-    let network = MemoryNetwork::default();
-    let (host, other) = pair(&network, DEADLINE).await;
+    let (host, other) = pair(DEADLINE).await;
     let pattern = Bytes::from((0..=250).collect::<Vec<u8>>().repeat(MAX_RESPONSE_BYTES / 251 + 1));
     let served = pattern.clone();
     host.shards.register(Topic::Http, move |call: Call| {
@@ -161,10 +183,9 @@ async fn a_call_runs_on_the_host_and_its_response_may_exceed_a_frame() {
 
 #[tokio::test]
 async fn a_shard_survives_a_restart_moves_to_another_node_and_is_deleted() {
-    let network = MemoryNetwork::default();
-    let (host, other) = pair(&network, DEADLINE).await;
+    let (host, other) = pair(DEADLINE).await;
     submit(&other, put("a", "kept"), None).await.unwrap();
-    let host = start(&network, stop(&network, host).await, DEADLINE).await;
+    let host = host.stop().await.start(other.peer.node, DEADLINE).await;
     let (root, old) = (host.shards.root().replica(), host.shards.local(1).unwrap().replica().clone());
     for replica in [root, &old] {
         timeout(
@@ -189,7 +210,7 @@ async fn a_shard_survives_a_restart_moves_to_another_node_and_is_deleted() {
     assert_eq!(host.shards.set_map(&moved).await, Ok(true));
     old.remove(host.peer.node).await.unwrap();
     host.shards.delete(1).await.unwrap();
-    assert_eq!(shards_in(&host.dir.path().join("data")).unwrap(), []);
+    assert_eq!(shards_in(&host.machine.dir.path().join("data")).unwrap(), []);
     assert!(
         matches!(host.shards.open(1).await, Err(HostError::NotReady(1))),
         "the old replica is still held"
