@@ -74,7 +74,11 @@ impl ReplicaReport {
     }
 }
 
-pub(super) async fn serve(Call { shards, body, .. }: Call, progress: Arc<Progress>) -> Option<Bytes> {
+pub(super) async fn serve(Call { shards, shard, body, .. }: Call, progress: Arc<Progress>) -> Option<Bytes> {
+    // A call about another shard is meant for its leader. Declining makes the caller look for the new one.
+    if shard != ROOT && !shards.local(shard)?.replica().leads() {
+        return None;
+    }
     let config = shards.config();
     // Before the replicas are read: what an epoch promises must already hold for them.
     let (epoch, settled) = {
