@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use tensor_chain::Parameters;
 use tensor_client::blocking::Node;
-use tensor_client::{Admin, ClientConfig, ClientError, wire};
+use tensor_client::{Admin, AttemptError, ClientConfig, ClientError, wire};
 use tensor_shards::map::MAX_SHARDS;
 
 use super::{InitArgs, cluster_status, crdt, shards};
@@ -172,7 +172,15 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
             done(config, "promoted", node.wait(admin()?.promote_by_force(&member(config, &node, id)?)))
         }
         ClusterAction::Remove { node: id } => {
-            done(config, "removed", node.wait(admin()?.remove(&member(config, &node, id)?)))
+            let outcome = node.wait(admin()?.remove(&member(config, &node, id)?));
+            if let Err(ClientError::Unavailable { last: AttemptError::Problem { problem, .. } }) = &outcome
+                && *problem == wire::Problem::MembershipChangeInProgress
+                && shards::is_sharded(&node)?
+            {
+                let message = "the node is not removed yet: follow its replicas' moves with `tensorchain shards`, then repeat this";
+                return Err(Failure::new(Exit::Unavailable, message));
+            }
+            done(config, "removed", outcome)
         }
         ClusterAction::Transfer { node: id } => {
             done(config, "asked", node.wait(admin()?.transfer(&member(config, &node, id)?)))

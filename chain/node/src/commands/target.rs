@@ -100,7 +100,7 @@ pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), F
     let on_cluster = !config.endpoints.is_empty();
     let applies = match command {
         C::Get(_) | C::List(_) | C::History(_) | C::Nearest(_) | C::Similar(_) | C::Export(_) => true,
-        C::Watch(_) | C::Drift(_) | C::Conflicts(_) | C::Report(_) | C::Backup(_) => true,
+        C::Watch(_) | C::Drift(_) | C::Conflicts(_) | C::Report(_) | C::Backup(_) | C::Verify(_) => true,
         C::Contract(action) => matches!(action, ContractAction::Check(_)),
         C::Dump(args) => args.dir.is_none(),
         C::Info => !on_cluster,
