@@ -129,7 +129,10 @@ pub(in crate::http) async fn ask_with_bytes<T: DeserializeOwned>(
     question: &Question,
     bytes: &[u8],
 ) -> Result<(T, Bytes), Refusal> {
-    let scans = matches!(question, Question::Search(_) | Question::Train(_) | Question::Http(_));
+    let scans = match question {
+        Question::Http(relayed) => relayed.waits_for.is_none(),
+        other => matches!(other, Question::Search(_) | Question::Train(_)),
+    };
     let timeout = if scans { SCAN_TIMEOUT } else { TIMEOUT };
     let response = sharding.shards.call(shard, Topic::Http, encode(question, bytes)?, timeout).await?;
     let (answer, bytes) = decode::<Result<T, Problem>>(&response)?;
