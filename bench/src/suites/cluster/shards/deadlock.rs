@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Instant;
 
-use tensor_client::wire::Problem;
-use tensor_client::{Client, ClientError};
+use tensor_client::Client;
+use tensor_client::wire::Refused;
 
 use super::{leader, start, tag, transaction};
 use crate::error::{BenchError, ClusterError};
@@ -62,7 +62,7 @@ async fn race(clients: &[Client; 2], number: usize) -> Result<Option<f64>, Clust
         .await
     {
         Ok(_) => Ok(Some(n.to_string().into_bytes())),
-        Err(ClientError::Refused(Problem::KeyConflict { .. })) => Ok(None),
+        Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. })) => Ok(None),
         Err(error) => Err(error),
     };
     let began = Instant::now();

@@ -13,7 +13,7 @@ use std::thread::{self, JoinHandle};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::text::Data;
-use tensor_client::wire::{Problem, Receipt};
+use tensor_client::wire::{Problem, Receipt, Refused};
 use tensor_client::{Client, ClientError, Session, Workspace, blocking};
 use tensor_shards::map::shard_of;
 
@@ -286,6 +286,7 @@ fn outcome<T>(result: Result<T, ClientError>) -> Outcome {
         Err(ClientError::Unavailable { .. } | ClientError::Refused(Problem::KeyConflict { .. })) => {
             Outcome::NotApplied
         }
+        Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. })) => Outcome::NotApplied,
         Err(error) => panic!("{error:?}"),
     }
 }
