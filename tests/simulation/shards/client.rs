@@ -113,6 +113,7 @@ impl Client {
             self.session =
                 self.ask("session", async |node| node.shards.root().open_session().await.ok()).await;
         }
+        let Some(client) = self.session else { return };
         let (began, keys) = (self.network.now(), work.keys.clone());
         let Some((begin, read)) = self.ask("read", move |node| begin_and_read(node, keys)).await else {
             return;
@@ -127,8 +128,8 @@ impl Client {
         };
         let mut transaction =
             Transaction::new(sent.work.keys.iter().cloned().collect(), sent.writes().map(put).collect());
-        let session = self.session.filter(|_| self.random.percent(70));
-        transaction.session = session.map(|client| SessionRequest { client, sequence: self.sequence });
+        transaction.session =
+            self.random.percent(70).then_some(SessionRequest { client, sequence: self.sequence });
         transaction.begin = Some(begin);
 
         let at = {

@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use tensor_shards::map::{ShardId, shard_of};
 
 use super::workload::Work;
-use super::world::{SETTLED_WITHIN, World};
+use super::world::World;
 use super::{MACHINES, SHARDS};
 use crate::faults::Event;
 
 /// The machine that drives. It leads no shard, so the roles crash separately.
 const DRIVER: usize = MACHINES - 1;
+const ATTEMPTS: usize = 5;
+/// Ticks within which a commit without faults has all its votes.
+const PREPARED_WITHIN: u64 = 100;
 
 #[derive(Debug, Clone, Copy)]
 enum Role {
@@ -29,10 +32,13 @@ enum Stage {
     Finished,
 }
 
-/// Crashes at moments that are `every` ticks apart, from the client's request until the last Finish is applied.
+/// Crashes at moments that are `every` ticks apart, from the client's request until the last Finish is applied. With
+/// `every` above 1 it is only a sample, in which each role gets one of the two workloads.
 pub fn sweep(world: &mut World, every: u64) -> Result<(), String> {
+    let mut workloads = [Work::transfer, Work::shift];
     for role in [Role::Driver, Role::DecidersLeader, Role::ParticipantsLeader, Role::Everyone] {
-        for work in [Work::transfer, Work::shift] {
+        workloads.rotate_left(world.random.index(2));
+        for work in &workloads[..if every == 1 { 2 } else { 1 }] {
             let (mut ticks, mut stages) = (world.random.of(0..every), BTreeSet::new());
             while !stages.contains(&Stage::Finished) {
                 let shard = world.random.of(0..SHARDS.into()) as ShardId;
@@ -47,15 +53,26 @@ pub fn sweep(world: &mut World, every: u64) -> Result<(), String> {
     world.end()
 }
 
+/// Runs until a client has sent its commit to the driver. A machine that has just restarted may fail its reads at first.
+fn begin_commit(world: &mut World, work: &Work) -> Result<(), String> {
+    let before = world.history.lock().sent.len();
+    let is_sent = |world: &World| world.history.lock().sent.len() > before;
+    for _ in 0..ATTEMPTS {
+        world.transact(DRIVER, work.clone());
+        world.until("a client waits for ever", |world| is_sent(world) || world.is_idle())?;
+        if is_sent(world) {
+            return Ok(());
+        }
+    }
+    Err(format!("Liveness: {ATTEMPTS} clients could not read"))
+}
+
+/// Commits, and crashes a role so many ticks later unless the commit has finished. Returns how far it had come.
 fn crash(world: &mut World, work: &Work, role: Role, ticks: u64) -> Result<Stage, String> {
     let shards: BTreeSet<ShardId> = work.keys.iter().map(|key| shard_of(key, SHARDS)).collect();
+    begin_commit(world, work)?;
     let leaders = shards.iter().map(|&shard| world.leader(shard).map(|(place, _)| place));
     let leaders: Vec<usize> = leaders.collect::<Option<_>>().ok_or("a shard has no leader")?;
-    let before = world.history.lock().sent.len();
-    world.transact(DRIVER, work.clone());
-    world.until(SETTLED_WITHIN, "Liveness: a client cannot read", |world| {
-        world.history.lock().sent.len() > before
-    })?;
 
     let (mut voted, mut holding) = (BTreeSet::new(), BTreeSet::new());
     for _ in 0..ticks {
@@ -71,8 +88,8 @@ fn crash(world: &mut World, work: &Work, role: Role, ticks: u64) -> Result<Stage
     let (stage, name) = match (voted.len(), holding.len()) {
         (2, 2) => (Stage::Prepared, "crash when prepared"),
         (2, 1) => (Stage::Decided, "crash when decided"),
-        (2, 0) => (Stage::Finished, "crash when finished"),
-        _ if ticks > SETTLED_WITHIN => return Err("Liveness: a transaction is never prepared".to_owned()),
+        (2, 0) => return world.settle().map(|()| Stage::Finished),
+        _ if ticks > PREPARED_WITHIN => return Err("Liveness: a transaction is never prepared".to_owned()),
         _ => (Stage::Preparing, "crash while preparing"),
     };
     world.count(name);

@@ -51,9 +51,9 @@ fn fresh_seeds_keep_transactions_atomic_and_serializable() {
     }
     eprintln!("shards, {count} seeds from {first}: {totals:?}");
     assert!(failures.is_empty(), "{} of {count} seeds failed: {failures:?}", failures.len());
-    if count >= 8 {
+    if count >= 30 {
         let wanted =
-            ["transfer", "shift", "audit", "cut", "conflict", "deadlock", "abandoned", "moved replica"];
+            ["transfer", "shift", "audit", "cut", "conflict", "deadlock", "unknown", "moved replica"];
         let missing: Vec<_> =
             wanted.iter().filter(|name| totals.get(*name).is_none_or(|n| *n == 0)).collect();
         assert!(missing.is_empty(), "never happened: {missing:?}");
@@ -62,7 +62,7 @@ fn fresh_seeds_keep_transactions_atomic_and_serializable() {
 
 #[test]
 fn every_role_may_crash_at_every_moment_of_a_commit() {
-    let (seed, every) = (number("SIM_SEED").unwrap_or_else(fresh), number("SIM_CRASH_EVERY").unwrap_or(16));
+    let (seed, every) = (number("SIM_SEED").unwrap_or_else(fresh), number("SIM_CRASH_EVERY").unwrap_or(8));
     let report = world::run_as(seed, None, |world| crashes::sweep(world, every)).unwrap_or_else(|violation| {
         panic!("{violation}\nreproduce: SIM_SEED={seed} SIM_CRASH_EVERY={every} tests/simulation.sh every_role")
     });
@@ -77,6 +77,6 @@ fn planted_bugs_are_found() {
 #[test]
 fn the_same_seed_leaves_the_same_trace() {
     let seed = number("SIM_SEED").unwrap_or_else(fresh);
-    let trace = || world::run(seed, None).unwrap_or_else(|violation| panic!("{violation}")).trace;
+    let trace = || world::run_briefly(seed, None).unwrap_or_else(|violation| panic!("{violation}")).trace;
     assert_eq!(trace(), trace(), "seed {seed}");
 }

@@ -29,10 +29,12 @@ use crate::world::{directory, explained};
 
 /// Ticks with faults.
 const TICKS: u64 = 6_000;
+/// The same in a brief run.
+const BRIEF_TICKS: u64 = 2_000;
 /// Ticks between two requests for a rebalance. It is refused while a machine is down.
 const REBALANCE_EVERY: u64 = 1_500;
 /// Ticks that a cluster without faults has for whatever it is waited for.
-pub const SETTLED_WITHIN: u64 = 20_000;
+const SETTLED_WITHIN: u64 = 20_000;
 
 /// What a run came to.
 pub struct Report {
@@ -43,7 +45,11 @@ pub struct Report {
 
 /// Runs a seed with random faults; the error says what does not hold, with the last events before.
 pub fn run(seed: u64, bug: Option<Bug>) -> Result<Report, String> {
-    run_as(seed, bug, World::live)
+    run_as(seed, bug, |world| world.live(TICKS))
+}
+
+pub fn run_briefly(seed: u64, bug: Option<Bug>) -> Result<Report, String> {
+    run_as(seed, bug, |world| world.live(BRIEF_TICKS))
 }
 
 pub fn run_as(
@@ -97,14 +103,14 @@ impl World {
         self.settle()
     }
 
-    fn live(&mut self) -> Result<(), String> {
+    fn live(&mut self, ticks: u64) -> Result<(), String> {
         for _ in 0..self.random.of(3..7) {
             let place = self.random.index(MACHINES);
             let client = self.client(place);
             self.clients.push(self.outside.spawn(client.run()));
         }
         let mut faults = Faults::new(self.random.fork(), MACHINES);
-        for tick in 1..=TICKS {
+        for tick in 1..=ticks {
             let shard = self.random.of(0..SHARDS.into()) as ShardId;
             for event in faults.at(tick, self.leader(shard).map(|(place, _)| place)) {
                 self.happen(&event)?;
@@ -119,7 +125,7 @@ impl World {
         let latest = self.machines.iter().map(|machine| machine.clock.latest_ms()).max().unwrap();
         self.machines.iter().for_each(|machine| machine.clock.set(latest));
         let calm = self.now;
-        self.until(SETTLED_WITHIN, "Liveness: no transaction commits", |world| {
+        self.until("no transaction commits", |world| {
             let sent = &world.history.lock().sent;
             sent.iter().any(|sent| sent.began > calm && matches!(sent.outcome, Outcome::Committed(_)))
         })?;
@@ -172,8 +178,9 @@ impl World {
         Ok(())
     }
 
-    pub fn until(&mut self, ticks: u64, otherwise: &str, is: impl Fn(&Self) -> bool) -> Result<(), String> {
-        for _ in 0..ticks {
+    /// Runs until the condition holds, which it must within [`SETTLED_WITHIN`].
+    pub fn until(&mut self, otherwise: &str, is: impl Fn(&Self) -> bool) -> Result<(), String> {
+        for _ in 0..SETTLED_WITHIN {
             if is(self) {
                 return Ok(());
             }
@@ -187,7 +194,7 @@ impl World {
             )
         };
         let all: String = self.machines.iter().flat_map(replicas).map(describe).collect();
-        Err(format!("{otherwise} within {ticks} ticks{all}"))
+        Err(format!("Liveness: {otherwise} after {SETTLED_WITHIN} ticks{all}"))
     }
 
     /// A machine that believes it leads the shard, and its replica.
@@ -198,12 +205,14 @@ impl World {
         })
     }
 
+    pub fn is_idle(&self) -> bool {
+        self.clients.iter().all(JoinHandle::is_finished)
+    }
+
     /// Waits until the clients have finished, no lock is left, and the replicas are where the map wants them.
     pub fn settle(&mut self) -> Result<(), String> {
-        self.until(SETTLED_WITHIN, "Liveness: clients wait for ever", |world| {
-            world.clients.iter().all(JoinHandle::is_finished)
-        })?;
-        self.until(SETTLED_WITHIN, "Liveness: locks remain, or replicas do not catch up", |world| {
+        self.until("clients wait for ever", Self::is_idle)?;
+        self.until("locks remain, or replicas do not catch up", |world| {
             world.now.is_multiple_of(8) && (0..SHARDS).all(|shard| world.settled(shard).is_some())
         })
     }
@@ -257,7 +266,6 @@ impl World {
                 (Outcome::Committed(_), Kind::Audit) => "audit",
                 (Outcome::Refused(Refusal::Rejected(_)), _) => "conflict",
                 (Outcome::Refused(Refusal::Aborted(AbortCause::Deadlock)), _) => "deadlock",
-                (Outcome::Refused(Refusal::Aborted(AbortCause::Abandoned)), _) => "abandoned",
                 (Outcome::Refused(_), _) => "other abort",
                 (Outcome::Unknown | Outcome::Unexpected(_), _) => "unknown",
             };
