@@ -173,3 +173,48 @@ fn verdict(ended: &Ended) -> Option<bool> {
     let is_late = matches!(ended.outcome, Outcome::Aborted(Refusal::Aborted(AbortCause::TooOld)));
     (!is_late).then(|| ended.outcome.is_committed())
 }
+
+#[cfg(test)]
+mod tests {
+    use tensor_chain::replicated::two_phase::{Decision, Part, Step, Tx, TxId};
+    use tensor_chain::replicated::{ControlEntry, LogPosition, NODE_VERSION};
+    use tensor_chain::{Clock, SystemClock};
+
+    use super::*;
+
+    /// One of two shards, in which a transaction is prepared and then ends as told.
+    fn shard(dir: &Path, number: ShardId, end: Option<Decision>) -> (ShardId, ReplicatedChain) {
+        let store = TensorStore::open_replicated(dir.join(number.to_string())).unwrap();
+        let chain = ReplicatedChain::open(store, ChainConfig::default()).unwrap();
+        let at = |index| LogPosition { term: 1, index };
+        chain.apply_control(at(1), &ControlEntry::Version(NODE_VERSION)).unwrap();
+        chain.apply(at(2), &chain.genesis_entry().unwrap()).unwrap();
+        chain.apply_control(at(3), &ControlEntry::Shard { number, count: 2 }).unwrap();
+        let tx = Tx::new(TxId([1; 16]), [0, 1], SystemClock.now_ms());
+        let part = Part::Read { begin: None, keys: ["key".to_owned()].into() };
+        let end = end.map(|decision| match number {
+            0 => Step::Decide { tx: tx.clone(), decision },
+            _ => Step::Finish { tx: tx.clone(), decision },
+        });
+        for (index, step) in (4..).zip([Step::Prepare { tx, part }].into_iter().chain(end)) {
+            chain.apply_step(at(index), &chain.propose_step(step, 0).unwrap()).unwrap();
+        }
+        (number, chain)
+    }
+
+    #[test]
+    fn a_commit_is_compared_with_the_other_shard() {
+        let commit = || Some(Decision::Commit { votes: [0, 1].into() });
+        let compare = |other| {
+            let dir = tempfile::tempdir().unwrap();
+            let outcomes =
+                compare_open(&[shard(dir.path(), 0, commit()), shard(dir.path(), 1, other)].into());
+            outcomes.map(|outcomes| (outcomes.compared, outcomes.pending, outcomes.balanced))
+        };
+        assert_eq!(compare(commit()).unwrap(), (1, 0, true));
+        assert_eq!(compare(None).unwrap(), (0, 1, false));
+        let halved = compare(Some(Decision::Abort(AbortCause::LockTimeout.into()))).unwrap_err();
+        assert_eq!(halved.exit(), Exit::Mismatch);
+        assert!(halved.message().unwrap().ends_with("committed in shard 0 but aborted in shard 1"));
+    }
+}

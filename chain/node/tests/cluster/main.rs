@@ -26,6 +26,7 @@ mod process;
 mod proxy;
 mod relocation;
 mod service;
+mod shard_backups;
 mod shards;
 mod soak;
 mod strace;
