@@ -235,3 +235,23 @@ fn codebooks_and_rules_reach_every_shard_and_operators_see_them_all() {
         );
     }
 }
+
+#[test]
+fn tokens_hold_in_every_shard() {
+    let cluster = Sharded::start();
+    let api = cluster.learner;
+    let [reader, writer] = ["read", "write"].map(|role| {
+        let created = api.admin("POST", "/v1/admin/tokens", &json!({"name": role, "role": role})).json();
+        format!("authorization: Bearer {}\r\n", created["secret"].as_str().unwrap())
+    });
+    let [b, c] = [1, 2].map(|shard| key_in(shard, "k"));
+    let (tx, history) =
+        (json!({"ops": [put(&b, "v"), put(&c, "v")]}).to_string(), format!("/v1/history/{c}"));
+    let statuses = |headers: &str| {
+        [("POST", "/v1/tx", &*tx), ("PUT", &format!("/v1/kv/{c}"), "w"), ("GET", &history, "")]
+            .map(|(method, target, body)| api.ask(method, target, headers, body).status)
+    };
+    assert_eq!([statuses(""), statuses(&reader), statuses(&writer)], [[401; 3], [403, 403, 200], [200; 3]]);
+    assert_eq!(api.admin("POST", "/v1/admin/tokens/revoke", &json!({"name": "write"})).status, 204);
+    assert_eq!(statuses(&writer), [401; 3]);
+}

@@ -47,6 +47,7 @@ fn info(status: &ShardStatus) -> wire::ShardInfo {
 /// Assigns every shard to its rendezvous placement. Responds at once; the replicas then move in the background.
 #[utoipa::path(post, path = "/v1/admin/rebalance", responses(
     (status = 200, description = "The shards, with their new wanted voters", body = wire::ShardMap),
+    (status = 404, description = "The program that embeds this API is not a cluster node", body = wire::ProblemBody),
 ))]
 pub(in crate::http) async fn rebalance(
     State(service): State<Arc<Service>>,
