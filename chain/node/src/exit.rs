@@ -305,10 +305,7 @@ impl From<ClientError> for Failure {
         if let ClientError::Refused(Problem::InvalidRequest { what, reason }) = &error
             && what == "shard"
         {
-            return Self::new(
-                Exit::Usage,
-                format!("--shard: {reason}; `tensorchain shards` lists the shards"),
-            );
+            return Self::new(Exit::Usage, reason);
         }
         let exit = match &error {
             ClientError::BadEndpoint { .. } | ClientError::NoEndpoint => Exit::BadConfig,

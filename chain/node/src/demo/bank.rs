@@ -21,7 +21,7 @@ use crate::progress::Progress;
 const ACCOUNTS: usize = 31;
 const OPENING_BALANCE: i64 = 1_000;
 const TOTAL: i64 = (ACCOUNTS as u64).cast_signed() * OPENING_BALANCE;
-const TRANSFERS: usize = 120;
+const TRANSFERS: usize = 60;
 /// Clients that transfer at the same time.
 const TELLERS: usize = 4;
 
@@ -54,7 +54,7 @@ impl fmt::Display for BankDemo {
         writeln!(f, "{}", self.placement)?;
         let first = self.endpoints.first().map_or("", String::as_str);
         writeln!(f, "try       tensorchain shards --endpoint {first}")?;
-        writeln!(f, "          tensorchain tx create alice 70 create bob 30 --endpoint {first}")?;
+        writeln!(f, "          tensorchain tx create alice 70 create dave 30 --endpoint {first}")?;
         write!(f, "Ctrl-C stops the nodes and removes their data.")
     }
 }

@@ -23,8 +23,8 @@ fn the_commands_work_on_the_demos_sharded_cluster() {
     let mut demo = Demo(command.env("TMPDIR", dir.path("")).stdout(Stdio::piped()).spawn().unwrap());
     let mut documents = serde_json::Deserializer::from_reader(demo.0.stdout.take().unwrap()).into_iter();
     let bank: Value = documents.next().unwrap().unwrap();
-    assert_eq!((&bank["total"], &bank["transfers"]), (&json!(31_000), &json!(120)), "{bank}");
-    assert!(bank["across_shards"].as_u64().unwrap() > 40, "{bank}");
+    assert_eq!((&bank["total"], &bank["transfers"]), (&json!(31_000), &json!(60)), "{bank}");
+    assert!(bank["across_shards"].as_u64().unwrap() > 20, "{bank}");
 
     let at = |args: &str| format!("{args} --endpoint {}", bank["endpoints"][0].as_str().unwrap());
     assert_eq!(dir.json(&at("shards"))["shards"].as_array().unwrap().len(), 3);
@@ -59,7 +59,7 @@ fn heights_need_a_shard(dir: &Workdir, at: &dyn Fn(&str) -> String, key: &str, s
     }
     let late = format!("tx put {key} late --begin-height {height} --shard {shard}");
     dir.fails(&at(&late), 8, key);
-    dir.fails(&at("list --shard 3"), 2, "--shard");
+    dir.fails(&at("list --shard 3"), 2, "shard");
 }
 
 fn import_and_export(dir: &Workdir, at: &dyn Fn(&str) -> String) {
