@@ -11,6 +11,7 @@ use tensor_chain::{ChainError, Parameters, TensorChain};
 use tensor_cluster::api::AdminError;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::{InitError, Replica, ReplicaConfig};
+use tracing::Instrument;
 
 use super::{HostError, Shards};
 use crate::map::{MAX_SHARDS, ROOT, ShardId, chain_id_of};
@@ -164,8 +165,8 @@ impl Shards {
             sync(&data.join(SHARDS)).and_then(|()| sync(data))
         })
         .await?;
-        let started =
-            self.root().replica().start_shard(self.config_of(shard), self.link_of(shard), count).await;
+        let starting = self.root().replica().start_shard(self.config_of(shard), self.link_of(shard), count);
+        let started = starting.instrument(tracing::error_span!(parent: None, "shard", number = shard)).await;
         let local = Forwarder::new(started.map_err(|source| HostError::Start { shard, source })?);
         self.0.hosted.send_modify(|hosted| drop(hosted.insert(shard, local.clone())));
         Ok(local)

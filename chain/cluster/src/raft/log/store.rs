@@ -184,6 +184,11 @@ impl LogStore {
         Self { disk, ..self }
     }
 
+    /// Whether it has never had an entry.
+    pub(in crate::raft) fn is_empty(&self) -> bool {
+        self.lock().log_state().last().is_none()
+    }
+
     /// How much of it is on disk.
     pub(in crate::raft) fn durable(&self) -> Durable {
         self.durable.clone()

@@ -47,6 +47,14 @@ impl Replica {
         members.iter().try_for_each(check_addresses)?;
         let members: BTreeMap<RaftNode, Addresses> =
             members.iter().map(|peer| (peer.node.into(), peer.into())).collect();
+        if let Some(joining) = &self.inner.joining
+            && self.members().await?.is_empty()
+        {
+            let failed = |error| AdminError::TicketFailed {
+                reason: format!("cannot remove the file `JOINING`: {error}"),
+            };
+            joining.end(self.raft()).await.map_err(failed)?;
+        }
         match self.raft().initialize(members).await {
             Ok(()) => {
                 // Whoever asks next is told of a cluster.

@@ -13,11 +13,11 @@ use tokio::time::timeout;
 
 use crate::api::Peer;
 use crate::memory_link::MemoryNetwork;
-use crate::raft::config::ReplicaConfig;
+use crate::raft::config::{ReplicaConfig, Timing};
 use crate::raft::replica::Replica;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::snapshot::files::{Part, SnapshotFiles};
-use crate::raft::types::{Entry, LogId, Payload, Vote, log_id};
+use crate::raft::types::{Entry, LogId, Payload, RaftNode, Vote, log_id};
 
 const LEADER: NodeId = NodeId([1; 32]);
 /// How long a response that must not come is waited for.
@@ -145,4 +145,36 @@ async fn a_node_that_lost_entries_votes_for_no_shorter_log_until_it_has_them_aga
     assert!(is_accepted(append(&follower, 1, Some(id(1, 1)), &[id(1, 2)], None).await));
     assert!(!follower.diagnosis().log_reverted);
     follower.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_returning_replica_starts_no_election_until_it_has_caught_up() {
+    let (root, dir) = replica().await;
+    let start = async || {
+        let timing = Timing { election_min_ms: 50, election_max_ms: 100, heartbeat_ms: 10 };
+        let config =
+            ReplicaConfig { timing, ..ReplicaConfig::new(dir.path().join("shard"), ChainConfig::default()) };
+        root.start_shard(config, Arc::new(MemoryNetwork::default().link(root.node())), 2).await.unwrap()
+    };
+    let leads_within = async |replica: &Replica, time| {
+        timeout(time, replica.watch().until(|status| status.leads())).await.is_ok()
+    };
+
+    // The start of the log, from when this node was the only voter.
+    let (shard, me) = (start().await, RaftNode::from(root.node()));
+    let alone = openraft::Membership::new_with_defaults(vec![[me].into()], [me]);
+    let entries = vec![Entry { log_id: id(1, 0), payload: Payload::Membership(alone) }];
+    let request =
+        AppendEntriesRequest { vote: vote(2), prev_log_id: None, entries, leader_commit: Some(id(2, 9)) };
+    assert!(call(&shard, Request::Append(request)).await.is_some());
+    assert!(shard.members().await.unwrap()[0].voter);
+    assert!(!leads_within(&shard, SILENCE).await);
+    shard.shutdown().await.unwrap();
+    drop(shard);
+
+    let shard = start().await;
+    assert!(!leads_within(&shard, SILENCE).await, "after a restart");
+    assert!(is_accepted(append(&shard, 2, Some(id(1, 0)), &[id(2, 1)], Some(id(2, 1))).await));
+    assert!(leads_within(&shard, Duration::from_secs(60)).await);
+    shard.shutdown().await.unwrap();
 }

@@ -8,6 +8,7 @@ mod append_tests;
 #[cfg(test)]
 mod conformance_tests;
 pub(super) mod genesis;
+mod joining;
 mod membership_checks;
 mod peer_service;
 pub(super) mod restore;
@@ -93,6 +94,7 @@ struct Inner {
     round_trips: Arc<RoundTrips>,
     reverted: Arc<RevertedFollowers>,
     lost: Arc<LostEntry>,
+    joining: Option<Arc<joining::Joining>>,
     /// When this node, leading, changed the voters last.
     voters_changed: Mutex<Option<tokio::time::Instant>>,
     disk: Arc<DiskGuard>,
@@ -119,6 +121,7 @@ impl Replica {
             counters: Arc::clone(counters),
             confirmations: Arc::clone(confirmations),
             lost: Arc::clone(&self.inner.lost),
+            joining: self.inner.joining.clone(),
             deadline: config.write_timeout,
         });
         Arc::new(Multiplexer::new(raft, &self.inner.services))

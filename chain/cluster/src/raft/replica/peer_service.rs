@@ -17,6 +17,7 @@ use crate::link::PeerService;
 use crate::raft::config::INSTALL_TIMEOUT;
 use crate::raft::counters::Counters;
 use crate::raft::read::read_index::Confirmations;
+use crate::raft::replica::joining::Joining;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::reversion::LostEntry;
 use crate::raft::rpc::validation::is_snapshot;
@@ -38,6 +39,7 @@ pub(super) struct Service {
     pub(super) counters: Arc<Counters>,
     pub(super) confirmations: Arc<Confirmations>,
     pub(super) lost: Arc<LostEntry>,
+    pub(super) joining: Option<Arc<Joining>>,
     /// How long an entry may take that is proposed for another node.
     pub(super) deadline: Duration,
 }
@@ -67,6 +69,7 @@ impl Service {
     async fn answer(&self, from: NodeId, request: Request) -> Option<Response> {
         match request {
             Request::Append(request) if speaks_for_itself(from, &request.vote) => {
+                self.joining.iter().for_each(|joining| joining.hear(request.leader_commit.as_ref()));
                 self.raft.append_entries(request).await.ok().map(Response::Append)
             }
             Request::Vote(request) | Request::PreVote(request)
@@ -175,12 +178,14 @@ impl PeerService for Service {
         let span = tracing::debug_span!("follow", %from);
         let has_entries = Arc::new(AtomicBool::new(false));
         let saw_entries = Arc::clone(&has_entries);
+        let joining = self.joining.clone();
         let appends = requests
             .map(move |frame| match span.in_scope(|| question(&raft, from, &frame)) {
                 Some(Request::Append(request)) if speaks_for_itself(from, &request.vote) => {
                     if raft.metrics().borrow_watched().current_leader == Some(RaftNode::from(from)) {
                         counters.hear_leader();
                     }
+                    joining.iter().for_each(|joining| joining.hear(request.leader_commit.as_ref()));
                     saw_entries.fetch_or(!request.entries.is_empty(), Ordering::SeqCst);
                     Some(request)
                 }

@@ -14,6 +14,7 @@ use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::replicated::two_phase::ShardId;
 use tensor_chain::{ChainError, Identity, StoreError, StoreOptions, TensorStore};
 use tokio::task::JoinSet;
+use tracing::Instrument;
 
 use super::{Inner, Replica};
 use crate::api::SubmitError;
@@ -29,6 +30,7 @@ use crate::raft::proposer::{self, Queue};
 use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::genesis::PendingGenesis;
+use crate::raft::replica::joining::Joining;
 use crate::raft::replica::version::{VersionService, Versions};
 use crate::raft::rpc::network::Network;
 use crate::raft::rpc::reversion::RevertedFollowers;
@@ -87,12 +89,13 @@ impl Replica {
         link: Arc<dyn PeerLink>,
         sibling: Option<Sibling>,
     ) -> Result<Self, ReplicaError> {
-        let raft_config = config.raft().map_err(ReplicaError::Config)?;
+        let mut raft_config = config.raft().map_err(ReplicaError::Config)?;
         let session_offset = session_offset(&config)?;
         let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
         let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
         let open = move || -> Result<_, ReplicaError> {
             let shares = sibling.as_ref().map_or(1, |sibling| sibling.count.into());
+            let is_sibling = sibling.is_some();
             let store = open_store(&opening, sibling).map_err(ChainError::from)?;
             let node = store.identity().map_err(ChainError::from)?.node_id();
             let chain = Arc::new(ReplicatedChain::open(store, opening.chain)?);
@@ -107,10 +110,20 @@ impl Replica {
             #[cfg(feature = "simulation")]
             let log = log.on(opening.simulated.map(|simulated| simulated.disk));
             let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
-            Ok((node, chain, Arc::new(snapshots), log, Arc::new(genesis)))
+            // A node's first replica has a new id whenever it has a new log.
+            let joining = if is_sibling { Joining::load(&opening.dir, log.is_empty()) } else { Ok(None) };
+            Ok((
+                node,
+                chain,
+                Arc::new(snapshots),
+                log,
+                Arc::new(genesis),
+                joining.map_err(ReplicaError::Log)?,
+            ))
         };
-        let (node, chain, snapshots, log, genesis) =
+        let (node, chain, snapshots, log, genesis, joining) =
             blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
+        Arc::make_mut(&mut raft_config).enable_elect = joining.is_none();
         let peer_timeout = config.timing.peer_timeout();
         let (hold, durable) = (log.hold(), log.durable());
         let confirmations = Arc::new(Confirmations::new(peer_timeout));
@@ -137,6 +150,9 @@ impl Replica {
         reverted.attach(&raft);
         let (queue, end) = Queue::new();
         let mut tasks = JoinSet::new();
+        if let Some(joining) = joining.clone() {
+            tasks.spawn(stop_on_panic("joining", joining.run(raft.clone()), raft.clone()));
+        }
         let proposing = proposer::run(end, raft.clone(), Arc::clone(&chain));
         tasks.spawn(stop_on_panic("proposer", proposing, raft.clone()));
         let services = Arc::<Services>::default();
@@ -160,7 +176,7 @@ impl Replica {
         let round_trips = Arc::<RoundTrips>::default();
         let probes = Arc::clone(&round_trips).measure(raft.clone(), Arc::clone(&link), config.look_every);
         tasks.spawn(stop_on_panic("round_trips", probes, raft.clone()));
-        tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node));
+        tasks.spawn(count_leaders(raft.clone(), Arc::clone(&counters), node).in_current_span());
         let noting = hold.clone().flush_commit_index(config.look_every);
         tasks.spawn(stop_on_panic("flush_commit_index", noting, raft.clone()));
         let growing =
@@ -202,6 +218,7 @@ impl Replica {
                 round_trips,
                 reverted,
                 lost: Arc::default(),
+                joining,
                 voters_changed: Mutex::default(),
                 disk,
                 failure,
@@ -212,12 +229,20 @@ impl Replica {
 }
 
 /// Runs an essential task. If it panics, the replica stops instead of accepting writes that nothing would process.
-async fn stop_on_panic(task: &str, run: impl Future<Output = ()>, raft: Raft<TypeConfig, StateMachine>) {
-    if AssertUnwindSafe(run).catch_unwind().await.is_err() {
-        tracing::error!(task, "a task panicked; stopping the replica");
-        // An error says that it has stopped already.
-        let _ = raft.shutdown().await;
-    }
+/// It logs in the span in which the replica was started, which may name a shard.
+fn stop_on_panic(
+    task: &'static str,
+    run: impl Future<Output = ()>,
+    raft: Raft<TypeConfig, StateMachine>,
+) -> impl Future<Output = ()> {
+    let guarded = async move {
+        if AssertUnwindSafe(run).catch_unwind().await.is_err() {
+            tracing::error!(task, "a task panicked; stopping the replica");
+            // An error says that it has stopped already.
+            let _ = raft.shutdown().await;
+        }
+    };
+    guarded.in_current_span()
 }
 
 fn open_store(config: &ReplicaConfig, sibling: Option<Sibling>) -> Result<TensorStore, StoreError> {

@@ -1,0 +1,69 @@
+//! Keeps a shard's new replica from starting an election until it has caught up.
+//!
+//! A node may return to a group that it has left, with the same id and an empty log. On its way through the log it
+//! passes memberships in which it voted, perhaps alone. An election then would make it a second leader. So it waits
+//! until it has applied what a leader had committed when they met, which includes its removal. The file `JOINING`
+//! carries this across a restart.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
+use tensor_chain::atomic_io::{atomic_write, sync_dir};
+use tokio::sync::SetOnce;
+
+use crate::raft::runtime::blocking::blocking;
+use crate::raft::state_machine::StateMachine;
+use crate::raft::types::{LogId, TypeConfig};
+
+const FILE: &str = "JOINING";
+
+/// A replica that has not caught up yet.
+#[derive(Debug)]
+pub(super) struct Joining {
+    dir: PathBuf,
+    /// The first commit index that a leader has reported.
+    target: SetOnce<u64>,
+}
+
+impl Joining {
+    /// `None` if the replica has caught up before, or founded its group.
+    pub(super) fn load(dir: &Path, is_log_empty: bool) -> io::Result<Option<Arc<Self>>> {
+        let file = dir.join(FILE);
+        if is_log_empty {
+            atomic_write(&file, b"").map_err(io::Error::other)?;
+        }
+        Ok(file.try_exists()?.then(|| Arc::new(Self { dir: dir.to_owned(), target: SetOnce::new() })))
+    }
+
+    /// Notes a leader's commit index.
+    pub(super) fn hear(&self, committed: Option<&LogId>) {
+        if let Some(committed) = committed {
+            let _ = self.target.set(committed.index()); // the first is enough
+        }
+    }
+
+    /// Allows elections once the replica has caught up.
+    pub(super) async fn run(self: Arc<Self>, raft: Raft<TypeConfig, StateMachine>) {
+        let (target, mut applied) = (*self.target.wait().await, raft.watch_apply_progress());
+        let reached = applied.wait_until(|applied| applied.as_ref().is_some_and(|id| id.index() >= target));
+        if reached.await.is_ok()
+            && let Err(error) = self.end(&raft).await
+        {
+            tracing::warn!(%error, "cannot remove the file `{FILE}`; will retry at the next start");
+        }
+    }
+
+    /// Allows elections.
+    pub(super) async fn end(&self, raft: &Raft<TypeConfig, StateMachine>) -> io::Result<()> {
+        raft.runtime_config().elect(true);
+        let dir = self.dir.clone();
+        let remove = move || match std::fs::remove_file(dir.join(FILE)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => sync_dir(&dir).map_err(io::Error::other),
+        };
+        blocking(remove).await?
+    }
+}
