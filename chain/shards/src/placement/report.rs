@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,7 +109,8 @@ pub(super) async fn serve(Call { shards, shard, body, .. }: Call, progress: Arc<
 /// The bytes under `dir`, except those under `skip`. Files that vanish meanwhile count as empty.
 fn size_of_dir(dir: &Path, skip: &Path) -> u64 {
     let size = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(metadata) if !metadata.is_dir() => metadata.len(),
+        // The index keeps a large sparse file, which takes no space until it is written.
+        Ok(metadata) if !metadata.is_dir() => metadata.len().min(metadata.blocks() * 512),
         Ok(_) if entry.path() != skip => size_of_dir(&entry.path(), skip),
         _ => 0,
     };
