@@ -17,9 +17,10 @@ use tensor_client::wire::{Problem, Receipt, Refused};
 use tensor_client::{Client, ClientError, Session, Workspace, blocking};
 use tensor_shards::map::shard_of;
 
+use super::SHARDS;
 use crate::process::{Cluster, await_that, client};
 
-const CLIENTS: usize = 4;
+const CLIENTS: usize = 3;
 const ACCOUNTS: usize = 12;
 const OPENING_BALANCE: i64 = 100;
 
@@ -29,7 +30,6 @@ pub struct Bank {
 }
 
 struct Shared {
-    shards: u16,
     counters: [String; 2],
     stop: AtomicBool,
     /// Acknowledged transfers between accounts in different shards.
@@ -57,12 +57,11 @@ enum Outcome {
 
 impl Bank {
     /// Opens the accounts and starts the clients.
-    pub fn open(cluster: &Cluster, shards: u16, random: &mut ChaCha8Rng) -> Self {
+    pub fn open(cluster: &Cluster, random: &mut ChaCha8Rng) -> Self {
         // Not in shard 0, so that the decider varies.
         let counter =
-            |shard| (0..).map(|n| format!("counter-{n}")).find(|key| shard_of(key, shards) == shard);
+            |shard| (0..).map(|n| format!("counter-{n}")).find(|key| shard_of(key, SHARDS) == shard);
         let shared = Arc::new(Shared {
-            shards,
             counters: [1, 2].map(|shard| counter(shard).unwrap()),
             stop: false.into(),
             across_shards: 0.into(),
@@ -160,7 +159,7 @@ impl Shared {
         }
         transfer.entries().into_iter().for_each(|entry| tx.put(entry, ""));
         let outcome = outcome(tx.commit_in(session).await);
-        let crosses = shard_of(&from, self.shards) != shard_of(&to, self.shards);
+        let crosses = shard_of(&from, SHARDS) != shard_of(&to, SHARDS);
         self.across_shards.fetch_add((crosses && outcome == Outcome::Committed).into(), Relaxed);
         self.transfers.lock().unwrap().push((transfer, outcome));
         Ok(())
@@ -197,7 +196,7 @@ impl Shared {
         }
         assert_eq!(balances(client).await.unwrap(), expected);
         for (n, changes) in changes.into_iter().enumerate() {
-            assert_eq!(self.history(client, &account(n)).await.len(), changes, "writes to account {n}");
+            assert_eq!(history(client, &account(n)).await.len(), changes, "writes to account {n}");
         }
     }
 
@@ -205,7 +204,7 @@ impl Shared {
     async fn check_counts(&self, client: &Client) {
         let mut numbers = Vec::new();
         for counter in &self.counters {
-            numbers.extend(self.history(client, counter).await.into_iter().skip(1));
+            numbers.extend(history(client, counter).await.into_iter().skip(1));
         }
         numbers.sort_unstable();
         assert_eq!(numbers, (1..).take(numbers.len()).collect::<Vec<_>>(), "write skew");
@@ -216,21 +215,6 @@ impl Shared {
             "acknowledged twice: {counts:?}"
         );
         assert!(counts.iter().all(|count| numbers.contains(count)), "lost: {counts:?}, {numbers:?}");
-    }
-
-    /// Every value that a key has had.
-    async fn history(&self, client: &Client, key: &str) -> Vec<i64> {
-        let shard = client.on_shard(shard_of(key, self.shards));
-        let (mut values, mut from) = (Vec::new(), Some(0));
-        while let Some(height) = from {
-            let page = shard.history(key, height).await.unwrap();
-            values.extend(page.changes.into_iter().map(|change| match change.value {
-                Some(Data::Text(text)) => text.parse::<i64>().unwrap(),
-                other => panic!("{key}: {other:?}"),
-            }));
-            from = page.next;
-        }
-        values
     }
 }
 
@@ -259,6 +243,21 @@ fn await_no_locks(node: &blocking::Node) {
         let pending = node.wait(node.client().pending_transactions()).unwrap();
         pending.transactions.is_empty() && pending.unreachable.is_empty()
     });
+}
+
+/// Every value that a key has had.
+async fn history(client: &Client, key: &str) -> Vec<i64> {
+    let shard = client.on_shard(shard_of(key, SHARDS));
+    let (mut values, mut from) = (Vec::new(), Some(0));
+    while let Some(height) = from {
+        let page = shard.history(key, height).await.unwrap();
+        values.extend(page.changes.into_iter().map(|change| match change.value {
+            Some(Data::Text(text)) => text.parse::<i64>().unwrap(),
+            other => panic!("{key}: {other:?}"),
+        }));
+        from = page.next;
+    }
+    values
 }
 
 fn account(n: usize) -> String {

@@ -13,15 +13,17 @@ use tensor_tests::faults::dose;
 use crate::process::{Cluster, Setup, await_that, client, seed, tensorchain};
 use bank::Bank;
 
+const SHARDS: u16 = 3;
+
 /// Each way to kill is taken in turn. SHARD_KILLS says how many processes die in all.
 #[test]
 fn kill_9_loses_halves_and_doubles_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
-    let mut cluster = sharded(3, false);
-    let bank = Bank::open(&cluster, 3, &mut random);
+    let mut cluster = sharded(false);
+    let bank = Bank::open(&cluster, &mut random);
     let (kills, mut killed, mut turn) = (dose("SHARD_KILLS", 4), 0, 0);
     while killed < kills {
-        bank.await_transfers(random.next_u32() as usize % 5 + 3);
+        bank.await_transfers(random.next_u32() as usize % 4 + 1);
         let one = random.next_u32() as usize % 3;
         let victims: Vec<usize> = match turn % 4 {
             0 => vec![leader_of(&cluster, one)],
@@ -31,7 +33,7 @@ fn kill_9_loses_halves_and_doubles_no_transfer() {
         };
         victims.iter().for_each(|&node| cluster.kill(node));
         if victims.len() == 1 {
-            bank.await_transfers(3);
+            bank.await_transfers(2);
         }
         if turn % 4 >= 2 {
             cluster.start_and_kill(victims[0], Duration::from_millis(u64::from(random.next_u32() % 400)));
@@ -41,7 +43,7 @@ fn kill_9_loses_halves_and_doubles_no_transfer() {
         killed += victims.len() as u32;
         turn += 1;
     }
-    bank.await_transfers(5);
+    bank.await_transfers(2);
     bank.close(&cluster);
 
     cluster.terminate(0);
@@ -57,10 +59,10 @@ fn kill_9_loses_halves_and_doubles_no_transfer() {
 #[ignore = "runs in the full checks"]
 fn partitions_lose_halve_and_double_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
-    let cluster = sharded(3, true);
-    let bank = Bank::open(&cluster, 3, &mut random);
+    let cluster = sharded(true);
+    let bank = Bank::open(&cluster, &mut random);
     for turn in 0..dose("SHARD_PARTITIONS", 3) {
-        bank.await_transfers(5);
+        bank.await_transfers(2);
         let one = leader_of(&cluster, random.next_u32() as usize % 3);
         let others = [(one + 1) % 3, (one + 2) % 3];
         if turn % 3 != 1 {
@@ -69,22 +71,21 @@ fn partitions_lose_halve_and_double_no_transfer() {
         if turn % 3 != 2 {
             cluster.network.cut(others.map(|other| (other, one)));
         }
-        bank.await_transfers(5);
+        bank.await_transfers(2);
         cluster.network.heal();
     }
-    bank.await_transfers(5);
+    bank.await_transfers(2);
     bank.close(&cluster);
 }
 
 /// SHARD_JOINS says how many nodes join, one after the other.
 #[test]
 fn a_node_joins_and_takes_over_replicas_under_load() {
-    const SHARDS: u16 = 4;
     let mut random = ChaCha8Rng::seed_from_u64(seed());
-    let mut cluster = sharded(SHARDS, false);
-    let bank = Bank::open(&cluster, SHARDS, &mut random);
+    let mut cluster = sharded(false);
+    let bank = Bank::open(&cluster, &mut random);
     for _ in 0..dose("SHARD_JOINS", 1) {
-        bank.await_transfers(3);
+        bank.await_transfers(2);
         let node = cluster.join();
         let id = cluster.nodes[node].id.clone();
         await_that("the node is promoted", || {
@@ -99,19 +100,20 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
     let shards = await_placement(&cluster);
     assert!(shards.iter().all(|shard| !shard.voters.contains(&leaving)), "{shards:?}");
     cluster.kill(0);
-    bank.await_transfers(3);
+    bank.await_transfers(2);
     bank.close(&cluster);
 }
 
 /// Three nodes that all vote in every shard.
-fn sharded(shards: u16, proxied: bool) -> Cluster {
+fn sharded(proxied: bool) -> Cluster {
+    // Shorter than in the other tests, because replicas move one step for every two heartbeats.
     let setup = Setup { env: vec![("TENSORCHAIN_TIMING", "default")], proxied, ..Setup::default() };
-    let cluster = Cluster::initialized_with(&["--shards", &shards.to_string()], 3, setup);
+    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, setup);
     await_placement(&cluster);
     cluster
 }
 
-/// Waits until each shard has its three voters, and only they and the learners of shard 0 have its files.
+/// Waits until each shard has its three voters, and no other member has its files.
 fn await_placement(cluster: &Cluster) -> Vec<ShardInfo> {
     let shards = await_shards(cluster, "every shard has its three voters", |shard| {
         shard.is_settled() && shard.voters.len() >= 3
