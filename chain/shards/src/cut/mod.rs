@@ -20,7 +20,7 @@ use futures_util::future::{join_all, try_join_all};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::two_phase::{Pending, PendingState, ShardStatus, TxId};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::gate::{Gate, HOLD_LEASE, Pass};
 use self::service::Request;
@@ -125,13 +125,16 @@ impl Cuts {
         tokio::spawn(self.clone().keep_hold(number, report, released));
         held.await.map_err(|_| CutError::Timeout)??;
         loop {
-            let statuses = self.settle(self.statuses().await?).await?;
+            // `settle` could wait here for a transaction that this very hold keeps from committing.
+            let statuses = self.statuses().await?;
             if is_consistent(&statuses) {
                 return Ok(Frozen { cuts: self.clone(), statuses, _hold: hold });
             }
             if began.elapsed() >= CUT_TIMEOUT {
                 return Err(CutError::Timeout);
             }
+            // A Finish in flight takes one round, and one that is left to recovery much longer.
+            sleep(Duration::from_millis(1) + began.elapsed() / 8).await;
         }
     }
 
