@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use openraft::Raft;
-use openraft::async_runtime::watch::WatchReceiver;
 use tensor_chain::atomic_io::{atomic_write, sync_dir};
 use tokio::sync::SetOnce;
 
@@ -30,9 +29,9 @@ pub(super) struct Joining {
 
 impl Joining {
     /// `None` if the replica has caught up before, or founded its group.
-    pub(super) fn load(dir: &Path, is_log_empty: bool) -> io::Result<Option<Arc<Self>>> {
+    pub(super) fn load(dir: &Path, is_new: bool) -> io::Result<Option<Arc<Self>>> {
         let file = dir.join(FILE);
-        if is_log_empty {
+        if is_new {
             atomic_write(&file, b"").map_err(io::Error::other)?;
         }
         Ok(file.try_exists()?.then(|| Arc::new(Self { dir: dir.to_owned(), target: SetOnce::new() })))

@@ -110,8 +110,10 @@ impl Replica {
             #[cfg(feature = "simulation")]
             let log = log.on(opening.simulated.map(|simulated| simulated.disk));
             let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
+            // A restored replica has a chain, though its log is empty.
+            let is_new = log.is_empty() && !chain.has_begun();
             // A node's first replica has a new id whenever it has a new log.
-            let joining = if is_sibling { Joining::load(&opening.dir, log.is_empty()) } else { Ok(None) };
+            let joining = if is_sibling { Joining::load(&opening.dir, is_new) } else { Ok(None) };
             Ok((
                 node,
                 chain,
