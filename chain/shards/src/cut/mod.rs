@@ -6,14 +6,17 @@
 //! Under load they rarely are, and no earlier or later heights need be either, because shards finish transactions in
 //! different orders. A cut then holds back new commit decisions until those already made are finished. Prepares and
 //! single-shard writes go on meanwhile.
+//!
+//! A cluster that was restored from a stale snapshot can lack part of a commit, and then its checksums never cancel. It
+//! gets its cuts when two rounds in a row show that no commit is left to finish.
 
 mod gate;
 mod service;
 mod token;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
@@ -86,8 +89,7 @@ impl Frozen {
     /// inconsistent.
     pub async fn release(self) -> Result<(), CutError> {
         let now = self.cuts.statuses().await?;
-        let is_unchanged = now.iter().zip(&self.statuses).all(|(now, then)| now.balance == then.balance);
-        if is_unchanged { Ok(()) } else { Err(CutError::Interrupted) }
+        if have_same_commits(&self.statuses, &now) { Ok(()) } else { Err(CutError::Interrupted) }
     }
 }
 
@@ -124,12 +126,16 @@ impl Cuts {
         let (report, held) = oneshot::channel();
         tokio::spawn(self.clone().keep_hold(number, report, released));
         held.await.map_err(|_| CutError::Timeout)??;
+        let mut earlier = None;
         loop {
             // `settle` could wait here for a transaction that this very hold keeps from committing.
             let statuses = self.statuses().await?;
-            if is_consistent(&statuses) {
+            if is_consistent(&statuses)
+                || earlier.as_deref().is_some_and(|then| lacks_a_part(then, &statuses))
+            {
                 return Ok(Frozen { cuts: self.clone(), statuses, _hold: hold });
             }
+            earlier = Some(statuses);
             if began.elapsed() >= CUT_TIMEOUT {
                 return Err(CutError::Timeout);
             }
@@ -160,20 +166,9 @@ impl Cuts {
         if is_consistent(&statuses) {
             return Ok(statuses);
         }
-        let mut undecided = BTreeSet::new();
-        for (shard, status) in (0..).zip(&statuses) {
-            let own = status.pending.iter().filter(|pending| pending.tx.decider() == shard);
-            undecided.extend(own.map(|pending| pending.tx.id));
-        }
-        let may_be_committed = |pending: &&Pending| {
-            matches!(pending.state, PendingState::Prepared { .. }) && !undecided.contains(&pending.tx.id)
-        };
-        let again = (0..).zip(statuses).map(|(shard, status)| {
-            let ending: Vec<_> =
-                status.pending.iter().filter(may_be_committed).map(|pending| pending.tx.id).collect();
-            async move {
-                if ending.is_empty() { Ok(status) } else { self.status(shard, ending, CUT_TIMEOUT).await }
-            }
+        let unfinished = maybe_committed(&statuses);
+        let again = (0..).zip(statuses).zip(unfinished).map(|((shard, status), ending)| async move {
+            if ending.is_empty() { Ok(status) } else { self.status(shard, ending, CUT_TIMEOUT).await }
         });
         try_join_all(again).await
     }
@@ -219,6 +214,39 @@ impl Cuts {
 
 fn is_consistent(statuses: &[ShardStatus]) -> bool {
     statuses.iter().fold(0, |sum, status| sum ^ status.balance) == 0
+}
+
+fn have_same_commits(then: &[ShardStatus], now: &[ShardStatus]) -> bool {
+    then.iter().zip(now).all(|(then, now)| then.balance == now.balance)
+}
+
+/// For each shard, the transactions that are prepared there and not pending in their decider.
+fn maybe_committed(statuses: &[ShardStatus]) -> Vec<Vec<TxId>> {
+    let mut undecided = BTreeSet::new();
+    for (shard, status) in (0..).zip(statuses) {
+        let own = status.pending.iter().filter(|pending| pending.tx.decider() == shard);
+        undecided.extend(own.map(|pending| pending.tx.id));
+    }
+    let is_open = |pending: &&Pending| {
+        matches!(pending.state, PendingState::Prepared { .. }) && !undecided.contains(&pending.tx.id)
+    };
+    let open = |status: &ShardStatus| status.pending.iter().filter(is_open).map(|of| of.tx.id).collect();
+    statuses.iter().map(open).collect()
+}
+
+/// Whether checksums that do not cancel never will, and then warns of it. Equal rounds show the commits of one instant
+/// between them, and a commit that was unfinished at that instant would still be prepared in the second.
+fn lacks_a_part(then: &[ShardStatus], now: &[ShardStatus]) -> bool {
+    static WARNING: Once = Once::new();
+    let lacks = have_same_commits(then, now) && maybe_committed(now).iter().all(Vec::is_empty);
+    if lacks {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                "a committed transaction is missing from a shard, as after restoring a stale snapshot"
+            )
+        });
+    }
+    lacks
 }
 
 fn heights(statuses: &[ShardStatus]) -> Cut {

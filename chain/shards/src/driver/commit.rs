@@ -129,6 +129,8 @@ impl Driver {
         tx: &Tx,
         parts: BTreeMap<ShardId, Part>,
     ) -> Result<(Outcome, Result<Votes, CommitError>), CommitError> {
+        // Before any step, because an abort would also make the decider adopt the id.
+        self.0.shards.check_session(tx.session).await?;
         let prepares = parts.into_iter().map(|(shard, part)| self.prepare(shard, caller, tx, part));
         let votes = try_join_all(prepares).await.map(Votes::from_iter);
         let decision = match &votes {

@@ -100,21 +100,21 @@ impl Transaction {
         Self { reads, steps, ..Self::default() }
     }
 
-    /// Every shard has a copy of the codebook and the contract, so a write to either goes to all.
+    /// Every shard has a copy of the codebook and the contract, so a write to either goes to all. A read of either
+    /// is checked where it was served: in the shard of its key.
     pub(super) fn split(self, count: ShardId) -> Result<Split, CommitError> {
         let heights = self.begin.as_ref().map(Cut::heights);
         if let Some(got) = heights.map(<[_]>::len).filter(|&got| got != usize::from(count)) {
             return Err(CommitError::ForeignToken { got, expected: count });
         }
         let is_everywhere = |key: &str| key == CODEBOOK_KEY || key == CONTRACT_KEY;
-        let home = |key: &str| if is_everywhere(key) { ROOT } else { shard_of(key, count) };
         let mut contents = BTreeMap::<ShardId, (BTreeSet<String>, Vec<Step>)>::new();
         for key in self.reads {
-            contents.entry(home(&key)).or_default().0.insert(key);
+            contents.entry(shard_of(&key, count)).or_default().0.insert(key);
         }
         let mut additions = Vec::new();
         for step in self.steps {
-            let shard = home(step.key());
+            let shard = if is_everywhere(step.key()) { ROOT } else { shard_of(step.key(), count) };
             if matches!(step, Step::Add(_)) {
                 additions.push(shard);
             }

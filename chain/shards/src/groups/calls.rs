@@ -44,8 +44,6 @@ pub enum Topic {
     Unlocked = 2,
     /// Prepared transactions and their outcomes.
     Driver = 3,
-    /// Wait-for edges.
-    Deadlock = 4,
     /// Consistent cuts.
     Cut = 5,
     /// The state of replicas and their groups.

@@ -121,7 +121,7 @@ impl Shards {
     }
 
     /// A shard adopts any session id that it has not seen, so one that shard 0 has not issued must not reach it.
-    async fn check_session(&self, session: Option<SessionRequest>) -> Result<(), SubmitError> {
+    pub(crate) async fn check_session(&self, session: Option<SessionRequest>) -> Result<(), SubmitError> {
         let root = self.root().replica().replicated();
         let is_issued = || session.is_none_or(|session| root.has_issued(session.client));
         if !is_issued() {

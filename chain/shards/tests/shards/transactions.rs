@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use tensor_chain::addition::{self, Addition};
-use tensor_chain::contract::{Contract, Rule, Shape, Subject};
+use tensor_chain::contract::{CONTRACT_KEY, Contract, Rule, Shape, Subject};
 use tensor_chain::replicated::two_phase::{AbortCause, Decision, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{Height, Operation, Rejection};
+use tensor_chain::{CODEBOOK_KEY, Height, Operation, Rejection};
 use tensor_cluster::Replica;
 use tensor_cluster::api::{SessionRequest, SubmitError, WriteError};
 use tensor_cluster::forward::Caller;
@@ -160,6 +160,14 @@ async fn a_contract_reaches_every_shard_and_merges_keep_their_order() {
     node.commit(writes([add(2, 1.0)])).await.unwrap();
     let merges = node.commit(additions).await.unwrap().merges;
     assert_eq!(merges.iter().map(|merge| merge.name()).collect::<Vec<_>>(), ["deduplicated", "applied"]);
+
+    // A read of a key that every shard has is checked in the shard that serves it.
+    let homes = [CONTRACT_KEY, CODEBOOK_KEY].map(|key| (key, node.shards.shard_of(key)));
+    assert!(homes.iter().any(|&(_, home)| home != 0));
+    for (key, home) in homes {
+        let reading = Transaction::new([key.to_owned()].into(), vec![put(&cluster.key("k", home), "1")]);
+        assert_eq!(node.commit(reading).await.unwrap().participants, [home].into());
+    }
     cluster.shutdown().await;
 }
 
@@ -285,6 +293,19 @@ async fn an_old_outcome_is_deleted_unless_a_participant_still_needs_it() {
     let is_kept = |tx: &Tx| node.replica(0).replicated().ended(tx.id).unwrap().is_some();
     until("the later outcome is deleted", async || !is_kept(&unneeded)).await;
     assert!(is_kept(&needed));
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_part_that_is_lost_for_good_does_not_prevent_cuts() {
+    let cluster = Cluster::of(2, patient()).await;
+    let (node, halved) = (&cluster.nodes[0], Tx::new(TxId([1; 16]), [0, 1], 0));
+    // As after a stale snapshot, in which shard 1 is from before its Prepare.
+    node.prepare(0, &halved, part(&cluster.key("key", 0), "1")).await;
+    node.decide(&halved, Decision::Commit { votes: [0, 1].into() }).await;
+    assert_eq!(node.driver.cut().await.unwrap().heights(), [1, 0].map(Height));
+    node.commit(writes([0, 1].map(|shard| put(&cluster.key("key", shard), "2")))).await.unwrap();
+    assert_eq!(node.driver.cut().await.unwrap().heights(), [2, 1].map(Height));
     cluster.shutdown().await;
 }
 
