@@ -18,6 +18,7 @@ declare -A what=(
   [kills]="1,000 kills (kill -9) of real nodes under load"
   [pauses]="100 paused leaders"
   [partitions]="200 partitions"
+  [shards]="a bank on shards: 40 kills, 9 partitions, 2 joins; simulated crashes at every moment of a commit"
   [soak]="$SOAK_SECONDS s of mixed reads and writes on three nodes: memory, open files and threads stay flat"
   [syscalls]="a fault in each of the first 200 system calls of a single node"
   [faults]="200 faults in system calls of one node of three"
@@ -35,14 +36,18 @@ declare -A what=(
   [second-driver]="the GPU backend under a second driver"
   [fuzz]="each fuzz target of the decoders for a minute"
 )
-suites=(kills pauses partitions soak syscalls faults flips puts bytes power power-files divergence simulation gossip
-  properties guard asan second-driver fuzz)
+suites=(kills pauses partitions shards soak syscalls faults flips puts bytes power power-files divergence simulation
+  gossip properties guard asan second-driver fuzz)
 
 run() {
   case $1 in
     kills) CLUSTER_KILLS=1000 tests cluster kills:: ;;
     pauses) CLUSTER_PAUSES=100 tests cluster pause:: ;;
     partitions) CLUSTER_PARTITIONS=200 tests cluster partitions_lose ;;
+    shards)
+      SHARD_KILLS=40 SHARD_JOINS=2 SHARD_PARTITIONS=9 tests cluster --include-ignored shards:: &&
+        SIM_CRASH_EVERY=1 tests/simulation.sh every_role
+      ;;
     soak)
       # With the small storage sizes the caches are full within the first quarter, so that only a leak can grow.
       cargo build --release --locked -q -p tensor-node -p tensor-bench &&
