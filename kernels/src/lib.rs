@@ -65,7 +65,6 @@ pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
 pub use shared::regions::{Outside, Point, RecentEntries, Region, check_regions};
 pub use shared::sparse_search::SparseCorpus;
 pub use simd::variant::{Explanation, Variant};
-pub use types::SparseMetric;
 pub use types::{
     ByteView, ClassMatrix, Codebook, ConflictClass, ConflictCounts, ConflictList, ConflictPair,
     ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DeltaSum, DeltaVector, DenseRows, DenseView,
@@ -74,3 +73,4 @@ pub use types::{
     RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity, SparseBatch, SparseVec,
     Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };
+pub use types::{Control, Progress, SparseMetric};

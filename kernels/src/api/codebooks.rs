@@ -25,7 +25,7 @@ impl Kernels {
         if rows.rows() > 0 && !book.is_empty() {
             same_dim(rows.dim(), book.dim())?;
         }
-        Ok(self.run(|backend| backend.quantize(book, rows)))
+        self.run_watched(|backend, watch| watch.lend(|| backend.quantize(book, rows)))
     }
 
     /// The nearest entry of each delta by cosine or Euclidean distance, decided in integers, ties to

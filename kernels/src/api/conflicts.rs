@@ -11,7 +11,7 @@ use crate::run::{Fallback, Run};
 use crate::simd::variant::Explanation;
 use crate::types::{
     ClassMatrix, ConflictCounts, ConflictList, ConflictPair, CosineRows, KernelError, KeySets, Thresholds,
-    Vectors,
+    Vectors, Watch,
 };
 
 impl Kernels {
@@ -29,7 +29,7 @@ impl Kernels {
         keys: Option<&KeySets>,
         thresholds: &Thresholds,
     ) -> Result<Run<ConflictList>, KernelError> {
-        Ok(self.run_conflict_matrix(&ConflictInput::all_pairs(vectors, keys)?, thresholds))
+        self.run_conflict_matrix(&ConflictInput::all_pairs(vectors, keys)?, thresholds)
     }
 
     /// Classes of all pairs of a row of `left` and a row of `right`; otherwise as
@@ -44,7 +44,7 @@ impl Kernels {
         keys: Option<(&KeySets, &KeySets)>,
         thresholds: &Thresholds,
     ) -> Result<Run<ConflictList>, KernelError> {
-        Ok(self.run_conflict_matrix(&ConflictInput::cross(left, right, keys)?, thresholds))
+        self.run_conflict_matrix(&ConflictInput::cross(left, right, keys)?, thresholds)
     }
 
     /// Several conflict matrices in one call, such as a block's deltas against each other and against earlier ones.
@@ -100,7 +100,9 @@ impl Kernels {
         thresholds: &Thresholds,
     ) -> Result<Run<ConflictCounts>, KernelError> {
         let input = ConflictInput::all_pairs(vectors, keys)?;
-        Ok(self.run_sized(input.size(), |backend| backend.conflict_counts(&input, thresholds)))
+        self.watched(|watch| {
+            self.run_sized(input.size(), |backend| watch.lend(|| backend.conflict_counts(&input, thresholds)))
+        })
     }
 
     /// Streams the pairs that are not orthogonal to `sink` in chunks; otherwise as
@@ -120,7 +122,11 @@ impl Kernels {
         sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let input = ConflictInput::all_pairs(vectors, keys)?;
-        Ok(self.run_sized(input.size(), |backend| backend.conflict_rows(&input, thresholds, sink)))
+        self.watched(|watch| {
+            self.run_sized(input.size(), |backend| {
+                watch.lend(|| backend.conflict_rows(&input, thresholds, sink))
+            })
+        })
     }
 
     /// As [`conflict_matrix`](Self::conflict_matrix), but refuses to list more than `limit` pairs.
@@ -190,7 +196,7 @@ impl Kernels {
     ) -> Result<Run<()>, KernelError> {
         let rows = rows.into();
         same_len("out", out.rows(), rows.rows())?;
-        Ok(self.run(|backend| backend.cosine_classes(rows, thresholds, out)))
+        self.run_watched(|backend, watch| watch.lend(|| backend.cosine_classes(rows, thresholds, out)))
     }
 
     /// The pairs of [`cosine_classes`](Self::cosine_classes) that are not orthogonal: less memory where they are few.
@@ -200,11 +206,31 @@ impl Kernels {
         rows: impl Into<CosineRows<'a>>,
         thresholds: &Thresholds,
     ) -> Run<ConflictList> {
-        let rows = rows.into();
+        self.run_cosine_conflicts(rows.into(), thresholds, &Watch::default())
+    }
+
+    /// [`cosine_conflicts`](Self::cosine_conflicts) that can be [cancelled](Self::with_control).
+    ///
+    /// # Errors
+    /// [`KernelError::Cancelled`].
+    pub fn try_cosine_conflicts<'a>(
+        &self,
+        rows: impl Into<CosineRows<'a>>,
+        thresholds: &Thresholds,
+    ) -> Result<Run<ConflictList>, KernelError> {
+        self.watched(|watch| self.run_cosine_conflicts(rows.into(), thresholds, watch))
+    }
+
+    fn run_cosine_conflicts(
+        &self,
+        rows: CosineRows<'_>,
+        thresholds: &Thresholds,
+        watch: &Watch,
+    ) -> Run<ConflictList> {
         self.run_accelerated(
             &Request::CosineConflicts(rows, thresholds),
             |accelerator| accelerator.cosine_conflicts(rows, thresholds),
-            || self.run(|backend| backend.cosine_conflicts(rows, thresholds)),
+            || self.run(|backend| watch.lend(|| backend.cosine_conflicts(rows, thresholds))),
         )
     }
 
@@ -215,14 +241,24 @@ impl Kernels {
         self.backend.explain_conflicts(&ConflictInput::triangle(vectors, None))
     }
 
-    fn run_conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> Run<ConflictList> {
-        self.run_accelerated(
-            &Request::ConflictMatrices(std::slice::from_ref(input), thresholds),
-            |accelerator| {
-                let mut lists = accelerator.conflict_matrices(std::slice::from_ref(input), thresholds)?;
-                lists.pop().ok_or(Fallback::Mismatch)
-            },
-            || self.run_sized(input.size(), |backend| backend.conflict_matrix(input, thresholds)),
-        )
+    fn run_conflict_matrix(
+        &self,
+        input: &ConflictInput<'_>,
+        thresholds: &Thresholds,
+    ) -> Result<Run<ConflictList>, KernelError> {
+        self.watched(|watch| {
+            self.run_accelerated(
+                &Request::ConflictMatrices(std::slice::from_ref(input), thresholds),
+                |accelerator| {
+                    let mut lists = accelerator.conflict_matrices(std::slice::from_ref(input), thresholds)?;
+                    lists.pop().ok_or(Fallback::Mismatch)
+                },
+                || {
+                    self.run_sized(input.size(), |backend| {
+                        watch.lend(|| backend.conflict_matrix(input, thresholds))
+                    })
+                },
+            )
+        })
     }
 }

@@ -76,7 +76,10 @@ impl Accelerated {
                 (run, took)
             }
         };
-        self.learn(work, fallback.is_none(), took);
+        // The time of a cancelled call says nothing about its work.
+        if !kernels.watch.is_cancelled() {
+            self.learn(work, fallback.is_none(), took);
+        }
         run.info = RunInfo { fallback, choice, elapsed: start.elapsed(), ..run.info };
         run
     }

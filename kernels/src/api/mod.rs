@@ -22,7 +22,7 @@ use crate::platform::isa::Isa;
 use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
 use crate::simd::pairs::is_small;
-use crate::types::KernelError;
+use crate::types::{Control, KernelError, Watch};
 
 /// A backend and its worker threads. Cheap to clone; share one for the whole program.
 ///
@@ -40,6 +40,7 @@ pub struct Kernels {
     backend: Arc<dyn Backend>,
     pool: Arc<rayon::ThreadPool>,
     accelerated: Option<Accelerated>,
+    watch: Watch,
 }
 
 impl Kernels {
@@ -80,7 +81,7 @@ impl Kernels {
         let threads = threads.count();
         let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build();
         let pool = pool.map_err(|error| KernelError::Threads { threads, reason: error.to_string() })?;
-        Ok(Self { backend, pool: Arc::new(pool), accelerated: None })
+        Ok(Self { backend, pool: Arc::new(pool), accelerated: None, watch: Watch::default() })
     }
 
     /// Adds an accelerator, which is tried first for the operations that it implements. Each [`RunInfo`] names the side
@@ -99,6 +100,21 @@ impl Kernels {
             accelerated.selector = Some(Arc::new(selector));
         }
         self
+    }
+
+    /// A handle on the same threads whose long calls report their progress to `control`, and return
+    /// [`KernelError::Cancelled`] soon after it is cancelled. An output buffer then holds unspecified values.
+    ///
+    /// Calls that return no `Result` run to their end. So does work that an accelerator has started.
+    #[must_use]
+    pub fn with_control(&self, control: &Control) -> Self {
+        Self { watch: Watch::of(control), ..self.clone() }
+    }
+
+    /// The control, if there is one.
+    #[must_use]
+    pub const fn control(&self) -> Option<&Control> {
+        self.watch.control()
     }
 
     /// The selector, if there is one.
@@ -194,6 +210,22 @@ impl Kernels {
         let start = Instant::now();
         let value = self.install(|| operation(&*self.backend));
         self.ran(value, start)
+    }
+
+    /// As [`run`](Self::run), for an operation that can be cancelled.
+    pub(crate) fn run_watched<T: Send>(
+        &self,
+        operation: impl FnOnce(&dyn Backend, &Watch) -> T + Send,
+    ) -> Result<Run<T>, KernelError> {
+        self.watched(|watch| self.run(|backend| operation(backend, watch)))
+    }
+
+    /// Makes a call that can be cancelled, and discards its result if it was.
+    pub(crate) fn watched<T>(&self, call: impl FnOnce(&Watch) -> T) -> Result<T, KernelError> {
+        self.watch.check()?;
+        self.watch.begin(0);
+        let value = call(&self.watch);
+        self.watch.finish().map(|()| value)
     }
 
     pub(crate) fn ran<T>(&self, value: T, start: Instant) -> Run<T> {

@@ -38,11 +38,17 @@ impl Kernels {
         if !(min..=max).contains(&at_least) {
             return Err(KernelError::BadThreshold { name: "at_least", got: at_least, min, max });
         }
-        Ok(self.run_accelerated(
-            &Request::AllPairs(pairs, similarity, at_least),
-            |accelerator| accelerator.all_pairs(pairs, similarity, at_least),
-            || self.run_sized(pairs.size(), |backend| backend.all_pairs(pairs, similarity, at_least)),
-        ))
+        self.watched(|watch| {
+            self.run_accelerated(
+                &Request::AllPairs(pairs, similarity, at_least),
+                |accelerator| accelerator.all_pairs(pairs, similarity, at_least),
+                || {
+                    self.run_sized(pairs.size(), |backend| {
+                        watch.lend(|| backend.all_pairs(pairs, similarity, at_least))
+                    })
+                },
+            )
+        })
     }
 
     /// The scores of all pairs of sparse rows in f32, each at the index given by [`Pairs::place`].
@@ -64,8 +70,7 @@ impl Kernels {
             return Err(KernelError::TooLarge { what: "pairs", got, limit });
         }
         let mut scores = AlignedBuf::zeroed(got);
-        let run =
-            self.run_sized(pairs.size(), |backend| backend.all_pairs_scores(pairs, similarity, &mut scores));
+        let run = self.all_pairs_scores_into(pairs, similarity, &mut scores)?;
         Ok(run.map(|()| scores))
     }
 
@@ -83,7 +88,11 @@ impl Kernels {
             let expected = usize::try_from(pairs.count()).unwrap_or(usize::MAX);
             return Err(KernelError::LengthMismatch { what: "scores", got: scores.len(), expected });
         }
-        Ok(self.run_sized(pairs.size(), |backend| backend.all_pairs_scores(pairs, similarity, scores)))
+        self.watched(|watch| {
+            self.run_sized(pairs.size(), |backend| {
+                watch.lend(|| backend.all_pairs_scores(pairs, similarity, scores))
+            })
+        })
     }
 
     /// Which algorithm [`all_pairs`](Self::all_pairs) would use and why; `None` if the backend has only one.

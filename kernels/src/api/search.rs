@@ -39,6 +39,15 @@ impl Kernels {
         self.run(|backend| backend.corpus(rows))
     }
 
+    /// [`corpus`](Self::corpus) that can be [cancelled](Self::with_control).
+    ///
+    /// # Errors
+    /// [`KernelError::Cancelled`].
+    pub fn try_corpus<'a>(&self, rows: impl Into<SearchRows<'a>>) -> Result<Run<Corpus<'a>>, KernelError> {
+        let rows = rows.into();
+        self.run_watched(|backend, watch| watch.lend(|| backend.corpus(rows)))
+    }
+
     /// [`search`](Self::search) in a corpus that is kept, or among some of its rows.
     ///
     /// ```
@@ -71,7 +80,7 @@ impl Kernels {
             Some(mask) if mask.rows() != rows.rows() => {
                 Err(KernelError::LengthMismatch { what: "row mask", got: mask.rows(), expected: rows.rows() })
             }
-            _ => Ok(self.search_together(corpus, queries.for_metric(options.metric), options)),
+            _ => self.watched(|_| self.search_together(corpus, queries.for_metric(options.metric), options)),
         }
     }
 
@@ -118,19 +127,24 @@ impl Kernels {
     ) -> Result<(Run<Answers>, SearchStats), KernelError> {
         let queries = queries.into();
         check_dim(corpus.rows(), queries)?;
-        let on_cpu = || self.run(|backend| backend.search_with_stats(corpus, queries, metric, k, threshold));
-        let Run { value: (value, stats), info } = match (Goal { k, threshold }).to_wanted() {
-            None => on_cpu(),
-            Some(wanted) => {
-                let options = SearchOptions::new(metric, wanted);
-                let on_device = |accelerator: &dyn Accelerator| {
-                    let answers = accelerator.search(corpus, queries, &options)?;
-                    let stats = SearchStats::of(corpus.rows().rows(), &answers);
-                    Ok((answers, stats))
-                };
-                self.run_accelerated(&Request::Search(corpus, queries, &options), on_device, on_cpu)
-            }
+        let on_cpu = || {
+            self.run(|backend| {
+                self.watch.lend(|| backend.search_with_stats(corpus, queries, metric, k, threshold))
+            })
         };
+        let Run { value: (value, stats), info } =
+            self.watched(|_| match (Goal { k, threshold }).to_wanted() {
+                None => on_cpu(),
+                Some(wanted) => {
+                    let options = SearchOptions::new(metric, wanted);
+                    let on_device = |accelerator: &dyn Accelerator| {
+                        let answers = accelerator.search(corpus, queries, &options)?;
+                        let stats = SearchStats::of(corpus.rows().rows(), &answers);
+                        Ok((answers, stats))
+                    };
+                    self.run_accelerated(&Request::Search(corpus, queries, &options), on_device, on_cpu)
+                }
+            })?;
         Ok((Run { value, info }, stats))
     }
 
@@ -145,15 +159,17 @@ impl Kernels {
             self.run_accelerated(
                 &Request::Search(corpus, queries, options),
                 |accelerator| accelerator.search(corpus, queries, options),
-                || self.run(|backend| backend.search(corpus, queries, options)),
+                || self.run(|backend| self.watch.lend(|| backend.search(corpus, queries, options))),
             )
         };
         match &self.accelerated {
-            // A thread of the pool must not wait for another caller, who may need the pool.
+            // A thread of the pool must not wait for another caller, who may need the pool. A call that can be
+            // cancelled must not answer for others.
             Some(accelerated)
                 if accelerated.may_be_asked()
                     && corpus.is_packed()
                     && options.only.is_none()
+                    && self.control().is_none()
                     && self.pool.current_thread_index().is_none() =>
             {
                 let SearchOptions { metric, wanted, .. } = *options;

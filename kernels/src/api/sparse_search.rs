@@ -52,6 +52,8 @@ impl Kernels {
         if corpus.rows().rows() > 0 && !range.is_empty() {
             same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
         }
-        Ok(self.run(|_| search(corpus, queries, range, metric, k.unwrap_or(usize::MAX), threshold)))
+        self.run_watched(|_, watch| {
+            search(corpus, queries, range, metric, k.unwrap_or(usize::MAX), threshold, watch)
+        })
     }
 }

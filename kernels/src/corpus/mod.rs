@@ -9,7 +9,7 @@ use crate::simd::search::coded::CodedPanels;
 use crate::simd::tile::DIM_LIMIT;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
-use crate::types::SearchRows;
+use crate::types::{SearchRows, Watch};
 
 /// Rows to be searched: as they are ([`Corpus::unpacked`]), or packed by [`Kernels::corpus`](crate::Kernels::corpus).
 ///
@@ -40,7 +40,9 @@ impl<'a> Corpus<'a> {
 
     /// Packs the rows for repeated search.
     pub(crate) fn pack(level: Level, rows: SearchRows<'a>) -> Self {
-        let packed = (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, 0..rows.rows()));
+        let watch = Watch::claim();
+        watch.begin(rows.rows() as u64);
+        let packed = (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, 0..rows.rows(), &watch));
         Self::new(rows, packed)
     }
 

@@ -122,11 +122,14 @@ impl Segment {
             return kernels.search_corpus(&Corpus::unpacked(self.view()), queries, &options);
         }
         self.rows.with_dependent(|storage, slot| {
-            let corpus = slot.get().unwrap_or_else(|| {
-                // Packed outside the lock: a pool thread that waits for packing may run another search of this segment.
-                let packed = kernels.corpus(storage.view()).value;
-                slot.get_or_init(|| packed)
-            });
+            let corpus = match slot.get() {
+                Some(corpus) => corpus,
+                None => {
+                    // Packed outside the lock: a pool thread that waits for packing may run another search of this segment.
+                    let packed = kernels.try_corpus(storage.view())?.value;
+                    slot.get_or_init(|| packed)
+                }
+            };
             kernels.search_corpus(corpus, queries, &options)
         })
     }

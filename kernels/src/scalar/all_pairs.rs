@@ -2,13 +2,13 @@
 
 use crate::exact::{FloatPair, PairView, SquaredNorm, jaccard_at_least};
 use crate::types::sparse_score::{intersect, score};
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity};
+use crate::types::{Decimal, Pairs, ScoredPair, Similarity, Watch};
 
 /// The pairs whose score is `at_least`. Cost: pairs × nnz.
 pub(crate) fn all_pairs(pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal) -> Vec<ScoredPair> {
     let (left, right) = (pairs.left(), pairs.right());
     let mut found = Vec::new();
-    for i in 0..left.rows() {
+    for i in Watch::claim().rows(left.rows()) {
         for j in pairs.first_partner(i)..right.rows() {
             let (a, b) = (left.row(i), right.row(j));
             let matches = intersect(a.0, b.0);

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use crate::exact::{Comparison, ExactRows, classify};
 use crate::types::sparse_score::intersect;
-use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds};
+use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Thresholds, Watch};
 
 /// The pairs that are not orthogonal. Cost: pairs × nnz.
 pub(crate) fn conflict_matrix<B: ExactRows>(
@@ -40,7 +40,7 @@ fn rows<'a, B: ExactRows>(
     thresholds: &'a Thresholds,
 ) -> impl Iterator<Item = Vec<ConflictPair>> + use<'a, B> {
     let classifier = ExactClassifier::new(job, thresholds);
-    (0..job.left.rows()).map(move |i| {
+    Watch::claim().rows(job.left.rows()).map(move |i| {
         let first = if job.triangle { i + 1 } else { 0 };
         (first..job.right.rows()).filter_map(|j| classifier.verdict(i, j)).collect()
     })

@@ -1,7 +1,7 @@
 //! Exact search by the shortest route: score every row, then sort.
 
 use crate::exact::{Candidate, Refiner};
-use crate::types::{Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats};
+use crate::types::{Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats, Watch};
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
 /// Cost: queries × rows × dim.
@@ -19,6 +19,7 @@ pub(crate) fn search_with_stats(
     queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
+    let watch = Watch::claim();
     let corpus = corpus.for_metric(spec.metric);
     let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
     let mut room = corpus.room();
@@ -27,13 +28,16 @@ pub(crate) fn search_with_stats(
         let refiner = Refiner::new(spec.metric, corpus, query);
         #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
         let rows = (0..corpus.rows() as u32).filter(|&row| spec.allows(row as usize));
+        let rows = rows.take_while(|_| !watch.is_cancelled());
         let candidates: Vec<Candidate> = rows.map(|row| refiner.candidate(row, &mut room)).collect();
         scored += candidates.len() as u64;
         let nearest = refiner.nearest(candidates, spec.goal);
         exact += refiner.exact_rows();
         nearest
     };
-    let answers: Vec<_> = queries.view_of(&asked).iter().map(answer).collect();
+    let asked = queries.view_of(&asked);
+    let answers: Vec<_> =
+        watch.clone().rows(asked.rows()).map(|query| asked.row(query)).map(answer).collect();
     let stats = SearchStats { candidates: scored, scored, exact, ..SearchStats::of(corpus.rows(), &answers) };
     (answers, stats)
 }

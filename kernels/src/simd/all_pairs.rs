@@ -9,7 +9,7 @@ use super::pairs::{Consumer, Index, LANES, cosine_error, index, row_lens, scan, 
 use super::variant::{Explanation, Wants};
 use crate::exact::{ExactRows, PairView, SquaredNorm, jaccard_at_least};
 use crate::platform::isa::Level;
-use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch};
+use crate::types::{Decimal, Pairs, ScoredPair, Similarity, SparseBatch, Watch};
 
 /// The pairs whose score is `at_least`, ascending.
 pub(crate) fn all_pairs(
@@ -18,6 +18,7 @@ pub(crate) fn all_pairs(
     similarity: Similarity,
     at_least: Decimal,
 ) -> Vec<ScoredPair> {
+    let watch = Watch::claim();
     let wants = match similarity {
         Similarity::Cosine => Cosines::WANTS,
         Similarity::Jaccard => Jaccards::WANTS,
@@ -28,17 +29,17 @@ pub(crate) fn all_pairs(
         Similarity::Cosine => {
             let cosines = Cosines::new(pairs, at_least);
             let start = |_, ()| Found::new(&cosines);
-            let Ok(found) = scan(level, &index, rows, |_| (), start, Found::sorted);
+            let Ok(found) = scan(level, &index, rows, &watch, |_| (), start, Found::sorted);
             found.concat()
         }
         Similarity::Jaccard => {
             let indices = Jaccards::new(pairs, at_least);
             let start = |_, ()| Found::new(&indices);
-            let Ok(found) = scan(level, &index, rows, |_| (), start, Found::sorted);
+            let Ok(found) = scan(level, &index, rows, &watch, |_| (), start, Found::sorted);
             found.concat()
         }
     };
-    if similarity == Similarity::Jaccard {
+    if similarity == Similarity::Jaccard && !watch.is_cancelled() {
         add_zero_rows(pairs, &mut found);
     }
     found

@@ -10,7 +10,7 @@ use super::pairs::{Consumer, index, row_lens, scan};
 use super::stream;
 use super::variant::Wants;
 use crate::platform::isa::Level;
-use crate::types::{Pairs, Similarity, SparseBatch};
+use crate::types::{Pairs, Similarity, SparseBatch, Watch};
 
 /// From this many scores on they are written past the caches.
 const STREAMED: usize = 1 << 20;
@@ -19,6 +19,7 @@ const EXACT_IN_F32: usize = 1 << 24;
 
 /// Writes the score of every pair to its place.
 pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]) {
+    let watch = Watch::claim();
     let wants = match similarity {
         Similarity::Cosine => Cosines::WANTS,
         Similarity::Jaccard => Jaccards::WANTS,
@@ -39,7 +40,7 @@ pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Simi
             let start = |range: Range<usize>, scores| Cosines {
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, &watch, parts, start, done);
         }
         Similarity::Jaccard => {
             let lens = row_lens(pairs.right());
@@ -48,7 +49,7 @@ pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Simi
                 left: pairs.left(),
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, &watch, parts, start, done);
         }
     }
 }

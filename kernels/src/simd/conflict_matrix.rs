@@ -10,7 +10,9 @@ use super::pairs::{Consumer, Index, LANES, Side, cosine_error, scan, take, units
 use super::variant::{Explanation, Wants};
 use crate::exact::{Comparison, ExactRows, PairView, classify, pairs_of_zero_rows, with_zero_rows};
 use crate::platform::isa::Level;
-use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds};
+use crate::types::{
+    ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds, Watch,
+};
 
 const WANTS: Wants = Wants { dots: true, counts: true, every_pair: false };
 
@@ -21,7 +23,8 @@ pub(crate) fn conflict_matrix<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
 ) -> ConflictList {
-    let Ok(found) = run::<B, true, _, Infallible>(level, job, thresholds, |found| Ok(found.sorted()));
+    let Ok(found) =
+        run::<B, true, _, Infallible>(level, job, thresholds, &Watch::claim(), |found| Ok(found.sorted()));
     job.list(with_zero_rows(job, found.concat()))
 }
 
@@ -31,7 +34,8 @@ pub(crate) fn conflict_counts<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
 ) -> ConflictCounts {
-    let Ok(found) = run::<B, false, _, Infallible>(level, job, thresholds, |found| Ok(found.counts));
+    let Ok(found) =
+        run::<B, false, _, Infallible>(level, job, thresholds, &Watch::claim(), |found| Ok(found.counts));
     let mut counts = ConflictCounts::new(job.pairs());
     pairs_of_zero_rows(job).for_each(|pairs| counts.extend(&pairs));
     found.iter().fold(counts, ConflictCounts::plus)
@@ -44,14 +48,18 @@ pub(crate) fn conflict_rows<B: ExactRows>(
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
 ) -> ControlFlow<()> {
-    let give =
-        |pairs: &[ConflictPair]| if pairs.is_empty() { ControlFlow::Continue(()) } else { sink(pairs) };
+    let watch = Watch::claim();
+    let give = |pairs: &[ConflictPair]| match pairs {
+        _ if watch.is_cancelled() => ControlFlow::Break(()),
+        [] => ControlFlow::Continue(()),
+        _ => sink(pairs),
+    };
     pairs_of_zero_rows(job).try_for_each(|pairs| give(&pairs))?;
     let finish = |found: Found<'_, B, true>| match give(&found.sorted()) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(()),
     };
-    match run::<B, true, _, ()>(level, job, thresholds, finish) {
+    match run::<B, true, _, ()>(level, job, thresholds, &watch, finish) {
         Ok(_) => ControlFlow::Continue(()),
         Err(()) => ControlFlow::Break(()),
     }
@@ -69,12 +77,13 @@ fn run<B: ExactRows, const LISTS: bool, R: Send, E: Send>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
+    watch: &Watch,
     finish: impl Fn(Found<'_, B, LISTS>) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
     let classifier = PairClassifier::new(job, thresholds);
     let (left, right) = classifier.sides();
     let index = Index::new(level, WANTS, &left, right.as_ref());
-    scan(level, &index, job.left.rows(), |_| (), |_, ()| Found::new(&classifier), finish)
+    scan(level, &index, job.left.rows(), watch, |_| (), |_, ()| Found::new(&classifier), finish)
 }
 
 /// What decides pairs.

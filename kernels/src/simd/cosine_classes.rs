@@ -22,7 +22,7 @@ use self::units::Units;
 use super::tile::{DIM_LIMIT, SIDE};
 use crate::exact::Directions;
 use crate::platform::isa::Level;
-use crate::types::{CLASS_BLOCK, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds};
+use crate::types::{CLASS_BLOCK, ClassMatrix, ClassShape, ConflictList, CosineRows, Thresholds, Watch};
 
 /// Blocks of 32 rows in a task, which meet a panel while it is in a near cache: few enough that each thread gets several
 /// tasks, and that a list of pairs takes little room.
@@ -41,6 +41,7 @@ pub(crate) fn cosine_classes(
     thresholds: &Thresholds,
     matrix: &mut ClassMatrix,
 ) {
+    let watch = &watch_pairs(rows);
     let shape = matrix.shape();
     let step = shape.blocks() / (8 * rayon::current_num_threads());
     let mut rest = matrix.rules_mut();
@@ -52,13 +53,13 @@ pub(crate) fn cosine_classes(
     }
     if fills_tiles(rows) {
         let write_strip = filtered(level, rows, thresholds);
-        strips.into_par_iter().for_each(|(blocks, rules)| write_strip(blocks, rules));
+        strips.into_par_iter().for_each(|(blocks, rules)| write_strip(blocks, rules, watch));
     } else {
         let judge = Directions::new(rows);
         strips.into_par_iter().for_each(|(blocks, rules)| {
             let first = shape.start(blocks.start);
             for i in blocks.start * SIDE..(blocks.end * SIDE).min(rows.rows()) {
-                for j in i + 1..rows.rows() {
+                for j in partners(rows, i, watch) {
                     rules[shape.position(i, j) - first] = judge.rule(i, j, thresholds);
                 }
             }
@@ -68,11 +69,12 @@ pub(crate) fn cosine_classes(
 
 /// The pairs that are not orthogonal. Memory: the pairs, and `128 · rows` bytes a thread.
 pub(crate) fn cosine_conflicts(level: Level, rows: CosineRows<'_>, thresholds: &Thresholds) -> ConflictList {
+    let watch = &watch_pairs(rows);
     let shape = ClassShape::new(rows.rows());
     if !fills_tiles(rows) {
         let judge = Directions::new(rows);
         let of_row =
-            |i| (i + 1..rows.rows()).filter_map(|j| judge.pair(i, j, thresholds)).collect::<Vec<_>>();
+            |i| partners(rows, i, watch).filter_map(|j| judge.pair(i, j, thresholds)).collect::<Vec<_>>();
         let found: Vec<_> = (0..rows.rows()).into_par_iter().map(of_row).collect();
         return shape.conflict_list(found.concat());
     }
@@ -80,16 +82,33 @@ pub(crate) fn cosine_conflicts(level: Level, rows: CosineRows<'_>, thresholds: &
     let found: Vec<_> = tasks(shape, *BLOCKS_PER_TASK.start())
         .into_par_iter()
         .map_init(Vec::new, |rules, blocks| {
+            if watch.is_cancelled() {
+                return Vec::new();
+            }
             // All rows that exist are written; behind the last one nothing of the task before may be left.
             rules.clear();
             rules.resize(strip_len(shape, &blocks), 0);
-            write_strip(blocks.clone(), rules);
+            write_strip(blocks.clone(), rules, watch);
             let mut pairs = Vec::new();
             shape.list(blocks, rules, &mut pairs);
             pairs
         })
         .collect();
     shape.conflict_list(found.concat())
+}
+
+/// The watch of this call. Its progress counts pairs.
+fn watch_pairs(rows: CosineRows<'_>) -> Watch {
+    let (watch, rows) = (Watch::claim(), rows.rows() as u64);
+    watch.begin(rows * rows.saturating_sub(1) / 2);
+    watch
+}
+
+/// The rows behind row `i`, counted as progress; none once the call is cancelled.
+fn partners(rows: CosineRows<'_>, i: usize, watch: &Watch) -> Range<usize> {
+    let partners = if watch.is_cancelled() { 0..0 } else { i + 1..rows.rows() };
+    watch.advance(partners.len() as u64);
+    partners
 }
 
 /// Tasks of `step` blocks of rows.

@@ -30,7 +30,7 @@ use self::scan::Scan;
 use self::shortlist::Shortlist;
 use crate::platform::isa::{Isa, Level};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
-use crate::types::{Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats};
+use crate::types::{Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats, Watch};
 
 /// From this many queries on, rows that are scanned only once are worth packing: coding a row takes about as long as
 /// this many f32 dot products.
@@ -80,7 +80,7 @@ pub(crate) fn search_with_stats(
         answers.resize(queries.rows(), Vec::new());
     } else {
         let (batch, mut room) = (search.batch(), Vec::new());
-        for first in (0..queries.rows()).step_by(batch) {
+        for first in (0..queries.rows()).step_by(batch).take_while(|_| !search.watch.is_cancelled()) {
             let range = first..(first + batch).min(queries.rows());
             answers.extend(search.answer(&fetch::rows(level, queries, range, &mut room)));
         }
@@ -124,6 +124,8 @@ struct Search<'a> {
     /// Whether every component of the queries is an integer that fits a signed byte.
     has_byte_queries: bool,
     counts: Counts,
+    /// Progress counts pairs of a query and a row.
+    watch: Watch,
 }
 
 /// The fields of [`SearchStats`] that the stages count.
@@ -137,10 +139,12 @@ struct Counts {
 
 impl<'a> Search<'a> {
     fn new(level: Level, corpus: CorpusView<'a>, queries: SearchRows<'_>, mut spec: SearchSpec<'a>) -> Self {
+        let watch = Watch::claim();
         let rows = corpus.rows.for_metric(spec.metric);
+        watch.begin(queries.rows() as u64 * rows.rows() as u64);
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
         let has_byte_queries = queries.are_integers();
-        Self { level, rows, coded: corpus.coded, spec, has_byte_queries, counts: Counts::default() }
+        Self { level, rows, coded: corpus.coded, spec, has_byte_queries, counts: Counts::default(), watch }
     }
 
     /// Queries that share one pass over the corpus: enough to pay for the pass, which costs more if it has to pack.
@@ -183,12 +187,16 @@ impl<'a> Search<'a> {
             known = Scan::new(self, queries, packed, 0).run(known);
         } else {
             for first in (0..rows).step_by(piece) {
-                let packed = CodedPanels::pack(self.level, self.rows, first..(first + piece).min(rows));
+                let packed =
+                    CodedPanels::pack(self.level, self.rows, first..(first + piece).min(rows), &self.watch);
+                if self.watch.is_cancelled() {
+                    return Vec::new();
+                }
                 known = Scan::new(self, queries, &packed, first).run(known);
             }
         }
         let nearest = |(query, list): (&&[f32], Option<Shortlist>)| {
-            let mut list = list?;
+            let mut list = list.filter(|_| !self.watch.is_cancelled())?;
             list.confirms_guesses().then(|| self.nearest(query, list))?
         };
         let answers = queries.par_iter().zip(known).map(nearest).collect();

@@ -178,6 +178,9 @@ pub enum KernelError {
         /// The text as given.
         got: String,
     },
+    /// The call was stopped by [`Control::cancel`](crate::Control::cancel).
+    #[error("cancelled")]
+    Cancelled,
     /// The worker threads could not be started.
     #[error("cannot start {threads} worker threads: {reason}")]
     Threads {

@@ -14,7 +14,7 @@ use rayon::prelude::*;
 
 pub use self::corpus::SparseCorpus;
 use crate::exact::SparseRefiner;
-use crate::types::{Neighbor, SparseBatch, SparseMetric, Threshold};
+use crate::types::{Neighbor, SparseBatch, SparseMetric, Threshold, Watch};
 
 /// Queries in one task.
 const BLOCK: usize = 16;
@@ -27,17 +27,23 @@ pub(crate) fn search(
     metric: SparseMetric,
     k: usize,
     threshold: Option<Threshold>,
+    watch: &Watch,
 ) -> Vec<Vec<Neighbor>> {
     let mut results = vec![Vec::new(); range.len()];
     if k == 0 || corpus.rows().rows() == 0 {
         return results;
     }
+    watch.begin(range.len() as u64);
     results.par_chunks_mut(BLOCK).enumerate().for_each(|(block, results)| {
         corpus.with_accumulator(|accumulator| {
             for (query, result) in (range.start + block * BLOCK..).zip(results) {
+                if watch.is_cancelled() {
+                    return;
+                }
                 let query = queries.row(query);
                 let rows = scan::candidates(corpus, accumulator, query, metric, k, threshold);
                 *result = SparseRefiner::new(metric, corpus.rows(), query).nearest(&rows, k, threshold);
+                watch.advance(1);
             }
         });
     });

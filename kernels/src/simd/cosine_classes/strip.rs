@@ -8,7 +8,7 @@ use pulp::{Simd, WithSimd};
 use crate::exact::Directions;
 use crate::platform::isa::Level;
 use crate::simd::tile::{self, SIDE};
-use crate::types::{ClassShape, CosineRows, Rule, Thresholds};
+use crate::types::{ClassShape, CosineRows, Rule, Thresholds, Watch};
 
 /// Bytes of the panels that stay in the second-level cache while the blocks of a strip pass.
 const PANELS_BYTES: usize = 512 << 10;
@@ -32,7 +32,7 @@ pub(super) trait Filter: Sync {
 }
 
 /// Writes the rules of all pairs of some blocks of rows with the rows behind them.
-pub(super) type WriteStrip<'a> = Box<dyn Fn(Range<usize>, &mut [u8]) + Sync + 'a>;
+pub(super) type WriteStrip<'a> = Box<dyn Fn(Range<usize>, &mut [u8], &Watch) + Sync + 'a>;
 
 /// Strips of these rows, by a filter that holds them.
 pub(super) fn through<'a>(
@@ -43,9 +43,9 @@ pub(super) fn through<'a>(
 ) -> WriteStrip<'a> {
     let (shape, judge) = (ClassShape::new(rows.rows()), Directions::new(rows));
     let scan = Scan { rows: rows.rows(), shape, judge, thresholds };
-    Box::new(move |blocks, rules| {
+    Box::new(move |blocks, rules, watch| {
         let _tiles = tile::prepare(level);
-        level.dispatch(Pass { filter: &filter, strip: Strip { scan: &scan, blocks, rules } });
+        level.dispatch(Pass { filter: &filter, strip: Strip { scan: &scan, blocks, rules }, watch });
     })
 }
 
@@ -76,6 +76,7 @@ impl Strip<'_> {
 struct Pass<'a, F> {
     filter: &'a F,
     strip: Strip<'a>,
+    watch: &'a Watch,
 }
 
 impl<F: Filter> WithSimd for Pass<'_, F> {
@@ -83,12 +84,13 @@ impl<F: Filter> WithSimd for Pass<'_, F> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) {
-        let Self { filter, mut strip } = self;
+        let Self { filter, mut strip, watch } = self;
         let (together, panels) = ((PANELS_BYTES / filter.panel_bytes()).max(1), strip.scan.shape.blocks());
-        for start in (strip.blocks.start..panels).step_by(together) {
+        for start in (strip.blocks.start..panels).step_by(together).take_while(|_| !watch.is_cancelled()) {
             for block in strip.blocks.clone() {
                 filter.tiles(&mut strip, block, start.max(block)..panels.min(start + together));
             }
+            watch.advance((strip.blocks.len() * together.min(panels - start) * SIDE * SIDE) as u64);
         }
     }
 }

@@ -23,7 +23,7 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
         ];
         for (name, write_strip) in filters {
             let mut matrix = ClassMatrix::of(rows.rows());
-            write_strip(0..matrix.shape().blocks(), matrix.rules_mut());
+            write_strip(0..matrix.shape().blocks(), matrix.rules_mut(), &Default::default());
             assert!(matrix == expected, "{name} at {}", level.isa());
         }
     }

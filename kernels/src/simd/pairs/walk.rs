@@ -8,6 +8,7 @@ use super::index::{Block, Index};
 use super::{CHUNK, Wants, lists, sums};
 use crate::platform::isa::Level;
 use crate::simd::variant::Variant;
+use crate::types::Watch;
 
 /// Most left rows of one task, and least.
 const ROWS_PER_TASK: (usize, usize) = (128, 8);
@@ -58,6 +59,7 @@ pub(crate) fn scan<C, P, R, E>(
     level: Level,
     index: &Index,
     rows: usize,
+    watch: &Watch,
     parts: impl FnMut(Range<usize>) -> P,
     start: impl Fn(Range<usize>, P) -> C + Sync,
     finish: impl Fn(C) -> Result<R, E> + Sync,
@@ -76,9 +78,15 @@ where
     let ranges = (0..rows).step_by(step).map(|first| first..(first + step).min(rows));
     let mut parts = parts;
     let tasks: Vec<_> = ranges.map(|range| (range.clone(), parts(range))).collect();
+    // Progress counts rows, weighted in a triangle by the partners that they have.
+    let work_from = |row: usize| ((rows - row) as u64).pow(if index.triangle { 2 } else { 1 });
+    watch.begin(work_from(0));
     let run = |scratch: &mut Scratch, (range, part): (Range<usize>, P)| {
         let mut consumer = start(range.clone(), part);
-        level.dispatch(Task { level, index, rows: range, scratch, consumer: &mut consumer });
+        level.dispatch(Task { level, index, rows: range.clone(), scratch, consumer: &mut consumer, watch });
+        if !watch.is_cancelled() {
+            watch.advance(work_from(range.start) - work_from(range.end));
+        }
         finish(consumer)
     };
     if tasks.len() <= 1 {
@@ -93,6 +101,7 @@ struct Task<'a, C> {
     rows: Range<usize>,
     scratch: &'a mut Scratch,
     consumer: &'a mut C,
+    watch: &'a Watch,
 }
 
 impl<C: Consumer> pulp::WithSimd for Task<'_, C> {
@@ -102,6 +111,9 @@ impl<C: Consumer> pulp::WithSimd for Task<'_, C> {
     fn with_simd<S: pulp::Simd>(mut self, simd: S) {
         let index = self.index;
         for block in &index.blocks {
+            if self.watch.is_cancelled() {
+                return;
+            }
             if index.triangle && block.first() + block.rows() <= self.rows.start + 1 {
                 continue;
             }

@@ -12,7 +12,7 @@ use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found,
 use crate::simd::scores::scores;
 use crate::simd::search::{CorpusView, search};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
-use crate::types::{Codebook, DenseView, Metric, Neighbor, SearchOptions, Wanted};
+use crate::types::{Codebook, DenseView, Metric, Neighbor, SearchOptions, Wanted, Watch};
 
 /// Rows of one task.
 const ROWS_PER_TASK: usize = 1024;
@@ -29,9 +29,14 @@ pub(crate) fn quantize(level: Level, book: &Codebook, rows: DenseView<'_>) -> Ve
     if book.is_empty() || dim >= DIM_LIMIT {
         return searched(level, book, rows);
     }
+    let watch = Watch::claim();
+    watch.begin(rows.rows() as u64);
     let (frame, centroids) = centroids(book);
     let room = || BytePoints::with_room(ROWS_PER_TASK.min(rows.rows()), dim);
     let tasks = (0..rows.rows().div_ceil(ROWS_PER_TASK)).into_par_iter().map_init(room, |points, task| {
+        if watch.is_cancelled() {
+            return Vec::new();
+        }
         let first = task * ROWS_PER_TASK;
         let task = first..(first + ROWS_PER_TASK).min(rows.rows());
         points.refill(level, &frame, task.clone(), |row| rows.row(row));
@@ -49,6 +54,7 @@ pub(crate) fn quantize(level: Level, book: &Codebook, rows: DenseView<'_>) -> Ve
         for (row, found) in hard.into_iter().zip(found) {
             nearest[row - first] = found;
         }
+        watch.advance(nearest.len() as u64);
         nearest
     });
     tasks.collect::<Vec<_>>().concat()

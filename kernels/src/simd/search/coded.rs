@@ -16,7 +16,7 @@ use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
 use crate::simd::rounding::{AHEAD, Rounded, greatest_magnitude, round};
 use crate::simd::tile::{BytePanels, SIDE};
-use crate::types::{ByteView, Metric, SearchRows};
+use crate::types::{ByteView, Metric, SearchRows, Watch};
 
 /// What is known of a coded tail t.
 #[derive(Debug, Clone, Copy, Default)]
@@ -45,10 +45,14 @@ pub(crate) struct CodedPanels {
 }
 
 impl CodedPanels {
-    /// Packs the rows of `range`; they become rows 0, 1, …
-    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
+    /// Packs the rows of `range`; they become rows 0, 1, … Progress counts rows, which is little beside a search.
+    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>, watch: &Watch) -> Self {
         let frame = Frame::find(level, rows, range.clone());
         let (panels, coded) = BytePanels::pack_panels(range.len(), rows.dim(), |panel, codes, depth| {
+            if watch.is_cancelled() {
+                return [Coded::UNKNOWN; SIDE];
+            }
+            watch.advance(panel.len() as u64);
             let range = range.start + panel.start..range.start + panel.end;
             level.dispatch(EncodePanel { level, frame: &frame, rows, range, codes, depth })
         });

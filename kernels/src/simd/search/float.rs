@@ -29,6 +29,9 @@ const ROWS_AT_ONCE: usize = 8;
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
 pub(super) fn search(search: &Search<'_>, queries: &[&[f32]]) -> Vec<Vec<Neighbor>> {
+    if search.watch.is_cancelled() {
+        return Vec::new();
+    }
     count(&search.counts.f32_queries, queries.len());
     queries.par_chunks(GROUP).flat_map_iter(|queries| Group::new(search, queries).search()).collect()
 }
@@ -80,7 +83,7 @@ impl<'a> Group<'a> {
     }
 
     fn search(&self) -> Vec<Vec<Neighbor>> {
-        let Search { level, rows: corpus, .. } = *self.search;
+        let Search { level, rows: corpus, ref watch, .. } = *self.search;
         let rows = corpus.rows();
         let block = (BLOCK_BYTES / (4 * corpus.dim().max(1))).clamp(1, BLOCK_ROWS).next_multiple_of(24);
         let progress = (0..rows.div_ceil(block))
@@ -88,17 +91,28 @@ impl<'a> Group<'a> {
             .fold(
                 || self.start(),
                 |mut progress, index| {
+                    if watch.is_cancelled() {
+                        return progress;
+                    }
                     let rows = index * block..((index + 1) * block).min(rows);
                     let mut room = Vec::new();
                     let values = fetch::rows(level, corpus, rows.clone(), &mut room);
                     level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });
                     self.cut_back(&mut progress);
+                    watch.advance((self.queries.len() * values.len()) as u64);
                     progress
                 },
             )
             .reduce(|| self.start(), Progress::merge);
         let answers = self.queries.par_iter().zip(progress.shortlists);
-        answers.map(|(query, list)| self.search.nearest_among(query, &list.into_rows())).collect()
+        let nearest = |(query, list): (&&[f32], Shortlist)| {
+            if watch.is_cancelled() {
+                Vec::new()
+            } else {
+                self.search.nearest_among(query, &list.into_rows())
+            }
+        };
+        answers.map(nearest).collect()
     }
 
     /// Keeps memory bounded where f32 cannot tell the rows apart.

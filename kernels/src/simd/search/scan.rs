@@ -67,7 +67,10 @@ impl<'a> Scan<'a> {
             let mut sink = Compare { worker: Worker::new(self, shortlists), offsets: Default::default() };
             loop {
                 let start = next.fetch_add(group, Relaxed);
-                if start >= panels || sink.worker.shortlists.iter().all(Option::is_none) {
+                if start >= panels
+                    || self.search.watch.is_cancelled()
+                    || sink.worker.shortlists.iter().all(Option::is_none)
+                {
                     return sink.worker.shortlists;
                 }
                 let (blocks, end) = (0..self.query_terms.len(), (start + group).min(panels));
@@ -75,6 +78,7 @@ impl<'a> Scan<'a> {
                 products(self.search.level, &self.codes, blocks, &self.corpus.panels, start..end, &mut sink);
                 sink.worker.guess_floors((end - start) * SIDE);
                 sink.worker.cut_back(self.first + end * SIDE);
+                self.search.watch.advance((self.queries.len() * (end - start) * SIDE) as u64);
             }
         };
         shares.into_par_iter().with_max_len(1).map(work).reduce(Vec::new, merge)
