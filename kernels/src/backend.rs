@@ -363,7 +363,7 @@ impl Backend for SimdBackend {
     }
 
     fn explain_all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
-        Some(simd::all_pairs::explain(self.level, pairs, similarity))
+        Some(simd::sparse_join::explain_scan(self.level, pairs, similarity))
     }
 
     fn explain_conflicts(&self, input: &ConflictInput<'_>) -> Option<Explanation> {

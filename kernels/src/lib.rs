@@ -74,3 +74,4 @@ pub use types::{
     Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };
 pub use types::{Control, Progress, SparseMetric};
+pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};

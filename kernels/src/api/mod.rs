@@ -7,6 +7,7 @@ mod formats;
 mod isa_setting;
 mod pairs;
 mod search;
+mod sparse_join;
 mod sparse_search;
 
 use std::collections::BTreeMap;

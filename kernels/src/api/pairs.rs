@@ -15,7 +15,7 @@ impl Kernels {
     ///
     /// Agreement: exact: membership is that of the real numbers; scores are f64 sums in ascending position.
     /// Shape: `rows × dim` sparse in, the pairs found out. Cost: one multiply-add per pair and shared
-    /// position, or less where many rows use a dimension.
+    /// position, or far less where a prefix filter applies: see [`sparse_join`](Self::sparse_join).
     ///
     /// ```
     /// use tensor_kernels::{Kernels, Pairs, Similarity, SparseBatch};
@@ -55,7 +55,7 @@ impl Kernels {
     ///
     /// Agreement: Jaccard indices are exact quotients rounded once; a cosine of rows that share s positions is
     /// within γ₍ₛ₊₄₎ = (s + 4)u / (1 − (s + 4)u), u = 2⁻²⁴, of the real one. Shape: `rows × dim` sparse in,
-    /// [`Pairs::count`] scores out. Cost: as [`all_pairs`](Self::all_pairs).
+    /// [`Pairs::count`] scores out. Cost: one multiply-add per pair and shared position, or less.
     ///
     /// # Errors
     /// More pairs than memory can address.
@@ -95,7 +95,9 @@ impl Kernels {
         })
     }
 
-    /// Which algorithm [`all_pairs`](Self::all_pairs) would use and why; `None` if the backend has only one.
+    /// Which variant a scan by [`all_pairs`](Self::all_pairs) would use and why; `None` if the backend has only one.
+    /// Whether a prefix filter replaces the scan depends on the threshold: see
+    /// [`explain_sparse_join`](Self::explain_sparse_join).
     ///
     /// ```
     /// use tensor_kernels::{Kernels, Pairs, Similarity, SparseBatch};

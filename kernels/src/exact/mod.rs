@@ -5,6 +5,7 @@
 
 mod classify;
 mod conflict_input;
+mod cutoff;
 mod deltas;
 mod directions;
 mod dyadic;
@@ -22,6 +23,7 @@ mod zero_rows;
 pub(crate) use classify::{PairView, classify};
 pub(crate) use conflict_input::AnyComparison;
 pub use conflict_input::ConflictInput;
+pub(crate) use cutoff::Cutoff;
 pub(crate) use directions::Directions;
 pub(crate) use dyadic::Dyadic;
 pub(crate) use entry::DeltaRow;

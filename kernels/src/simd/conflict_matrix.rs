@@ -14,7 +14,7 @@ use crate::types::{
     ConflictClass, ConflictCounts, ConflictList, ConflictPair, Decimal, Rule, Thresholds, Watch,
 };
 
-const WANTS: Wants = Wants { dots: true, counts: true, every_pair: false };
+pub(super) const WANTS: Wants = Wants { dots: true, counts: true, every_pair: false };
 
 /// The pairs that are not orthogonal. Cost: one multiply-add per pair and shared position, plus one
 /// comparison per pair for rows that meet most others.

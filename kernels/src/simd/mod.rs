@@ -19,6 +19,7 @@ pub(crate) mod roofs;
 mod rounding;
 mod scores;
 pub(crate) mod search;
+pub(crate) mod sparse_join;
 pub(crate) mod sparse_pair;
 mod stream;
 pub(crate) mod tile;

@@ -12,7 +12,7 @@ pub(crate) fn index(level: Level, pairs: &Pairs<'_>, wants: Wants) -> Index {
     Index::new(level, wants, &left, right.as_ref())
 }
 
-pub(crate) fn sides<'a>(pairs: &Pairs<'a>, wants: Wants) -> (Side<'a>, Option<Side<'a>>) {
+fn sides<'a>(pairs: &Pairs<'a>, wants: Wants) -> (Side<'a>, Option<Side<'a>>) {
     let side = |batch: &'a SparseBatch<'a>| {
         let roots = (0..batch.rows()).map(|row| SquaredNorm::of_values(batch.row(row).1).root);
         let units = if wants.dots { units(batch.indptr(), batch.values(), roots) } else { Vec::new() };

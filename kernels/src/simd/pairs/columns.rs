@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 /// Directly where the dimension is small beside the entries, else by rank.
-pub(super) enum Columns {
+pub(crate) enum Columns {
     Direct(usize),
     Ranked(Vec<u32>),
 }
@@ -12,7 +12,7 @@ pub(super) enum Columns {
 pub(super) const NOWHERE: u32 = u32::MAX;
 
 impl Columns {
-    pub(super) fn new(dim: u32, indices: &[u32]) -> Self {
+    pub(crate) fn new(dim: u32, indices: &[u32]) -> Self {
         let dim = dim as usize;
         if dim <= 4 * indices.len() + 1_024 {
             return Self::Direct(dim);
@@ -23,7 +23,7 @@ impl Columns {
         Self::Ranked(used)
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         match self {
             Self::Direct(count) => *count,
             Self::Ranked(used) => used.len(),
@@ -31,7 +31,7 @@ impl Columns {
     }
 
     /// The number of each entry's dimension, or [`NOWHERE`].
-    pub(super) fn of<'a>(&self, indices: &'a [u32]) -> Cow<'a, [u32]> {
+    pub(crate) fn of<'a>(&self, indices: &'a [u32]) -> Cow<'a, [u32]> {
         match self {
             Self::Direct(_) => Cow::Borrowed(indices),
             Self::Ranked(used) => {

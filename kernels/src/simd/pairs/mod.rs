@@ -10,11 +10,14 @@ mod direct;
 mod index;
 mod lists;
 mod sums;
+mod tasks;
 mod walk;
 
-pub(crate) use batches::{index, row_lens, sides};
+pub(crate) use batches::{index, row_lens};
+pub(crate) use columns::Columns;
 pub(crate) use index::{Index, Side};
-pub(crate) use walk::{Consumer, is_small, scan};
+pub(crate) use tasks::{Tasks, is_small};
+pub(crate) use walk::{Consumer, Scratch, scan, walk};
 
 use crate::simd::variant::Wants;
 

@@ -5,22 +5,10 @@ use std::ops::Range;
 use rayon::prelude::*;
 
 use super::index::{Block, Index};
-use super::{CHUNK, Wants, lists, sums};
+use super::{CHUNK, Tasks, Wants, lists, sums};
 use crate::platform::isa::Level;
 use crate::simd::variant::Variant;
 use crate::types::Watch;
-
-/// Most left rows of one task, and least.
-const ROWS_PER_TASK: (usize, usize) = (128, 8);
-/// Tasks that a batch is cut into where its rows are few: by its size alone, never by the number of threads.
-const TASKS: usize = 64;
-/// Entries of a batch that is not worth a second thread.
-const FEW_ENTRIES: usize = 32_768;
-
-/// Whether a batch is one task, which runs on the caller's thread: waking another would take longer.
-pub(crate) fn is_small(left_rows: usize, entries: usize) -> bool {
-    left_rows <= ROWS_PER_TASK.0 && entries <= FEW_ENTRIES
-}
 
 /// Accumulators of the left rows that share a pass over the tile and the masks of a block.
 const GROUP: usize = 65_536;
@@ -47,7 +35,7 @@ pub(crate) trait Consumer {
 
 /// Accumulators of one task.
 #[derive(Default)]
-struct Scratch {
+pub(crate) struct Scratch {
     dots: Vec<f32>,
     counts: Vec<u32>,
     touched: Vec<u32>,
@@ -70,29 +58,31 @@ where
     R: Send,
     E: Send,
 {
-    let step = if is_small(rows, index.entries) {
-        ROWS_PER_TASK.0
-    } else {
-        rows.div_ceil(TASKS).clamp(ROWS_PER_TASK.1, ROWS_PER_TASK.0)
-    };
-    let ranges = (0..rows).step_by(step).map(|first| first..(first + step).min(rows));
+    let cut = Tasks::begin(rows, index.entries, index.triangle, watch);
     let mut parts = parts;
-    let tasks: Vec<_> = ranges.map(|range| (range.clone(), parts(range))).collect();
-    // Progress counts rows, weighted in a triangle by the partners that they have.
-    let work_from = |row: usize| ((rows - row) as u64).pow(if index.triangle { 2 } else { 1 });
-    watch.begin(work_from(0));
-    let run = |scratch: &mut Scratch, (range, part): (Range<usize>, P)| {
-        let mut consumer = start(range.clone(), part);
-        level.dispatch(Task { level, index, rows: range.clone(), scratch, consumer: &mut consumer, watch });
-        if !watch.is_cancelled() {
-            watch.advance(work_from(range.start) - work_from(range.end));
-        }
+    let tasks: Vec<_> = (0..cut.count()).map(|task| (task, parts(cut.rows(task)))).collect();
+    let run = |scratch: &mut Scratch, (task, part): (usize, P)| {
+        let mut consumer = start(cut.rows(task), part);
+        walk(level, index, cut.rows(task), watch, scratch, &mut consumer);
+        cut.finish(task, watch);
         finish(consumer)
     };
     if tasks.len() <= 1 {
         return tasks.into_iter().map(|task| run(&mut Scratch::default(), task)).collect();
     }
     tasks.into_par_iter().map_init(Scratch::default, run).collect()
+}
+
+/// Walks the left rows of one task.
+pub(crate) fn walk(
+    level: Level,
+    index: &Index,
+    rows: Range<usize>,
+    watch: &Watch,
+    scratch: &mut Scratch,
+    consumer: &mut impl Consumer,
+) {
+    level.dispatch(Task { level, index, rows, scratch, consumer, watch });
 }
 
 struct Task<'a, C> {

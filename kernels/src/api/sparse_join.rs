@@ -1,0 +1,158 @@
+//! Joins of sparse rows with a threshold.
+
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+use super::Kernels;
+use crate::exact::{AnyComparison, ConflictInput, Cutoff};
+use crate::platform::isa::Level;
+use crate::run::Run;
+use crate::scalar;
+use crate::simd::sparse_join::{self, Join};
+use crate::types::{
+    ConflictClass, ConflictPair, KernelError, Pairs, ScoredPair, SparseJoinExplanation, SparseJoinOptions,
+    Thresholds, Watch,
+};
+
+/// Pairs that a chunk aims at: 4 MiB.
+const CHUNK_PAIRS: usize = 1 << 18;
+
+impl Kernels {
+    /// The pairs of sparse rows that reach a threshold, in ascending order of rows, with their scores.
+    ///
+    /// It finds what [`all_pairs`](Self::all_pairs) finds, but takes more options and always runs on the CPU.
+    ///
+    /// Agreement: exact: membership is that of the real numbers; scores are f64 sums in ascending position. Cost: at
+    /// most one multiply-add per pair and shared position. With short rows and a high threshold, a prefix filter skips
+    /// nearly all of them.
+    ///
+    /// ```
+    /// use tensor_kernels::{Kernels, Pairs, Similarity, SparseBatch, SparseJoinOptions, Threshold};
+    /// // The last two rows are empty.
+    /// let batch = SparseBatch::view(3, &[0, 2, 5, 5, 5], &[0, 1, 0, 1, 2], &[1.0; 5])?;
+    /// let options = SparseJoinOptions::new(Similarity::Jaccard, "0.6".parse::<Threshold>()?).skip_empty_rows(true);
+    /// let found = Kernels::detect()?.sparse_join(&Pairs::of(&batch), &options)?.value;
+    /// assert_eq!(found.iter().map(|pair| (pair.left, pair.right)).collect::<Vec<_>>(), [(0, 1)]);
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// A threshold outside 0.0001..=1; [`KernelError::Cancelled`].
+    pub fn sparse_join(
+        &self,
+        pairs: &Pairs<'_>,
+        options: &SparseJoinOptions,
+    ) -> Result<Run<Vec<ScoredPair>>, KernelError> {
+        let mut found = Vec::new();
+        let run = self.sparse_join_into(pairs, options, &mut |chunk| {
+            found.extend_from_slice(chunk);
+            ControlFlow::Continue(())
+        })?;
+        Ok(run.map(|_| found))
+    }
+
+    /// Streams the pairs of [`sparse_join`](Self::sparse_join) to `sink`, in order and on the caller's thread.
+    ///
+    /// A chunk holds all pairs of some consecutive left rows, and only one chunk is in memory at a time. If `sink`
+    /// returns `Break`, the join stops and returns `Break`.
+    ///
+    /// # Errors
+    /// As [`sparse_join`](Self::sparse_join).
+    pub fn sparse_join_into(
+        &self,
+        pairs: &Pairs<'_>,
+        options: &SparseJoinOptions,
+        sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
+    ) -> Result<Run<ControlFlow<()>>, KernelError> {
+        let (start, cutoff) = (Instant::now(), Cutoff::new(options.at_least)?);
+        let mut give = |mut chunk: Vec<ScoredPair>, watch: &Watch| {
+            if watch.is_cancelled() {
+                return ControlFlow::Break(());
+            }
+            cutoff.retain(pairs, options.similarity, &mut chunk);
+            if chunk.is_empty() { ControlFlow::Continue(()) } else { sink(&chunk) }
+        };
+        let flow = self.watched(|watch| {
+            let Some(level) = Level::open(self.isa()) else {
+                return watch.clone().rows(pairs.left().rows()).try_for_each(|row| {
+                    if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
+                        return ControlFlow::Continue(());
+                    }
+                    give(scalar::all_pairs::of_row(pairs, row, options.similarity, cutoff.floor()), watch)
+                });
+            };
+            let join = self.install(|| Join::new(level, pairs, options, cutoff.floor(), watch));
+            let (mut first, mut tasks_per_thread) = (0, 1);
+            while first < join.tasks() {
+                let tasks = first..join.tasks().min(first + tasks_per_thread * self.threads());
+                first = tasks.end;
+                let chunk = self.install(|| join.run(tasks));
+                // Larger chunks keep the threads busier, and smaller ones need less memory.
+                tasks_per_thread = match chunk.len() {
+                    ..CHUNK_PAIRS => (tasks_per_thread * 2).min(32),
+                    _ => tasks_per_thread.div_ceil(2),
+                };
+                give(chunk, watch)?;
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(self.ran(flow, start))
+    }
+
+    /// Which method [`sparse_join`](Self::sparse_join) would use and why; `None` on the scalar backend, which compares
+    /// every pair. It may build the prefix filter and try it on a sample of the rows.
+    ///
+    /// # Errors
+    /// As [`sparse_join`](Self::sparse_join).
+    pub fn explain_sparse_join(
+        &self,
+        pairs: &Pairs<'_>,
+        options: &SparseJoinOptions,
+    ) -> Result<Option<SparseJoinExplanation>, KernelError> {
+        let at_least = Cutoff::new(options.at_least)?.floor();
+        let run = self.run_watched(|_, watch| {
+            Level::open(self.isa()).map(|level| sparse_join::choose(level, pairs, options, at_least, watch).0)
+        })?;
+        Ok(run.value)
+    }
+
+    /// Only the pairs of [`conflict_matrix`](Self::conflict_matrix) that are [`ConflictClass::Conflicting`], in order.
+    /// Their thresholds are high, so prefix filters can skip most other pairs. It runs on the CPU.
+    ///
+    /// ```
+    /// use tensor_kernels::{ConflictInput, Kernels, SparseBatch, Thresholds};
+    /// let batch = SparseBatch::view(4, &[0, 2, 4, 6], &[0, 1, 0, 1, 1, 3], &[3.0, 4.0, 4.0, 3.0, 1.0, 1.0])?;
+    /// let input = ConflictInput::all_pairs((&batch).into(), None)?;
+    /// let found = Kernels::detect()?.conflicting_pairs(&input, &Thresholds::default())?.value;
+    /// assert_eq!(found.iter().map(|pair| (pair.left, pair.right)).collect::<Vec<_>>(), [(0, 1)]);
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`KernelError::Cancelled`].
+    pub fn conflicting_pairs(
+        &self,
+        input: &ConflictInput<'_>,
+        thresholds: &Thresholds,
+    ) -> Result<Run<Vec<ConflictPair>>, KernelError> {
+        self.run_watched(|backend, watch| {
+            let filtered = Level::open(self.isa()).and_then(|level| match &input.0 {
+                AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, watch),
+                AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, watch),
+            });
+            filtered.unwrap_or_else(|| {
+                let (sender, receiver) = std::sync::mpsc::channel();
+                let sink = |pairs: &[ConflictPair]| {
+                    let conflicting = pairs.iter().filter(|pair| pair.class == ConflictClass::Conflicting);
+                    let sent = sender.send(conflicting.copied().collect::<Vec<_>>());
+                    if sent.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                };
+                // It breaks only if the call is cancelled, which discards the result.
+                let _ = watch.lend(|| backend.conflict_rows(input, thresholds, &sink));
+                let mut found: Vec<_> = receiver.try_iter().flatten().collect();
+                found.sort_unstable();
+                found
+            })
+        })
+    }
+}

@@ -1,0 +1,59 @@
+//! Cuts the left rows into tasks, and reports their progress.
+
+use std::ops::Range;
+
+use crate::types::Watch;
+
+/// Most left rows of one task, and least.
+const ROWS_PER_TASK: (usize, usize) = (128, 8);
+/// Tasks that a batch is cut into where its rows are few: by its size alone, never by the number of threads.
+const TASKS: usize = 64;
+/// Entries of a batch that is not worth a second thread.
+const FEW_ENTRIES: usize = 32_768;
+
+/// Whether a batch is one task, which runs on the caller's thread: waking another would take longer.
+pub(crate) fn is_small(left_rows: usize, entries: usize) -> bool {
+    left_rows <= ROWS_PER_TASK.0 && entries <= FEW_ENTRIES
+}
+
+/// Ranges of consecutive left rows.
+pub(crate) struct Tasks {
+    rows: usize,
+    step: usize,
+    triangle: bool,
+}
+
+impl Tasks {
+    /// Also restarts the progress.
+    pub(crate) fn begin(rows: usize, entries: usize, triangle: bool, watch: &Watch) -> Self {
+        let step = if is_small(rows, entries) {
+            ROWS_PER_TASK.0
+        } else {
+            rows.div_ceil(TASKS).clamp(ROWS_PER_TASK.1, ROWS_PER_TASK.0)
+        };
+        let tasks = Self { rows, step, triangle };
+        watch.begin(tasks.work_from(0));
+        tasks
+    }
+
+    pub(crate) const fn count(&self) -> usize {
+        self.rows.div_ceil(self.step)
+    }
+
+    pub(crate) fn rows(&self, task: usize) -> Range<usize> {
+        task * self.step..((task + 1) * self.step).min(self.rows)
+    }
+
+    /// Counts a task as done, unless it was cancelled.
+    pub(crate) fn finish(&self, task: usize, watch: &Watch) {
+        if !watch.is_cancelled() {
+            let rows = self.rows(task);
+            watch.advance(self.work_from(rows.start) - self.work_from(rows.end));
+        }
+    }
+
+    /// Progress counts rows, weighted in a triangle by the partners that they have.
+    fn work_from(&self, row: usize) -> u64 {
+        ((self.rows - row) as u64).pow(if self.triangle { 2 } else { 1 })
+    }
+}

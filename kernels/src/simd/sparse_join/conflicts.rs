@@ -1,0 +1,75 @@
+//! Conflicting pairs by prefix filters.
+//!
+//! A pair conflicts only if the magnitude of its cosine or its Jaccard index reaches a threshold, so one filter for each
+//! finds all candidates.
+
+use rayon::prelude::*;
+
+use super::choice::{estimate, expected_ns, may_pay, survey};
+use super::prefix::PrefixFilter;
+use super::probe::Probe;
+use crate::exact::{Comparison, ExactRows};
+use crate::platform::isa::Level;
+use crate::scalar::conflict_matrix::ExactClassifier;
+use crate::simd::conflict_matrix::WANTS;
+use crate::simd::pairs::Tasks;
+use crate::types::{ConflictClass, ConflictPair, Similarity, Thresholds, Watch};
+
+/// Classifying a candidate merges its two rows twice, which takes about this many times as long as scoring it.
+const CLASSIFY_FACTOR: f64 = 4.0;
+
+/// The conflicting pairs, ascending; `None` if a scan is expected to be faster.
+pub(crate) fn conflicting<B: ExactRows>(
+    level: Level,
+    job: &Comparison<'_, B>,
+    thresholds: &Thresholds,
+    watch: &Watch,
+) -> Option<Vec<ConflictPair>> {
+    let scan_ns = expected_ns(&survey(level, job, WANTS));
+    if !may_pay(scan_ns, 2 * entries(job)) {
+        return None;
+    }
+    let filters = filters(job, thresholds, watch);
+    let filters_ns: f64 = filters.iter().map(|filter| estimate(level, filter, watch).ns).sum();
+    (CLASSIFY_FACTOR * filters_ns < scan_ns).then(|| classify(level, job, thresholds, &filters, watch))
+}
+
+fn entries<B: ExactRows>(job: &Comparison<'_, B>) -> usize {
+    job.left.indices().len() + if job.triangle { 0 } else { job.right.indices().len() }
+}
+
+pub(super) fn filters<'a, B: ExactRows>(
+    job: &Comparison<'a, B>,
+    thresholds: &Thresholds,
+    watch: &Watch,
+) -> [PrefixFilter<'a>; 2] {
+    [(Similarity::Cosine, thresholds.conflict), (Similarity::Jaccard, thresholds.structural)]
+        .map(|(similarity, at_least)| PrefixFilter::new(job, similarity, at_least, watch))
+}
+
+/// The conflicting pairs among the candidates of the filters, ascending.
+pub(super) fn classify<B: ExactRows>(
+    level: Level,
+    job: &Comparison<'_, B>,
+    thresholds: &Thresholds,
+    filters: &[PrefixFilter<'_>],
+    watch: &Watch,
+) -> Vec<ConflictPair> {
+    let classifier = ExactClassifier::new(job, thresholds);
+    let tasks = Tasks::begin(job.left.rows(), entries(job), job.triangle, watch);
+    let run = |probe: &mut Probe, task: usize| {
+        let (mut found, mut candidates) = (Vec::new(), Vec::new());
+        for i in tasks.rows(task).take_while(|_| !watch.is_cancelled()) {
+            for filter in filters {
+                candidates.extend_from_slice(probe.candidates(level, filter, i));
+            }
+            candidates.sort_unstable();
+            candidates.dedup();
+            let verdicts = candidates.drain(..).filter_map(|j| classifier.verdict(i, j as usize));
+            found.extend(verdicts.filter(|pair| pair.class == ConflictClass::Conflicting));
+        }
+        tasks.finish(task, watch);
+        found
+    };
+    (0..tasks.count()).into_par_iter().map_init(Probe::default, run).collect::<Vec<_>>().concat()
+}

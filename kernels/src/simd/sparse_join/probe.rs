@@ -1,0 +1,129 @@
+//! Finds the candidates of one left row in a prefix filter, sixteen postings at a time.
+//!
+//! Suppose that a posting's column is the first that rows x and y share. Let *mass* be the weight of x's later columns
+//! whose bits are in the signature, and *rest* the weight of y's later columns. Then |cos| ≤ |x꜀y꜀| + √(mass · rest) by
+//! Cauchy–Schwarz, and the rows share at most 1 + min(mass, rest) columns. At any other shared column these are no
+//! bounds, but a pair needs to pass only once.
+
+use super::prefix::{Block, PrefixFilter};
+use crate::platform::isa::Level;
+use crate::simd::pairs::LANES;
+use crate::types::Similarity;
+
+/// Buffers for probing, and counts of the work done.
+#[derive(Default)]
+pub(super) struct Probe {
+    keys: Vec<u64>,
+    terms: Vec<Term>,
+    candidates: Vec<u32>,
+    /// A bit for each right row, set for the candidates.
+    seen: Vec<u64>,
+    pub(super) work: Work,
+}
+
+#[derive(Default)]
+pub(super) struct Work {
+    pub(super) lists: usize,
+    pub(super) blocks: usize,
+    /// Signature bits tested, once for each block.
+    pub(super) terms: usize,
+}
+
+/// The weight of the left row's later columns on one bit of the signature.
+struct Term {
+    half: usize,
+    mask: u32,
+    sum: f64,
+    /// The sum, rounded.
+    weight: f32,
+}
+
+impl Probe {
+    /// The right rows that may reach the threshold with left row `i`, each once, in no particular order.
+    pub(super) fn candidates(&mut self, level: Level, filter: &PrefixFilter<'_>, i: usize) -> &[u32] {
+        self.seen.resize(filter.right.rows().div_ceil(64), 0);
+        for row in self.candidates.drain(..) {
+            self.seen[row as usize / 64] = 0;
+        }
+        match filter.similarity {
+            Similarity::Cosine => level.dispatch(Row::<true> { probe: self, filter, i }),
+            Similarity::Jaccard => level.dispatch(Row::<false> { probe: self, filter, i }),
+        }
+        &self.candidates
+    }
+}
+
+struct Row<'a, const COSINE: bool> {
+    probe: &'a mut Probe,
+    filter: &'a PrefixFilter<'a>,
+    i: usize,
+}
+
+impl<const COSINE: bool> pulp::WithSimd for Row<'_, COSINE> {
+    type Output = ();
+
+    #[inline(always)]
+    fn with_simd<S: pulp::Simd>(self, _: S) {
+        let Self { probe: Probe { keys, terms, candidates, seen, work }, filter, i } = self;
+        let (first_partner, at_least) = (filter.first_partner(i), filter.at_least as f32);
+        let mut term_of_bit = [u8::MAX; 64];
+        terms.clear();
+        for entry in filter.entries(filter.left(), i, keys) {
+            let rank = entry.rank as usize;
+            if entry.in_prefix {
+                let (start, mut end) = (filter.starts[rank] as usize, filter.starts[rank + 1] as usize);
+                work.lists += 1;
+                // Backwards, so that a self-join can stop at its own row.
+                while end > start {
+                    let base = (end - 1) / LANES * LANES;
+                    let (block, first) = (&filter.blocks[base / LANES], start.saturating_sub(base));
+                    let in_list = (1 << (end - base)) - (1 << first);
+                    let mut lanes = passing::<COSINE>(block, terms, entry.head, at_least) & in_list;
+                    while lanes != 0 {
+                        let row = block.row[lanes.trailing_zeros() as usize] as usize;
+                        lanes &= lanes - 1;
+                        if row >= first_partner && seen[row / 64] >> (row % 64) & 1 == 0 {
+                            seen[row / 64] |= 1 << (row % 64);
+                            candidates.push(row as u32);
+                        }
+                    }
+                    work.blocks += 1;
+                    work.terms += terms.len();
+                    end = if block.row[first] as usize <= first_partner { start } else { base };
+                }
+            }
+            let bit = rank % 64;
+            if term_of_bit[bit] == u8::MAX {
+                term_of_bit[bit] = terms.len() as u8;
+                terms.push(Term { half: bit / 32, mask: 1 << (bit % 32), sum: 0.0, weight: 0.0 });
+            }
+            let term = &mut terms[usize::from(term_of_bit[bit])];
+            term.sum += entry.weight;
+            term.weight = term.sum as f32;
+        }
+    }
+}
+
+/// A bit for each posting of a block whose bound reaches the threshold.
+#[inline(always)]
+fn passing<const COSINE: bool>(block: &Block, terms: &[Term], head: f32, at_least: f32) -> u32 {
+    let mut masses = [0.0f32; LANES];
+    for term in terms {
+        let (words, mask, weight) = (&block.signature[term.half & 1], term.mask, term.weight);
+        for (mass, word) in masses.iter_mut().zip(words) {
+            *mass += if word & mask == 0 { 0.0 } else { weight };
+        }
+    }
+    let mut lanes = 0;
+    for (lane, &mass) in masses.iter().enumerate() {
+        let passes = if COSINE {
+            let missing = at_least - head * block.head[lane];
+            mass * block.rest[lane] >= missing * missing.abs()
+        } else {
+            let missing = head + block.head[lane] - 1.0;
+            (mass >= missing) & (block.rest[lane] >= missing)
+        };
+        lanes |= u32::from(passes) << lane;
+    }
+    lanes
+}
