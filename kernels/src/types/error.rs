@@ -105,6 +105,17 @@ pub enum KernelError {
         /// The largest magnitude that can be held.
         limit: f32,
     },
+    /// An f64 value that would round to an infinite f32.
+    #[error("value {got:e} at position {position} exceeds the range of f32; scale the rows down")]
+    BeyondF32 {
+        /// Position in the values as given; those of several rows are counted end to end.
+        position: usize,
+        /// The value found there.
+        got: f64,
+    },
+    /// A matrix that cannot be borrowed as rows.
+    #[error("the matrix is not contiguous and row-major; DenseRows::try_from copies any layout")]
+    NotRowMajor,
     /// Codes, exponent or components that are not in canonical form.
     #[error("not the canonical form: {what}")]
     NotCanonical {

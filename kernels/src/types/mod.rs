@@ -3,6 +3,8 @@
 //! Fields are private and constructors check everything once, so no kernel repeats a check and no
 //! kernel can be reached with data it would misread.
 
+#[cfg(any(test, feature = "ndarray"))]
+mod arrays;
 mod byte_view;
 mod class_matrix;
 mod codebook;
@@ -26,6 +28,7 @@ mod measure;
 mod neighbor;
 mod pairs;
 mod prepared_sparse;
+mod rounding;
 mod row_mask;
 mod search_options;
 mod search_rows;

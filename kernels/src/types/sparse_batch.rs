@@ -147,6 +147,20 @@ impl<'a> SparseBatch<'a> {
         Ok(Self::from_checked(dim, indptr, indices, values))
     }
 
+    /// Copies rows of batches of dimension `dim`. Rows and values must each number at most `u32::MAX`.
+    pub(crate) fn from_checked_rows<'r>(
+        dim: u32,
+        rows: impl Iterator<Item = (&'r [u32], &'r [f32])>,
+    ) -> SparseBatch<'static> {
+        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        for row in rows {
+            indices.extend_from_slice(row.0);
+            values.extend_from_slice(row.1);
+            indptr.push(indices.len());
+        }
+        Self::from_checked(dim, indptr, indices, values)
+    }
+
     /// Builds from parts whose invariants the caller has established.
     pub(super) fn from_checked(
         dim: u32,
