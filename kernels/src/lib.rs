@@ -54,7 +54,7 @@ pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use corpus::Corpus;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
-pub use index::{Hit, Index, IndexError};
+pub use index::{Hit, Index, IndexError, SparseIndex};
 pub use kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 pub use platform::aligned::AlignedBuf;
 pub use platform::isa::{ISA_ENV, Isa};

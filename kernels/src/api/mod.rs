@@ -2,6 +2,8 @@
 
 mod codebooks;
 mod conflicts;
+#[cfg(test)]
+mod control_tests;
 mod dispatch;
 mod formats;
 mod isa_setting;

@@ -4,16 +4,17 @@ use std::ops::Range;
 
 use super::{Kernels, same_dim};
 use crate::run::Run;
-use crate::shared::sparse_search::{SparseCorpus, search};
+use crate::shared::sparse_search::{Goal, SparseCorpus, search};
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
 
 impl Kernels {
-    /// Builds the inverted lists of `rows` for [`search_sparse`](Self::search_sparse), in O(nnz · log nnz).
+    /// Builds the inverted lists of `rows` for [`search_sparse`](Self::search_sparse): in O(nnz), or O(nnz · log nnz)
+    /// if the dimension exceeds nnz.
     ///
     /// # Errors
-    /// None at present: every valid batch can be searched.
+    /// [`KernelError::Cancelled`]; every valid batch can be searched.
     pub fn sparse_corpus<'a>(&self, rows: &'a SparseBatch<'_>) -> Result<Run<SparseCorpus<'a>>, KernelError> {
-        Ok(self.run(|_| SparseCorpus::new(rows)))
+        self.run_watched(|_, watch| SparseCorpus::new(rows, watch))?.transpose()
     }
 
     /// For each row in `range` of `queries`, the nearest rows of `corpus`: nearest first, ties by the lower row.
@@ -23,7 +24,8 @@ impl Kernels {
     ///
     /// Rows and order are exact, and equal those of [`search`](Self::search) on the same numbers stored densely: rows that
     /// share no column with the query take part too. A query costs the lengths of its columns' lists plus the values
-    /// of the rows returned or tied with them. A selective threshold skips the longest lists.
+    /// of the rows returned or tied with them. The longest lists are skipped if they cannot change the result.
+    /// With [`Dot`](SparseMetric::Dot) this is the top k of each row of the product `queries × corpusᵀ`.
     ///
     /// ```
     /// use tensor_kernels::{Kernels, SparseBatch, SparseMetric};
@@ -36,7 +38,8 @@ impl Kernels {
     /// ```
     ///
     /// # Errors
-    /// The dimensions differ (an empty corpus or range fits any dimension), or `range` ends after the last query.
+    /// The dimensions differ (an empty corpus or range fits any dimension), `range` ends after the last query, or a
+    /// query has more than 2²⁸ values.
     pub fn search_sparse(
         &self,
         corpus: &SparseCorpus<'_>,
@@ -52,8 +55,7 @@ impl Kernels {
         if corpus.rows().rows() > 0 && !range.is_empty() {
             same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
         }
-        self.run_watched(|_, watch| {
-            search(corpus, queries, range, metric, k.unwrap_or(usize::MAX), threshold, watch)
-        })
+        self.run_watched(|_, watch| search(corpus, queries, range, Goal::new(metric, k, threshold), watch))?
+            .transpose()
     }
 }

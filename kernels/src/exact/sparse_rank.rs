@@ -112,7 +112,9 @@ impl<'a> SparseRefiner<'a> {
             SparseMetric::Jaccard => {
                 let (shared, either) = self.jaccard(entries, aligned);
                 let key = shared as f64 / either as f64;
-                (key, key * f64::EPSILON)
+                // Different quotients of counts below 2²⁶ round differently, so their keys are in exact order. The
+                // margin of `is_within` covers the rounding against a threshold.
+                (key, if either < 1 << 26 { 0.0 } else { 2.0 * key * f64::EPSILON })
             }
         };
         Candidate { row, key, bound, exact: OnceCell::new() }

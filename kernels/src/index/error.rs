@@ -1,4 +1,4 @@
-//! Errors of [`Index`](crate::Index).
+//! Errors of [`Index`](crate::Index) and [`SparseIndex`](crate::SparseIndex).
 
 use std::io;
 use std::path::PathBuf;
@@ -45,6 +45,14 @@ pub enum IndexError {
     NotAnIndex {
         /// The file.
         path: PathBuf,
+    },
+    /// The file holds dense rows and was opened as sparse, or the reverse.
+    #[error("{} holds the other kind of rows, dense or sparse; open it as {kind}", path.display())]
+    WrongKind {
+        /// The file.
+        path: PathBuf,
+        /// The type that opens it: `Index` or `SparseIndex`.
+        kind: &'static str,
     },
     /// The file has a format version that this release cannot read.
     #[error(

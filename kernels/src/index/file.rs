@@ -8,32 +8,36 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytemuck::{Pod, Zeroable};
 use crc32c::{crc32c, crc32c_append};
 
+use super::dense_rows::Dense;
 use super::segment::Segment;
 use super::{Index, IndexError};
 use crate::types::{MapError, MappedRows};
 
 const MAGIC: [u8; 8] = *b"TCINDEX\0";
-const VERSION: u32 = 1;
-const HEADER_BYTES: u64 = size_of::<Header>() as u64;
+pub(super) const SPARSE_MAGIC: [u8; 8] = *b"TCSPARSE";
+pub(super) const VERSION: u32 = 1;
+pub(super) const HEADER_BYTES: u64 = size_of::<Header>() as u64;
 
 /// Every version keeps `magic`, `version` and `header_crc` in place, so a newer file can be told from a damaged one.
 #[derive(Clone, Copy, Zeroable, Pod)]
 #[repr(C)]
-struct Header {
-    magic: [u8; 8],
-    version: u32,
-    dim: u32,
-    rows: u32,
-    values_crc: u32,
-    ids_crc: u32,
+pub(super) struct Header {
+    pub(super) magic: [u8; 8],
+    pub(super) version: u32,
+    pub(super) dim: u32,
+    pub(super) rows: u32,
+    pub(super) values_crc: u32,
+    pub(super) ids_crc: u32,
+    /// Stored values of sparse rows; 0 for dense rows.
+    pub(super) nnz: u32,
     /// Zeros, so that the values start on a cache line.
-    padding: [u8; 32],
-    header_crc: u32,
+    pub(super) padding: [u8; 28],
+    pub(super) header_crc: u32,
 }
 
 impl Header {
     /// CRC-32C of everything before `header_crc`.
-    fn checksum(&self) -> u32 {
+    pub(super) fn checksum(&self) -> u32 {
         crc32c(&bytemuck::bytes_of(self)[..std::mem::offset_of!(Self, header_crc)])
     }
 }
@@ -58,10 +62,7 @@ impl Index {
     /// # Errors
     /// [`IndexError::Io`]. The file keeps its old content, unless only the final sync of its directory failed.
     pub fn save(&self, path: impl AsRef<Path>) -> Result<(), IndexError> {
-        let path = path.as_ref();
-        require_little_endian()
-            .and_then(|()| replace_file(path, &|file| self.write(file)))
-            .map_err(|error| IndexError::Io { action: "save", path: path.to_owned(), error })
+        save(path.as_ref(), &|file| self.write(file))
     }
 
     /// Opens a saved index. The rows are memory-mapped and read to verify them; the ids are loaded.
@@ -76,14 +77,13 @@ impl Index {
     }
 
     fn write(&self, file: &File) -> io::Result<()> {
-        let mut entries: Vec<(u64, &[f32])> = self.iter().collect();
-        entries.sort_by_key(|entry| entry.0);
+        let entries = self.segments.sorted();
         let ids: Vec<u64> = entries.iter().map(|entry| entry.0).collect();
         let mut header = Header {
             magic: MAGIC,
             version: VERSION,
             // Both are at most `LIMIT`.
-            dim: self.dim as u32,
+            dim: self.dim() as u32,
             rows: ids.len() as u32,
             ids_crc: crc32c(bytemuck::cast_slice(&ids)),
             ..Header::zeroed()
@@ -106,7 +106,7 @@ impl Index {
         let damaged = |reason| IndexError::Damaged { path: path.to_owned(), reason };
         require_little_endian().map_err(failed)?;
         let mut file = File::open(path).map_err(failed)?;
-        let header = read_header(&file, path)?;
+        let header = read_header(&file, path, MAGIC)?;
         let (rows, dim) = (header.rows as usize, header.dim as usize);
         let mut index = Self::new(dim).map_err(|_| damaged("its dimension is 0"))?;
 
@@ -114,24 +114,9 @@ impl Index {
         let ids_bytes = u64::from(header.rows) * 8;
         let values_bytes = (u64::from(header.rows) * u64::from(header.dim)).saturating_mul(4);
         let expected = values_bytes.saturating_add(HEADER_BYTES + ids_bytes);
-        let got = file.metadata().map_err(failed)?.len();
-        if got < expected {
-            return Err(IndexError::Truncated { path: path.to_owned(), got, expected });
-        } else if got > expected {
-            return Err(damaged("it is longer than its header says"));
-        }
-
-        let mut ids: Vec<u64> = Vec::new();
-        ids.try_reserve_exact(rows).map_err(|error| failed(error.into()))?;
-        ids.resize(rows, 0);
+        check_len(&file, path, expected)?;
         file.seek(SeekFrom::Start(expected - ids_bytes)).map_err(failed)?;
-        file.read_exact(bytemuck::cast_slice_mut(&mut ids)).map_err(failed)?;
-        if crc32c(bytemuck::cast_slice(&ids)) != header.ids_crc {
-            return Err(damaged("the checksum of the ids does not match"));
-        }
-        if !ids.is_sorted_by(|a, b| a < b) {
-            return Err(damaged("its ids are not strictly ascending"));
-        }
+        let ids = read_ids(&file, path, &header)?;
 
         let mapped = MappedRows::new(&file, HEADER_BYTES, rows, dim).map_err(|error| match error {
             MapError::Rows(_) => damaged("a row has a value that is not finite"),
@@ -143,20 +128,24 @@ impl Index {
             return Err(damaged("the checksum of the rows does not match"));
         }
         if rows > 0 {
-            index.segments.push(Segment::mapped(ids, mapped));
+            index.segments.list.push(Segment::new(ids, Dense::mapped(mapped)));
         }
         Ok(index)
     }
 }
 
-fn read_header(file: &File, path: &Path) -> Result<Header, IndexError> {
+pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<Header, IndexError> {
     let path = path.to_owned();
     let mut bytes = Vec::new();
     if let Err(error) = file.take(HEADER_BYTES).read_to_end(&mut bytes) {
         return Err(IndexError::Io { action: "open", path, error });
     }
-    if !bytes.starts_with(&MAGIC) && !MAGIC.starts_with(&bytes) {
-        return Err(IndexError::NotAnIndex { path });
+    if !bytes.starts_with(&magic) && !magic.starts_with(&bytes) {
+        let kinds = [(MAGIC, "Index"), (SPARSE_MAGIC, "SparseIndex")];
+        return Err(match kinds.into_iter().find(|(magic, _)| bytes.starts_with(magic)) {
+            Some((_, kind)) => IndexError::WrongKind { path, kind },
+            None => IndexError::NotAnIndex { path },
+        });
     }
     let Ok(header) = bytemuck::try_pod_read_unaligned::<Header>(&bytes) else {
         return Err(IndexError::Truncated { path, got: bytes.len() as u64, expected: HEADER_BYTES });
@@ -170,12 +159,58 @@ fn read_header(file: &File, path: &Path) -> Result<Header, IndexError> {
     Ok(header)
 }
 
+pub(super) fn check_len(file: &File, path: &Path, expected: u64) -> Result<(), IndexError> {
+    let path = path.to_owned();
+    match file.metadata().map(|metadata| metadata.len()) {
+        Err(error) => Err(IndexError::Io { action: "open", path, error }),
+        Ok(got) if got < expected => Err(IndexError::Truncated { path, got, expected }),
+        Ok(got) if got > expected => {
+            Err(IndexError::Damaged { path, reason: "it is longer than its header says" })
+        }
+        Ok(_) => Ok(()),
+    }
+}
+
+/// Reads the ids at the file's position, and verifies them.
+pub(super) fn read_ids(file: &File, path: &Path, header: &Header) -> Result<Vec<u64>, IndexError> {
+    let damaged = |reason| Err(IndexError::Damaged { path: path.to_owned(), reason });
+    let ids: Vec<u64> = read_array(file, header.rows).map_err(|error| IndexError::Io {
+        action: "open",
+        path: path.to_owned(),
+        error,
+    })?;
+    if crc32c(bytemuck::cast_slice(&ids)) != header.ids_crc {
+        return damaged("the checksum of the ids does not match");
+    }
+    if !ids.is_sorted_by(|a, b| a < b) {
+        return damaged("its ids are not strictly ascending");
+    }
+    Ok(ids)
+}
+
+/// Reads `len` numbers at the file's position. The caller has checked that the file is long enough.
+pub(super) fn read_array<T: Pod>(mut file: &File, len: u32) -> io::Result<Vec<T>> {
+    let mut array = Vec::new();
+    array.try_reserve_exact(len as usize)?;
+    array.resize(len as usize, T::zeroed());
+    file.read_exact(bytemuck::cast_slice_mut(&mut array))?;
+    Ok(array)
+}
+
 /// The file is little-endian, and its rows are used in place.
-fn require_little_endian() -> io::Result<()> {
+pub(super) fn require_little_endian() -> io::Result<()> {
     if cfg!(target_endian = "little") {
         return Ok(());
     }
     Err(io::Error::new(io::ErrorKind::Unsupported, "index files need a little-endian processor"))
+}
+
+pub(super) fn save(path: &Path, write: &dyn Fn(&File) -> io::Result<()>) -> Result<(), IndexError> {
+    require_little_endian().and_then(|()| replace_file(path, write)).map_err(|error| IndexError::Io {
+        action: "save",
+        path: path.to_owned(),
+        error,
+    })
 }
 
 /// Atomically creates or replaces the file at `path`, keeping its permissions.

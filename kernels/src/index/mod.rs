@@ -1,20 +1,19 @@
-//! [`Index`]: a mutable set of dense rows, keyed by id, with exact search and a file format.
-//!
-//! Rows are held in immutable segments, each more than twice as large as the next (the logarithmic method). A
-//! removal only clears a bit; a segment is rewritten when fewer than half of its rows are live.
+//! [`Index`] and [`SparseIndex`]: mutable sets of rows, keyed by id, with exact search and a file format.
 
+mod dense_rows;
 mod error;
 mod file;
 mod search;
 mod segment;
+mod segments;
+mod sparse;
 
+use self::dense_rows::Dense;
 pub use self::error::IndexError;
 pub use self::search::Hit;
-use self::segment::Segment;
-use crate::types::{DenseView, KernelError};
-
-/// Maximum number of rows, and of components in a row: the limits of a [`DenseView`].
-const LIMIT: usize = u32::MAX as usize;
+use self::segments::Segments;
+pub use self::sparse::SparseIndex;
+use crate::types::DenseView;
 
 /// An exact nearest-neighbour index that owns its f32 rows, each under a `u64` id.
 ///
@@ -41,9 +40,7 @@ const LIMIT: usize = u32::MAX as usize;
 /// as a [`Corpus`](crate::Corpus) once, by the first search that reads it.
 #[derive(Debug)]
 pub struct Index {
-    dim: usize,
-    /// Largest first. An id is live in at most one of them.
-    segments: Vec<Segment>,
+    segments: Segments<Dense>,
 }
 
 impl Index {
@@ -52,23 +49,19 @@ impl Index {
     /// # Errors
     /// `dim` is 0 or above `u32::MAX`.
     pub fn new(dim: usize) -> Result<Self, IndexError> {
-        match dim {
-            0 => Err(KernelError::ZeroDimension.into()),
-            1..=LIMIT => Ok(Self { dim, segments: Vec::new() }),
-            _ => Err(KernelError::TooLarge { what: "dimension", got: dim, limit: LIMIT }.into()),
-        }
+        Ok(Self { segments: Segments::new(dim)? })
     }
 
     /// Components of each row.
     #[must_use]
     pub const fn dim(&self) -> usize {
-        self.dim
+        self.segments.dim
     }
 
     /// Number of rows.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.segments.iter().map(Segment::live_rows).sum()
+        self.segments.len()
     }
 
     /// Whether the index has no rows.
@@ -80,7 +73,7 @@ impl Index {
     /// The row with this id.
     #[must_use]
     pub fn get(&self, id: u64) -> Option<&[f32]> {
-        self.segments.iter().find_map(|segment| segment.find(id).map(|row| segment.view().row(row)))
+        self.segments.get(id)
     }
 
     /// Whether a row has this id.
@@ -91,7 +84,7 @@ impl Index {
 
     /// Every id with its row, in unspecified order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &[f32])> {
-        self.segments.iter().flat_map(Segment::entries)
+        self.segments.iter()
     }
 
     /// Adds row `i` of `rows` under `ids[i]`.
@@ -99,10 +92,8 @@ impl Index {
     /// # Errors
     /// An id is already in the index, or any error of [`upsert`](Self::upsert).
     pub fn add(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
-        match ids.iter().find(|&&id| self.contains(id)) {
-            Some(&id) => Err(IndexError::IdExists { id }),
-            None => self.upsert(ids, rows),
-        }
+        self.segments.require_new(ids)?;
+        self.upsert(ids, rows)
     }
 
     /// Replaces the row of `ids[i]` by row `i` of `rows`.
@@ -110,10 +101,8 @@ impl Index {
     /// # Errors
     /// An id is not in the index, or any error of [`upsert`](Self::upsert).
     pub fn replace(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
-        match ids.iter().find(|&&id| !self.contains(id)) {
-            Some(&id) => Err(IndexError::NoSuchId { id }),
-            None => self.upsert(ids, rows),
-        }
+        self.segments.require_known(ids)?;
+        self.upsert(ids, rows)
     }
 
     /// Adds the rows whose ids are new and replaces the others.
@@ -122,59 +111,11 @@ impl Index {
     /// The numbers of ids and rows differ, the rows have another dimension, an id is given twice, or the index would
     /// exceed `u32::MAX` rows.
     pub fn upsert(&mut self, ids: &[u64], rows: DenseView<'_>) -> Result<(), IndexError> {
-        if ids.len() != rows.rows() {
-            let (got, expected) = (ids.len(), rows.rows());
-            return Err(KernelError::LengthMismatch { what: "ids", got, expected }.into());
-        }
-        if ids.is_empty() {
-            return Ok(());
-        }
-        self.check_dim(rows.dim())?;
-        let mut entries: Vec<(u64, &[f32])> = ids.iter().copied().zip(rows.iter()).collect();
-        entries.sort_unstable_by_key(|entry| entry.0);
-        if let Some(pair) = entries.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-            return Err(IndexError::RepeatedId { id: pair[0].0 });
-        }
-        let total = self.len().saturating_add(ids.iter().filter(|&&id| !self.contains(id)).count());
-        if total > LIMIT {
-            return Err(KernelError::TooLarge { what: "rows", got: total, limit: LIMIT }.into());
-        }
-        for &id in ids {
-            self.mark_removed(id);
-        }
-        self.merge(&entries);
-        Ok(())
+        self.segments.upsert(ids, rows.dim(), rows.iter())
     }
 
     /// Removes the row with this id and returns whether there was one.
     pub fn remove(&mut self, id: u64) -> bool {
-        let removed = self.mark_removed(id);
-        self.merge(&[]);
-        removed
-    }
-
-    fn check_dim(&self, got: usize) -> Result<(), KernelError> {
-        if got == self.dim { Ok(()) } else { Err(KernelError::DimensionMismatch { got, expected: self.dim }) }
-    }
-
-    fn mark_removed(&mut self, id: u64) -> bool {
-        self.segments.iter_mut().any(|segment| segment.remove(id))
-    }
-
-    /// Writes one new segment from `added` and the trailing segments that would break an invariant.
-    ///
-    /// The segments after a mostly removed one are together smaller than it, so its removals pay for rewriting them.
-    fn merge(&mut self, added: &[(u64, &[f32])]) {
-        let mostly_removed = |segment: &Segment| segment.live_rows() < segment.stored_rows().div_ceil(2);
-        let mut first = self.segments.iter().position(mostly_removed).unwrap_or(self.segments.len());
-        let mut rows = added.len() + self.segments[first..].iter().map(Segment::live_rows).sum::<usize>();
-        while first > 0 && self.segments[first - 1].stored_rows().div_ceil(2) <= rows {
-            first -= 1;
-            rows += self.segments[first].live_rows();
-        }
-        let kept = self.segments[first..].iter().flat_map(Segment::entries);
-        let merged = (rows > 0).then(|| Segment::copy(self.dim, kept.chain(added.iter().copied()).collect()));
-        self.segments.truncate(first);
-        self.segments.extend(merged);
+        self.segments.remove(id)
     }
 }

@@ -5,12 +5,12 @@ use std::time::Instant;
 use rayon::prelude::*;
 
 use super::Index;
-use super::segment::Segment;
+use super::segment::{Filter, Rows};
 use crate::api::Kernels;
 use crate::backend::{Backend, ScalarBackend};
 use crate::corpus::Corpus;
 use crate::run::{Run, RunInfo};
-use crate::types::{DenseView, KernelError, Metric, Neighbor, RowMask, SearchOptions, SearchRows, Wanted};
+use crate::types::{DenseView, KernelError, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 
 /// One row found in an [`Index`]. Results are ordered nearest first, ties by the lower id.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -37,7 +37,7 @@ impl Index {
         metric: Metric,
         wanted: Wanted,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries.into(), SearchOptions::new(metric, wanted), &mut |_| None)
+        self.search_masked(kernels, queries.into(), SearchOptions::new(metric, wanted), None)
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row.
@@ -65,7 +65,7 @@ impl Index {
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let options = SearchOptions::new(metric, wanted);
-        self.search_masked(kernels, queries.into(), options, &mut |segment| Some(segment.mask(&mut filter)))
+        self.search_masked(kernels, queries.into(), options, Some(&mut filter))
     }
 
     fn search_masked(
@@ -73,28 +73,25 @@ impl Index {
         kernels: &Kernels,
         queries: SearchRows<'_>,
         options: SearchOptions<'_>,
-        mask_of: &mut dyn FnMut(&Segment) -> Option<RowMask>,
+        mut filter: Filter<'_>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let start = Instant::now();
         if queries.rows() > 0 {
-            self.check_dim(queries.dim())?;
+            self.segments.check_dim(queries.dim())?;
         }
         // The merge must rank by the same values as the segments do.
         let queries = queries.for_metric(options.metric);
-        let mut runs = Vec::with_capacity(self.segments.len());
-        for segment in &self.segments {
-            let mask = mask_of(segment);
-            runs.push(segment.search(kernels, queries, SearchOptions { only: mask.as_ref(), ..options })?);
+        let mut runs = Vec::with_capacity(self.segments.list.len());
+        for segment in &self.segments.list {
+            let mask = segment.mask(&mut filter);
+            runs.push(segment.rows.search(
+                kernels,
+                queries,
+                &SearchOptions { only: mask.as_deref(), ..options },
+            )?);
         }
-        let merge = |query: usize| {
-            let found: Vec<&[Neighbor]> = runs.iter().map(|run| &run.value[query][..]).collect();
-            self.merge_results(&found, &queries.gather(query..query + 1), options)
-        };
-        let value: Vec<Vec<Hit>> =
-            kernels.install(|| (0..queries.rows()).into_par_iter().map(merge).collect());
-        Ok(match runs.first() {
-            Some(largest) => Run { value, info: RunInfo { elapsed: start.elapsed(), ..largest.info } },
-            None => kernels.ran(value, start),
+        merge_runs(kernels, &runs, queries.rows(), start, |query, found| {
+            self.merge_results(found, &queries.gather(query..query + 1), options)
         })
     }
 
@@ -103,10 +100,10 @@ impl Index {
     /// Rounded scores cannot order rows that nearly tie, so the rows found are ranked again by the reference backend.
     fn merge_results(&self, found: &[&[Neighbor]], query: &[f32], options: SearchOptions<'_>) -> Vec<Hit> {
         let mut hits: Vec<(Hit, &[f32])> = Vec::new();
-        for (segment, neighbors) in self.segments.iter().zip(found) {
+        for (segment, neighbors) in self.segments.list.iter().zip(found) {
             hits.extend(neighbors.iter().map(|near| {
                 let row = near.row as usize;
-                (Hit { id: segment.id(row), score: near.score }, segment.view().row(row))
+                (Hit { id: segment.id(row), score: near.score }, segment.rows.row(row))
             }));
         }
         if found.iter().filter(|neighbors| !neighbors.is_empty()).count() <= 1 {
@@ -114,9 +111,32 @@ impl Index {
         }
         hits.sort_unstable_by_key(|(hit, _)| hit.id);
         let values = hits.iter().map(|&(_, row)| row).collect::<Vec<_>>().concat();
-        let corpus = Corpus::unpacked(DenseView::from_checked(&values, hits.len(), self.dim));
-        let query = DenseView::from_checked(query, 1, self.dim);
+        let corpus = Corpus::unpacked(DenseView::from_checked(&values, hits.len(), self.dim()));
+        let query = DenseView::from_checked(query, 1, self.dim());
         let ranked = ScalarBackend.search(&corpus, query.into(), &options);
         ranked.iter().flatten().map(|near| hits[near.row as usize].0).collect()
     }
+}
+
+/// One run for a search that began at `start`, from those of the segments. `merge` is given a query and its list from
+/// each segment.
+pub(super) fn merge_runs(
+    kernels: &Kernels,
+    runs: &[Run<Vec<Vec<Neighbor>>>],
+    queries: usize,
+    start: Instant,
+    merge: impl Fn(usize, &[&[Neighbor]]) -> Vec<Hit> + Sync,
+) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+    let merged = kernels.run_watched(|_, watch| {
+        watch.begin(queries as u64);
+        let hits = |query: usize| {
+            watch.check()?;
+            watch.advance(1);
+            Ok(merge(query, &runs.iter().map(|run| &run.value[query][..]).collect::<Vec<_>>()))
+        };
+        (0..queries).into_par_iter().map(hits).collect::<Result<Vec<_>, KernelError>>()
+    });
+    let Run { value, info } = merged?.transpose()?;
+    let info = runs.first().map_or(info, |largest| largest.info);
+    Ok(Run { value, info: RunInfo { elapsed: start.elapsed(), ..info } })
 }

@@ -90,7 +90,9 @@ pub(crate) fn cosine_conflicts(level: Level, rows: CosineRows<'_>, thresholds: &
             rules.resize(strip_len(shape, &blocks), 0);
             write_strip(blocks.clone(), rules, watch);
             let mut pairs = Vec::new();
-            shape.list(blocks, rules, &mut pairs);
+            if !watch.is_cancelled() {
+                shape.list(blocks, rules, &mut pairs);
+            }
             pairs
         })
         .collect();

@@ -22,7 +22,7 @@ use tensor_gossip::crdt::{Entry, Frontier};
 use tensor_gossip::merkle::Position;
 use tensor_gossip::repair::{Config, Replicator};
 use tensor_gossip::store::{Checkpoint, Store, check_export};
-use tensor_kernels::{DeltaSum, DeltaVector, wire};
+use tensor_kernels::{DeltaSum, DeltaVector, Index, SparseIndex, wire};
 
 pub use members::members;
 
@@ -32,6 +32,12 @@ const ARRAYS: [&str; 9] = ["npy", "npz", "safetensors", "fbin", "ibin", "u8bin",
 /// Binary data files.
 pub fn arrays(bytes: &[u8]) -> bool {
     data_file(bytes, &ARRAYS)
+}
+
+/// Saved indexes, dense and sparse.
+pub fn indexes(bytes: &[u8]) -> bool {
+    let (_folder, path) = file("rows.index", bytes);
+    Index::open(&path).is_ok() || SparseIndex::open(&path).is_ok()
 }
 
 /// CSV and JSON Lines.

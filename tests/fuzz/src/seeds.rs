@@ -90,8 +90,12 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
     let peer = Peer { node, peer_address: "a.example:1".to_owned(), http_address: "a.example:2".to_owned() };
     let ticket = Ticket::issue(<ChainId as Decode>::from_bytes(&[2; 32])?, vec![peer], 1)?;
 
+    let dense_index = include_bytes!("../../agreement/fixtures/v1.index");
+    let sparse_index = include_bytes!("../../../kernels/src/index/sparse/v1.index");
+
     Ok(vec![
         ("arrays", super::arrays, arrays),
+        ("indexes", super::indexes, vec![dense_index.to_vec(), sparse_index.to_vec()]),
         ("tables", super::tables, tables.map(Vec::from).into()),
         ("blocks", super::blocks, blocks),
         ("changesets", super::changesets, changesets),

@@ -1,10 +1,10 @@
-//! A sparse accumulator: one f64 sum for each row of a corpus, cleared in time proportional to the rows touched.
+//! A sparse accumulator: one i32 sum for each row of a corpus, cleared in time proportional to the rows touched.
 
-/// Marks an untouched row. Adding non-zero terms never gives −0: terms that cancel give +0.
-const UNTOUCHED: f64 = -0.0;
+/// Marks an untouched row. No sum comes near it: see [`bounds`](super::bounds).
+const UNTOUCHED: i32 = i32::MIN;
 
 pub(super) struct Accumulator {
-    sums: Vec<f64>,
+    sums: Vec<i32>,
     /// The first `count` are the touched rows. One spare slot lets `add` write before it knows whether a row is new.
     touched: Vec<u32>,
     count: usize,
@@ -15,31 +15,36 @@ impl Accumulator {
         Self { sums: vec![UNTOUCHED; rows], touched: vec![0; rows + 1], count: 0 }
     }
 
-    /// Adds a non-zero term to each of some rows.
-    pub(super) fn add(&mut self, terms: impl Iterator<Item = (u32, f64)>) {
+    /// Adds a term to each of some rows.
+    #[inline]
+    pub(super) fn add(&mut self, terms: impl Iterator<Item = (u32, i32)>) {
         let (sums, touched, mut count) = (&mut self.sums[..], &mut self.touched[..], self.count);
         for (row, term) in terms {
             let sum = &mut sums[row as usize];
             // No branch: whether a row is new is unpredictable.
+            let is_new = *sum == UNTOUCHED;
             touched[count] = row;
-            count += usize::from(sum.to_bits() == UNTOUCHED.to_bits());
-            *sum += term;
+            count += usize::from(is_new);
+            *sum = (*sum ^ (i32::from(is_new) << 31)).wrapping_add(term);
         }
         self.count = count;
     }
 
     pub(super) fn is_touched(&self, row: u32) -> bool {
-        self.sums[row as usize].to_bits() != UNTOUCHED.to_bits()
+        self.sums[row as usize] != UNTOUCHED
     }
 
     /// The touched rows with their sums.
-    pub(super) fn sums(&self) -> impl Iterator<Item = (u32, f64)> {
-        self.touched[..self.count].iter().map(|&row| (row, self.sums[row as usize]))
+    #[inline]
+    pub(super) fn sums(&self) -> impl Iterator<Item = (u32, i32)> {
+        let sums = &self.sums[..];
+        self.touched[..self.count].iter().map(move |&row| (row, sums[row as usize]))
     }
 
     pub(super) fn clear(&mut self) {
+        let sums = &mut self.sums[..];
         for &row in &self.touched[..self.count] {
-            self.sums[row as usize] = UNTOUCHED;
+            sums[row as usize] = UNTOUCHED;
         }
         self.count = 0;
     }

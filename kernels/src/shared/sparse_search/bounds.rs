@@ -2,19 +2,40 @@
 //!
 //! The key is the score, or minus the squared distance for `L2`, so a greater key is always nearer.
 //!
-//! Let u = 2⁻⁵³, and n the most values in the query or in any row. Products of two f32 are exact in f64, and their
-//! sums neither overflow nor underflow. An accumulated dot product is therefore within about n·u·‖q‖‖x‖ of the true
-//! one, and a norm within a relative (n/2 + 1)·u. With the few roundings below, a dot product is off by less than
-//! (2n + 16)·u·‖q‖‖x‖, a cosine by less than (2n + 16)·u, and a squared distance by less than
-//! (2n + 16)·u·(‖q‖² + ‖x‖²). `epsilon` is more than twice that factor.
+//! Lists hold each value over the norm of its row, in fixed point with 29 fractional bits, so a sum is a cosine. Rounding
+//! two factors of at most 1 and truncating their product moves a term by less than 3·2⁻²⁹. A query has at most
+//! [`MAX_QUERY_LEN`] terms, so a sum stays within ±2.5 and fits an i32.
 //!
-//! Columns of the query whose lists are skipped change a dot product by at most ‖q_skipped‖‖x‖ (Cauchy–Schwarz).
+//! Let u = 2⁻⁵³, and n the most values in the query or in any row. Products of two f32 are exact in f64, and their
+//! sums neither overflow nor underflow. A cosine computed in f64 is therefore within about n·u of the true one, and a
+//! norm within a relative (n/2 + 1)·u. With the few roundings below, f64 adds less than (2n + 16)·u to the error of a
+//! cosine. `epsilon` is more than twice that, plus the error of the fixed point. A dot product is then off by less than
+//! epsilon·‖q‖‖x‖, and a squared distance by less than epsilon·(‖q‖² + ‖x‖²).
+//!
+//! Columns of the query whose lists are skipped add at most ‖q_skipped‖ / ‖q‖ to a cosine (Cauchy–Schwarz). If all of
+//! them are common, that shrinks by the share of the row's norm that lies in common columns.
 //!
 //! Jaccard counts are exact and their quotient is correctly rounded. Rounding is monotonic, so it needs no margin.
 
 use super::corpus::SparseCorpus;
-use crate::types::sparse_score::{Row, magnitude};
+use crate::types::sparse_score::{Row, intersect, magnitude};
 use crate::types::{SparseMetric, Threshold};
+
+/// The most values of a query.
+pub(super) const MAX_QUERY_LEN: usize = 1 << 28;
+const FRACTION_BITS: u32 = 29;
+const ONE: f64 = (1 << FRACTION_BITS) as f64;
+
+/// A value over the norm of its row, in fixed point.
+pub(super) fn fixed(value: f32, norm: f64) -> i32 {
+    (f64::from(value) / norm * ONE + 0.5f64.copysign(value.into())) as i32
+}
+
+/// The product of two results of [`fixed`].
+#[inline(always)]
+pub(super) fn product(a: i32, b: i32) -> i32 {
+    (i64::from(a).wrapping_mul(b.into()) >> FRACTION_BITS) as i32
+}
 
 /// Bounds for the keys of one query.
 pub(super) struct Bounds<'a> {
@@ -22,16 +43,31 @@ pub(super) struct Bounds<'a> {
     metric: SparseMetric,
     /// Number of values in the query.
     len: f64,
-    norm: f64,
+    pub(super) norm: f64,
     epsilon: f64,
-    /// At least the norm of the skipped part of the query; for Jaccard, its number of columns.
-    skipped: f64,
+}
+
+/// The most that the skipped lists add to a row's sum. The default is for none.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Slack {
+    any_row: i64,
+    /// For each unit of the row's [common share](SparseCorpus::common_shares).
+    per_share: i64,
+}
+
+impl Slack {
+    /// The greatest whole sum of a row. Both terms are below 2³³.
+    #[inline(always)]
+    pub(super) fn most(self, sum: i32, share: u8) -> i64 {
+        i64::from(sum).wrapping_add(self.any_row).wrapping_add(self.per_share.wrapping_mul(share.into()))
+    }
 }
 
 impl<'a> Bounds<'a> {
     pub(super) fn new(corpus: &'a SparseCorpus<'a>, query: Row<'_>, metric: SparseMetric) -> Self {
-        let epsilon = 2.0 * f64::EPSILON * (corpus.max_len.max(query.0.len()) as f64 + 16.0);
-        Self { corpus, metric, len: query.0.len() as f64, norm: magnitude(query.1), epsilon, skipped: 0.0 }
+        let epsilon = 2.0 * f64::EPSILON * (corpus.max_len.max(query.0.len()) as f64 + 16.0)
+            + 3.0 * query.0.len() as f64 / ONE;
+        Self { corpus, metric, len: query.0.len() as f64, norm: magnitude(query.1), epsilon }
     }
 
     /// A row whose upper bound is below this does not meet the threshold.
@@ -49,45 +85,76 @@ impl<'a> Bounds<'a> {
         if self.metric == SparseMetric::Jaccard { 1.0 } else { f64::from(value) * f64::from(value) }
     }
 
-    /// The total weight that may be skipped: a row that shares only skipped columns stays below the `floor` of the
-    /// threshold (prefix filtering).
+    /// The total weight that may be skipped: a row that shares only skipped columns stays below the `floor`
+    /// (prefix filtering).
     ///
     /// Such a row has a dot product of at most ‖q_skipped‖‖x‖, a squared distance of at least ‖q‖² − ‖q_skipped‖², and a
-    /// Jaccard index of at most skipped / len. Only half of the norm or count that this allows is used, which covers all
-    /// rounding and keeps the intervals of the other rows narrow enough to filter.
+    /// Jaccard index of at most skipped / len. A margin of 1 % covers all rounding.
     pub(super) fn budget(&self, floor: f64) -> f64 {
         let square = self.norm * self.norm;
-        match self.metric {
-            SparseMetric::L2 if -floor < 0.99 * square => (square + floor) / 4.0,
-            SparseMetric::Cosine if floor > 0.0 => floor * floor * square / 4.0,
-            SparseMetric::Dot if floor > 0.0 => (floor / self.corpus.max_norm).powi(2) / 4.0,
-            SparseMetric::Jaccard if floor > 0.0 => floor * self.len / 2.0,
+        0.99 * match self.metric {
+            SparseMetric::L2 if -floor < 0.99 * square => square + floor,
+            SparseMetric::Cosine if floor > 0.0 => floor * floor * square,
+            SparseMetric::Dot if floor > 0.0 => (floor / self.corpus.max_norm).powi(2),
+            SparseMetric::Jaccard if floor > 0.0 => floor * self.len,
             _ => 0.0,
         }
     }
 
-    /// Widens the intervals for skipped lists of this total weight.
-    pub(super) fn skip(&mut self, weight: f64) {
-        let is_count = self.metric == SparseMetric::Jaccard;
-        self.skipped = if is_count { weight } else { weight.sqrt() * (1.0 + self.epsilon) };
+    /// A row whose whole sum is below this cannot reach the floor, whatever its size. The argument is that of
+    /// [`budget`](Self::budget): such a row's cosine, or count, is below what the skipped lists may give.
+    pub(super) fn least_sum(&self, floor: f64) -> i64 {
+        match self.budget(floor) {
+            0.0 => i64::MIN,
+            budget if self.metric == SparseMetric::Jaccard => budget.ceil() as i64,
+            budget => ((budget.sqrt() / self.norm - self.epsilon) * ONE).floor() as i64,
+        }
     }
 
-    /// Lower and upper bound for a row with this accumulated dot product or count of shared columns.
-    #[inline]
-    pub(super) fn interval(&self, row: u32, sum: f64) -> (f64, f64) {
-        let around = |key: f64, error: f64| (key - error, key + error);
-        let norm = self.corpus.norms[row as usize];
+    /// The slack of skipped lists of this total weight.
+    pub(super) fn slack(&self, weight: f64, are_common: bool) -> Slack {
+        let cosine = weight.sqrt() / self.norm * (1.0 + self.epsilon) * ONE;
         match self.metric {
-            SparseMetric::Dot => around(sum, (self.epsilon * self.norm + self.skipped) * norm),
-            SparseMetric::Cosine => around(sum / (self.norm * norm), self.epsilon + self.skipped / self.norm),
+            SparseMetric::Jaccard => Slack { any_row: weight as i64, per_share: 0 },
+            _ if are_common => Slack { any_row: 0, per_share: (cosine / f64::from(u8::MAX)).ceil() as i64 },
+            _ => Slack { any_row: cosine.ceil() as i64, per_share: 0 },
+        }
+    }
+
+    /// Lower and upper bound for a row with this whole sum. A greater sum gives greater bounds.
+    #[inline]
+    pub(super) fn interval(&self, row: u32, sum: i64) -> (f64, f64) {
+        self.around(row, if self.metric == SparseMetric::Jaccard { sum as f64 } else { sum as f64 / ONE })
+    }
+
+    /// The interval of a touched row, computed from the row itself instead of the lists.
+    pub(super) fn complete(&self, query: Row<'_>, row: u32) -> (f64, f64) {
+        let (columns, values) = self.corpus.rows().row(row as usize);
+        let shared = intersect(query.0, columns);
+        if self.metric == SparseMetric::Jaccard {
+            return self.around(row, shared.count() as f64);
+        }
+        let dot: f64 =
+            shared.map(|(i, j)| f64::from(query.1[i as usize]) * f64::from(values[j as usize])).sum();
+        self.around(row, dot / (self.norm * self.corpus.norms[row as usize]))
+    }
+
+    /// The interval of a row with this cosine, or for Jaccard this count of shared columns.
+    #[inline]
+    fn around(&self, row: u32, estimate: f64) -> (f64, f64) {
+        let around = |key: f64, error: f64| (key - error, key + error);
+        let norm = || self.corpus.norms[row as usize];
+        match self.metric {
+            SparseMetric::Cosine => around(estimate, self.epsilon),
+            SparseMetric::Dot => around(estimate * self.norm * norm(), self.epsilon * self.norm * norm()),
             SparseMetric::L2 => {
-                let squares = self.norm * self.norm + norm * norm;
-                around(2.0 * sum - squares, self.epsilon * squares + 2.0 * self.skipped * norm)
+                let squares = self.norm * self.norm + norm() * norm();
+                around(2.0 * estimate * self.norm * norm() - squares, self.epsilon * squares)
             }
             SparseMetric::Jaccard => {
                 let len = self.corpus.rows().row(row as usize).0.len() as f64;
-                let index = |shared: f64| shared / (self.len + len - shared);
-                (index(sum), index((sum + self.skipped).min(len)))
+                let shared = estimate.min(len);
+                around(shared / (self.len + len - shared), 0.0)
             }
         }
     }

@@ -6,28 +6,42 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use rayon::prelude::*;
 
 use super::accumulator::Accumulator;
+use super::bounds::fixed;
 use crate::exact::SparseRefiner;
-use crate::types::sparse_score::magnitude;
-use crate::types::{SparseBatch, SparseMetric};
+use crate::types::sparse_score::{Row, magnitude};
+use crate::types::{KernelError, SparseBatch, SparseMetric, Watch};
+
+/// Shorter lists are always read: skipping them would widen the bounds and save little.
+pub(super) const MIN_SKIPPED_LIST: usize = 64;
+/// A column is common if at least one in this many rows uses it.
+const COMMON: usize = 64;
+/// Rows between two looks at the watch.
+const ROWS_PER_STEP: usize = 1_024;
 
 /// One stored value, in the list of its column.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Posting {
     pub(super) row: u32,
-    pub(super) value: f32,
+    /// See [`fixed`].
+    pub(super) value: i32,
 }
 
 /// Sparse rows with their inverted lists, built by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
 ///
-/// It takes 8 bytes for each stored value (20 while it is built), 12 for each column in use, up to 16 for each row,
-/// and 12 more for each row and searching thread. Unused columns cost nothing.
+/// It takes 8 bytes for each stored value (12 while it is built), up to 17 for each row, and 8 more for each row and
+/// searching thread. Columns take 4 bytes each or, if they outnumber the values, 8 for each one in use.
 pub struct SparseCorpus<'a> {
     rows: &'a SparseBatch<'a>,
-    /// The columns in use, ascending. The list of `columns[i]` is `postings[starts[i]..starts[i + 1]]`.
-    columns: Vec<u32>,
-    starts: Vec<usize>,
+    /// The column of each list, ascending; `None` if every column has a list.
+    columns: Option<Vec<u32>>,
+    /// List i is `postings[starts[i]..starts[i + 1]]`.
+    starts: Vec<u32>,
     postings: Vec<Posting>,
+    /// The least length of the list of a common column.
+    common_len: usize,
     pub(super) norms: Vec<f64>,
+    /// For each row, the norm of its common columns in 255ths of its whole norm, rounded up.
+    pub(super) common_shares: Vec<u8>,
     pub(super) max_norm: f64,
     /// Most values in one row.
     pub(super) max_len: usize,
@@ -38,38 +52,60 @@ pub struct SparseCorpus<'a> {
 }
 
 impl<'a> SparseCorpus<'a> {
-    pub(crate) fn new(rows: &'a SparseBatch<'a>) -> Self {
-        // A batch has at most `u32::MAX` rows.
-        let row_numbers = || 0..rows.rows() as u32;
-        let entries_of = |row: u32| rows.row(row as usize);
-        // Sorted rather than counted, because the dimension may be far larger than the data.
-        let mut entries = Vec::with_capacity(rows.nnz());
-        for row in row_numbers() {
-            let (columns, values) = entries_of(row);
-            entries
-                .extend(columns.iter().zip(values).map(|(&column, &value)| (column, Posting { row, value })));
-        }
-        entries
-            .par_sort_unstable_by_key(|&(column, posting)| u64::from(column) << 32 | u64::from(posting.row));
-        let (mut columns, mut starts, mut end) = (Vec::new(), vec![0], 0);
-        for list in entries.chunk_by(|a, b| a.0 == b.0) {
-            end += list.len();
-            columns.push(list[0].0);
-            starts.push(end);
-        }
-        let norms: Vec<f64> = row_numbers().map(|row| magnitude(entries_of(row).1)).collect();
-        Self {
+    /// Sorts the values by column, by counting. A batch has at most `u32::MAX` rows and values.
+    pub(crate) fn new(rows: &'a SparseBatch<'a>, watch: &Watch) -> Result<Self, KernelError> {
+        watch.begin(2 * rows.rows() as u64);
+        let columns = (rows.dim() as usize > rows.nnz()).then(|| {
+            let mut columns = rows.indices().to_vec();
+            columns.par_sort_unstable();
+            columns.dedup();
+            columns.shrink_to_fit();
+            columns
+        });
+        let mut starts = vec![0u32; columns.as_ref().map_or(rows.dim() as usize, Vec::len) + 1];
+        let mut lists = Vec::with_capacity(rows.nnz());
+        for_each_row(rows, watch, |_, (row_columns, _)| {
+            for &column in row_columns {
+                let list = columns.as_ref().map_or(column, |all| all.partition_point(|&c| c < column) as u32);
+                starts[list as usize + 1] += 1;
+                lists.push(list);
+            }
+        })?;
+        (1..starts.len()).for_each(|list| starts[list] += starts[list - 1]);
+
+        let common_len = (rows.rows() / COMMON).max(MIN_SKIPPED_LIST);
+        let (mut ends, mut postings) = (starts.clone(), vec![Posting::default(); rows.nnz()]);
+        let (mut norms, mut common_shares) =
+            (Vec::with_capacity(rows.rows()), Vec::with_capacity(rows.rows()));
+        for_each_row(rows, watch, |row, (_, values)| {
+            let (norm, mut common_square) = (magnitude(values), 0.0);
+            for (&list, &value) in lists[rows.indptr()[row]..].iter().zip(values) {
+                let list = list as usize;
+                postings[ends[list] as usize] = Posting { row: row as u32, value: fixed(value, norm) };
+                ends[list] += 1;
+                if (starts[list + 1] - starts[list]) as usize >= common_len {
+                    common_square += f64::from(value) * f64::from(value);
+                }
+            }
+            // The sums are within 2⁻²¹ of the truth even for 2³² values.
+            let share = if values.is_empty() { 0.0 } else { common_square.sqrt() / norm * (1.0 + 1e-6) };
+            common_shares.push((share * f64::from(u8::MAX)).ceil() as u8);
+            norms.push(norm);
+        })?;
+        Ok(Self {
             rows,
             columns,
             starts,
-            postings: entries.iter().map(|entry| entry.1).collect(),
+            postings,
+            common_len,
             max_norm: norms.iter().copied().fold(0.0, f64::max),
+            max_len: rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0),
+            empty_rows: (0..rows.rows() as u32).filter(|&row| norms[row as usize] == 0.0).collect(),
             norms,
-            max_len: row_numbers().map(|row| entries_of(row).0.len()).max().unwrap_or(0),
-            empty_rows: row_numbers().filter(|&row| entries_of(row).0.is_empty()).collect(),
+            common_shares,
             by_norm: OnceLock::new(),
             accumulators: Mutex::default(),
-        }
+        })
     }
 
     /// The rows.
@@ -80,9 +116,14 @@ impl<'a> SparseCorpus<'a> {
 
     /// The rows that store a value in `column`, ascending.
     pub(super) fn list(&self, column: u32) -> &[Posting] {
-        self.columns
-            .binary_search(&column)
-            .map_or(&[], |i| &self.postings[self.starts[i]..self.starts[i + 1]])
+        let list =
+            self.columns.as_ref().map_or(Ok(column as usize), |columns| columns.binary_search(&column));
+        list.map_or(&[], |i| &self.postings[self.starts[i] as usize..self.starts[i + 1] as usize])
+    }
+
+    /// Whether this is the list of a common column.
+    pub(super) const fn is_common(&self, list: &[Posting]) -> bool {
+        list.len() >= self.common_len
     }
 
     /// All rows in exact order of norm, ties by the lower row. Computed by the first `L2` search that needs it.
@@ -104,9 +145,28 @@ impl<'a> SparseCorpus<'a> {
     }
 }
 
+/// Visits the rows in order and counts them as progress.
+fn for_each_row(
+    rows: &SparseBatch<'_>,
+    watch: &Watch,
+    mut visit: impl FnMut(usize, Row<'_>),
+) -> Result<(), KernelError> {
+    for first in (0..rows.rows()).step_by(ROWS_PER_STEP) {
+        watch.check()?;
+        let step = first..(first + ROWS_PER_STEP).min(rows.rows());
+        step.clone().for_each(|row| visit(row, rows.row(row)));
+        watch.advance(step.len() as u64);
+    }
+    Ok(())
+}
+
 impl fmt::Debug for SparseCorpus<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (rows, columns, postings) = (self.rows.rows(), self.columns.len(), self.postings.len());
+        let (rows, columns, postings) = (
+            self.rows.rows(),
+            self.starts.windows(2).filter(|list| list[0] < list[1]).count(),
+            self.postings.len(),
+        );
         write!(f, "SparseCorpus({rows} rows, {columns} columns in use, {postings} postings)")
     }
 }

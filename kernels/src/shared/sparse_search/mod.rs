@@ -1,37 +1,65 @@
 //! Exact search in sparse rows over inverted lists.
 //!
-//! For each query, [`scan`] adds up the lists of its columns in f64, [`bounds`] turns each sum into an interval
+//! For each query, [`scan`] adds up the lists of its columns in fixed point, [`bounds`] turns each sum into an interval
 //! around the row's score, and the rows that the intervals cannot rule out are ranked by [`SparseRefiner`].
 
 mod accumulator;
 mod bounds;
 mod corpus;
 mod scan;
+mod shortlist;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Range;
 
 use rayon::prelude::*;
 
+use self::bounds::MAX_QUERY_LEN;
 pub use self::corpus::SparseCorpus;
+use self::scan::Scan;
 use crate::exact::SparseRefiner;
-use crate::types::{Neighbor, SparseBatch, SparseMetric, Threshold, Watch};
+use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold, Watch};
 
 /// Queries in one task.
 const BLOCK: usize = 16;
 
-/// For each query of `range`, the `k` nearest rows that meet the threshold.
+/// What a search wants: the `k` nearest rows that meet the threshold and are in the mask.
+#[derive(Clone, Copy)]
+pub(crate) struct Goal<'a> {
+    pub(crate) metric: SparseMetric,
+    pub(crate) k: usize,
+    pub(crate) threshold: Option<Threshold>,
+    pub(crate) only: Option<&'a RowMask>,
+}
+
+impl Goal<'_> {
+    /// A search among all rows.
+    pub(crate) fn new(metric: SparseMetric, k: Option<usize>, threshold: Option<Threshold>) -> Self {
+        Self { metric, k: k.unwrap_or(usize::MAX), threshold, only: None }
+    }
+
+    fn allows(&self, row: u32) -> bool {
+        self.only.is_none_or(|mask| mask.allows(row as usize))
+    }
+}
+
+/// The result of each query of `range`.
 pub(crate) fn search(
     corpus: &SparseCorpus<'_>,
     queries: &SparseBatch<'_>,
     range: Range<usize>,
-    metric: SparseMetric,
-    k: usize,
-    threshold: Option<Threshold>,
+    goal: Goal<'_>,
     watch: &Watch,
-) -> Vec<Vec<Neighbor>> {
+) -> Result<Vec<Vec<Neighbor>>, KernelError> {
+    if let Some(got) = range.clone().map(|query| queries.row(query).0.len()).find(|&len| len > MAX_QUERY_LEN)
+    {
+        return Err(KernelError::TooLarge { what: "values in a query", got, limit: MAX_QUERY_LEN });
+    }
+    let Goal { metric, k, threshold, .. } = goal;
     let mut results = vec![Vec::new(); range.len()];
     if k == 0 || corpus.rows().rows() == 0 {
-        return results;
+        return Ok(results);
     }
     watch.begin(range.len() as u64);
     results.par_chunks_mut(BLOCK).enumerate().for_each(|(block, results)| {
@@ -41,11 +69,11 @@ pub(crate) fn search(
                     return;
                 }
                 let query = queries.row(query);
-                let rows = scan::candidates(corpus, accumulator, query, metric, k, threshold);
+                let rows = Scan::new(corpus, accumulator, query, goal).candidates();
                 *result = SparseRefiner::new(metric, corpus.rows(), query).nearest(&rows, k, threshold);
                 watch.advance(1);
             }
         });
     });
-    results
+    Ok(results)
 }

@@ -1,112 +1,183 @@
 //! The filter of sparse search: finds a small superset of one query's result from the inverted lists.
+//!
+//! Most postings are in a few long lists, which add little to a score. So the short lists are read first, and the best
+//! rows in them give a floor. The long lists stay unread if they cannot lift a new row to that floor (as in MaxScore:
+//! Turtle and Flood 1995). Otherwise as many postings again are read, and the test is repeated.
 
 use std::cmp::Reverse;
 
+use super::Goal;
 use super::accumulator::Accumulator;
-use super::bounds::Bounds;
-use super::corpus::{Posting, SparseCorpus};
+use super::bounds::{Bounds, Slack, fixed, product};
+use super::corpus::{MIN_SKIPPED_LIST, Posting, SparseCorpus};
+use super::shortlist::Shortlist;
+use crate::types::SparseMetric;
 use crate::types::sparse_score::Row;
-use crate::types::{SparseMetric, Threshold};
 
-/// Shorter lists are always read: skipping them would widen the bounds and save little.
-const MIN_SKIPPED_LIST: usize = 64;
+/// Reading a row to complete its sum takes about as long as this many postings.
+const POSTINGS_PER_ROW: usize = 32;
 
-/// Rows that include the `k` ≥ 1 nearest that meet the threshold.
-pub(super) fn candidates(
-    corpus: &SparseCorpus<'_>,
-    accumulator: &mut Accumulator,
-    query: Row<'_>,
-    metric: SparseMetric,
-    k: usize,
-    threshold: Option<Threshold>,
-) -> Vec<u32> {
-    let mut bounds = Bounds::new(corpus, query, metric);
-    let mut shortlist = Shortlist::new(k, bounds.floor(threshold));
+/// The list of one column of the query.
+struct List<'a> {
+    postings: &'a [Posting],
+    value: f32,
+    /// The [weight](Bounds::weight) of this list and all longer ones.
+    weight: f64,
+}
 
-    let mut lists: Vec<(&[Posting], f32)> =
-        query.0.iter().zip(query.1).map(|(&column, &value)| (corpus.list(column), value)).collect();
-    // The longest lists are the most worth skipping.
-    lists.sort_unstable_by_key(|(list, _)| Reverse(list.len()));
-    let (budget, mut skipped) = (bounds.budget(shortlist.floor), 0.0);
-    for (list, value) in lists {
-        if list.len() >= MIN_SKIPPED_LIST && skipped + bounds.weight(value) <= budget {
-            skipped += bounds.weight(value);
-        } else if metric == SparseMetric::Jaccard {
-            accumulator.add(list.iter().map(|posting| (posting.row, 1.0)));
-        } else {
-            accumulator
-                .add(list.iter().map(|posting| (posting.row, f64::from(value) * f64::from(posting.value))));
+/// The filter for one query.
+pub(super) struct Scan<'a> {
+    corpus: &'a SparseCorpus<'a>,
+    query: Row<'a>,
+    goal: Goal<'a>,
+    bounds: Bounds<'a>,
+    accumulator: &'a mut Accumulator,
+    /// Longest first.
+    unread: Vec<List<'a>>,
+    /// Postings read so far.
+    pub(super) read: usize,
+}
+
+impl<'a> Scan<'a> {
+    /// The goal's `k` must be at least 1.
+    pub(super) fn new(
+        corpus: &'a SparseCorpus<'a>,
+        accumulator: &'a mut Accumulator,
+        query: Row<'a>,
+        goal: Goal<'a>,
+    ) -> Self {
+        let bounds = Bounds::new(corpus, query, goal.metric);
+        let list = |(&column, &value)| List { postings: corpus.list(column), value, weight: 0.0 };
+        let mut unread: Vec<List<'_>> = query.0.iter().zip(query.1).map(list).collect();
+        unread.sort_unstable_by_key(|list| Reverse(list.postings.len()));
+        let mut weight = 0.0;
+        for list in &mut unread {
+            weight += bounds.weight(list.value);
+            list.weight = weight;
+        }
+        Self { corpus, query, goal, bounds, accumulator, unread, read: 0 }
+    }
+
+    /// Rows that include the `k` nearest that meet the threshold. Leaves the accumulator cleared.
+    pub(super) fn candidates(&mut self) -> Vec<u32> {
+        let mut floor = self.bounds.floor(self.goal.threshold);
+        // A threshold lets other lists wait too. Using a quarter of its budget keeps the intervals narrow.
+        let (corpus, spare) = (self.corpus, self.bounds.budget(floor) / 4.0);
+        let may_wait = |list: &List<'_>| {
+            corpus.is_common(list.postings) || list.postings.len() >= MIN_SKIPPED_LIST && list.weight <= spare
+        };
+        self.read_while(|list, _| !may_wait(list));
+        let mut rows = loop {
+            if let Some(shortlist) = self.touched_rows(&mut floor) {
+                break shortlist.entries.iter().map(|entry| entry.row).collect::<Vec<_>>();
+            }
+            let enough = 2 * self.read;
+            self.read_while(|_, read| read <= enough);
+        };
+        if self.unread.is_empty() {
+            self.add_untouched_rows(floor, &mut rows);
+        }
+        self.accumulator.clear();
+        rows
+    }
+
+    /// Adds the shortest lists to the accumulator while `goes_on`, given the next list and the postings read.
+    fn read_while(&mut self, goes_on: impl Fn(&List<'_>, usize) -> bool) {
+        while let Some(List { postings, value, .. }) = self.unread.pop_if(|list| goes_on(list, self.read)) {
+            if self.goal.metric == SparseMetric::Jaccard {
+                self.accumulator.add(postings.iter().map(|posting| (posting.row, 1)));
+            } else {
+                let value = fixed(value, self.bounds.norm);
+                let term = move |posting: &Posting| (posting.row, product(value, posting.value));
+                self.accumulator.add(postings.iter().map(term));
+            }
+            self.read += postings.len();
         }
     }
-    bounds.skip(skipped);
-    for (row, sum) in accumulator.sums() {
-        shortlist.offer(row, bounds.interval(row, sum));
-    }
-    shortlist.prune();
-    let mut rows: Vec<u32> = shortlist.entries.iter().map(|entry| entry.row).collect();
 
-    // If lists were skipped, no untouched row meets the threshold. Otherwise untouched rows share no column with
-    // the query, so their order is known and only the first k can be in the result.
-    if skipped == 0.0 {
-        let untouched = |row: &u32| !accumulator.is_touched(*row);
-        let all = 0..corpus.rows().rows() as u32;
+    /// Raises the floor, and returns the touched rows that may reach it. `None` if more lists should be read: because
+    /// they could lift an untouched row to the floor, or because that is cheaper than completing so many sums.
+    fn touched_rows(&mut self, floor: &mut f64) -> Option<Shortlist> {
+        let mut shortlist = Shortlist::new(self.goal.k, *floor);
+        let Some(shortest) = self.unread.last() else {
+            self.screen(&mut shortlist, Slack::default(), |row, sum| Some(self.bounds.interval(row, sum)));
+            *floor = shortlist.floor;
+            return Some(shortlist);
+        };
+        let mut affordable =
+            self.unread.iter().map(|list| list.postings.len()).sum::<usize>() / POSTINGS_PER_ROW;
+        if self.goal.k <= affordable {
+            *floor = self.probe(*floor);
+        }
+        if shortest.weight > self.bounds.budget(*floor) {
+            return None;
+        }
+        shortlist.floor = *floor;
+        let slack = self.bounds.slack(shortest.weight, self.corpus.is_common(shortest.postings));
+        let is_finished = self.screen(&mut shortlist, slack, |row, _| {
+            affordable = affordable.checked_sub(1)?;
+            Some(self.bounds.complete(self.query, row))
+        });
+        *floor = shortlist.floor;
+        is_finished.then_some(shortlist)
+    }
+
+    /// A floor of at least `floor`, from the whole sums of the 2k rows that lead so far.
+    fn probe(&self, floor: f64) -> f64 {
+        let mut leaders = Shortlist::new(2 * self.goal.k, f64::NEG_INFINITY);
+        self.screen(&mut leaders, Slack::default(), |row, sum| Some(self.bounds.interval(row, sum)));
+        let mut completed = Shortlist::new(self.goal.k, floor);
+        for entry in leaders.entries.iter().take(2 * self.goal.k) {
+            completed.offer(entry.row, self.bounds.complete(self.query, entry.row));
+        }
+        completed.prune();
+        completed.floor
+    }
+
+    /// Offers each touched row whose sum plus the slack may reach the floor, with the interval that `measure` gives for
+    /// the row and that total. Returns false as soon as `measure` gives none.
+    fn screen(
+        &self,
+        shortlist: &mut Shortlist,
+        slack: Slack,
+        mut measure: impl FnMut(u32, i64) -> Option<(f64, f64)>,
+    ) -> bool {
+        let shares = &self.corpus.common_shares[..];
+        let (mut floor, mut least) = (shortlist.floor, self.bounds.least_sum(shortlist.floor));
+        for (row, sum) in self.accumulator.sums() {
+            let most = slack.most(sum, shares[row as usize]);
+            if most < least || self.bounds.interval(row, most).1 < floor || !self.goal.allows(row) {
+                continue;
+            }
+            let Some(interval) = measure(row, most) else { return false };
+            shortlist.offer(row, interval);
+            if shortlist.floor > floor {
+                (floor, least) = (shortlist.floor, self.bounds.least_sum(shortlist.floor));
+            }
+        }
+        shortlist.prune();
+        true
+    }
+
+    /// With all lists read, untouched rows share no column with the query. So their order is known, and only the first
+    /// k can be in the result.
+    fn add_untouched_rows(&self, floor: f64, rows: &mut Vec<u32>) {
+        let (corpus, Goal { metric, k, .. }) = (self.corpus, self.goal);
+        let is_open = |row: &u32| !self.accumulator.is_touched(*row) && self.goal.allows(*row);
+        let all = (0..corpus.rows().rows() as u32).filter(is_open);
         if metric == SparseMetric::L2 {
             // Their squared distance is ‖q‖² + ‖x‖².
-            let by_norm = corpus.by_norm().iter().copied();
-            let in_reach = by_norm.take_while(|&row| bounds.interval(row, 0.0).1 >= shortlist.floor);
-            rows.extend(in_reach.filter(untouched).take(k));
-        } else if metric == SparseMetric::Jaccard && query.0.is_empty() {
+            let in_reach = |&row: &u32| self.bounds.interval(row, 0).1 >= floor;
+            rows.extend(corpus.by_norm().iter().copied().take_while(in_reach).filter(is_open).take(k));
+        } else if metric == SparseMetric::Jaccard && self.query.0.is_empty() {
             // Empty rows score 1 and the others 0.
-            rows.extend(corpus.empty_rows.iter().take(k));
-            if shortlist.floor <= 0.0 {
+            rows.extend(corpus.empty_rows.iter().copied().filter(is_open).take(k));
+            if floor <= 0.0 {
                 rows.extend(all.filter(|&row| corpus.norms[row as usize] > 0.0).take(k - rows.len()));
             }
-        } else if shortlist.floor <= 0.0 {
+        } else if floor <= 0.0 {
             // They all score 0.
-            rows.extend(all.filter(untouched).take(k));
-        }
-    }
-    accumulator.clear();
-    rows
-}
-
-struct Entry {
-    row: u32,
-    lower: f64,
-    upper: f64,
-}
-
-/// The rows whose upper bound reaches the floor: the threshold, or the k-th greatest lower bound if that is higher.
-struct Shortlist {
-    k: usize,
-    floor: f64,
-    entries: Vec<Entry>,
-    /// Pruning at twice the size that the last one left takes amortised constant time for each row.
-    prune_at: usize,
-}
-
-impl Shortlist {
-    fn new(k: usize, floor: f64) -> Self {
-        Self { k, floor, entries: Vec::new(), prune_at: k.saturating_mul(2) }
-    }
-
-    #[inline]
-    fn offer(&mut self, row: u32, (lower, upper): (f64, f64)) {
-        if upper >= self.floor {
-            self.entries.push(Entry { row, lower, upper });
-            if self.entries.len() >= self.prune_at {
-                self.prune();
-            }
-        }
-    }
-
-    fn prune(&mut self) {
-        if self.entries.len() >= self.k {
-            let (_, kth, _) =
-                self.entries.select_nth_unstable_by(self.k - 1, |a, b| b.lower.total_cmp(&a.lower));
-            self.floor = self.floor.max(kth.lower);
-            self.entries.retain(|entry| entry.upper >= self.floor);
-            self.prune_at = 2 * self.entries.len();
+            rows.extend(all.take(k));
         }
     }
 }

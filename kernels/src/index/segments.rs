@@ -1,0 +1,133 @@
+//! The rows of an index by id, dense or sparse.
+//!
+//! Rows are held in immutable segments, each more than twice as large as the next (the logarithmic method). A
+//! removal only clears a bit; a segment is rewritten when fewer than half of its rows are live.
+
+use std::fmt;
+
+use super::IndexError;
+use super::segment::{Rows, Segment};
+use crate::types::KernelError;
+
+/// Maximum number of rows, of components in a row, and of values in sparse rows: the limits of the input types.
+pub(super) const LIMIT: usize = u32::MAX as usize;
+
+pub(super) struct Segments<R> {
+    pub(super) dim: usize,
+    /// Largest first. An id is live in at most one of them.
+    pub(super) list: Vec<Segment<R>>,
+}
+
+impl<R: Rows> Segments<R> {
+    pub(super) fn new(dim: usize) -> Result<Self, KernelError> {
+        match dim {
+            0 => Err(KernelError::ZeroDimension),
+            1..=LIMIT => Ok(Self { dim, list: Vec::new() }),
+            _ => Err(KernelError::TooLarge { what: "dimension", got: dim, limit: LIMIT }),
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.list.iter().map(Segment::live_rows).sum()
+    }
+
+    pub(super) fn get(&self, id: u64) -> Option<R::Row<'_>> {
+        self.list.iter().find_map(|segment| segment.find(id).map(|row| segment.rows.row(row)))
+    }
+
+    fn contains(&self, id: u64) -> bool {
+        self.get(id).is_some()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, R::Row<'_>)> {
+        self.list.iter().flat_map(Segment::entries)
+    }
+
+    /// All rows in ascending order of id.
+    pub(super) fn sorted(&self) -> Vec<(u64, R::Row<'_>)> {
+        let mut entries: Vec<_> = self.iter().collect();
+        entries.sort_by_key(|entry| entry.0);
+        entries
+    }
+
+    pub(super) fn require_new(&self, ids: &[u64]) -> Result<(), IndexError> {
+        ids.iter().find(|&&id| self.contains(id)).map_or(Ok(()), |&id| Err(IndexError::IdExists { id }))
+    }
+
+    pub(super) fn require_known(&self, ids: &[u64]) -> Result<(), IndexError> {
+        ids.iter().find(|&&id| !self.contains(id)).map_or(Ok(()), |&id| Err(IndexError::NoSuchId { id }))
+    }
+
+    /// Adds or replaces rows of dimension `dim`. An error changes nothing.
+    pub(super) fn upsert<'a>(
+        &mut self,
+        ids: &[u64],
+        dim: usize,
+        rows: impl ExactSizeIterator<Item = R::Row<'a>>,
+    ) -> Result<(), IndexError> {
+        if ids.len() != rows.len() {
+            let (got, expected) = (ids.len(), rows.len());
+            return Err(KernelError::LengthMismatch { what: "ids", got, expected }.into());
+        }
+        if ids.is_empty() {
+            return Ok(());
+        }
+        self.check_dim(dim)?;
+        let mut entries: Vec<_> = ids.iter().copied().zip(rows).collect();
+        entries.sort_unstable_by_key(|entry| entry.0);
+        if let Some(pair) = entries.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+            return Err(IndexError::RepeatedId { id: pair[0].0 });
+        }
+        let total = self.len().saturating_add(ids.iter().filter(|&&id| !self.contains(id)).count());
+        if total > LIMIT {
+            return Err(KernelError::TooLarge { what: "rows", got: total, limit: LIMIT }.into());
+        }
+        for &id in ids {
+            self.mark_removed(id);
+        }
+        self.merge(&entries);
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, id: u64) -> bool {
+        let removed = self.mark_removed(id);
+        self.merge(&[]);
+        removed
+    }
+
+    pub(super) fn check_dim(&self, got: usize) -> Result<(), KernelError> {
+        if got == self.dim { Ok(()) } else { Err(KernelError::DimensionMismatch { got, expected: self.dim }) }
+    }
+
+    fn mark_removed(&mut self, id: u64) -> bool {
+        self.list.iter_mut().any(|segment| segment.remove(id))
+    }
+
+    /// Writes one new segment from `added` and the trailing segments that would break an invariant.
+    ///
+    /// The segments after a mostly removed one are together smaller than it, so its removals pay for rewriting them.
+    fn merge(&mut self, added: &[(u64, R::Row<'_>)]) {
+        let mostly_removed = |segment: &Segment<R>| segment.live_rows() < segment.stored_rows().div_ceil(2);
+        let mut first = self.list.iter().position(mostly_removed).unwrap_or(self.list.len());
+        let mut rows = added.len() + self.list[first..].iter().map(Segment::live_rows).sum::<usize>();
+        while first > 0 && self.list[first - 1].stored_rows().div_ceil(2) <= rows {
+            first -= 1;
+            rows += self.list[first].live_rows();
+        }
+        let kept = self.list[first..].iter().flat_map(Segment::entries);
+        let merged = (rows > 0).then(|| {
+            Segment::copy(
+                self.dim,
+                kept.chain(added.iter().map(|&(id, row)| (id, R::shorten(row)))).collect(),
+            )
+        });
+        self.list.truncate(first);
+        self.list.extend(merged);
+    }
+}
+
+impl<R> fmt::Debug for Segments<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} of dimension {}", self.list, self.dim)
+    }
+}

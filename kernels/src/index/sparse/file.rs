@@ -1,0 +1,95 @@
+//! The file of a sparse index. `docs/kernels.md` gives the layout.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek, SeekFrom, Write};
+use std::path::Path;
+
+use bytemuck::{Zeroable, cast_slice};
+use crc32c::{crc32c, crc32c_append};
+
+use super::SparseIndex;
+use super::rows::Sparse;
+use crate::index::IndexError;
+use crate::index::file::{
+    HEADER_BYTES, Header, SPARSE_MAGIC, VERSION, check_len, read_array, read_header, read_ids,
+    require_little_endian, save,
+};
+use crate::index::segment::Segment;
+use crate::types::SparseBatch;
+
+impl SparseIndex {
+    /// Writes the index to `path` atomically, as [`Index::save`](crate::Index::save) does.
+    ///
+    /// # Errors
+    /// [`IndexError::Io`]. The file keeps its old content, unless only the final sync of its directory failed.
+    pub fn save(&self, path: impl AsRef<Path>) -> Result<(), IndexError> {
+        save(path.as_ref(), &|file| self.write(file))
+    }
+
+    /// Reads a saved index into memory and verifies it. Changes stay in memory until [`save`](Self::save).
+    ///
+    /// # Errors
+    /// The file cannot be read, is not a sparse index, has a newer format, is truncated or is damaged.
+    pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Self::read(path.as_ref())
+    }
+
+    fn write(&self, file: &File) -> io::Result<()> {
+        let (ids, rows): (Vec<u64>, Vec<_>) = self.segments.sorted().into_iter().unzip();
+        // An index has at most `u32::MAX` rows and values.
+        let lens: Vec<u32> = rows.iter().map(|row| row.0.len() as u32).collect();
+        let mut header = Header {
+            magic: SPARSE_MAGIC,
+            version: VERSION,
+            dim: self.dim(),
+            rows: ids.len() as u32,
+            nnz: lens.iter().sum(),
+            ids_crc: crc32c(cast_slice(&ids)),
+            ..Header::zeroed()
+        };
+        let mut out = BufWriter::with_capacity(1 << 20, file);
+        out.seek(SeekFrom::Start(HEADER_BYTES))?;
+        let (columns, values) =
+            (rows.iter().map(|row| cast_slice(row.0)), rows.iter().map(|row| cast_slice(row.1)));
+        for bytes in [cast_slice(&lens)].into_iter().chain(columns).chain(values) {
+            header.values_crc = crc32c_append(header.values_crc, bytes);
+            out.write_all(bytes)?;
+        }
+        out.write_all(cast_slice(&ids))?;
+        header.header_crc = header.checksum();
+        out.rewind()?;
+        out.write_all(bytemuck::bytes_of(&header))?;
+        out.flush()
+    }
+
+    fn read(path: &Path) -> Result<Self, IndexError> {
+        let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
+        let damaged = |reason| IndexError::Damaged { path: path.to_owned(), reason };
+        require_little_endian().map_err(failed)?;
+        let file = File::open(path).map_err(failed)?;
+        let header = read_header(&file, path, SPARSE_MAGIC)?;
+        let mut index = Self::new(header.dim).map_err(|_| damaged("its dimension is 0"))?;
+
+        // The size is checked first, so that nothing is allocated for rows that the file does not have.
+        check_len(&file, path, HEADER_BYTES + 12 * u64::from(header.rows) + 8 * u64::from(header.nnz))?;
+        let lens: Vec<u32> = read_array(&file, header.rows).map_err(failed)?;
+        let columns: Vec<u32> = read_array(&file, header.nnz).map_err(failed)?;
+        let values: Vec<f32> = read_array(&file, header.nnz).map_err(failed)?;
+        let ids = read_ids(&file, path, &header)?;
+        let parts = [cast_slice(&lens), cast_slice(&columns), cast_slice(&values)];
+        if parts.into_iter().fold(0, crc32c_append) != header.values_crc {
+            return Err(damaged("the checksum of the rows does not match"));
+        }
+
+        let mut indptr = vec![0usize];
+        for (row, len) in lens.into_iter().enumerate() {
+            indptr.push(indptr[row].saturating_add(len as usize));
+        }
+        let rows = SparseBatch::new(header.dim, indptr, columns, values)
+            .map_err(|_| damaged("a row has an invalid length, column or value"))?;
+        if !ids.is_empty() {
+            index.segments.list.push(Segment::new(ids, Sparse::of(rows)));
+        }
+        Ok(index)
+    }
+}

@@ -1,0 +1,91 @@
+//! Searches every segment of a sparse index and merges the results in exact order.
+
+use std::time::Instant;
+
+use super::SparseIndex;
+use crate::api::Kernels;
+use crate::exact::SparseRefiner;
+use crate::index::Hit;
+use crate::index::search::merge_runs;
+use crate::index::segment::{Filter, Rows};
+use crate::run::Run;
+use crate::shared::sparse_search::Goal;
+use crate::types::sparse_score::Row;
+use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
+
+impl SparseIndex {
+    /// For each query the `k` nearest rows that meet the threshold, nearest first, ties by the lower id.
+    ///
+    /// The result is that of [`Kernels::search_sparse`] on all rows sorted by id.
+    ///
+    /// # Errors
+    /// The queries have another dimension than the index.
+    pub fn search(
+        &self,
+        kernels: &Kernels,
+        queries: &SparseBatch<'_>,
+        metric: SparseMetric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), None)
+    }
+
+    /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row, before
+    /// ranking.
+    ///
+    /// # Errors
+    /// The queries have another dimension than the index.
+    pub fn search_filtered(
+        &self,
+        kernels: &Kernels,
+        queries: &SparseBatch<'_>,
+        metric: SparseMetric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+        mut filter: impl FnMut(u64) -> bool,
+    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), Some(&mut filter))
+    }
+
+    fn search_masked(
+        &self,
+        kernels: &Kernels,
+        queries: &SparseBatch<'_>,
+        goal: Goal<'_>,
+        mut filter: Filter<'_>,
+    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+        let start = Instant::now();
+        if queries.rows() > 0 {
+            self.segments.check_dim(queries.dim() as usize)?;
+        }
+        let mut runs = Vec::with_capacity(self.segments.list.len());
+        for segment in &self.segments.list {
+            let mask = segment.mask(&mut filter);
+            runs.push(segment.rows.search(kernels, queries, Goal { only: mask.as_deref(), ..goal })?);
+        }
+        merge_runs(kernels, &runs, queries.rows(), start, |query, found| {
+            self.merge_results(found, queries.row(query), goal)
+        })
+    }
+
+    /// Merges one query's results, one list for each segment. Rounded scores cannot order rows that nearly tie, so the
+    /// rows are ranked again.
+    fn merge_results(&self, found: &[&[Neighbor]], query: Row<'_>, goal: Goal<'_>) -> Vec<Hit> {
+        let mut hits: Vec<(Hit, Row<'_>)> = Vec::new();
+        for (segment, neighbors) in self.segments.list.iter().zip(found) {
+            hits.extend(neighbors.iter().map(|near| {
+                let row = near.row as usize;
+                (Hit { id: segment.id(row), score: near.score }, segment.rows.row(row))
+            }));
+        }
+        if found.iter().filter(|neighbors| !neighbors.is_empty()).count() <= 1 {
+            return hits.into_iter().map(|(hit, _)| hit).collect();
+        }
+        hits.sort_unstable_by_key(|(hit, _)| hit.id);
+        let rows = SparseBatch::from_checked_rows(self.dim(), hits.iter().map(|&(_, row)| row));
+        let all: Vec<u32> = (0..hits.len() as u32).collect();
+        let ranked = SparseRefiner::new(goal.metric, &rows, query).nearest(&all, goal.k, None);
+        ranked.iter().map(|near| hits[near.row as usize].0).collect()
+    }
+}

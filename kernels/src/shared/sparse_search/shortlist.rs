@@ -1,0 +1,44 @@
+//! The rows that intervals around their keys cannot rule out.
+
+/// A row with bounds on its key.
+pub(super) struct Entry {
+    pub(super) row: u32,
+    lower: f64,
+    upper: f64,
+}
+
+/// The rows whose upper bound reaches the floor: the threshold, or the k-th greatest lower bound if that is higher.
+pub(super) struct Shortlist {
+    k: usize,
+    pub(super) floor: f64,
+    pub(super) entries: Vec<Entry>,
+    /// Pruning at twice the size that the last one left takes amortised constant time for each row.
+    prune_at: usize,
+}
+
+impl Shortlist {
+    pub(super) fn new(k: usize, floor: f64) -> Self {
+        Self { k, floor, entries: Vec::new(), prune_at: k.saturating_mul(2) }
+    }
+
+    /// No row may be offered twice.
+    #[inline]
+    pub(super) fn offer(&mut self, row: u32, (lower, upper): (f64, f64)) {
+        if upper >= self.floor {
+            self.entries.push(Entry { row, lower, upper });
+            if self.entries.len() >= self.prune_at {
+                self.prune();
+            }
+        }
+    }
+
+    pub(super) fn prune(&mut self) {
+        if self.entries.len() >= self.k {
+            let (_, kth, _) =
+                self.entries.select_nth_unstable_by(self.k - 1, |a, b| b.lower.total_cmp(&a.lower));
+            self.floor = self.floor.max(kth.lower);
+            self.entries.retain(|entry| entry.upper >= self.floor);
+            self.prune_at = 2 * self.entries.len();
+        }
+    }
+}
