@@ -126,6 +126,7 @@ fn unsafe_code_is_forbidden_outside_kernels_and_the_test_harness() {
         let folder = match name.as_str() {
             "tensor-features" => "tests/features/lib.rs".into(),
             "tensor-model" => "tests/model/lib.rs".into(),
+            "tensor-python" => "chain/python/src/lib.rs".into(),
             "tensor-chain" => "chain/core/src/lib.rs".into(),
             "tensor-cluster" | "tensor-gossip" | "tensor-shards" | "tensor-client" | "tensor-node" => {
                 format!("chain/{}/src/lib.rs", name.trim_start_matches("tensor-"))

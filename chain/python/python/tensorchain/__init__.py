@@ -1,0 +1,33 @@
+"""Exact similarity search, joins and k-means, and a verifiable ledger.
+
+>>> import tensorchain as tc
+>>> ids, scores = tc.search([[1, 0], [0, 1], [3, 4]], [[0, 2]], k=2)
+>>> ids.tolist()
+[[1, 2]]
+
+Results are the same on every machine and for any number of threads. Inputs are never changed; do not change them from
+another thread during a call.
+"""
+
+from ._conflicts import Conflicts, conflicts
+from ._engine import RunInfo, last_run, show_config
+from ._int8 import Int8Rows, dequantize_int8, quantize_int8
+from ._native import __version__
+from ._read import read
+from ._search import range_search, search, top_n
+
+__all__ = [
+    "Conflicts",
+    "Int8Rows",
+    "RunInfo",
+    "__version__",
+    "conflicts",
+    "dequantize_int8",
+    "last_run",
+    "quantize_int8",
+    "range_search",
+    "read",
+    "search",
+    "show_config",
+    "top_n",
+]

@@ -1,0 +1,70 @@
+"""Thread pools and devices, and the reports of what ran."""
+
+from __future__ import annotations
+
+import functools
+import os
+from typing import NamedTuple
+
+import numpy as np
+
+from . import _native
+from ._inputs import integer
+
+MAX_THREADS = 1024
+
+
+def engine(threads: int | None, device: str) -> _native.Engine:
+    """The pool for these arguments. A forked child has no threads of its parent, so each process has its own."""
+    if not isinstance(device, str):
+        raise TypeError(f"device: got {type(device).__name__}, expected a string")
+    return _open(os.getpid(), 0 if threads is None else integer("threads", threads, 1, MAX_THREADS), device)
+
+
+@functools.lru_cache(maxsize=8)
+def _open(_process: int, threads: int, device: str) -> _native.Engine:
+    kind, _, number = device.partition(":")
+    if device not in ("cpu", "scalar", "gpu") and not (kind == "gpu" and number.isdecimal() and len(number) < 5):
+        raise ValueError(f"device: got {device!r}, expected 'cpu', 'scalar', 'gpu' or 'gpu:N'")
+    return _native.Engine(threads, kind, int(number or 0))
+
+
+class RunInfo(NamedTuple):
+    """What computed a result."""
+
+    backend: str
+    """``simd``, ``scalar`` or ``gpu``."""
+    isa: str
+    """The CPU's instruction set, such as ``avx2``."""
+    threads: int
+    seconds: float
+    """Wall time in the kernel."""
+    fallback: str | None
+    """Why the CPU computed although a GPU was requested."""
+
+
+def last_run() -> RunInfo | None:
+    """What ran this thread's latest successful kernel call, or None before the first.
+
+    >>> import tensorchain as tc
+    >>> _ = tc.search([[1, 0]], [[1, 1]], k=1, threads=1, device="scalar")
+    >>> tc.last_run().backend, tc.last_run().threads
+    ('scalar', 1)
+    """
+    run = _native.last_run()
+    return None if run is None else RunInfo(*run)
+
+
+def show_config() -> None:
+    """Prints the version and what this build uses on this machine.
+
+    >>> import tensorchain as tc
+    >>> tc.show_config()  # doctest: +ELLIPSIS
+    tensorchain ...
+    instruction set: ...
+    """
+    isa, available, threads, gpu, optimised = _native.build_info()
+    print(f"tensorchain {_native.__version__} ({'release' if optimised else 'debug'} build), NumPy {np.__version__}")
+    print(f"instruction set: {isa} (available: {', '.join(available)})")
+    print(f"threads: {threads}")
+    print(f"GPU backend: {'included' if gpu else 'not in this build'}")

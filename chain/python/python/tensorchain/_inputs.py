@@ -1,0 +1,238 @@
+"""Checks arguments, and converts whatever holds rows into the arrays that the kernels read."""
+
+from __future__ import annotations
+
+import decimal
+import math
+import numbers
+import operator
+import sys
+from typing import Any, NamedTuple, TypeAlias
+
+import numpy as np
+from numpy.typing import NDArray
+
+Matrix: TypeAlias = Any
+"""Rows of real numbers: an array, nested lists, a pandas or Polars frame or list column, or a SciPy sparse matrix."""
+Csr: TypeAlias = tuple[NDArray[np.uintp], NDArray[np.uint32], NDArray[np.float32]]
+
+MAX_SIZE = 2**32 - 1
+MAX_ID = 2**63 - 1
+_FLOAT32 = np.dtype(np.float32)
+_NARROW = (np.dtype(np.float16), np.dtype(np.int8))
+_METRICS = ("cosine", "dot", "l2", "jaccard")
+
+
+class Rows(NamedTuple):
+    """A matrix for the native module, which checks that its values are finite."""
+
+    name: str
+    rows: int
+    dim: int
+    values: NDArray[Any] | Csr
+
+    @property
+    def is_sparse(self) -> bool:
+        return isinstance(self.values, tuple)
+
+    def to_sparse(self) -> Rows:
+        if isinstance(self.values, tuple):
+            return self
+        stored = self.values != 0
+        indptr = np.zeros(self.rows + 1, np.uintp)
+        indptr[1:] = stored.sum(axis=1).cumsum()
+        indices = np.broadcast_to(np.arange(self.dim, dtype=np.uint32), stored.shape)[stored]
+        return self._replace(values=(indptr, indices, self.values[stored].astype(np.float32, copy=False)))
+
+
+def integer(name: str, value: Any, least: int, most: int = MAX_SIZE) -> int:
+    if isinstance(value, bool) or not hasattr(value, "__index__"):
+        raise TypeError(f"{name}: got {value!r}, expected an integer")
+    number = operator.index(value)
+    if not least <= number <= most:
+        raise ValueError(f"{name}: got {number}, expected {least} to {most}")
+    return number
+
+
+def decimal_text(name: str, value: Any) -> str:
+    """The number as it prints, so that 0.7 means seven tenths and not the float next to it."""
+    if isinstance(value, bool) or not isinstance(value, (float, int, np.floating, np.integer, decimal.Decimal)):
+        raise TypeError(f"{name}: got {value!r}, expected a number")
+    if not math.isfinite(value):
+        raise ValueError(f"{name}: got {value}, expected a finite number")
+    return str(value)
+
+
+def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
+    if not isinstance(value, str) or value not in allowed:
+        raise ValueError(f"{name}: got {value!r}, expected one of {', '.join(map(repr, allowed))}")
+    return value
+
+
+def check_metric(metric: str) -> None:
+    choice("metric", metric, _METRICS)
+
+
+def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
+    array = np.atleast_1d(list(ids) if isinstance(ids, (set, frozenset)) else ids)
+    if array.ndim != 1:
+        raise ValueError(f"{name}: got shape {array.shape}, expected one dimension")
+    if array.size and array.dtype.kind not in "iu":
+        raise TypeError(f"{name}: got dtype {array.dtype}, expected integers from 0 to {MAX_ID}")
+    converted = array.astype(np.uint64)
+    if (outside := converted > np.uint64(MAX_ID)).any():
+        row = outside.argmax()
+        raise ValueError(f"{name}: row {row}: got {array[row]}, expected 0 to {MAX_ID}")
+    return converted
+
+
+def as_rows(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> Rows:
+    """Dense or sparse rows, as given. `narrow` keeps float16 and int8, and `vector` takes a 1-D input as one row."""
+    if type(data) is not np.ndarray:
+        sparse = sys.modules.get("scipy.sparse")
+        if sparse is not None and sparse.issparse(data):
+            return _sparse_rows(name, data, vector)
+    array = as_array(name, data, narrow=narrow, vector=vector)
+    return Rows(name, len(array), array.shape[1], array)
+
+
+def as_dense(name: str, data: Matrix, *, vector: bool = False) -> Rows:
+    rows = as_rows(name, data, vector=vector)
+    if rows.is_sparse:
+        raise TypeError(f"{name}: got a sparse matrix, expected dense rows; convert it with .toarray()")
+    return rows
+
+
+def comparable(left: Rows, right: Rows, metric: str) -> tuple[Rows, Rows]:
+    """Both in one layout: sparse if either is, or if the metric needs it."""
+    check_metric(metric)
+    if left.dim != right.dim:
+        raise ValueError(f"{right.name}: got {right.dim} columns, expected {left.dim} as in {left.name}")
+    if metric == "jaccard" or left.is_sparse or right.is_sparse:
+        return left.to_sparse(), right.to_sparse()
+    return left, right
+
+
+def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = False) -> NDArray[Any]:
+    """An aligned, C-ordered float32 matrix. An input that is one already is not copied."""
+    array = data if type(data) is np.ndarray else _to_numpy(name, data)
+    if array.dtype.kind == "O":
+        array = _from_objects(name, array)
+    if array.dtype.kind not in "fiub":
+        array = _from_other_dtype(name, array)
+    if array.ndim == 1 and vector:
+        array = array[None]
+    _check_shape(name, array.shape)
+    if array.dtype == _FLOAT32 or (narrow and array.dtype in _NARROW):
+        flags = array.flags
+        return array if flags.c_contiguous and flags.aligned else array.copy(order="C")
+    try:
+        with np.errstate(over="raise", under="ignore"):
+            return array.astype(np.float32, order="C")
+    except FloatingPointError:
+        row, column = np.argwhere(np.abs(array) > np.finfo(np.float32).max)[0]
+        raise _out_of_range(name, row, column, array[row, column]) from None
+
+
+def scipy_sparse(caller: str) -> Any:
+    try:
+        import scipy.sparse
+    except ImportError as error:
+        raise ImportError(f"{caller} returns a SciPy sparse array; install SciPy with `pip install scipy`") from error
+    return scipy.sparse
+
+
+def _check_shape(name: str, shape: tuple[int, ...]) -> None:
+    if len(shape) != 2:
+        hint = "; for a single row use .reshape(1, -1)" if len(shape) == 1 and shape[0] else ""
+        raise ValueError(f"{name}: got shape {shape}, expected two dimensions (rows, columns){hint}")
+    if not 0 < shape[1] <= MAX_SIZE or shape[0] > MAX_SIZE:
+        raise ValueError(f"{name}: got shape {shape}, expected 1 to {MAX_SIZE} columns and at most as many rows")
+
+
+def _out_of_range(name: str, row: int, column: int, value: Any) -> ValueError:
+    return ValueError(f"{name}: row {row}, column {column}: got {value}, expected a number in the range of float32")
+
+
+def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
+    if hasattr(data, "columns") and len(data.columns) == 1:
+        # A frame whose only column holds the vectors.
+        column = np.asarray(data[data.columns[0]])
+        if column.ndim == 2 or (column.size and np.ndim(column[0]) == 1):
+            return column
+    masked = sys.modules.get("numpy.ma")
+    if masked is not None and masked.is_masked(data):
+        return np.where(data.mask, np.nan, data.data)
+    try:
+        return np.asarray(data)
+    except ValueError:
+        if not isinstance(data, (list, tuple)):
+            raise
+        return _stack(name, data)
+
+
+def _stack(name: str, rows: Any) -> NDArray[Any]:
+    """Joins rows that are separate objects, and names the first one that does not fit."""
+    dim = None
+    for number, row in enumerate(rows):
+        if not _is_sequence(row):
+            raise ValueError(f"{name}: row {number}: got {row!r}, expected a sequence of numbers")
+        dim = len(row) if dim is None else dim
+        if len(row) != dim:
+            raise ValueError(f"{name}: row {number}: got {len(row)} values, expected {dim} as in row 0")
+    try:
+        return np.array(list(rows))
+    except ValueError:
+        return np.array([np.fromiter(row, object) for row in rows])
+
+
+def _is_sequence(value: Any) -> bool:
+    return hasattr(value, "__len__") and not isinstance(value, (str, bytes, dict, set)) and getattr(value, "ndim", 1) > 0
+
+
+def _from_objects(name: str, array: NDArray[Any]) -> NDArray[Any]:
+    if array.ndim == 0:
+        raise TypeError(f"{name}: got {type(array.item()).__name__}, expected an array, list, frame or sparse matrix")
+    if array.ndim == 1 and any(map(_is_sequence, array)):
+        array = _stack(name, array)
+        if array.dtype.kind != "O":
+            return array
+    real = (numbers.Real, decimal.Decimal, np.bool_)
+    # There are few distinct types, and testing each value against them would be slow.
+    refused = {kind for kind in set(map(type, array.flat)) if not issubclass(kind, real)}
+    if refused:
+        position, value = next(item for item in enumerate(array.flat) if type(item[1]) in refused)
+        row, column = divmod(position, array.shape[-1])
+        error = ValueError if value is None or type(value).__name__ == "NAType" else TypeError
+        raise error(f"{name}: row {row}, column {column}: got {value!r:.60}, expected a real number")
+    try:
+        return array.astype(np.float64)
+    except OverflowError:
+        position = next(at for at, value in enumerate(array.flat) if abs(value) > sys.float_info.max)
+        raise _out_of_range(name, *divmod(position, array.shape[-1]), "a huge integer") from None
+
+
+def _from_other_dtype(name: str, array: NDArray[Any]) -> NDArray[np.float32]:
+    """Takes real types that other packages add to NumPy, such as bfloat16."""
+    if not np.can_cast(array.dtype, np.float32):
+        raise TypeError(f"{name}: got dtype {array.dtype}, expected real numbers")
+    return array.astype(np.float32)
+
+
+def _sparse_rows(name: str, matrix: Any, vector: bool) -> Rows:
+    if matrix.dtype.kind not in "fiub":
+        raise TypeError(f"{name}: got dtype {matrix.dtype}, expected real numbers")
+    if matrix.ndim == 1 and vector:
+        matrix = matrix.reshape(1, -1)
+    _check_shape(name, matrix.shape)
+    csr = matrix.tocsr()
+    data = csr.data[: csr.nnz]
+    try:
+        with np.errstate(over="raise", under="ignore"):
+            values = np.require(data, np.float32, "CA")
+    except FloatingPointError:
+        at = (np.abs(data) > np.finfo(np.float32).max).argmax()
+        raise _out_of_range(name, np.searchsorted(csr.indptr, at, "right") - 1, csr.indices[at], data[at]) from None
+    # The structure is always copied: the kernels rely on it once it is checked, whatever other threads do.
+    arrays = csr.indptr.astype(np.uintp), csr.indices[: csr.nnz].astype(np.uint32), values
+    return Rows(name, csr.shape[0], csr.shape[1], arrays)

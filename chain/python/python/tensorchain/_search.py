@@ -1,0 +1,130 @@
+"""Nearest rows: by count, by threshold, and as a sparse matrix."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, TypeAlias
+
+import numpy as np
+from numpy.typing import NDArray
+
+from . import _native
+from ._engine import engine
+from ._inputs import Matrix, as_rows, comparable, decimal_text, integer, scipy_sparse
+
+if TYPE_CHECKING:
+    from scipy.sparse import csr_array
+
+Neighbors: TypeAlias = tuple[NDArray[np.int64], NDArray[np.float64]]
+Lists: TypeAlias = tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64]]
+
+
+def search(
+    corpus: Matrix,
+    queries: Matrix,
+    k: int = 10,
+    metric: str = "cosine",
+    *,
+    threads: int | None = None,
+    device: str = "cpu",
+) -> Neighbors:
+    """The exact `k` nearest rows of `corpus` for each query.
+
+    Args:
+        corpus: Dense or sparse rows. Values are rounded to float32, and results are exact for the rounded values.
+        queries: Rows with as many columns, or a single vector.
+        k: Neighbours for each query.
+        metric: ``cosine``, ``dot``, ``l2`` (the Euclidean distance, not its square) or ``jaccard`` (of the
+            columns that are not zero).
+        threads: All cores by default. Results never depend on it.
+        device: ``cpu``, ``scalar`` (the reference code), ``gpu`` or ``gpu:N``. Results never depend on it.
+
+    Returns:
+        ``(ids, scores)``, both queries × k: nearest first, ties by the lower row. If the corpus has fewer than `k`
+        rows, the remaining ids are -1 and their scores are -inf (inf for ``l2``).
+
+    >>> import tensorchain as tc
+    >>> ids, scores = tc.search([[1, 0], [0, 1], [3, 4]], [[0, 2]], k=2)
+    >>> ids.tolist(), scores.tolist()
+    ([[1, 2]], [[1.0, 0.8]])
+    """
+    k = integer("k", k, 1)
+    left, right = comparable(
+        as_rows("corpus", corpus, narrow=True), as_rows("queries", queries, narrow=True, vector=True), metric
+    )
+    _native.reserve(right.rows * k)
+    return padded(_native.search(engine(threads, device), left, right, metric, k, None), k, metric)
+
+
+def range_search(
+    corpus: Matrix,
+    queries: Matrix,
+    threshold: float,
+    metric: str = "cosine",
+    *,
+    threads: int | None = None,
+    device: str = "cpu",
+) -> Lists:
+    """For each query, every row whose score is at least `threshold`, or whose ``l2`` distance is at most that.
+
+    The threshold is the decimal number that it prints as, and the comparison is exact. The other arguments are those
+    of `search`.
+
+    Returns:
+        ``(offsets, ids, scores)``. Query ``i`` has ``ids[offsets[i]:offsets[i + 1]]``, nearest first.
+
+    >>> import tensorchain as tc
+    >>> offsets, ids, scores = tc.range_search([[1, 0], [0, 1], [3, 4]], [[0, 2], [5, 0]], 0.8)
+    >>> offsets.tolist(), ids.tolist(), scores.tolist()
+    ([0, 2, 3], [1, 2, 0], [1.0, 0.8, 1.0])
+    """
+    limit = decimal_text("threshold", threshold)
+    left, right = comparable(
+        as_rows("corpus", corpus, narrow=True), as_rows("queries", queries, narrow=True, vector=True), metric
+    )
+    return _native.search(engine(threads, device), left, right, metric, None, limit)
+
+
+def top_n(
+    A: Matrix,
+    B: Matrix,
+    n: int,
+    *,
+    threshold: float | None = None,
+    metric: str = "cosine",
+    threads: int | None = None,
+    device: str = "cpu",
+) -> csr_array:
+    """For each row of `A`, its `n` nearest rows of `B` that meet `threshold`, as a sparse array. Needs SciPy.
+
+    With ``metric="dot"`` this is ``A @ B.T`` with only the `n` largest values of each row. The other arguments are
+    those of `range_search`.
+
+    Returns:
+        Rows of A × rows of B. Each row is stored nearest first. Similarities of 0 are not stored; ``l2`` distances
+        of 0 are.
+
+    >>> import tensorchain as tc
+    >>> tc.top_n([[0, 2], [5, 0]], [[1, 0], [0, 1], [3, 4]], 2).toarray().tolist()
+    [[0.0, 1.0, 0.8], [1.0, 0.0, 0.6]]
+    """
+    sparse, n = scipy_sparse("top_n"), integer("n", n, 1)
+    limit = None if threshold is None else decimal_text("threshold", threshold)
+    left, right = comparable(as_rows("A", A, narrow=True), as_rows("B", B, narrow=True), metric)
+    offsets, ids, scores = _native.search(engine(threads, device), right, left, metric, n, limit)
+    result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
+    if metric != "l2":
+        result.eliminate_zeros()
+    return result
+
+
+def padded(lists: Lists, k: int, metric: str) -> Neighbors:
+    """Lists of equal length as arrays of `k` columns."""
+    offsets, ids, scores = lists
+    queries = len(offsets) - 1
+    if len(ids) == queries * k:
+        return ids.reshape(queries, k), scores.reshape(queries, k)
+    found = len(ids) // queries
+    all_ids = np.full((queries, k), -1, np.int64)
+    all_scores = np.full((queries, k), np.inf if metric == "l2" else -np.inf)
+    all_ids[:, :found], all_scores[:, :found] = ids.reshape(queries, found), scores.reshape(queries, found)
+    return all_ids, all_scores

@@ -1,0 +1,124 @@
+//! Runs kernels without the GIL, stops them on Ctrl-C, and remembers what ran.
+
+use std::cell::Cell;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{mem, panic, process, thread};
+
+use pyo3::prelude::*;
+use tensor_kernels::{Control, Isa, Kernels, Run, RunInfo, Threads};
+
+use crate::error::{Error, Result};
+
+/// Calls of fewer multiply-adds end too soon to need interrupting, so they do not pay for starting a thread.
+const SHORT: usize = 1 << 27;
+const SIGNAL_INTERVAL: Duration = Duration::from_millis(50);
+
+thread_local! {
+    static LAST_RUN: Cell<Option<RunInfo>> = const { Cell::new(None) };
+}
+
+/// A device and a thread pool. Only the process that created it can use it.
+#[derive(Debug)]
+#[pyclass(frozen, module = "tensorchain._native")]
+pub(crate) struct Engine {
+    pub(crate) kernels: Kernels,
+    process: u32,
+}
+
+#[pymethods]
+impl Engine {
+    /// `threads` is 0 for all cores. `gpu` is the number of the adapter for the device `gpu`.
+    #[new]
+    fn new(py: Python<'_>, threads: usize, device: &str, gpu: usize) -> Result<Self> {
+        let isa = if device == "scalar" { Isa::Scalar } else { default_isa()? };
+        let cpu = Kernels::new(isa, Threads::from_count(threads))?;
+        let kernels = if device == "gpu" { py.detach(|| with_gpu(cpu, gpu))? } else { cpu };
+        Ok(Self { kernels, process: process::id() })
+    }
+}
+
+impl Engine {
+    /// Runs `call` without the GIL. `work` is an upper estimate of its multiply-adds.
+    pub(crate) fn run<T: Send>(
+        &self,
+        py: Python<'_>,
+        work: usize,
+        call: impl FnOnce(&Kernels) -> Result<Run<T>> + Send,
+    ) -> Result<T> {
+        let run = py.detach(|| if work < SHORT { call(&self.kernels) } else { self.interruptible(call) })?;
+        LAST_RUN.set(Some(run.info));
+        Ok(run.value)
+    }
+
+    /// Python runs signal handlers only on its main thread, so the call moves to another and the caller polls.
+    fn interruptible<T: Send>(&self, call: impl FnOnce(&Kernels) -> Result<T> + Send) -> Result<T> {
+        let control = Control::new();
+        let kernels = self.kernels.with_control(&control);
+        let (running, finished) = mpsc::channel::<()>();
+        thread::scope(|scope| {
+            let worker = thread::Builder::new().spawn_scoped(scope, move || {
+                let _running = running;
+                call(&kernels)
+            });
+            let worker = worker.map_err(|error| Error::runtime(format!("cannot start a thread: {error}")))?;
+            let mut signal = Ok(());
+            while signal.is_ok() && finished.recv_timeout(SIGNAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                // There is no interpreter to ask if it is shutting down under a daemon thread.
+                signal = Python::try_attach(|py| py.check_signals()).unwrap_or(Ok(()));
+            }
+            if signal.is_err() {
+                control.cancel();
+            }
+            let result = worker.join().unwrap_or_else(|payload| panic::resume_unwind(payload));
+            signal?;
+            result
+        })
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // A forked child has none of the pool's threads. Stopping them could wait for a lock that one held at the fork.
+        if self.process != process::id() {
+            mem::forget(self.kernels.clone());
+        }
+    }
+}
+
+fn default_isa() -> Result<Isa> {
+    Ok(Isa::from_env()?.unwrap_or_else(Isa::best))
+}
+
+#[cfg(feature = "gpu")]
+fn with_gpu(cpu: Kernels, number: usize) -> Result<Kernels> {
+    use tensor_kernels::gpu::{Gpu, Options};
+    let gpu = Gpu::open(number, Options::default());
+    let gpu = gpu.map_err(|error| Error::runtime(format!("device gpu:{number}: {error}")))?;
+    Ok(cpu.with_accelerator(std::sync::Arc::new(gpu)))
+}
+
+#[cfg(not(feature = "gpu"))]
+fn with_gpu(_: Kernels, number: usize) -> Result<Kernels> {
+    Err(Error::runtime(format!(
+        "device gpu:{number}: this build has no GPU backend; use device=\"cpu\", or install from source with \
+         MATURIN_PEP517_ARGS=\"--features gpu\""
+    )))
+}
+
+/// The default level, the available levels, the default threads, and whether the build has a GPU backend and is
+/// optimised.
+#[pyfunction]
+pub(crate) fn build_info() -> Result<(String, Vec<String>, usize, bool, bool)> {
+    let levels = Isa::available().iter().map(Isa::to_string).collect();
+    let (gpu, optimised) = (cfg!(feature = "gpu"), !cfg!(debug_assertions));
+    Ok((default_isa()?.to_string(), levels, Threads::Auto.count(), gpu, optimised))
+}
+
+/// Backend, level, threads, seconds and the reason for a fallback, of this thread's latest call.
+#[pyfunction]
+pub(crate) fn last_run() -> Option<(String, String, usize, f64, Option<&'static str>)> {
+    let RunInfo { backend, isa, threads, elapsed, fallback, .. } = LAST_RUN.get()?;
+    let fallback = fallback.map(|reason| reason.in_words());
+    Some((backend.to_string(), isa.to_string(), threads, elapsed.as_secs_f64(), fallback))
+}

@@ -1,0 +1,53 @@
+//! Quantises rows to int8 and back.
+
+use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1, PyReadwriteArray1};
+use pyo3::prelude::*;
+use tensor_kernels::{Int8Mode, Int8Rows, Int8Scale, Run};
+
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::rows::PyRows;
+
+type PyFloats<'py> = Bound<'py, PyArray1<f32>>;
+
+const fn mode(symmetric: bool) -> Int8Mode {
+    if symmetric { Int8Mode::Symmetric } else { Int8Mode::MinMax }
+}
+
+/// Fills `codes`, and returns the scales and offsets.
+#[pyfunction]
+pub(crate) fn quantize_int8<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    rows: PyRows<'py>,
+    symmetric: bool,
+    mut codes: PyReadwriteArray1<'py, i8>,
+) -> Result<(PyFloats<'py>, PyFloats<'py>)> {
+    let (rows, codes) = (rows.borrow()?, codes.as_slice_mut()?);
+    let (scales, offsets): (Vec<_>, Vec<_>) = engine.run(py, 0, |kernels| {
+        let Run { value, info } = kernels.int8_quantize(rows.dense()?, mode(symmetric));
+        codes.copy_from_slice(value.codes());
+        Ok(Run { value: value.scales().iter().map(|row| (row.scale, row.offset)).unzip(), info })
+    })?;
+    Ok((scales.into_pyarray(py), offsets.into_pyarray(py)))
+}
+
+/// Fills `out` with the values of the codes.
+#[pyfunction]
+pub(crate) fn dequantize_int8(
+    engine: &Engine,
+    codes: PyReadonlyArray1<'_, i8>,
+    dim: usize,
+    scales: PyReadonlyArray1<'_, f32>,
+    offsets: PyReadonlyArray1<'_, f32>,
+    symmetric: bool,
+    mut out: PyReadwriteArray1<'_, f32>,
+) -> Result<()> {
+    let py = codes.py();
+    let (codes, out) = (codes.as_slice()?, out.as_slice_mut()?);
+    let scales = scales.as_slice()?.iter().zip(offsets.as_slice()?);
+    engine.run(py, 0, |kernels| {
+        let scales = scales.map(|(&scale, &offset)| Int8Scale { scale, offset }).collect();
+        Ok(kernels.int8_dequantize_into(&Int8Rows::new(mode(symmetric), dim, codes, scales)?, out)?)
+    })
+}

@@ -1,0 +1,31 @@
+//! `tensorchain._native`, the private module under the Python package.
+//!
+//! It takes and returns plain arrays. The Python layer converts inputs, checks arguments and shapes results;
+//! `python/tensorchain/_native.pyi` has the signatures.
+#![forbid(unsafe_code)]
+
+mod conflicts;
+mod engine;
+mod error;
+mod int8;
+mod memory;
+mod read;
+mod rows;
+mod search;
+
+use pyo3::prelude::*;
+
+#[pymodule]
+fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    module.add("__version__", env!("CARGO_PKG_VERSION"))?;
+    module.add_class::<engine::Engine>()?;
+    module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;
+    module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
+    module.add_function(wrap_pyfunction!(conflicts::conflicts, module)?)?;
+    module.add_function(wrap_pyfunction!(int8::quantize_int8, module)?)?;
+    module.add_function(wrap_pyfunction!(int8::dequantize_int8, module)?)?;
+    module.add_function(wrap_pyfunction!(read::read, module)?)?;
+    module.add_function(wrap_pyfunction!(search::search, module)?)?;
+    module.add_function(wrap_pyfunction!(search::reserve, module)?)?;
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! Raises `MemoryError` for results that would not fit, because a failed allocation would end the interpreter.
+
+use std::ops::ControlFlow;
+use std::sync::{Mutex, PoisonError};
+
+use pyo3::exceptions::PyMemoryError;
+use tensor_datasets::files::fits_in_memory;
+
+use crate::error::Result;
+
+/// The most that one result takes at a time: the kernel's list, ours, and the arrays made from it.
+const BYTES_PER_RESULT: usize = 48;
+
+/// Checks that there is memory for this many neighbours or pairs.
+pub(crate) fn check_results(count: usize) -> Result<()> {
+    let bytes = count.saturating_mul(BYTES_PER_RESULT);
+    if fits_in_memory(bytes as u64) {
+        return Ok(());
+    }
+    let message = format!(
+        "{count} results or more do not fit in memory; ask for fewer with a stricter threshold, a smaller k or fewer rows"
+    );
+    Err(PyMemoryError::new_err(message).into())
+}
+
+/// Collects what a kernel streams from its threads, and stops it when memory runs out.
+pub(crate) struct Collector<T>(Mutex<Result<Vec<T>>>);
+
+impl<T: Copy> Collector<T> {
+    pub(crate) const fn new() -> Self {
+        Self(Mutex::new(Ok(Vec::new())))
+    }
+
+    pub(crate) fn push(&self, chunk: &[T]) -> ControlFlow<()> {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Ok(all) = &mut *state else { return ControlFlow::Break(()) };
+        let needed = all.len() + chunk.len();
+        if needed > all.capacity()
+            && let Err(error) = check_results(needed)
+        {
+            *state = Err(error);
+            return ControlFlow::Break(());
+        }
+        all.extend_from_slice(chunk);
+        ControlFlow::Continue(())
+    }
+
+    pub(crate) fn finish(self) -> Result<Vec<T>> {
+        self.0.into_inner().unwrap_or_else(PoisonError::into_inner)
+    }
+}

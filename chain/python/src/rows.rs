@@ -1,0 +1,121 @@
+//! Borrows the arrays of `_inputs.Rows` and validates them, without the GIL, as kernel inputs.
+
+use std::ops::Range;
+
+use numpy::{PyReadonlyArray1, PyReadonlyArray2};
+use pyo3::prelude::*;
+use tensor_kernels::{ByteView, DenseView, HalfView, KernelError, SearchRows, SparseBatch, f16};
+
+use crate::error::{Error, Result};
+
+/// Name of the argument, rows, columns and values.
+#[derive(FromPyObject)]
+pub(crate) struct PyRows<'py>(String, usize, usize, PyValues<'py>);
+
+#[derive(FromPyObject)]
+enum PyValues<'py> {
+    F32(PyReadonlyArray2<'py, f32>),
+    Csr(PyReadonlyArray1<'py, usize>, PyReadonlyArray1<'py, u32>, PyReadonlyArray1<'py, f32>),
+    F16(PyReadonlyArray2<'py, f16>),
+    I8(PyReadonlyArray2<'py, i8>),
+}
+
+impl PyRows<'_> {
+    pub(crate) fn borrow(&self) -> Result<Rows<'_>> {
+        let values = match &self.3 {
+            PyValues::F32(array) => Values::F32(array.as_slice()?),
+            PyValues::F16(array) => Values::F16(array.as_slice()?),
+            PyValues::I8(array) => Values::I8(array.as_slice()?),
+            PyValues::Csr(indptr, indices, values) => {
+                Values::Csr(indptr.as_slice()?, indices.as_slice()?, values.as_slice()?)
+            }
+        };
+        Ok(Rows { name: &self.0, count: self.1, dim: self.2, values })
+    }
+}
+
+/// Rows that are not validated yet.
+#[derive(Clone, Copy)]
+pub(crate) struct Rows<'a> {
+    name: &'a str,
+    pub(crate) count: usize,
+    pub(crate) dim: usize,
+    values: Values<'a>,
+}
+
+#[derive(Clone, Copy)]
+enum Values<'a> {
+    F32(&'a [f32]),
+    F16(&'a [f16]),
+    I8(&'a [i8]),
+    Csr(&'a [usize], &'a [u32], &'a [f32]),
+}
+
+impl<'a> Rows<'a> {
+    pub(crate) const fn is_sparse(&self) -> bool {
+        matches!(self.values, Values::Csr(..))
+    }
+
+    /// An upper estimate of the work to read the rows once.
+    pub(crate) const fn work(&self) -> usize {
+        let stored =
+            if let Values::Csr(_, _, values) = self.values { values.len() } else { self.count * self.dim };
+        stored + 64 * self.count
+    }
+
+    /// An upper estimate of the work to compare each of these rows with each of `other`.
+    pub(crate) const fn work_with(&self, other: &Self) -> usize {
+        self.work().saturating_mul(other.count + 8).saturating_add(other.work())
+    }
+
+    pub(crate) fn dense(&self) -> Result<DenseView<'a>> {
+        let Values::F32(values) = self.values else { return Err(self.expected("dense float32")) };
+        DenseView::new(values, self.count, self.dim).map_err(|error| self.locate(error, 0))
+    }
+
+    /// Some of the rows, in the type that they are stored in.
+    pub(crate) fn searchable(&self, rows: Range<usize>) -> Result<SearchRows<'a>> {
+        let (count, dim, span) = (rows.len(), self.dim, rows.start * self.dim..rows.end * self.dim);
+        let view = match self.values {
+            Values::F32(values) => DenseView::new(&values[span], count, dim).map(Into::into),
+            Values::F16(values) => HalfView::f16(&values[span], count, dim).map(Into::into),
+            Values::I8(values) => ByteView::new(&values[span], count, dim).map(Into::into),
+            Values::Csr(..) => return Err(self.expected("dense")),
+        };
+        view.map_err(|error| self.locate(error, rows.start * dim))
+    }
+
+    /// Copies the arrays only if they have unsorted or repeated columns, or stored zeros.
+    pub(crate) fn sparse(&self) -> Result<SparseBatch<'a>> {
+        let Values::Csr(indptr, indices, values) = self.values else { return Err(self.expected("sparse")) };
+        let dim = self.dim as u32;
+        SparseBatch::view(dim, indptr, indices, values)
+            .or_else(|_| SparseBatch::from_unsorted(dim, indptr.to_vec(), indices.to_vec(), values.to_vec()))
+            .map_err(|error| self.locate(error, 0))
+    }
+
+    fn expected(&self, kind: &str) -> Error {
+        Error::value(format!("{}: expected {kind} rows", self.name))
+    }
+
+    /// Names the argument, and the row and column of a bad value. The error counts positions from `offset`.
+    fn locate(&self, error: KernelError, offset: usize) -> Error {
+        let KernelError::NonFinite { position } = error else {
+            return Error::value(format!("{}: {error}", self.name));
+        };
+        let at = offset + position;
+        let (row, column, value) = match self.values {
+            Values::F32(values) => (at / self.dim, at % self.dim, values[at]),
+            Values::F16(values) => (at / self.dim, at % self.dim, values[at].into()),
+            Values::I8(values) => (at / self.dim, at % self.dim, values[at].into()),
+            Values::Csr(indptr, indices, values) => {
+                (indptr.partition_point(|&start| start <= at) - 1, indices[at] as usize, values[at])
+            }
+        };
+        let got = if value.is_nan() { "NaN or a missing value" } else { "infinity" };
+        Error::value(format!(
+            "{}: row {row}, column {column}: got {got}, expected a finite number",
+            self.name
+        ))
+    }
+}

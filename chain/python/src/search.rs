@@ -1,0 +1,148 @@
+//! Top-k and range search in dense or sparse rows.
+
+use std::ops::Range;
+use std::time::Instant;
+
+use numpy::{IntoPyArray, PyArray1};
+use pyo3::prelude::*;
+use tensor_kernels::{Corpus, Hit, Kernels, Neighbor, Run, RunInfo, Threshold};
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::memory::check_results;
+use crate::rows::{PyRows, Rows};
+
+/// Results that one batch of queries should not exceed.
+const BATCH_RESULTS: usize = 1 << 24;
+
+/// Offsets, ids and scores, laid out as in a CSR matrix.
+pub(crate) type PyLists<'py> =
+    (Bound<'py, PyArray1<i64>>, Bound<'py, PyArray1<i64>>, Bound<'py, PyArray1<f64>>);
+
+/// A list of results for each query.
+pub(crate) struct Lists {
+    pub(crate) offsets: Vec<i64>,
+    pub(crate) ids: Vec<i64>,
+    pub(crate) scores: Vec<f64>,
+}
+
+impl Lists {
+    pub(crate) fn new() -> Self {
+        Self { offsets: vec![0], ids: Vec::new(), scores: Vec::new() }
+    }
+
+    pub(crate) fn push(&mut self, list: &[impl Found]) {
+        self.ids.extend(list.iter().map(|found| found.id().cast_signed()));
+        self.scores.extend(list.iter().map(Found::score));
+        self.offsets.push((self.ids.len() as u64).cast_signed());
+    }
+
+    pub(crate) fn into_arrays(self, py: Python<'_>) -> PyLists<'_> {
+        (self.offsets.into_pyarray(py), self.ids.into_pyarray(py), self.scores.into_pyarray(py))
+    }
+}
+
+/// One result.
+pub(crate) trait Found {
+    fn id(&self) -> u64;
+    fn score(&self) -> f64;
+}
+
+impl Found for Neighbor {
+    fn id(&self) -> u64 {
+        self.row.into()
+    }
+
+    fn score(&self) -> f64 {
+        self.score
+    }
+}
+
+impl Found for Hit {
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn score(&self) -> f64 {
+        self.score
+    }
+}
+
+/// Queries in the first batch, if each can have `most` results.
+const fn first_batch(most: usize) -> usize {
+    BATCH_RESULTS / (most + 1) + 1
+}
+
+/// Searches in batches, so that memory is checked before the results outgrow it. A query has at most `most` results.
+pub(crate) fn in_batches<T: Found>(
+    queries: usize,
+    most: usize,
+    mut search: impl FnMut(Range<usize>) -> Result<Run<Vec<Vec<T>>>>,
+) -> Result<Run<Lists>> {
+    let (start, mut lists) = (Instant::now(), Lists::new());
+    let (mut done, mut batch) = (0, first_batch(most));
+    loop {
+        let (end, before) = (queries.min(done + batch), lists.ids.len());
+        let Run { value, info } = search(done..end)?;
+        value.iter().for_each(|list| lists.push(list));
+        if end == queries {
+            return Ok(Run { value: lists, info: RunInfo { elapsed: start.elapsed(), ..info } });
+        }
+        check_results(lists.ids.len())?;
+        done = end;
+        // Most thresholds leave few rows, and large batches are faster.
+        if (lists.ids.len() - before) * 8 <= BATCH_RESULTS {
+            batch *= 8;
+        }
+    }
+}
+
+/// For each query the `k` nearest rows among those within `threshold`.
+#[pyfunction]
+pub(crate) fn search<'py>(
+    py: Python<'py>,
+    engine: &Engine,
+    corpus: PyRows<'py>,
+    queries: PyRows<'py>,
+    metric: &str,
+    k: Option<usize>,
+    threshold: Option<&str>,
+) -> Result<PyLists<'py>> {
+    let (corpus, queries) = (corpus.borrow()?, queries.borrow()?);
+    let threshold = threshold.map(str::parse).transpose()?;
+    let work = corpus.work_with(&queries);
+    Ok(engine
+        .run(py, work, |kernels| nearest(kernels, corpus, queries, metric, k, threshold))?
+        .into_arrays(py))
+}
+
+fn nearest(
+    kernels: &Kernels,
+    corpus: Rows<'_>,
+    queries: Rows<'_>,
+    metric: &str,
+    k: Option<usize>,
+    threshold: Option<Threshold>,
+) -> Result<Run<Lists>> {
+    let most = k.unwrap_or(usize::MAX).min(corpus.count);
+    if corpus.is_sparse() {
+        let (metric, rows, batch) =
+            (metric.parse().map_err(Error::value)?, corpus.sparse()?, queries.sparse()?);
+        let corpus = kernels.sparse_corpus(&rows)?.value;
+        return in_batches(queries.count, most, |range| {
+            Ok(kernels.search_sparse(&corpus, &batch, range, metric, k, threshold)?)
+        });
+    }
+    let (metric, rows) = (metric.parse().map_err(Error::value)?, corpus.searchable(0..corpus.count)?);
+    let one_batch = queries.count <= first_batch(most);
+    let corpus = if one_batch { Corpus::unpacked(rows) } else { kernels.try_corpus(rows)?.value };
+    in_batches(queries.count, most, |range| {
+        Ok(kernels.search_with_stats(&corpus, queries.searchable(range)?, metric, k, threshold)?.0)
+    })
+}
+
+/// Checks that there is memory for this many results.
+#[pyfunction]
+pub(crate) fn reserve(results: usize) -> Result<()> {
+    check_results(results)
+}
