@@ -4,6 +4,7 @@ mod codebooks;
 mod conflicts;
 #[cfg(test)]
 mod control_tests;
+mod dense_join;
 mod dispatch;
 mod formats;
 mod isa_setting;

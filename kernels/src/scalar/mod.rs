@@ -5,6 +5,7 @@ pub(crate) mod all_pairs_scores;
 pub(crate) mod conflict_matrix;
 pub(crate) mod cosine_classes;
 pub(crate) mod delta;
+pub(crate) mod dense_join;
 pub(crate) mod half;
 pub(crate) mod int8;
 pub(crate) mod kmeans;

@@ -4,4 +4,5 @@ pub(crate) mod independent_set;
 pub(crate) mod kmeans_stream;
 pub(crate) mod quantize;
 pub(crate) mod regions;
+pub(crate) mod score_matrix;
 pub(crate) mod sparse_search;

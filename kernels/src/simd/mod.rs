@@ -17,6 +17,7 @@ pub(crate) mod prepared_pair;
 pub(crate) mod quantize;
 pub(crate) mod roofs;
 mod rounding;
+pub(crate) mod score_matrix;
 mod scores;
 pub(crate) mod search;
 pub(crate) mod sparse_join;

@@ -13,6 +13,7 @@ mod dots;
 mod fetch;
 mod float;
 mod frame;
+pub(crate) mod join;
 mod queries;
 mod refine;
 mod scan;

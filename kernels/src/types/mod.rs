@@ -15,6 +15,7 @@ mod cosine_rows;
 mod delta_batch;
 mod delta_sum;
 mod delta_vector;
+mod dense_pairs;
 mod dense_rows;
 mod dense_view;
 #[cfg(feature = "gpu")]
@@ -57,6 +58,7 @@ pub use delta_batch::DeltaBatch;
 pub use delta_sum::DeltaSum;
 pub use delta_vector::{DeltaVector, MAX_EXPONENT, MAX_NNZ, MIN_EXPONENT};
 pub(crate) use delta_vector::{exact_power_of_two, smallest_exponent};
+pub use dense_pairs::DensePairs;
 pub use dense_rows::DenseRows;
 pub use dense_view::DenseView;
 pub(crate) use dense_view::check_dense;

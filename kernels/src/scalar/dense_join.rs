@@ -1,0 +1,36 @@
+//! The reference join of dense rows: scores every pair and decides it exactly.
+
+use std::ops::Range;
+
+use crate::exact::Refiner;
+use crate::types::{DensePairs, Goal, Metric, Neighbor, ScoredPair, Threshold, Watch};
+
+/// The pairs within the threshold that have one of these left rows, in ascending order.
+pub(crate) fn pairs_of(
+    pairs: DensePairs<'_>,
+    rows: Range<usize>,
+    metric: Metric,
+    threshold: Threshold,
+    watch: &Watch,
+) -> Vec<ScoredPair> {
+    let (mut left_room, mut right_room) = (pairs.left.room(), pairs.right.room());
+    let mut found = Vec::new();
+    for left in rows.take_while(|_| !watch.is_cancelled()) {
+        let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_room));
+        let partners = (pairs.first_partner(left)..pairs.right.rows()).take_while(|_| !watch.is_cancelled());
+        let candidates = partners.map(|right| refiner.candidate(right as u32, &mut right_room)).collect();
+        let goal = Goal { k: None, threshold: Some(threshold) };
+        found.extend(in_row_order(left, refiner.nearest(candidates, goal)));
+    }
+    found
+}
+
+/// The neighbours of a left row as pairs, in ascending order.
+pub(crate) fn in_row_order(left: usize, mut neighbors: Vec<Neighbor>) -> impl Iterator<Item = ScoredPair> {
+    neighbors.sort_unstable_by_key(|neighbor| neighbor.row);
+    neighbors.into_iter().map(move |Neighbor { row, score }| ScoredPair {
+        left: left as u32,
+        right: row,
+        score,
+    })
+}

@@ -1,0 +1,118 @@
+//! Turns every metric into one test on centred rows: a pair is within the threshold if a·b ≥ need(a) + need(b).
+//!
+//! Let x be a row, or its unit vector for a cosine, m the centre, a = x − m and t the threshold. A dot product is
+//! a·b + m·a + m·b + m·m, so need(a) = t/2 − m·a − m·m/2. A squared distance is ‖a‖² + ‖b‖² − 2a·b, so
+//! need(a) = ‖a‖²/2 − t²/4. Centring keeps a common mean from using up the precision of the codes.
+
+use pulp::{Simd, WithSimd};
+
+use crate::platform::aligned::AlignedBuf;
+use crate::platform::isa::Level;
+use crate::simd::search::{fetch, wide};
+use crate::types::{Metric, SearchRows, Threshold, Watch};
+
+/// The most rows, and the most components, from which the centre is taken.
+const SAMPLE_ROWS: usize = 255;
+const SAMPLE_VALUES: usize = 1 << 20;
+
+/// What both sides of a join share.
+pub(super) struct Space<'a> {
+    pub(super) level: Level,
+    pub(super) metric: Metric,
+    pub(super) threshold: Threshold,
+    pub(super) watch: &'a Watch,
+    /// A typical length of centred rows. The filter measures in this unit to stay within the range of f32.
+    pub(super) unit: f64,
+    centre: AlignedBuf<f64>,
+    centre_square: f64,
+    gamma: f64,
+}
+
+impl<'a> Space<'a> {
+    /// Centres on the median of each column of a sample, which outliers do not move.
+    pub(super) fn new(
+        level: Level,
+        rows: SearchRows<'_>,
+        metric: Metric,
+        threshold: Threshold,
+        watch: &'a Watch,
+    ) -> Self {
+        let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
+        let (centre, gamma) = (wide::vector(dim), wide::gamma(dim));
+        let mut space =
+            Self { level, metric, threshold, watch, unit: 1.0, centre, centre_square: 0.0, gamma };
+        let vectors = space.sample(rows, (SAMPLE_VALUES / stride).clamp(1, SAMPLE_ROWS).min(rows.rows()));
+        for (column, centre) in space.centre[..dim].iter_mut().enumerate() {
+            *centre = median(vectors[column..].iter().step_by(stride).copied().collect());
+        }
+        space.centre_square = space.centre.iter().map(|m| m * m).sum();
+        let square = |x: &[f64]| x.iter().zip(space.centre.iter()).map(|(x, m)| (x - m) * (x - m)).sum();
+        let typical = median(vectors.chunks_exact(stride).map(square).collect()).sqrt();
+        Self { unit: if typical > 1e-50 { typical } else { 1.0 }, ..space }
+    }
+
+    /// Some centred rows, one padded vector after the other.
+    pub(super) fn sample(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
+        self.level.dispatch(Sample { space: self, rows, count })
+    }
+
+    /// Writes a centred row to a padded vector.
+    #[inline(always)]
+    pub(super) fn centred<S: Simd>(&self, simd: S, row: &[f32], vector: &mut [f64]) {
+        wide::widen(row, vector);
+        if self.metric == Metric::Cosine {
+            wide::normalise(simd, vector);
+        }
+        wide::add_multiple(simd, vector, -1.0, &self.centre);
+    }
+
+    /// A lower bound on need(a), given ‖a‖².
+    ///
+    /// The sums are off by at most γ/2 of ‖a‖² + ‖m‖². Normalising and centring move a pair's product by at most γ times
+    /// the mean of ‖x‖² ≤ 2(‖a‖² + ‖m‖²) over its rows. A distance does not depend on m.
+    #[inline(always)]
+    pub(super) fn need<S: Simd>(&self, simd: S, vector: &[f64], square: f64) -> f64 {
+        let t = self.threshold.clamped();
+        let (need, magnitude) = if self.metric == Metric::L2 {
+            let radius = t.max(0.0);
+            (square / 2.0 - radius * radius / 4.0, radius * radius)
+        } else {
+            let along_centre = wide::dot(simd, vector, &self.centre);
+            ((t - self.centre_square) / 2.0 - along_centre, t.abs() + self.centre_square)
+        };
+        need - 4.0 * self.gamma * (square + magnitude)
+    }
+}
+
+/// The row with this index in an endless sample. Steps of the golden ratio do not fall in with a period of the data.
+pub(super) fn sample(rows: SearchRows<'_>, index: usize) -> usize {
+    let fraction = u64::from((index as u32).wrapping_mul(0x9e37_79b9));
+    ((fraction * rows.rows() as u64) >> 32) as usize
+}
+
+struct Sample<'a> {
+    space: &'a Space<'a>,
+    rows: SearchRows<'a>,
+    count: usize,
+}
+
+impl WithSimd for Sample<'_> {
+    type Output = AlignedBuf<f64>;
+
+    #[inline(always)]
+    fn with_simd<S: Simd>(self, simd: S) -> AlignedBuf<f64> {
+        let Self { space, rows, count } = self;
+        let stride = wide::padded(rows.dim());
+        let (mut vectors, mut room) = (AlignedBuf::<f64>::zeroed(count * stride), rows.room());
+        for (index, vector) in vectors.chunks_exact_mut(stride).enumerate() {
+            space.centred(simd, fetch::row(space.level, rows, sample(rows, index), &mut room), vector);
+        }
+        vectors
+    }
+}
+
+/// The median of at least one value.
+fn median(mut values: Vec<f64>) -> f64 {
+    let middle = values.len() / 2;
+    *values.select_nth_unstable_by(middle, f64::total_cmp).1
+}
