@@ -70,7 +70,7 @@ pub struct SparseJoinExplanation {
     pub scan_products: u64,
     /// Estimated nanoseconds of the scan on one thread.
     pub scan_ns: f64,
-    /// The prefix filter's estimate; `None` where a scan is so quick that the filter is not built.
+    /// The prefix filter's estimate; `None` if a scan was requested, or is too quick for building a filter to pay.
     pub prefix_filter: Option<PrefixFilterEstimate>,
 }
 
@@ -97,7 +97,7 @@ impl fmt::Display for SparseJoinExplanation {
                 "a prefix filter reads about {postings} postings and scores {candidates} pairs in {:.3} ms",
                 ns / 1e6
             ),
-            None => f.write_str("that is too little to pay for building a prefix filter"),
+            None => f.write_str("no prefix filter is built"),
         }
     }
 }

@@ -63,7 +63,7 @@ impl<const COSINE: bool> pulp::WithSimd for Row<'_, COSINE> {
     type Output = ();
 
     #[inline(always)]
-    fn with_simd<S: pulp::Simd>(self, _: S) {
+    fn with_simd<S: pulp::Simd>(self, simd: S) {
         let Self { probe: Probe { keys, terms, candidates, seen, work }, filter, i } = self;
         let (first_partner, at_least) = (filter.first_partner(i), filter.at_least as f32);
         let mut term_of_bit = [u8::MAX; 64];
@@ -78,7 +78,7 @@ impl<const COSINE: bool> pulp::WithSimd for Row<'_, COSINE> {
                     let base = (end - 1) / LANES * LANES;
                     let (block, first) = (&filter.blocks[base / LANES], start.saturating_sub(base));
                     let in_list = (1 << (end - base)) - (1 << first);
-                    let mut lanes = passing::<COSINE>(block, terms, entry.head, at_least) & in_list;
+                    let mut lanes = passing::<S, COSINE>(simd, block, terms, entry.head, at_least) & in_list;
                     while lanes != 0 {
                         let row = block.row[lanes.trailing_zeros() as usize] as usize;
                         lanes &= lanes - 1;
@@ -104,26 +104,37 @@ impl<const COSINE: bool> pulp::WithSimd for Row<'_, COSINE> {
     }
 }
 
-/// A bit for each posting of a block whose bound reaches the threshold.
+/// A bit for each posting of a block whose bound reaches the threshold. Plain loops over the lanes do not vectorise.
 #[inline(always)]
-fn passing<const COSINE: bool>(block: &Block, terms: &[Term], head: f32, at_least: f32) -> u32 {
-    let mut masses = [0.0f32; LANES];
-    for term in terms {
-        let (words, mask, weight) = (&block.signature[term.half & 1], term.mask, term.weight);
-        for (mass, word) in masses.iter_mut().zip(words) {
-            *mass += if word & mask == 0 { 0.0 } else { weight };
+fn passing<S: pulp::Simd, const COSINE: bool>(
+    simd: S,
+    block: &Block,
+    terms: &[Term],
+    head: f32,
+    at_least: f32,
+) -> u32 {
+    const LANE_BITS: [u32; LANES] =
+        [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1_024, 2_048, 4_096, 8_192, 16_384, 32_768];
+    let (heads, rests) = (S::as_simd_f32s(&block.head).0, S::as_simd_f32s(&block.rest).0);
+    let (zero, head) = (simd.splat_u32s(0), simd.splat_f32s(head));
+    let mut lanes = zero;
+    for (part, &bits) in S::as_simd_u32s(&LANE_BITS).0.iter().enumerate() {
+        let mut mass = simd.splat_f32s(0.0);
+        for term in terms {
+            let words = S::as_simd_u32s(&block.signature[term.half & 1]).0[part];
+            let is_absent = simd.equal_u32s(simd.and_u32s(words, simd.splat_u32s(term.mask)), zero);
+            let weight = simd.select_u32s(is_absent, zero, simd.splat_u32s(term.weight.to_bits()));
+            mass = simd.add_f32s(mass, simd.transmute_f32s_u32s(weight));
         }
-    }
-    let mut lanes = 0;
-    for (lane, &mass) in masses.iter().enumerate() {
-        let passes = if COSINE {
-            let missing = at_least - head * block.head[lane];
-            mass * block.rest[lane] >= missing * missing.abs()
+        let (bound, needed) = if COSINE {
+            let missing = simd.sub_f32s(simd.splat_f32s(at_least), simd.mul_f32s(head, heads[part]));
+            (simd.mul_f32s(mass, rests[part]), simd.mul_f32s(missing, simd.abs_f32s(missing)))
         } else {
-            let missing = head + block.head[lane] - 1.0;
-            (mass >= missing) & (block.rest[lane] >= missing)
+            let shared = simd.add_f32s(simd.splat_f32s(1.0), simd.min_f32s(mass, rests[part]));
+            (shared, simd.add_f32s(head, heads[part]))
         };
-        lanes |= u32::from(passes) << lane;
+        lanes =
+            simd.or_u32s(lanes, simd.select_u32s(simd.greater_than_or_equal_f32s(bound, needed), bits, zero));
     }
-    lanes
+    bytemuck::cast_slice::<S::u32s, u32>(&[lanes]).iter().fold(0, |all, bits| all | bits)
 }
