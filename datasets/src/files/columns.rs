@@ -227,7 +227,7 @@ fn is_vector_name(name: &str) -> bool {
 }
 
 /// The position of the name that a flag gives: an exact match, or else the only one in another case.
-fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Result<usize, Fault> {
+pub(super) fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Result<usize, Fault> {
     let positions =
         |matches: &dyn Fn(&str) -> bool| (0..names.len()).filter(|&at| matches(names[at])).collect();
     let mut found: Vec<usize> = positions(&|name| name == wanted);
@@ -245,7 +245,7 @@ fn find(names: &[&str], wanted: &str, flag: &str, noun: &str) -> Result<usize, F
 }
 
 /// Names separated by commas; of many, the first ones and the last.
-fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
+pub(super) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<String> =
         names.map(|name| name.chars().take(60).filter(|c| !c.is_control()).collect()).collect();
     match names.last() {

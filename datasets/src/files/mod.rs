@@ -23,6 +23,7 @@ mod parquet_file;
 mod rounding;
 mod safetensors;
 mod text;
+mod texts;
 pub mod write;
 
 use std::path::Path;
@@ -34,6 +35,7 @@ pub use error::{FileError, LoadError};
 pub use memory::fits_in_memory;
 pub use npy::write_npy;
 pub use npz::write_npz;
+pub use texts::{TextOptions, Texts, load_texts};
 
 /// Rows out of a file.
 #[derive(Debug)]

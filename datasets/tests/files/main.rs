@@ -8,6 +8,7 @@ mod binary;
 mod parquet;
 mod sparse;
 mod text;
+mod texts;
 
 use std::path::{Path, PathBuf};
 

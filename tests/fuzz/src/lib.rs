@@ -17,7 +17,7 @@ use tensor_chain::state_tree::StateProof;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{Block, BlockHeader, ChainParams, Changeset, GlobalCodebook, KeyProof, Transaction};
 use tensor_cluster::ticket::Ticket;
-use tensor_datasets::files::{ReadOptions, load};
+use tensor_datasets::files::{ReadOptions, TextOptions, load, load_texts};
 use tensor_gossip::crdt::{Entry, Frontier};
 use tensor_gossip::merkle::Position;
 use tensor_gossip::repair::{Config, Replicator};
@@ -126,6 +126,9 @@ fn data_file(bytes: &[u8], extensions: &[&str]) -> bool {
     let mut accepted = false;
     for extension in extensions {
         let (_folder, path) = file(&format!("rows.{extension}"), bytes);
+        if let Ok(found) = load_texts(&path, &TextOptions::default()) {
+            assert!(!found.texts.is_empty());
+        }
         for options in [&ReadOptions::default(), &with_ids] {
             let Ok(loaded) = load(&path, options) else { continue };
             assert!(loaded.rows.rows() > 0 && loaded.rows.dim() > 0);

@@ -77,6 +77,11 @@ impl Leaf {
         self.cells("--id-column", "ids", ids, text)
     }
 
+    /// As [`texts`](Self::texts), for the column that `--text` names.
+    pub(super) fn texts_to_match(self, texts: &mut Vec<String>) -> Result<(), Fault> {
+        self.cells("--text", "texts", texts, text)
+    }
+
     /// Appends all values as bytes: text and binary as they are, anything else as text.
     pub(super) fn values(self, values: &mut Vec<Vec<u8>>) -> Result<(), Fault> {
         self.cells("--value-column", "values", values, |raw, column| match raw {

@@ -6,6 +6,7 @@
 mod leaf;
 mod parts;
 mod schema;
+mod texts;
 
 use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,6 +16,7 @@ use ::parquet::errors::ParquetError;
 use ::parquet::file::reader::{FileReader, RowGroupReader, SerializedFileReader};
 
 use self::leaf::Leaf;
+pub(super) use self::texts::read as read_texts;
 use super::columns::{Choice, Column, Kind, choose};
 use super::error::Fault;
 use super::matrix::Matrix;
@@ -26,7 +28,11 @@ const BATCH: usize = 1 << 16;
 type Reader = SerializedFileReader<File>;
 
 pub(super) fn read(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
-    let decoded = catch_unwind(AssertUnwindSafe(|| read_parts(path, context)));
+    without_panic(|| read_parts(path, context))
+}
+
+fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+    let decoded = catch_unwind(AssertUnwindSafe(decode));
     decoded.unwrap_or_else(|_| Err(ParquetError::General("damaged data".to_owned()).into()))
 }
 

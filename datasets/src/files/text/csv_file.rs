@@ -87,11 +87,7 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
         total = is_total.then(|| records.line());
         empty_rows = records.empty_rows;
     }
-    if let Some((line, count)) = empty_rows {
-        context.warnings.push(format!(
-            "rows of empty cells are skipped ({count} in all, the first on line {line}); row numbers do not count them"
-        ));
-    }
+    context.warnings.extend(empty_rows.map(skipped_rows));
     if let Some(line) = total {
         context
             .warnings
@@ -107,6 +103,13 @@ fn read_table(path: &Path, expected: Option<u8>, context: &mut Context<'_>) -> R
     context.values = choice.value.map(|_| values);
     "text".clone_into(&mut context.element_type);
     matrix.finish(context)
+}
+
+/// The warning for [`Records::empty_rows`].
+pub(super) fn skipped_rows((line, count): (u64, u64)) -> String {
+    format!(
+        "rows of empty cells are skipped ({count} in all, the first on line {line}); row numbers do not count them"
+    )
 }
 
 /// The delimiter that splits the start of the file best, and the records that it gives. The one that the
@@ -145,17 +148,17 @@ fn sample(path: &Path, delimiter: u8, max_bytes: usize) -> Result<Vec<Record>, F
 }
 
 /// The records of a file that are not blank.
-struct Records {
+pub(super) struct Records {
     reader: csv::Reader<Lines>,
-    record: ByteRecord,
+    pub(super) record: ByteRecord,
     /// Set where runs of spaces separate cells, as `numpy.savetxt` writes them.
     spare: Option<ByteRecord>,
     /// The line of the first skipped row of empty cells, and the number of such rows.
-    empty_rows: Option<(u64, u64)>,
+    pub(super) empty_rows: Option<(u64, u64)>,
 }
 
 impl Records {
-    fn open(path: &Path, delimiter: u8) -> Result<Self, Fault> {
+    pub(super) fn open(path: &Path, delimiter: u8) -> Result<Self, Fault> {
         let mut inner = open(path)?;
         let start = inner.fill_buf()?;
         let line_end = if start.contains(&b'\r') && !start.contains(&b'\n') { b'\r' } else { b'\n' };
@@ -171,11 +174,11 @@ impl Records {
     }
 
     /// The line on which the current record ends, from 1.
-    fn line(&self) -> u64 {
+    pub(super) fn line(&self) -> u64 {
         self.reader.get_ref().line
     }
 
-    fn advance(&mut self) -> Result<bool, Fault> {
+    pub(super) fn advance(&mut self) -> Result<bool, Fault> {
         loop {
             let start = self.line() + 1;
             self.reader.get_mut().row_bytes = 0;

@@ -16,7 +16,7 @@ use super::{MAX_ROW_BYTES, SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Column, choose};
 use crate::files::error::Fault;
 use crate::files::matrix::{Labels, Matrix};
-use crate::files::{Context, NO_ROWS, Rows, memory};
+use crate::files::{Context, NO_ROWS, ReadOptions, Rows, TextOptions, Texts, memory};
 
 pub(in crate::files) fn read(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
     "text".clone_into(&mut context.element_type);
@@ -49,7 +49,7 @@ fn read_arrays(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
 }
 
 fn read_objects(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
-    let columns = sample(path, context)?;
+    let columns = sample(path, context.options)?;
     let positions: HashMap<&str, usize> =
         columns.iter().enumerate().map(|(at, column)| (&*column.name, at)).collect();
     let choice = choose(&columns, context)?;
@@ -87,8 +87,30 @@ fn read_objects(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
     matrix.finish(context)
 }
 
+pub(in crate::files) fn read_texts(path: &Path, options: &TextOptions) -> Result<Texts, Fault> {
+    let (columns, mut found) = (sample(path, &ReadOptions::default())?, Texts::default());
+    let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
+    if names.is_empty() {
+        return Err(Fault::content(NO_ROWS));
+    }
+    let (column, id) = options.choose(&names, &mut found)?;
+    each_line(path, |line| {
+        let fields = fields(line)?;
+        let cell = |at: usize| {
+            let mut values =
+                fields.iter().filter(|(Key(key), _)| key == names[at]).map(|(_, value)| value.get());
+            match (values.next(), values.next()) {
+                (value, None) => Ok(as_text(value)),
+                _ => Err(Fault::content(format!("the key `{}` appears twice; remove one", names[at]))),
+            }
+        };
+        found.push(cell(column)?, id.map(cell).transpose()?).map(|()| true)
+    })?;
+    Ok(found)
+}
+
 /// The keys of the first lines, in the order in which they appear.
-fn sample(path: &Path, context: &Context<'_>) -> Result<Vec<Column>, Fault> {
+fn sample(path: &Path, options: &ReadOptions) -> Result<Vec<Column>, Fault> {
     let (mut positions, mut columns) = (HashMap::new(), Vec::<(String, Vec<Cell>)>::new());
     let (mut rows, mut bytes) = (0, 0);
     each_line(path, |line| {
@@ -98,7 +120,7 @@ fn sample(path: &Path, context: &Context<'_>) -> Result<Vec<Column>, Fault> {
                 _ if value == "null" => Cell::Empty,
                 // Digits in a string are a code, such as a postcode, unless --columns names them.
                 Cell::Number { .. }
-                    if value.starts_with('"') && !context.options.columns.iter().any(|name| *name == key) =>
+                    if value.starts_with('"') && !options.columns.iter().any(|name| *name == key) =>
                 {
                     Cell::Text
                 }
@@ -126,6 +148,19 @@ const ONE_A_LINE: &str = "JSON Lines has one row on each line, as `jq -c '.[]'` 
 
 /// Calls `take` with each line that is not blank, until it returns `false`.
 fn each_line(path: &Path, mut take: impl FnMut(&str) -> Result<bool, Fault>) -> Result<(), Fault> {
+    each_raw_line(path, ONE_A_LINE, |line| {
+        let line =
+            str::from_utf8(line).map_err(|_| Fault::content("invalid UTF-8; save the file as UTF-8"))?;
+        if line.trim().is_empty() { Ok(true) } else { take(line.trim()) }
+    })
+}
+
+/// Calls `take` with the bytes of each line, until it returns `false`. `remedy` is for a line that is too long.
+pub(super) fn each_raw_line(
+    path: &Path,
+    remedy: &str,
+    mut take: impl FnMut(&[u8]) -> Result<bool, Fault>,
+) -> Result<(), Fault> {
     let (mut reader, mut bytes) = (open(path)?, Vec::new());
     for number in 1_u64.. {
         let mut next = || -> Result<bool, Fault> {
@@ -134,15 +169,10 @@ fn each_line(path: &Path, mut take: impl FnMut(&str) -> Result<bool, Fault>) -> 
                 0 => return Ok(false),
                 1..=MAX_ROW_BYTES => {}
                 _ => {
-                    return Err(Fault::content(format!(
-                        "longer than {} MiB; {ONE_A_LINE}",
-                        MAX_ROW_BYTES >> 20
-                    )));
+                    return Err(Fault::content(format!("longer than {} MiB; {remedy}", MAX_ROW_BYTES >> 20)));
                 }
             }
-            let line = str::from_utf8(&bytes)
-                .map_err(|_| Fault::content("invalid UTF-8; save the file as UTF-8"))?;
-            if line.trim().is_empty() { Ok(true) } else { take(line.trim()) }
+            take(&bytes)
         };
         if !next().map_err(|fault| fault.at(format_args!("line {number}")))? {
             break;

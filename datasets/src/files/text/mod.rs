@@ -8,9 +8,11 @@ mod csv_file;
 mod csv_layout;
 mod decode;
 mod jsonl;
+mod texts;
 
 pub(super) use csv_file::{read as read_csv, read_tsv};
-pub(super) use jsonl::read as read_jsonl;
+pub(super) use jsonl::{read as read_jsonl, read_texts as read_jsonl_texts};
+pub(super) use texts::{read_csv as read_csv_texts, read_lines};
 
 /// The sample ends after this many rows or bytes.
 const SAMPLE_ROWS: usize = 1_000;
