@@ -1,8 +1,10 @@
 //! Progress bars on stderr, shown only on a terminal.
 
+use std::fmt;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use tensor_kernels::Control;
 
 use crate::config::Config;
 
@@ -20,6 +22,18 @@ impl Progress {
     /// Starts a spinner, for work whose length is not known.
     pub(crate) fn spinner(config: &Config, what: &'static str) -> Self {
         Self::start(config, what, None, "{msg:<9} {spinner} {elapsed}")
+    }
+
+    /// Starts a spinner with the percentage that the kernel call under `control` has done.
+    pub(crate) fn of_kernel(config: &Config, what: &'static str, control: &Control) -> Self {
+        let control = control.clone();
+        let done = move |_: &ProgressState, out: &mut dyn fmt::Write| {
+            // It writes to a string.
+            let _ = write!(out, "{:.0} %", 100.0 * control.progress().fraction());
+        };
+        let progress = Self::start(config, what, None, "{msg:<9} {spinner} {done}  {elapsed}");
+        progress.0.set_style(progress.0.style().with_key("done", done));
+        progress
     }
 
     fn start(config: &Config, what: &'static str, total: Option<u64>, template: &str) -> Self {

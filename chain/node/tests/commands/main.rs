@@ -15,6 +15,7 @@ mod files;
 mod import;
 mod inputs;
 mod ledger;
+mod matching;
 mod parameters;
 mod shards;
 mod tx;

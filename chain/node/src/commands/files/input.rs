@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, fits_in_memory, load};
+use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, Texts, fits_in_memory, load};
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
 
 use crate::config::Config;
@@ -33,7 +33,7 @@ pub(in crate::commands) struct ColumnArgs {
     columns: Vec<String>,
     /// A column of ids to add to the result.
     #[arg(long, value_name = "NAME")]
-    id_column: Option<String>,
+    pub(super) id_column: Option<String>,
 }
 
 /// The same flags for the second file of `search` and `pairs`.
@@ -48,7 +48,7 @@ pub(super) struct SecondColumnArgs {
     query_columns: Vec<String>,
     /// --id-column for the second file, if it differs.
     #[arg(long, value_name = "NAME", requires = "second")]
-    query_id_column: Option<String>,
+    pub(super) query_id_column: Option<String>,
 }
 
 impl ColumnArgs {
@@ -64,11 +64,17 @@ impl ColumnArgs {
 /// A loaded file.
 pub(in crate::commands) struct Input {
     path: PathBuf,
-    loaded: Loaded,
+    rows: Rows,
+    ids: Option<Vec<String>>,
+    /// What the rows were made from, with `--text`.
+    texts: Option<Vec<String>>,
+    /// The column of each component, if they have names.
+    columns: Vec<String>,
+    description: Description,
 }
 
 /// What was read from a file, for the line on stderr and for `--output json`.
-#[derive(Serialize)]
+#[derive(Clone, Default, Serialize)]
 pub(super) struct Description {
     pub(super) file: String,
     pub(super) format: &'static str,
@@ -80,6 +86,20 @@ pub(super) struct Description {
     pub(super) source: Option<String>,
     pub(super) id_column: Option<String>,
     warnings: Vec<String>,
+}
+
+impl Description {
+    /// The name and the shape.
+    fn of(path: &Path, rows: &Rows) -> Self {
+        let non_zeros = if let Rows::Sparse(rows) = rows { Some(rows.nnz()) } else { None };
+        Self {
+            file: path.display().to_string(),
+            rows: rows.rows(),
+            dim: rows.dim(),
+            non_zeros,
+            ..Self::default()
+        }
+    }
 }
 
 impl fmt::Display for Description {
@@ -103,7 +123,7 @@ impl Input {
         path: &Path,
         columns: &ColumnArgs,
     ) -> Result<Self, Failure> {
-        Ok(Self::announce(config, path, read(config, path, &columns.options())?))
+        Ok(Self::from_vectors(config, path, read(config, path, &columns.options())?))
     }
 
     /// Loads the second file of a command, which must have the dimension of this one.
@@ -142,7 +162,7 @@ impl Input {
             true => read_second(options)?,
             false => self.read_same_columns(options, read_second)?,
         };
-        let second = Self::announce(config, path, loaded);
+        let second = Self::from_vectors(config, path, loaded);
         if second.dim() != self.dim() {
             let message = format!(
                 "the dimensions differ: {} has vectors of {}, but {} has vectors of {}",
@@ -163,7 +183,7 @@ impl Input {
         options: ReadOptions,
         read_second: impl Fn(ReadOptions) -> Result<Loaded, LoadError>,
     ) -> Result<Loaded, LoadError> {
-        let names = &self.loaded.columns;
+        let names = &self.columns;
         if names.is_empty() || options.column.is_some() || !options.columns.is_empty() {
             return read_second(options);
         }
@@ -185,11 +205,34 @@ impl Input {
         Ok(loaded)
     }
 
-    fn announce(config: &Config, path: &Path, loaded: Loaded) -> Self {
-        let input = Self { path: path.to_owned(), loaded };
-        notice::info(config, format_args!("read {}", input.describe()));
-        input.loaded.warnings.iter().for_each(|warning| input.warn(config, warning));
-        input
+    fn from_vectors(config: &Config, path: &Path, loaded: Loaded) -> Self {
+        let Loaded { rows, ids, format, element_type, source, columns, id_column, warnings, .. } = loaded;
+        let description =
+            Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
+        Self { path: path.to_owned(), rows, ids, texts: None, columns, description }.announce(config)
+    }
+
+    /// Texts with their TF-IDF `rows`, which count `terms`.
+    pub(super) fn from_texts(
+        config: &Config,
+        path: &Path,
+        found: Texts,
+        rows: SparseBatch<'static>,
+        terms: &str,
+    ) -> Self {
+        let Texts { texts, ids, format, column, id_column, warnings, .. } = found;
+        let (rows, element_type) = (Rows::Sparse(rows), format!("TF-IDF of {terms}"));
+        let source = column.map(|column| format!("column `{column}`"));
+        let description =
+            Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
+        Self { path: path.to_owned(), rows, ids, texts: Some(texts), columns: Vec::new(), description }
+            .announce(config)
+    }
+
+    fn announce(self, config: &Config) -> Self {
+        notice::info(config, format_args!("read {}", self.description));
+        self.description.warnings.iter().for_each(|warning| self.warn(config, warning));
+        self
     }
 
     /// Prints a warning about this file.
@@ -199,51 +242,49 @@ impl Input {
 
     /// Warns of zero vectors, which have no direction and so no meaningful cosine.
     pub(super) fn warn_of_zero_rows(&self, config: &Config) {
-        let is_zero = |row: &usize| match (self.sparse_rows(), self.loaded.rows.dense()) {
+        let is_zero = |row: &usize| match (self.sparse_rows(), self.rows.dense()) {
             (Some(rows), _) => rows.row(*row).0.is_empty(),
             (None, rows) => rows.is_some_and(|rows| rows.row(*row).iter().all(|&value| value == 0.0)),
         };
         let mut zero_rows = (0..self.rows()).filter(is_zero);
         if let Some(first) = zero_rows.next() {
-            let count = counted(zero_rows.count() as u64 + 1, "zero vector");
-            self.warn(config, format_args!("{count} (first: row {first}); a zero vector has cosine 0"));
+            let (noun, effect) = match self.texts {
+                Some(_) => ("empty text", "a text without letters or digits matches nothing"),
+                None => ("zero vector", "a zero vector has cosine 0"),
+            };
+            let count = counted(zero_rows.count() as u64 + 1, noun);
+            self.warn(config, format_args!("{count} (first: row {first}); {effect}"));
         }
     }
 
     pub(super) fn describe(&self) -> Description {
-        Description {
-            file: self.path.display().to_string(),
-            format: self.loaded.format,
-            rows: self.rows(),
-            dim: self.dim(),
-            non_zeros: self.sparse_rows().map(SparseBatch::nnz),
-            element_type: self.loaded.element_type.clone(),
-            source: self.loaded.source.clone(),
-            id_column: self.loaded.id_column.clone(),
-            warnings: self.loaded.warnings.clone(),
-        }
+        self.description.clone()
     }
 
     pub(in crate::commands) fn rows(&self) -> usize {
-        self.loaded.rows.rows()
+        self.rows.rows()
     }
 
     pub(in crate::commands) fn dim(&self) -> usize {
-        self.loaded.rows.dim()
+        self.rows.dim()
     }
 
     pub(super) fn ids(&self) -> Option<&[String]> {
-        self.loaded.ids.as_deref()
+        self.ids.as_deref()
+    }
+
+    pub(super) fn texts(&self) -> Option<&[String]> {
+        self.texts.as_deref()
     }
 
     /// The rows, if the file is dense.
     pub(super) fn dense_rows(&self) -> Option<DenseView<'_>> {
-        self.loaded.rows.dense()
+        self.rows.dense()
     }
 
     /// The rows, if the file is sparse.
     pub(super) const fn sparse_rows(&self) -> Option<&SparseBatch<'static>> {
-        match &self.loaded.rows {
+        match &self.rows {
             Rows::Sparse(rows) => Some(rows),
             _ => None,
         }

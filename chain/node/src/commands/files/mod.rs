@@ -1,19 +1,21 @@
 //! The commands on data files: `search`, `pairs`, `kmeans`, `quantize` and `convert`. They use no chain.
 //!
 //! Each command checks its options, opens its `destination`, loads its `input`, computes, and streams the rows into
-//! `results`. `search` and `pairs` share `neighbors`, which runs the queries in `batches`.
+//! `results`. `search` runs its queries through `neighbors` in `batches`, and `pairs` runs a `join`. Both can read `text`.
 
 mod batches;
 mod convert;
 mod destination;
 mod groups;
 pub(super) mod input;
+mod join;
 mod kmeans;
 mod neighbors;
 mod pairs;
 mod quantize;
 pub(super) mod results;
 mod search;
+mod text;
 
 use clap::Subcommand;
 
@@ -31,7 +33,8 @@ pub enum FileCommand {
     /// the lower row. Without QUERIES, finds the neighbours of every row, excluding the row itself.
     #[command(after_help = "Examples:
   tensorchain search embeddings.npy -k 5 --out neighbours.csv
-  tensorchain search docs.parquet questions.npy --column embedding --id-column url")]
+  tensorchain search docs.parquet questions.npy --column embedding --id-column url
+  tensorchain search companies.csv customers.csv --text name -k 3")]
     Search(search::SearchArgs),
     /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
     ///
@@ -39,7 +42,8 @@ pub enum FileCommand {
     /// use does not depend on the number of pairs.
     #[command(after_help = "Examples:
   tensorchain pairs embeddings.npy --threshold 0.95 --out pairs.parquet
-  tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups")]
+  tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
+  tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7")]
     Pairs(pairs::PairsArgs),
     /// Cluster the vectors in a file with k-means.
     ///

@@ -38,7 +38,7 @@ pub(super) enum MetricArg {
 }
 
 impl MetricArg {
-    const fn dense(self) -> Option<Metric> {
+    pub(super) const fn dense(self) -> Option<Metric> {
         match self {
             Self::Cosine => Some(Metric::Cosine),
             Self::Dot => Some(Metric::Dot),
@@ -115,9 +115,7 @@ impl Search<'_> {
         kernels: &Kernels,
         mut visit: impl FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
     ) -> Result<Summary, Failure> {
-        if self.metric == MetricArg::Cosine {
-            std::iter::once(self.corpus).chain(self.queries).for_each(|file| file.warn_of_zero_rows(config));
-        }
+        self.warn_of_zero_rows(config);
         let (corpus, queries) = (self.corpus, self.queries.unwrap_or(self.corpus));
         let began = Instant::now();
         let progress = Progress::new(config, "searching", queries.rows());
@@ -166,6 +164,23 @@ impl Search<'_> {
         };
         drop(progress);
         notice::detail(config, format_args!("search stages: {stages}"));
+        Ok(self.conclude(config, kernels, &backends, began))
+    }
+
+    pub(super) fn warn_of_zero_rows(&self, config: &Config) {
+        if self.metric == MetricArg::Cosine {
+            std::iter::once(self.corpus).chain(self.queries).for_each(|file| file.warn_of_zero_rows(config));
+        }
+    }
+
+    /// Summarises the work that `backends` have done, and warns if a GPU was asked for in vain.
+    pub(super) fn conclude(
+        &self,
+        config: &Config,
+        kernels: &Kernels,
+        backends: &BTreeSet<BackendKind>,
+        began: Instant,
+    ) -> Summary {
         if matches!(config.device, Device::Gpu(_)) && !backends.contains(&BackendKind::Gpu) {
             notice::warning(
                 config,
@@ -174,14 +189,14 @@ impl Search<'_> {
         }
         let backends: Vec<_> = backends.iter().map(ToString::to_string).collect();
         let threads = counted(kernels.threads() as u64, "thread");
-        Ok(Summary {
+        Summary {
             metric: self.metric,
             threshold: self.threshold.map(|threshold| threshold.to_f64()),
-            queries: queries.rows(),
-            corpus_rows: corpus.rows(),
+            queries: self.queries.unwrap_or(self.corpus).rows(),
+            corpus_rows: self.corpus.rows(),
             device: format!("{} ({}, {threads})", backends.join(" and "), kernels.isa()),
             seconds: began.elapsed().as_secs_f64(),
-        })
+        }
     }
 }
 

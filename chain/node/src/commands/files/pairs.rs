@@ -10,9 +10,10 @@ use tensor_kernels::{Kernels, Threshold};
 
 use super::destination::Destination;
 use super::groups::Groups;
-use super::input::{ColumnArgs, Input, SecondColumnArgs};
-use super::neighbors::{MetricArg, Search, Summary};
+use super::join::Join;
+use super::neighbors::{MetricArg, Summary};
 use super::results::{IdColumn, Results, integer};
+use super::text::InputArgs;
 use crate::config::Config;
 use crate::device;
 use crate::exit::Failure;
@@ -48,9 +49,7 @@ pub struct PairsArgs {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
-    columns: ColumnArgs,
-    #[command(flatten)]
-    second_columns: SecondColumnArgs,
+    input: InputArgs,
 }
 
 pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
@@ -59,45 +58,21 @@ pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
     let paths: Vec<_> = std::iter::once(args.file.as_path()).chain(args.other.as_deref()).collect();
     let open = |out| Destination::open("--out", out, FileFormat::TABLES, &paths);
     let out = args.out.as_deref().map(open).transpose()?;
-    let left = Input::load(config, &args.file, &args.columns)?;
-    let load = |path| left.load_second(config, path, &args.columns, &args.second_columns);
-    let right = args.other.as_deref().map(load).transpose()?;
-    let search = Search {
-        corpus: right.as_ref().unwrap_or(&left),
-        queries: right.as_ref().map(|_| &left),
-        metric: args.metric,
-        k: None,
-        threshold: Some(args.threshold),
-    };
+    let (left, right) = args.input.load(config, &args.file, args.other.as_deref())?;
+    let join = Join { left: &left, right: right.as_ref(), metric: args.metric, threshold: args.threshold };
     if args.groups {
-        return list_groups(config, &kernels, &search, out);
+        return list_groups(config, &kernels, &join, out);
     }
     let ids = [
         IdColumn { name: "left_id", row_column: 0, input: &left },
-        IdColumn { name: "right_id", row_column: 1, input: search.corpus },
+        IdColumn { name: "right_id", row_column: 1, input: right.as_ref().unwrap_or(&left) },
     ];
-    let mut results = Results::new(config, out, &PAIR_COLUMNS, &ids)?;
-    let summary = for_each_pair(config, &kernels, &search, |left, right, score| {
+    let mut results = Results::with_texts(config, out, &PAIR_COLUMNS, &ids, &["left_text", "right_text"])?;
+    let summary = join.run(config, &kernels, |left, right, score| {
         results.push(&[integer(left), integer(right), Cell::Float(score)])
     })?;
     let inputs: Vec<_> = std::iter::once(&left).chain(&right).collect();
     results.finish(config, &inputs, summary)
-}
-
-/// Calls `visit(left, right, score)` for each pair, in ascending order. Within one file, `left < right`.
-fn for_each_pair(
-    config: &Config,
-    kernels: &Kernels,
-    search: &Search<'_>,
-    mut visit: impl FnMut(usize, usize, f64) -> Result<(), Failure>,
-) -> Result<Summary, Failure> {
-    search.run(config, kernels, |left, mut neighbors| {
-        if search.queries.is_none() {
-            neighbors.retain(|neighbor| neighbor.row as usize > left);
-        }
-        neighbors.sort_unstable_by_key(|neighbor| neighbor.row);
-        neighbors.iter().try_for_each(|neighbor| visit(left, neighbor.row as usize, neighbor.score))
-    })
 }
 
 #[derive(Serialize)]
@@ -117,14 +92,14 @@ impl fmt::Display for GroupSummary {
 fn list_groups(
     config: &Config,
     kernels: &Kernels,
-    search: &Search<'_>,
+    join: &Join<'_>,
     out: Option<Destination>,
 ) -> Result<(), Failure> {
-    let input = search.corpus;
-    let mut results =
-        Results::new(config, out, &GROUP_COLUMNS, &[IdColumn { name: "id", row_column: 0, input }])?;
+    let input = join.left;
+    let ids = [IdColumn { name: "id", row_column: 0, input }];
+    let mut results = Results::with_texts(config, out, &GROUP_COLUMNS, &ids, &["text"])?;
     let (mut components, mut pairs) = (Groups::new(input.rows()), 0);
-    let search = for_each_pair(config, kernels, search, |left, right, _| {
+    let search = join.run(config, kernels, |left, right, _| {
         components.join(left, right);
         pairs += 1;
         Ok(())

@@ -61,11 +61,28 @@ impl<'a> Results<'a> {
         columns: &[Column],
         id_columns: &[IdColumn<'a>],
     ) -> Result<Self, Failure> {
+        Self::with_texts(config, out, columns, id_columns, &[])
+    }
+
+    /// With `--text`, adds the text beside each of `id_columns`, under the names `text_names`.
+    pub(super) fn with_texts(
+        config: &Config,
+        out: Option<Destination>,
+        columns: &[Column],
+        id_columns: &[IdColumn<'a>],
+        text_names: &[&'static str],
+    ) -> Result<Self, Failure> {
         let (mut columns, mut ids) = (columns.to_vec(), Vec::new());
         for column in id_columns {
             if let Some(values) = column.input.ids() {
                 columns.push(Column::new(column.name, ColumnType::Text));
                 ids.push((column.row_column, values));
+            }
+        }
+        for (column, &name) in id_columns.iter().zip(text_names) {
+            if let Some(texts) = column.input.texts() {
+                columns.push(Column::new(name, ColumnType::Text));
+                ids.push((column.row_column, texts));
             }
         }
         let sink = match (out, config.output) {
