@@ -98,8 +98,8 @@ pub const OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "kmeans",
-        formula: "greedy k-means++ and Lloyd, Euclidean or spherical, on f32 and on integer codes",
-        shapes: "rows × dim dense → k × dim centroids, rows assignments",
+        formula: "greedy k-means++ and Lloyd, Euclidean or spherical, on dense or sparse rows and on integer codes",
+        shapes: "rows × dim → k × dim centroids, rows assignments",
         cost: "O(rows · k · dim) an iteration",
         agreement: Agreement::Exact,
         backends: ALL,

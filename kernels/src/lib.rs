@@ -55,7 +55,10 @@ pub use corpus::Corpus;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
 pub use index::{Hit, Index, IndexError, SparseIndex};
-pub use kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
+pub use kmeans::{
+    KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
+    KMeansRows,
+};
 pub use platform::aligned::AlignedBuf;
 pub use platform::isa::{ISA_ENV, Isa};
 pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};

@@ -2,7 +2,6 @@
 
 use super::{Kernels, same_dim};
 use crate::accelerator::Request;
-use crate::backend::Backend;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_directions};
 use crate::run::Run;
 use crate::shared::kmeans_stream::KMeansStream;
@@ -63,6 +62,7 @@ impl Kernels {
     }
 
     /// Greedy k-means++ (Arthur and Vassilvitskii 2007) and Lloyd's iteration on f32 rows.
+    /// [`kmeans_fit`](Self::kmeans_fit) has more options and takes other rows.
     ///
     /// Agreement: exact: the same seed gives the same bytes everywhere. Shape: `rows × dim` → at most
     /// `k × dim` centroids and one assignment a row. Cost: O(rows · k · dim) an iteration.
@@ -70,11 +70,11 @@ impl Kernels {
     /// # Errors
     /// [`Metric::Dot`], under which a longer centroid is always nearer.
     pub fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<Run<KMeans>, KernelError> {
-        let train = |backend: &dyn Backend| match options.metric {
-            Metric::Cosine => on_directions(rows, |rows| backend.kmeans(rows, options)),
-            _ => backend.kmeans(rows, options),
-        };
-        self.run(train).transpose()
+        self.run_watched(|backend, watch| {
+            let train = |rows: DenseView<'_>| watch.lend(|| backend.kmeans(rows, options));
+            if options.metric == Metric::Cosine { on_directions(rows, train) } else { train(rows) }
+        })?
+        .transpose()
     }
 
     /// Updates an online codebook with one batch, and returns each row's nearest centroid before the update; empty if

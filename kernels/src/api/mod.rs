@@ -8,6 +8,7 @@ mod dense_join;
 mod dispatch;
 mod formats;
 mod isa_setting;
+mod kmeans;
 mod pairs;
 mod search;
 mod sparse_join;

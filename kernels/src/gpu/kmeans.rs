@@ -197,8 +197,8 @@ impl Points for Rows<'_> {
         self.cpu.rows()
     }
 
-    fn row(&self, row: usize) -> &[i8] {
-        self.cpu.row(row)
+    fn gather(&self, rows: &[usize]) -> Vec<i8> {
+        self.cpu.gather(rows)
     }
 
     fn seeds(&self, k: usize, seed: u64) -> Vec<usize> {

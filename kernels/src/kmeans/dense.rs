@@ -1,7 +1,7 @@
 //! k-means on f32 rows: options, result, and the code that the backends share.
 
+use super::fit::weight_of;
 use super::nearest::squared_distance;
-use super::{Points, lloyd};
 use crate::types::{Codebook, DenseView, KernelError, Metric};
 
 /// Options of k-means. The default, 256 centroids by cosine, suits a codebook of a chain's state embeddings.
@@ -49,7 +49,7 @@ pub struct KMeans {
     /// Σ ‖x − c‖² over all rows and their centroids, summed in f64 in ascending dimension, then row. For
     /// `Cosine` x is the normalised row, and a row of zeros counts 1.
     pub inertia: f64,
-    /// Whether the last iteration changed no assignment.
+    /// Whether the last iteration changed no assignment, repeated earlier centroids, or met the tolerance.
     pub converged: bool,
 }
 
@@ -61,6 +61,7 @@ pub(crate) struct DensePoints<'a> {
     view: DenseView<'a>,
     normalized: Option<Vec<f32>>,
     metric: Metric,
+    weights: Option<&'a [f32]>,
     /// The product is a power of two: see [`DensePoints::scaled`].
     factors: [f32; 2],
 }
@@ -76,9 +77,24 @@ impl<'a> DensePoints<'a> {
             Metric::Cosine => Some(normalized_rows(&view)),
             Metric::Dot => return Err(KernelError::UnsupportedMetric { operation: "kmeans", got: metric }),
         };
-        let mut points = Self { view, normalized, metric, factors: [1.0; 2] };
+        let mut points = Self { view, normalized, metric, weights: None, factors: [1.0; 2] };
         points.factors = factors_for((0..points.rows()).flat_map(|row| points.row(row)));
         Ok(points)
+    }
+
+    /// Gives each row a positive weight in means.
+    pub(crate) fn weighted(self, weights: Option<&'a [f32]>) -> Self {
+        Self { weights, ..self }
+    }
+
+    /// Lowers the scale where centroids that are not means of these rows would overflow it.
+    pub(crate) fn covering(mut self, centroids: &[f32]) -> Self {
+        let factors = factors_for(centroids.iter());
+        let are_all_zero = || (0..self.rows()).flat_map(|row| self.row(row)).all(|&x| x == 0.0);
+        if centroids.iter().any(|&c| c != 0.0) && (factors < self.factors || are_all_zero()) {
+            self.factors = factors;
+        }
+        self
     }
 
     pub(crate) fn rows(&self) -> usize {
@@ -118,27 +134,23 @@ impl<'a> DensePoints<'a> {
     }
 
     /// The mean of the rows `members` (at least one) as a centroid: sums in f64 in ascending row, divided
-    /// by the count for `L2` or by their norm for `Cosine`, rounded once to f32. Where directions cancel each other
+    /// by the weights for `L2` or by their norm for `Cosine`, rounded once to f32. Where directions cancel each other
     /// out the centroid stays where it is. `sums` is scratch of `dim` values.
     #[inline(always)] // so that the loops are compiled for the level of the caller
     pub(crate) fn mean(&self, members: &[u32], sums: &mut [f64], centroid: &mut [f32]) {
         self.sum(members, sums);
-        if self.metric == Metric::L2 {
-            let count = members.len() as f64;
-            for sum in &mut *sums {
-                *sum /= count;
-            }
-        }
-        self.round(sums, centroid);
+        let mass = members.iter().map(|&row| weight_of(self.weights, row as usize)).sum();
+        round_mean(self.metric, sums, mass, centroid);
     }
 
-    /// The sum of the rows `members` in f64, in ascending row.
+    /// The weighted sum of the rows `members` in f64, in ascending row.
     #[inline(always)]
     pub(crate) fn sum(&self, members: &[u32], sums: &mut [f64]) {
         sums.fill(0.0);
         for &row in members {
+            let weight = weight_of(self.weights, row as usize);
             for (sum, &x) in sums.iter_mut().zip(self.row(row as usize)) {
-                *sum += f64::from(x);
+                *sum += weight * f64::from(x);
             }
         }
     }
@@ -146,14 +158,7 @@ impl<'a> DensePoints<'a> {
     /// A mean as a centroid: rounded once to f32, for `Cosine` after division by its norm.
     #[inline(always)]
     pub(crate) fn round(&self, mean: &[f64], centroid: &mut [f32]) {
-        if self.metric == Metric::Cosine {
-            return normalize(mean, centroid);
-        }
-        for (c, &mean) in centroid.iter_mut().zip(mean) {
-            // A mean lies between its greatest and least member; a rounded sum of billions of rows
-            // might not.
-            *c = (mean as f32).clamp(f32::MIN, f32::MAX);
-        }
+        round(self.metric, mean, centroid);
     }
 
     /// Squared distance of a row from its own centroid, in f64 in ascending dimension.
@@ -164,28 +169,51 @@ impl<'a> DensePoints<'a> {
     }
 }
 
-/// Trains on `points` by the operations of one backend.
+/// The centroid of rows with these weighted `sums` and total weight.
+#[inline(always)]
+pub(super) fn round_mean(metric: Metric, sums: &mut [f64], mass: f64, centroid: &mut [f32]) {
+    if metric == Metric::L2 {
+        for sum in &mut *sums {
+            *sum /= mass;
+        }
+    }
+    round(metric, sums, centroid);
+}
+
+#[inline(always)]
+fn round(metric: Metric, mean: &[f64], centroid: &mut [f32]) {
+    if metric == Metric::Cosine {
+        return normalize(mean, centroid);
+    }
+    for (c, &mean) in centroid.iter_mut().zip(mean) {
+        // A mean lies between its greatest and least member; a rounded sum of billions of rows might not.
+        *c = (mean as f32).clamp(f32::MIN, f32::MAX);
+    }
+}
+
+/// A caller's centroids as training would hold them. For `Cosine` they are normalised, except those that already
+/// are: a second rounding would change the assignments of a trained codebook.
 ///
 /// # Errors
-/// None for centroids that [`Codebook::new`] accepts, as those of finite rows are.
-pub(crate) fn train_dense<P>(points: &P, dim: usize, options: &KMeansOptions) -> Result<KMeans, KernelError>
-where
-    P: Points<Value = f32, Deviation = f64>,
-{
-    let trained = lloyd::train(points, options.k, options.max_iterations, options.seed);
-    let inertia = if trained.assignments.is_empty() {
-        0.0
-    } else {
-        points.deviations(&trained.centroids, &trained.assignments).iter().fold(0.0, |sum, d| sum + d)
-    };
-    let len = trained.centroids.len() / dim.max(1);
-    Ok(KMeans {
-        codebook: Codebook::new(options.metric, len, dim, trained.centroids)?,
-        assignments: trained.assignments,
-        iterations: trained.iterations,
-        inertia,
-        converged: trained.converged,
-    })
+/// No centroids, or a zero centroid for `Cosine`.
+pub(crate) fn for_metric(centroids: DenseView<'_>, metric: Metric) -> Result<Vec<f32>, KernelError> {
+    let invalid = |reason| Err(KernelError::InvalidKMeansInput { name: "centroids", reason });
+    if centroids.rows() == 0 {
+        return invalid("there are none".into());
+    }
+    let mut values: Vec<f32> = centroids.iter().flatten().copied().collect();
+    for (id, centroid) in
+        values.chunks_exact_mut(centroids.dim()).enumerate().filter(|_| metric == Metric::Cosine)
+    {
+        let wide: Vec<f64> = centroid.iter().map(|&c| c.into()).collect();
+        let square: f64 = wide.iter().map(|c| c * c).sum();
+        if square == 0.0 {
+            return invalid(format!("centroid {id} is zero, so it has no cosine with any row"));
+        } else if (square - 1.0).abs() > 2.0 * f64::from(f32::EPSILON) {
+            normalize(&wide, centroid);
+        }
+    }
+    Ok(values)
 }
 
 /// Trains on the rows that have a direction; the others belong to the first centroid, as ties do.
@@ -236,7 +264,7 @@ fn normalize(values: &[f64], out: &mut [f32]) {
 
 /// Two factors of the power of two that takes the greatest magnitude into [2^40, 2^41); of 1 where all are zero.
 /// One f32 cannot hold powers above 2^127; below 1 the second factor is 1, so that a product is rounded once.
-fn factors_for<'a>(components: impl Iterator<Item = &'a f32>) -> [f32; 2] {
+pub(super) fn factors_for<'a>(components: impl Iterator<Item = &'a f32>) -> [f32; 2] {
     // Magnitudes order as their bits do; integers compare faster.
     let greatest = f32::from_bits(components.fold(0, |greatest, x| greatest.max(x.abs().to_bits())));
     let exponent = if greatest > 0.0 { SCALED_EXPONENT - libm::ilogbf(greatest) } else { 0 };

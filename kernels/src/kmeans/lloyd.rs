@@ -17,15 +17,27 @@ pub(crate) struct Trained<V> {
 /// Clusters the rows into at most `k`. Empty where there are no rows or `k` is 0.
 pub(crate) fn train<P: Points>(points: &P, k: usize, max_iterations: usize, seed: u64) -> Trained<P::Value> {
     let seeds = points.seeds(k, seed);
-    let k = seeds.len();
-    let centroids: Vec<_> = seeds.into_iter().flat_map(|row| points.row(row)).copied().collect();
+    iterate(points, points.gather(&seeds), seeds.len(), max_iterations, |_, _| false)
+}
+
+/// Iterates from `k` centroids. It has converged when no row moves, when the centroids repeat, or when no cluster is
+/// empty and `is_settled` accepts the step from the old centroids to the new.
+pub(crate) fn iterate<P: Points + ?Sized>(
+    points: &P,
+    centroids: Vec<P::Value>,
+    k: usize,
+    max_iterations: usize,
+    is_settled: impl Fn(&[P::Value], &[P::Value]) -> bool,
+) -> Trained<P::Value> {
     let mut trained = Trained { centroids, assignments: Vec::new(), iterations: 0, converged: k == 0 };
     if k == 0 {
         return trained;
     }
     trained.assignments = points.assign(&trained.centroids);
+    let watch = points.watch();
     let mut before: Option<Clusters> = None;
-    while !trained.converged && trained.iterations < max_iterations {
+    let (mut previous, mut checkpoint) = (Vec::new(), Vec::new());
+    while !trained.converged && trained.iterations < max_iterations && !watch.is_cancelled() {
         let mut clusters = Clusters::group(&trained.assignments, k);
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
         if fill_empty(&clusters, &mut trained.assignments, deviations) {
@@ -33,13 +45,23 @@ pub(crate) fn train<P: Points>(points: &P, k: usize, max_iterations: usize, seed
         }
         // The mean of the same rows is the same; late rounds move few rows.
         let same = |id| before.as_ref().is_some_and(|before| before.members(id) == clusters.members(id));
-        let changed: Vec<bool> = (0..k).map(|id| !same(id)).collect();
+        let changed: Vec<bool> = (0..k).map(|id| !same(id) && !clusters.members(id).is_empty()).collect();
+        previous.clone_from(&trained.centroids);
         points.update(&clusters, &changed, &mut trained.centroids);
         before = Some(clusters);
         let assignments = points.assign(&trained.centroids);
-        trained.converged = assignments == trained.assignments;
+        // Normalising rounds, so a centroid can miss its only row, lose it, and be refilled with it for ever. Centroids
+        // determine the next iteration, so a repeat is such a cycle; Brent's checkpoints find those of any length.
+        let repeats = trained.centroids == previous || trained.centroids == checkpoint;
+        let settled =
+            is_settled(&previous, &trained.centroids) && Clusters::group(&assignments, k).are_filled();
+        trained.converged = assignments == trained.assignments || repeats || settled;
         trained.assignments = assignments;
         trained.iterations += 1;
+        if trained.iterations.is_power_of_two() {
+            std::mem::swap(&mut checkpoint, &mut previous);
+        }
+        watch.advance(k as u64);
     }
     trained
 }
@@ -73,6 +95,10 @@ impl Clusters {
     /// Number of clusters, empty ones included.
     fn len(&self) -> usize {
         self.offsets.len() - 1
+    }
+
+    fn are_filled(&self) -> bool {
+        self.offsets.is_sorted_by(|a, b| a < b)
     }
 
     /// The rows of cluster `id`, ascending.

@@ -1,32 +1,45 @@
 //! k-means: greedy k-means++ seeding and Lloyd's iteration, on f32 rows and on integer codes.
 //!
-//! One driver serves both kinds of rows on every backend. A backend supplies the operations of [`Points`];
+//! One driver serves every kind of rows on every backend. A backend supplies the operations of [`Points`];
 //! whatever it does inside them, it returns the same bytes, so a seed gives the same codebook on every
 //! instruction-set level and number of threads.
 
 mod codes;
 mod dense;
 pub(crate) mod draws;
+mod fit;
+#[cfg(test)]
+mod fit_tests;
 mod lloyd;
 mod nearest;
+mod options;
 mod seeding;
+mod sparse;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, train_codes};
 pub use codes::{KMeansCodes, KMeansCodesOptions};
-pub(crate) use dense::{DensePoints, on_directions, train_dense};
+pub(crate) use dense::{DensePoints, for_metric, on_directions};
 pub use dense::{KMeans, KMeansOptions};
+pub(crate) use fit::fit;
 pub(crate) use lloyd::Clusters;
-pub(crate) use nearest::nearest;
+pub(crate) use nearest::{nearest, quick_squared_distance};
+pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
 #[cfg(feature = "gpu")]
 pub(crate) use seeding::trials;
 pub(crate) use seeding::{BLOCK, TASK, Weight, potentials, seed_rows};
+pub(crate) use sparse::SparsePoints;
+
+use crate::types::Watch;
+
+/// Rows of f32, dense or sparse, on any backend.
+pub(crate) type FloatPoints<'a> = dyn Points<Value = f32, Weight = f32, Deviation = f64> + 'a;
 
 /// Rows to be clustered, as the driver sees them. A list of centroids is row-major and not empty.
 pub(crate) trait Points {
     /// One component of a row or centroid.
-    type Value: Copy;
+    type Value: Copy + PartialEq;
     /// The squared distance that seeding draws by.
     type Weight: Weight;
     /// The squared distance of a row from its own centroid, as reported.
@@ -35,8 +48,13 @@ pub(crate) trait Points {
     /// Number of rows.
     fn rows(&self) -> usize;
 
-    /// The components of one row.
-    fn row(&self, row: usize) -> &[Self::Value];
+    /// Some rows as a list of centroids.
+    fn gather(&self, rows: &[usize]) -> Vec<Self::Value>;
+
+    /// The call's cancellation and progress. Once it is cancelled, operations return anything of the right shape.
+    fn watch(&self) -> Watch {
+        Watch::default()
+    }
 
     /// The rows to begin with, as [`seed_rows`] chooses them by [`distances`](Self::distances).
     fn seeds(&self, k: usize, seed: u64) -> Vec<usize>
@@ -62,7 +80,7 @@ pub(crate) trait Points {
     /// The nearest centroid of each row, exactly; ties to the lowest.
     fn assign(&self, centroids: &[Self::Value]) -> Vec<u32>;
 
-    /// Replaces the centroid of each `changed` cluster that has members by their mean.
+    /// Replaces the centroid of each `changed` cluster, which has members, by their mean.
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [Self::Value]);
 
     /// Squared distance of each row from its centroid.

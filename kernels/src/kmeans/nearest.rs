@@ -29,7 +29,7 @@ pub(crate) fn nearest(x: &[f32], centroids: &[f32], ids: impl Iterator<Item = u3
 
 /// Σ (xᵢ − cᵢ)² in f64, in an order that suits lanes.
 #[inline(always)]
-fn quick_squared_distance(x: &[f32], centroid: &[f32]) -> f64 {
+pub(crate) fn quick_squared_distance(x: &[f32], centroid: &[f32]) -> f64 {
     let (chunks, rest) = x.as_chunks::<LANES>();
     let (centroid_chunks, centroid_rest) = centroid.as_chunks::<LANES>();
     let mut sums = [0.0; LANES];

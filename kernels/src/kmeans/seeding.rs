@@ -69,7 +69,7 @@ impl Weight for u32 {
 }
 
 /// At most `k` rows to begin with, in the order chosen; fewer where the rest coincide with them (D² = 0).
-pub(crate) fn seed_rows<P: Points>(points: &P, k: usize, seed: u64) -> Vec<usize> {
+pub(crate) fn seed_rows<P: Points + ?Sized>(points: &P, k: usize, seed: u64) -> Vec<usize> {
     let rows = points.rows();
     let k = k.min(rows);
     if k == 0 {
@@ -80,7 +80,9 @@ pub(crate) fn seed_rows<P: Points>(points: &P, k: usize, seed: u64) -> Vec<usize
     // A row count is at most 2^32 and fits both types.
     let mut chosen = vec![draws.below(rows as u64) as usize];
     search.choose_from(&chosen);
-    while chosen.len() < k {
+    let watch = points.watch();
+    while chosen.len() < k && !watch.is_cancelled() {
+        watch.advance(1);
         let Some(candidates) = search.draw(&mut draws) else { break };
         let winner = search.choose_from(&candidates);
         chosen.push(candidates[winner]);
@@ -112,7 +114,7 @@ pub(crate) fn potentials<W: Weight>(nearest: &[W], distances: &[W], sums: &mut [
 }
 
 /// The state of the search, reused from centroid to centroid.
-struct Search<'a, P: Points> {
+struct Search<'a, P: Points + ?Sized> {
     points: &'a P,
     /// Draws per centroid.
     trials: usize,
@@ -125,7 +127,7 @@ struct Search<'a, P: Points> {
     potentials: Vec<<P::Weight as Weight>::Sum>,
 }
 
-impl<'a, P: Points> Search<'a, P> {
+impl<'a, P: Points + ?Sized> Search<'a, P> {
     fn new(points: &'a P, trials: usize) -> Self {
         let rows = points.rows();
         let (padded, tasks) = (rows.next_multiple_of(BLOCK), rows.div_ceil(TASK));

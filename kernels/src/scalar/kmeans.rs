@@ -1,19 +1,23 @@
 //! k-means on f32 rows: one row and one centroid at a time.
 
 use crate::kmeans::{
-    BLOCK, Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, nearest, potentials, train_dense,
+    BLOCK, Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, fit, nearest, potentials,
 };
-use crate::types::{DenseView, KernelError};
+use crate::types::{DenseView, KernelError, Watch};
 
 /// Clusters the rows of `view`. Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
 ///
 /// # Errors
 /// As [`DensePoints::new`].
 pub(crate) fn kmeans(view: &DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError> {
-    train_dense(&Rows(DensePoints::new(*view, options.metric)?), view.dim(), options)
+    let rows = Rows::new(DensePoints::new(*view, options.metric)?, Watch::claim());
+    fit(&rows, view.dim(), &options.into(), &[])
 }
 
-struct Rows<'a>(DensePoints<'a>);
+pub(crate) struct Rows<'a> {
+    points: DensePoints<'a>,
+    watch: Watch,
+}
 
 impl Points for Rows<'_> {
     type Value = f32;
@@ -21,15 +25,19 @@ impl Points for Rows<'_> {
     type Deviation = f64;
 
     fn rows(&self) -> usize {
-        self.0.rows()
+        self.points.rows()
     }
 
-    fn row(&self, row: usize) -> &[f32] {
-        self.0.row(row)
+    fn gather(&self, rows: &[usize]) -> Vec<f32> {
+        rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
+    }
+
+    fn watch(&self) -> Watch {
+        self.watch.clone()
     }
 
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        for row in 0..self.rows() {
+        for row in (0..self.rows()).take_while(|_| !self.watch.is_cancelled()) {
             for (trial, &candidate) in candidates.iter().enumerate() {
                 let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
                 out[slot] = self.fused_squared_distance(row, candidate);
@@ -43,29 +51,35 @@ impl Points for Rows<'_> {
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
-        let ids = || (0..).take(centroids.len() / self.0.dim());
-        (0..self.rows()).map(|row| nearest(self.row(row), centroids, ids())).collect()
+        let ids = || (0..).take(centroids.len() / self.points.dim());
+        let id =
+            |row| if self.watch.is_cancelled() { 0 } else { nearest(self.points.row(row), centroids, ids()) };
+        (0..self.rows()).map(id).collect()
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
-        let mut sums = vec![0.0; self.0.dim()];
+        let mut sums = vec![0.0; self.points.dim()];
         for (id, centroid) in
-            centroids.chunks_exact_mut(self.0.dim()).enumerate().filter(|&(id, _)| changed[id])
+            centroids.chunks_exact_mut(self.points.dim()).enumerate().filter(|&(id, _)| changed[id])
         {
-            self.0.mean(clusters.members(id), &mut sums, centroid);
+            self.points.mean(clusters.members(id), &mut sums, centroid);
         }
     }
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
-        assignments.iter().enumerate().map(|(row, &id)| self.0.deviation(row, id, centroids)).collect()
+        assignments.iter().enumerate().map(|(row, &id)| self.points.deviation(row, id, centroids)).collect()
     }
 }
 
-impl Rows<'_> {
+impl<'a> Rows<'a> {
+    pub(crate) const fn new(points: DensePoints<'a>, watch: Watch) -> Self {
+        Self { points, watch }
+    }
+
     /// D² in f32: one chain of fused multiply-adds of (x − c), in ascending dimension.
     fn fused_squared_distance(&self, row: usize, candidate: usize) -> f32 {
-        self.row(row).iter().zip(self.row(candidate)).fold(0.0, |sum, (&x, &c)| {
-            let difference = self.0.scaled(x) - self.0.scaled(c);
+        self.points.row(row).iter().zip(self.points.row(candidate)).fold(0.0, |sum, (&x, &c)| {
+            let difference = self.points.scaled(x) - self.points.scaled(c);
             difference.mul_add(difference, sum)
         })
     }

@@ -29,15 +29,15 @@ impl Points for Rows<'_> {
         self.0.rows()
     }
 
-    fn row(&self, row: usize) -> &[i8] {
-        self.0.row(row)
+    fn gather(&self, rows: &[usize]) -> Vec<i8> {
+        rows.iter().flat_map(|&row| self.0.row(row)).copied().collect()
     }
 
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
         for row in 0..self.rows() {
             for (trial, &candidate) in candidates.iter().enumerate() {
                 let slot = (row / BLOCK * candidates.len() + trial) * BLOCK + row % BLOCK;
-                out[slot] = squared_distance(self.row(row), self.row(candidate));
+                out[slot] = squared_distance(self.0.row(row), self.0.row(candidate));
             }
         }
         let trials = candidates.len();
@@ -48,7 +48,7 @@ impl Points for Rows<'_> {
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
-        (0..self.rows()).map(|row| nearest_code(self.row(row), centroids)).collect()
+        (0..self.rows()).map(|row| nearest_code(self.0.row(row), centroids)).collect()
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [i8]) {

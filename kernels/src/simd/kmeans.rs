@@ -16,11 +16,9 @@ use self::assign::Assign;
 use self::seeds::Seeds;
 use super::nearest::{BytePoints, Frame};
 use super::tile::DIM_LIMIT;
-use crate::kmeans::{
-    Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, Weight, potentials, train_dense,
-};
+use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, Weight, fit, potentials};
 use crate::platform::isa::Level;
-use crate::types::{DenseView, KernelError};
+use crate::types::{DenseView, KernelError, Watch};
 
 /// Rows from which the centre is taken, at least.
 const SAMPLE: usize = 1024;
@@ -34,19 +32,21 @@ pub(crate) fn kmeans(
     view: &DenseView<'_>,
     options: &KMeansOptions,
 ) -> Result<KMeans, KernelError> {
-    train_dense(&Rows::pack(level, DensePoints::new(*view, options.metric)?), view.dim(), options)
+    let watch = Watch::claim();
+    fit(&Rows::pack(level, DensePoints::new(*view, options.metric)?, watch), view.dim(), &options.into(), &[])
 }
 
-struct Rows<'a> {
+pub(crate) struct Rows<'a> {
     level: Level,
     points: DensePoints<'a>,
     frame: Frame,
     /// The rows of each task as bytes; none where a dot product of bytes might not fit 32 bits.
     bytes: Vec<BytePoints>,
+    watch: Watch,
 }
 
 impl<'a> Rows<'a> {
-    fn pack(level: Level, points: DensePoints<'a>) -> Self {
+    pub(crate) fn pack(level: Level, points: DensePoints<'a>, watch: Watch) -> Self {
         let (rows, dim) = (points.rows(), points.dim());
         let sample = (0..rows).step_by((rows / SAMPLE).max(1)).map(|row| points.row(row));
         let frame = Frame::new(dim, points.unit_exponent(), sample);
@@ -57,7 +57,7 @@ impl<'a> Rows<'a> {
             BytePoints::round(level, &frame, rows, |row| points.row(row))
         });
         let bytes = bytes.collect();
-        Self { level, points, frame, bytes }
+        Self { level, points, frame, bytes, watch }
     }
 }
 
@@ -70,8 +70,12 @@ impl Points for Rows<'_> {
         self.points.rows()
     }
 
-    fn row(&self, row: usize) -> &[f32] {
-        self.points.row(row)
+    fn gather(&self, rows: &[usize]) -> Vec<f32> {
+        rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
+    }
+
+    fn watch(&self) -> Watch {
+        self.watch.clone()
     }
 
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
@@ -90,7 +94,7 @@ impl Points for Rows<'_> {
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
         let assign = Assign::new(self.level, &self.points, &self.frame, centroids);
         let mut assignments = vec![0; self.rows()];
-        let tasks = assignments.par_chunks_mut(TASK).enumerate();
+        let tasks = assignments.par_chunks_mut(TASK).enumerate().filter(|_| !self.watch.is_cancelled());
         tasks.for_each(|(task, out)| assign.rows(task * TASK, self.bytes.get(task), out));
         assignments
     }
@@ -157,7 +161,10 @@ mod tests {
     fn packed(data: &[f32], dim: usize, check: impl Fn(Isa, &Rows<'_>)) {
         for level in Isa::available().into_iter().filter_map(Level::open) {
             let view = DenseView::new(data, data.len() / dim, dim).unwrap();
-            check(level.isa(), &Rows::pack(level, DensePoints::new(view, Metric::L2).unwrap()));
+            check(
+                level.isa(),
+                &Rows::pack(level, DensePoints::new(view, Metric::L2).unwrap(), Watch::default()),
+            );
         }
     }
 
@@ -177,7 +184,7 @@ mod tests {
             packed(&data, dim, |isa, rows| {
                 let candidates = [3, 0, 39, 3, 7, 8, 9, 10, 11];
                 let chain = |row: usize, candidate: usize| {
-                    rows.row(row).iter().zip(rows.row(candidate)).fold(0.0f32, |sum, (&x, &c)| {
+                    rows.points.row(row).iter().zip(rows.points.row(candidate)).fold(0.0f32, |sum, (&x, &c)| {
                         let difference = rows.points.scaled(x) - rows.points.scaled(c);
                         difference.mul_add(difference, sum)
                     })
@@ -211,7 +218,7 @@ mod tests {
                 halfway[i] = (data[i - dim] + data[i - 2 * dim]) / 2.0;
             }
             packed(&halfway, dim, |isa, rows| {
-                let expected: Vec<u32> = (0..20).map(|row| nearest(rows.row(row), &data, 0..20)).collect();
+                let expected: Vec<u32> = (0..20).map(|row| nearest(rows.points.row(row), &data, 0..20)).collect();
                 assert_eq!(rows.assign(&data), expected, "{isa}");
             });
         }

@@ -109,12 +109,12 @@ impl Points for Rows<'_> {
         self.points.rows()
     }
 
-    fn row(&self, row: usize) -> &[i8] {
-        self.points.row(row)
+    fn gather(&self, rows: &[usize]) -> Vec<i8> {
+        rows.iter().flat_map(|&row| self.points.row(row)).copied().collect()
     }
 
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
-        let codes: Vec<i8> = candidates.iter().flat_map(|&row| self.row(row)).copied().collect();
+        let codes = self.gather(candidates);
         let centroids = Centroids::pack(&codes, self.points.dim());
         let trials = candidates.len();
         let tasks = nearest.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));

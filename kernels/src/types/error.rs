@@ -167,6 +167,14 @@ pub enum KernelError {
         /// What is wrong with it.
         reason: &'static str,
     },
+    /// Options, weights or centroids that k-means cannot use.
+    #[error("invalid {name} for k-means: {reason}")]
+    InvalidKMeansInput {
+        /// `runs`, `tolerance`, `weights` or `centroids`.
+        name: &'static str,
+        /// What is wrong.
+        reason: String,
+    },
     /// A metric that an operation does not define.
     #[error("{operation} is not defined for the metric {got}")]
     UnsupportedMetric {

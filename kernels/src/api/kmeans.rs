@@ -1,0 +1,237 @@
+//! k-means with all its options, and the use of its centroids on other rows.
+
+use rayon::prelude::*;
+
+use super::{Kernels, same_dim, same_len};
+use crate::kmeans::{
+    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows,
+    SparsePoints, fit, for_metric, quick_squared_distance,
+};
+use crate::platform::isa::{Isa, Level};
+use crate::run::Run;
+use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, Watch};
+use crate::{scalar, simd};
+
+/// Rows that [`Kernels::kmeans_predict`] prepares at a time, which bounds its copies.
+const BATCH: usize = 1 << 16;
+/// The most values of the centroids of sparse rows: 2 GiB. A small sparse matrix can have any dimension.
+const MAX_CENTROID_VALUES: usize = 1 << 29;
+
+impl Kernels {
+    /// [`kmeans`](Self::kmeans) with weights, restarts, a tolerance and a choice of first centroids, on f32, f16 or
+    /// sparse rows. With the options that the two share, it returns the same bytes.
+    ///
+    /// Agreement: exact. Sparse rows are clustered like their dense form, except that distances round differently; that
+    /// affects the inertia, and near ties between runs, at the tolerance, and for the row that refills an empty
+    /// cluster. Cost: O(rows · k · dim) an iteration, or O((nnz + dim) · k) for sparse rows. Progress counts towards
+    /// `max_iterations`, so it jumps when a run converges.
+    ///
+    /// ```
+    /// use tensor_kernels::{DenseView, KMeansFitOptions, Kernels};
+    /// let kernels = Kernels::detect()?;
+    /// let mut options = KMeansFitOptions::new(2);
+    /// options.runs = 5;
+    /// options.weights = Some(&[3.0, 1.0, 1.0]);
+    /// let book = kernels.kmeans_fit(DenseView::new(&[0.0, 4.0, 50.0], 3, 1)?.into(), &options)?.value.codebook;
+    /// let found = kernels.kmeans_predict(&book, DenseView::new(&[3.0], 1, 1)?.into())?.value;
+    /// assert_eq!(book.centroid(found.assignments[0] as usize), Some(&[1.0][..]));
+    /// # Ok::<(), tensor_kernels::KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Metric::Dot`]; an option outside its documented range; given centroids of another shape.
+    pub fn kmeans_fit(
+        &self,
+        rows: KMeansRows<'_>,
+        options: &KMeansFitOptions<'_>,
+    ) -> Result<Run<KMeans>, KernelError> {
+        options.check(rows.rows())?;
+        self.run_watched(|backend, watch| {
+            let given = match options.init {
+                KMeansInit::Given(centroids) => Some(centroids),
+                _ => None,
+            };
+            let job = Job::new(backend.isa(), watch, rows, options.metric, given)?;
+            job.fit(options)
+        })?
+        .transpose()
+    }
+
+    /// The nearest centroid of each row. For the rows that trained the codebook, these are its assignments.
+    ///
+    /// Agreement: exact. Shape: `rows × dim`, `k × dim` → one centroid and distance a row. Cost: one iteration.
+    ///
+    /// # Errors
+    /// Dimensions that differ; a codebook that is empty, by [`Metric::Dot`], or by cosine with a zero centroid.
+    pub fn kmeans_predict(
+        &self,
+        book: &Codebook,
+        rows: KMeansRows<'_>,
+    ) -> Result<Run<KMeansPrediction>, KernelError> {
+        self.run_watched(|backend, watch| {
+            watch.begin(rows.rows() as u64);
+            Job::new(backend.isa(), watch, rows, book.metric(), Some(book.view()))?.predict()
+        })?
+        .transpose()
+    }
+
+    /// Writes the Euclidean distance of each row from each centroid to `out`, row-major. For a codebook by cosine, both
+    /// are normalised first.
+    ///
+    /// Agreement: exact. Shape: `rows × dim`, `k × dim` → `rows × k`. Cost: O(rows · k · dim) in f64, or O(nnz · k).
+    ///
+    /// # Errors
+    /// As [`kmeans_predict`](Self::kmeans_predict); an `out` of another length.
+    pub fn kmeans_transform(
+        &self,
+        book: &Codebook,
+        rows: KMeansRows<'_>,
+        out: &mut [f64],
+    ) -> Result<Run<()>, KernelError> {
+        same_len("out", out.len(), rows.rows().saturating_mul(book.len()))?;
+        self.run_watched(|backend, watch| {
+            watch.begin(rows.rows() as u64);
+            Job::new(backend.isa(), watch, rows, book.metric(), Some(book.view()))?.transform(out)
+        })?
+        .transpose()
+    }
+}
+
+/// The checked inputs of one call.
+struct Job<'a> {
+    level: Option<Level>,
+    watch: &'a Watch,
+    rows: KMeansRows<'a>,
+    metric: Metric,
+    /// The caller's centroids; empty if there are none.
+    centroids: Vec<f32>,
+}
+
+impl<'a> Job<'a> {
+    fn new(
+        isa: Isa,
+        watch: &'a Watch,
+        rows: KMeansRows<'a>,
+        metric: Metric,
+        centroids: Option<DenseView<'_>>,
+    ) -> Result<Self, KernelError> {
+        if metric == Metric::Dot {
+            return Err(KernelError::UnsupportedMetric { operation: "kmeans", got: metric });
+        }
+        if rows.dim() == 0 {
+            return Err(KernelError::ZeroDimension);
+        }
+        let checked = |centroids: DenseView<'_>| {
+            same_dim(rows.dim(), centroids.dim()).and_then(|()| for_metric(centroids, metric))
+        };
+        let centroids = centroids.map_or(Ok(Vec::new()), checked)?;
+        Ok(Self { level: Level::open(isa), watch, rows, metric, centroids })
+    }
+
+    fn fit(self, options: &KMeansFitOptions<'_>) -> Result<KMeans, KernelError> {
+        let (all, dim) = (0..self.rows.rows(), self.rows.dim());
+        let weight = |row: usize| options.weights.map_or(1.0, |weights| weights[row]);
+        let is_zero = self.rows.without_direction(self.metric);
+        let kept: Vec<usize> = all.clone().filter(|&row| weight(row) > 0.0 && !is_zero[row]).collect();
+        let got = options.k.min(kept.len()).saturating_mul(dim);
+        if matches!(self.rows, KMeansRows::Sparse(_)) && got > MAX_CENTROID_VALUES {
+            let what = "values in the centroids of sparse rows (k × dimension)";
+            return Err(KernelError::TooLarge { what, got, limit: MAX_CENTROID_VALUES });
+        }
+        // Equal weights give the clusters of no weights.
+        let common = kept.first().map_or(1.0, |&row| weight(row));
+        let differ = kept.iter().any(|&row| weight(row).to_bits() != common.to_bits());
+        let weights: Option<Vec<f32>> = differ.then(|| kept.iter().map(|&row| weight(row)).collect());
+        let options = KMeansFitOptions { weights: weights.as_deref(), ..*options };
+        let mut trained =
+            self.with_points(&kept, options.weights, |points| fit(points, dim, &options, &self.centroids))?;
+        if !differ {
+            trained.inertia *= f64::from(common);
+        }
+        if kept.len() < all.len() && !trained.codebook.is_empty() {
+            trained.inertia += all.filter(|&row| is_zero[row]).map(|row| f64::from(weight(row))).sum::<f64>();
+            let centroids = trained.codebook.centroids().to_vec();
+            trained.assignments = Self { centroids, ..self }.predict()?.assignments;
+        }
+        Ok(trained)
+    }
+
+    fn predict(&self) -> Result<KMeansPrediction, KernelError> {
+        let mut found = KMeansPrediction { assignments: Vec::new(), squared_distances: Vec::new() };
+        for batch in self.batches() {
+            self.with_points(&batch, None, |points| {
+                let assignments = points.assign(&self.centroids);
+                self.watch.check()?;
+                found.squared_distances.extend(points.deviations(&self.centroids, &assignments));
+                found.assignments.extend(assignments);
+                Ok(())
+            })?;
+            self.watch.advance(batch.len() as u64);
+        }
+        // A zero row ties with all unit vectors; the rounding of their norms must not decide.
+        for (row, _) in self.rows.without_direction(self.metric).into_iter().enumerate().filter(|row| row.1) {
+            (found.assignments[row], found.squared_distances[row]) = (0, 1.0);
+        }
+        Ok(found)
+    }
+
+    fn transform(&self, out: &mut [f64]) -> Result<(), KernelError> {
+        let dim = self.rows.dim();
+        let k = self.centroids.len() / dim;
+        for (batch, out) in self.batches().zip(out.chunks_mut(BATCH * k)) {
+            let mut fill = |square: &(dyn Fn(usize, usize) -> f64 + Sync)| {
+                out.par_chunks_mut(k).enumerate().filter(|_| !self.watch.is_cancelled()).for_each(
+                    |(row, out)| {
+                        out.iter_mut().enumerate().for_each(|(id, out)| *out = square(row, id).sqrt());
+                    },
+                );
+            };
+            match self.rows {
+                KMeansRows::Sparse(rows) => {
+                    let points = SparsePoints::new(rows, &batch, self.metric, None, self.watch);
+                    fill(&points.squared_distances(&self.centroids));
+                }
+                KMeansRows::Dense(rows) => {
+                    let values = rows.gather(batch.iter().copied());
+                    let points = DensePoints::new(rows.view_of(&values), self.metric)?;
+                    fill(&|row, id| {
+                        quick_squared_distance(points.row(row), &self.centroids[id * dim..][..dim])
+                    });
+                }
+            }
+            self.watch.check()?;
+            self.watch.advance(batch.len() as u64);
+        }
+        Ok(())
+    }
+
+    fn batches(&self) -> impl Iterator<Item = Vec<usize>> {
+        let rows = self.rows.rows();
+        (0..rows).step_by(BATCH).map(move |first| (first..rows.min(first + BATCH)).collect())
+    }
+
+    /// Calls `work` with the rows `kept`, which ascend, prepared for this level.
+    fn with_points<T>(
+        &self,
+        kept: &[usize],
+        weights: Option<&[f32]>,
+        work: impl FnOnce(&FloatPoints<'_>) -> Result<T, KernelError>,
+    ) -> Result<T, KernelError> {
+        let copy;
+        let view = match self.rows {
+            KMeansRows::Sparse(rows) => {
+                return work(&SparsePoints::new(rows, kept, self.metric, weights, self.watch));
+            }
+            KMeansRows::Dense(SearchRows::F32(view)) if kept.len() == view.rows() => view,
+            KMeansRows::Dense(rows) => {
+                copy = rows.gather(kept.iter().copied());
+                rows.view_of(&copy)
+            }
+        };
+        let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
+        match self.level {
+            Some(level) => work(&simd::kmeans::Rows::pack(level, points, self.watch.clone())),
+            None => work(&scalar::kmeans::Rows::new(points, self.watch.clone())),
+        }
+    }
+}
