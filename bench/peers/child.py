@@ -19,6 +19,7 @@ import numpy as np
 
 import clusters  # noqa: F401 (registers its peers)
 import int8  # noqa: F401
+import joins  # noqa: F401
 import knn  # noqa: F401
 import pairs  # noqa: F401
 import search  # noqa: F401

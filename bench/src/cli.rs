@@ -73,7 +73,8 @@ enum Command {
 
 const PEERS_HELP: &str = "\
 Workloads: w1 to w8, and knn/topK/DATA, where DATA is gaussian, common-mean, outlier-columns, offset-100, city, \
-unix-time, near-copies or the name of a --data file. --data may be repeated, and --filter takes a comma-separated list.
+unix-time, near-copies or the name of a --data file. --data may be repeated, and --filter takes a comma-separated list. \
+--texts runs text/join0.8, text/join0.5 and text/top10 instead; --embeddings runs embeddings/join0.9 and embeddings/kmeans.
 
 Examples:
   tensor-bench peers --python ~/peers/bin/python --threads 1 --filter knn

@@ -107,3 +107,23 @@ echo '{"error": "mock failure"}'
         "{so_far}"
     );
 }
+
+#[test]
+fn joins_and_kmeans_run_on_texts_and_embeddings() {
+    let folder = tempfile::tempdir().unwrap();
+    save(&folder.path().join("a.npy"), 100);
+    std::fs::write(folder.path().join("names.txt"), "acme\nacme inc\n\nglobex\nAcme\n").unwrap();
+    let output = peers(folder.path(), &["--texts", "names.txt", "--embeddings", "a.npy", "--output", "json"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+    let record: Record = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(
+        record.cases.iter().map(|case| (&*case.workload, case.exact)).collect::<Vec<_>>(),
+        [
+            ("text/join0.8", true),
+            ("text/join0.5", true),
+            ("text/top10", true),
+            ("embeddings/join0.9", true),
+            ("embeddings/kmeans", false)
+        ]
+    );
+}

@@ -25,6 +25,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("int8.py", include_str!("../../../peers/int8.py")),
     ("intel.py", include_str!("../../../peers/intel.py")),
     ("isa.py", include_str!("../../../peers/isa.py")),
+    ("joins.py", include_str!("../../../peers/joins.py")),
     ("knn.py", include_str!("../../../peers/knn.py")),
     ("pairs.py", include_str!("../../../peers/pairs.py")),
     ("registry.py", include_str!("../../../peers/registry.py")),

@@ -10,12 +10,15 @@ mod clusters;
 mod contender;
 mod exchange;
 mod int8;
+mod joins;
 mod knn;
 #[cfg(feature = "peers")]
 mod linked;
+mod lloyd;
 mod oracle;
 mod pairs;
 mod race;
+mod real_data;
 mod registry;
 mod search;
 mod sparse;
@@ -61,6 +64,12 @@ pub(crate) struct FileOptions {
     /// Run the generated workloads as well as the --data files.
     #[arg(long, requires = "data")]
     with_generated: bool,
+    /// Measure the sparse joins on the first 150,000 lines of this .txt, such as a list of names.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["data", "cluster"])]
+    texts: Option<PathBuf>,
+    /// Measure the dense join and k-means on the first 100,000 rows of this file or fetched data set.
+    #[arg(long, value_name = "DATA", conflicts_with_all = ["data", "cluster"])]
+    embeddings: Option<String>,
 }
 
 /// Measures every workload whose name matches the filter, and leaves the table in [`Bench::table`].
@@ -88,6 +97,10 @@ pub(crate) fn stream(
     let (kernels, quick) = (bench.kernels()?, bench.options.quick);
     bench.table = Some(String::new());
     let mut run = Comparison { bench, options, python, listed, kernels, print, outcomes: Vec::new() };
+    if file_options.texts.is_some() || file_options.embeddings.is_some() {
+        file_options.texts.iter().try_for_each(|path| run.measure_texts(path))?;
+        return file_options.embeddings.iter().try_for_each(|data| run.measure_embeddings(data));
+    }
     for file in &files {
         run.measure_file(file, file_options.metric.unwrap_or_default())?;
     }
