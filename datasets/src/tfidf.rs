@@ -17,7 +17,10 @@ pub enum Terms {
 
 impl Terms {
     fn for_each(self, text: &str, mut visit: impl FnMut(&str)) {
-        for word in text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()) {
+        // Decomposed text has its accents, and the voicing marks of kana, as characters of their own.
+        let is_mark = |c: char| matches!(c, '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}');
+        for word in text.split(|c: char| !c.is_alphanumeric() && !is_mark(c)).filter(|word| !word.is_empty())
+        {
             let word = word.to_lowercase();
             if self == Self::Words {
                 visit(&word);
@@ -127,6 +130,7 @@ mod tests {
     fn terms_ignore_case_and_punctuation() {
         assert_eq!(terms_of("Öl-AG, 3", Terms::Words), ["öl", "ag", "3"]);
         assert_eq!(terms_of("Öl-AG, 3", Terms::Trigrams), [" öl", "öl ", " ag", "ag ", " 3 "]);
+        assert_eq!(terms_of("Mu\u{308}ller", Terms::Words), ["mu\u{308}ller"]);
         assert_eq!(terms_of("東京都", Terms::Trigrams), [" 東京", "東京都", "京都 "]);
     }
 
