@@ -55,6 +55,9 @@ impl From<IndexError> for Error {
     fn from(error: IndexError) -> Self {
         match &error {
             IndexError::Io { error: cause, .. } => Self::os(cause, &error),
+            IndexError::IdExists { id } => {
+                Self::value(format!("id {id} is already in the index; use upsert to change its row"))
+            }
             _ => Self::value(error),
         }
     }

@@ -7,7 +7,10 @@
 mod conflicts;
 mod engine;
 mod error;
+mod index;
 mod int8;
+mod join;
+mod kmeans;
 mod memory;
 mod read;
 mod rows;
@@ -19,13 +22,17 @@ use pyo3::prelude::*;
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     module.add_class::<engine::Engine>()?;
+    module.add_class::<index::Index>()?;
     module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;
     module.add_function(wrap_pyfunction!(engine::last_run, module)?)?;
     module.add_function(wrap_pyfunction!(conflicts::conflicts, module)?)?;
     module.add_function(wrap_pyfunction!(int8::quantize_int8, module)?)?;
     module.add_function(wrap_pyfunction!(int8::dequantize_int8, module)?)?;
+    module.add_function(wrap_pyfunction!(join::join, module)?)?;
+    module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
+    module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
     module.add_function(wrap_pyfunction!(search::search, module)?)?;
-    module.add_function(wrap_pyfunction!(search::reserve, module)?)?;
+    module.add_function(wrap_pyfunction!(memory::check_results, module)?)?;
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
 
 use pyo3::exceptions::PyMemoryError;
+use pyo3::pyfunction;
 use tensor_datasets::files::fits_in_memory;
 
 use crate::error::Result;
@@ -11,7 +12,17 @@ use crate::error::Result;
 /// The most that one result takes at a time: the kernel's list, ours, and the arrays made from it.
 const BYTES_PER_RESULT: usize = 48;
 
+/// Checks that there are `bytes` of memory for `what`.
+pub(crate) fn check_bytes(bytes: usize, what: &str) -> Result<()> {
+    if fits_in_memory(bytes as u64) {
+        return Ok(());
+    }
+    Err(PyMemoryError::new_err(format!("{what} need {} MiB, which is more than is available", bytes >> 20))
+        .into())
+}
+
 /// Checks that there is memory for this many neighbours or pairs.
+#[pyfunction]
 pub(crate) fn check_results(count: usize) -> Result<()> {
     let bytes = count.saturating_mul(BYTES_PER_RESULT);
     if fits_in_memory(bytes as u64) {

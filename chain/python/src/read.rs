@@ -39,7 +39,7 @@ pub(crate) fn read(
         rows => {
             // NumPy allocates, so that a file larger than memory raises MemoryError.
             let array = py.import("numpy")?.call_method1("empty", (shape.0 * shape.1, "float32"))?;
-            let mut out: numpy::PyReadwriteArray1<'_, f32> = array.extract().map_err(PyErr::from)?;
+            let mut out: numpy::PyReadwriteArray1<'_, f32> = array.extract()?;
             let (out, view) = (out.as_slice_mut()?, rows.dense());
             py.detach(|| {
                 for (to, row) in out.chunks_exact_mut(shape.1).zip(view.iter().flat_map(|view| view.iter())) {

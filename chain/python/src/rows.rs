@@ -73,8 +73,12 @@ impl<'a> Rows<'a> {
         DenseView::new(values, self.count, self.dim).map_err(|error| self.locate(error, 0))
     }
 
-    /// Some of the rows, in the type that they are stored in.
-    pub(crate) fn searchable(&self, rows: Range<usize>) -> Result<SearchRows<'a>> {
+    /// Dense rows in the type that they are stored in.
+    pub(crate) fn searchable(&self) -> Result<SearchRows<'a>> {
+        self.searchable_part(0..self.count)
+    }
+
+    pub(crate) fn searchable_part(&self, rows: Range<usize>) -> Result<SearchRows<'a>> {
         let (count, dim, span) = (rows.len(), self.dim, rows.start * self.dim..rows.end * self.dim);
         let view = match self.values {
             Values::F32(values) => DenseView::new(&values[span], count, dim).map(Into::into),

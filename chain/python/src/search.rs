@@ -21,9 +21,9 @@ pub(crate) type PyLists<'py> =
 
 /// A list of results for each query.
 pub(crate) struct Lists {
-    pub(crate) offsets: Vec<i64>,
-    pub(crate) ids: Vec<i64>,
-    pub(crate) scores: Vec<f64>,
+    offsets: Vec<i64>,
+    ids: Vec<i64>,
+    scores: Vec<f64>,
 }
 
 impl Lists {
@@ -31,9 +31,9 @@ impl Lists {
         Self { offsets: vec![0], ids: Vec::new(), scores: Vec::new() }
     }
 
-    pub(crate) fn push(&mut self, list: &[impl Found]) {
-        self.ids.extend(list.iter().map(|found| found.id().cast_signed()));
-        self.scores.extend(list.iter().map(Found::score));
+    pub(crate) fn push(&mut self, list: impl Iterator<Item = (u64, f64)> + Clone) {
+        self.ids.extend(list.clone().map(|(id, _)| id.cast_signed()));
+        self.scores.extend(list.map(|(_, score)| score));
         self.offsets.push((self.ids.len() as u64).cast_signed());
     }
 
@@ -42,29 +42,20 @@ impl Lists {
     }
 }
 
-/// One result.
+/// One result of a search.
 pub(crate) trait Found {
-    fn id(&self) -> u64;
-    fn score(&self) -> f64;
+    fn id_and_score(&self) -> (u64, f64);
 }
 
 impl Found for Neighbor {
-    fn id(&self) -> u64 {
-        self.row.into()
-    }
-
-    fn score(&self) -> f64 {
-        self.score
+    fn id_and_score(&self) -> (u64, f64) {
+        (self.row.into(), self.score)
     }
 }
 
 impl Found for Hit {
-    fn id(&self) -> u64 {
-        self.id
-    }
-
-    fn score(&self) -> f64 {
-        self.score
+    fn id_and_score(&self) -> (u64, f64) {
+        (self.id, self.score)
     }
 }
 
@@ -84,7 +75,7 @@ pub(crate) fn in_batches<T: Found>(
     loop {
         let (end, before) = (queries.min(done + batch), lists.ids.len());
         let Run { value, info } = search(done..end)?;
-        value.iter().for_each(|list| lists.push(list));
+        value.iter().for_each(|list| lists.push(list.iter().map(T::id_and_score)));
         if end == queries {
             return Ok(Run { value: lists, info: RunInfo { elapsed: start.elapsed(), ..info } });
         }
@@ -133,16 +124,10 @@ fn nearest(
             Ok(kernels.search_sparse(&corpus, &batch, range, metric, k, threshold)?)
         });
     }
-    let (metric, rows) = (metric.parse().map_err(Error::value)?, corpus.searchable(0..corpus.count)?);
+    let (metric, rows) = (metric.parse().map_err(Error::value)?, corpus.searchable()?);
     let one_batch = queries.count <= first_batch(most);
     let corpus = if one_batch { Corpus::unpacked(rows) } else { kernels.try_corpus(rows)?.value };
     in_batches(queries.count, most, |range| {
-        Ok(kernels.search_with_stats(&corpus, queries.searchable(range)?, metric, k, threshold)?.0)
+        Ok(kernels.search_with_stats(&corpus, queries.searchable_part(range)?, metric, k, threshold)?.0)
     })
-}
-
-/// Checks that there is memory for this many results.
-#[pyfunction]
-pub(crate) fn reserve(results: usize) -> Result<()> {
-    check_results(results)
 }

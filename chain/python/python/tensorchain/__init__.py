@@ -11,19 +11,27 @@ another thread during a call.
 
 from ._conflicts import Conflicts, conflicts
 from ._engine import RunInfo, last_run, show_config
+from ._index import Index
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
+from ._kmeans import KMeansResult, kmeans
 from ._native import __version__
+from ._pairs import distances, pairs
 from ._read import read
 from ._search import range_search, search, top_n
 
 __all__ = [
     "Conflicts",
+    "Index",
     "Int8Rows",
+    "KMeansResult",
     "RunInfo",
     "__version__",
     "conflicts",
     "dequantize_int8",
+    "distances",
+    "kmeans",
     "last_run",
+    "pairs",
     "quantize_int8",
     "range_search",
     "read",

@@ -158,7 +158,7 @@ def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
     if hasattr(data, "columns") and len(data.columns) == 1:
         # A frame whose only column holds the vectors.
         column = np.asarray(data[data.columns[0]])
-        if column.ndim == 2 or (column.size and np.ndim(column[0]) == 1):
+        if column.ndim == 2 or (column.dtype.kind == "O" and any(map(_is_sequence, column))):
             return column
     masked = sys.modules.get("numpy.ma")
     if masked is not None and masked.is_masked(data):
@@ -187,7 +187,9 @@ def _stack(name: str, rows: Any) -> NDArray[Any]:
 
 
 def _is_sequence(value: Any) -> bool:
-    return hasattr(value, "__len__") and not isinstance(value, (str, bytes, dict, set)) and getattr(value, "ndim", 1) > 0
+    return (
+        hasattr(value, "__len__") and not isinstance(value, (str, bytes, dict, set)) and getattr(value, "ndim", 1) > 0
+    )
 
 
 def _from_objects(name: str, array: NDArray[Any]) -> NDArray[Any]:
@@ -209,7 +211,8 @@ def _from_objects(name: str, array: NDArray[Any]) -> NDArray[Any]:
         return array.astype(np.float64)
     except OverflowError:
         position = next(at for at, value in enumerate(array.flat) if abs(value) > sys.float_info.max)
-        raise _out_of_range(name, *divmod(position, array.shape[-1]), "a huge integer") from None
+        row, column = divmod(position, array.shape[-1])
+        raise _out_of_range(name, row, column, "a huge integer") from None
 
 
 def _from_other_dtype(name: str, array: NDArray[Any]) -> NDArray[np.float32]:
@@ -229,7 +232,7 @@ def _sparse_rows(name: str, matrix: Any, vector: bool) -> Rows:
     data = csr.data[: csr.nnz]
     try:
         with np.errstate(over="raise", under="ignore"):
-            values = np.require(data, np.float32, "CA")
+            values = np.require(data, np.float32, ["C", "A"])
     except FloatingPointError:
         at = (np.abs(data) > np.finfo(np.float32).max).argmax()
         raise _out_of_range(name, np.searchsorted(csr.indptr, at, "right") - 1, csr.indices[at], data[at]) from None

@@ -51,7 +51,7 @@ def search(
     left, right = comparable(
         as_rows("corpus", corpus, narrow=True), as_rows("queries", queries, narrow=True, vector=True), metric
     )
-    _native.reserve(right.rows * k)
+    _native.check_results(right.rows * k)
     return padded(_native.search(engine(threads, device), left, right, metric, k, None), k, metric)
 
 

@@ -1,0 +1,248 @@
+//! A dense or sparse index that Python threads can share.
+
+use std::path::PathBuf;
+use std::sync::{PoisonError, RwLock};
+
+use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
+use pyo3::exceptions::PyKeyError;
+use pyo3::prelude::*;
+use tensor_kernels::{IndexError, Kernels, Run, SparseIndex, Wanted};
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::memory::check_bytes;
+use crate::rows::{PyRows, Rows};
+use crate::search::{Lists, PyLists, in_batches};
+
+/// Ids are returned as int64, with -1 for none.
+const MAX_ID: u64 = i64::MAX as u64;
+
+#[derive(Debug)]
+enum Kind {
+    Dense(tensor_kernels::Index),
+    Sparse(SparseIndex),
+}
+
+/// The same expression for both kinds of index.
+macro_rules! either {
+    ($kind:expr, $index:ident => $body:expr) => {
+        match $kind {
+            Kind::Dense($index) => $body,
+            Kind::Sparse($index) => $body,
+        }
+    };
+}
+
+impl Kind {
+    fn ids(&self) -> Vec<u64> {
+        either!(self, index => index.iter().map(|(id, _)| id).collect())
+    }
+
+    fn search(
+        &self,
+        kernels: &Kernels,
+        queries: Rows<'_>,
+        (metric, k, threshold): (&str, Option<usize>, Option<&str>),
+        only: Option<&[u64]>,
+    ) -> Result<Run<Lists>> {
+        let most = either!(self, index => index.len()).min(k.unwrap_or(usize::MAX));
+        let mut sorted = only.unwrap_or_default().to_vec();
+        sorted.sort_unstable();
+        let allows = |id| sorted.binary_search(&id).is_ok();
+        match self {
+            Self::Dense(index) => {
+                let metric = metric.parse().map_err(Error::value)?;
+                let wanted =
+                    threshold.map_or(Ok(Wanted::Top(most)), |text| text.parse().map(Wanted::Within))?;
+                in_batches(queries.count, most, |range| {
+                    let batch = queries.searchable_part(range)?;
+                    Ok(match only {
+                        None => index.search(kernels, batch, metric, wanted)?,
+                        Some(_) => index.search_filtered(kernels, batch, metric, wanted, allows)?,
+                    })
+                })
+            }
+            Self::Sparse(index) => {
+                let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
+                let threshold = threshold.map(str::parse).transpose()?;
+                in_batches(queries.count, most, |range| {
+                    let indptr = &all.indptr()[range.start..=range.end];
+                    let span = indptr[0]..indptr[range.len()];
+                    let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
+                    let (indices, values) = (&all.indices()[span.clone()], &all.values()[span]);
+                    let batch = tensor_kernels::SparseBatch::view(all.dim(), &indptr, indices, values)?;
+                    Ok(match only {
+                        None => index.search(kernels, &batch, metric, k, threshold)?,
+                        Some(_) => index.search_filtered(kernels, &batch, metric, k, threshold, allows)?,
+                    })
+                })
+            }
+        }
+    }
+}
+
+#[derive(Debug)]
+struct State {
+    kind: Kind,
+    /// Above every id that the index has held.
+    next_id: u64,
+}
+
+/// The lock is only ever taken without the GIL, so that a thread waiting for it does not stop the interpreter.
+#[derive(Debug)]
+#[pyclass(frozen, module = "tensorchain._native")]
+pub(crate) struct Index {
+    #[pyo3(get)]
+    dim: usize,
+    #[pyo3(get)]
+    sparse: bool,
+    state: RwLock<State>,
+}
+
+/// Row pointers, column indices and values. Dense rows have only values.
+type Stored<'py> = (Bound<'py, PyArray1<usize>>, Bound<'py, PyArray1<u32>>, Bound<'py, PyArray1<f32>>);
+
+impl Index {
+    fn of(kind: Kind, next_id: u64) -> Self {
+        let (dim, sparse) = match &kind {
+            Kind::Dense(index) => (index.dim(), false),
+            Kind::Sparse(index) => (index.dim() as usize, true),
+        };
+        Self { dim, sparse, state: RwLock::new(State { kind, next_id }) }
+    }
+
+    fn read<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&State) -> T + Send) -> T {
+        py.detach(|| call(&self.state.read().unwrap_or_else(PoisonError::into_inner)))
+    }
+
+    fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> T {
+        py.detach(|| call(&mut self.state.write().unwrap_or_else(PoisonError::into_inner)))
+    }
+}
+
+#[pymethods]
+impl Index {
+    #[new]
+    fn new(dim: u32, sparse: bool, next_id: u64) -> Result<Self> {
+        let kind = match sparse {
+            true => Kind::Sparse(SparseIndex::new(dim)?),
+            false => Kind::Dense(tensor_kernels::Index::new(dim as usize)?),
+        };
+        Ok(Self::of(kind, next_id))
+    }
+
+    #[staticmethod]
+    fn open(py: Python<'_>, path: PathBuf) -> Result<Self> {
+        py.detach(|| {
+            let kind = match tensor_kernels::Index::open(&path) {
+                Err(IndexError::WrongKind { .. }) => Kind::Sparse(SparseIndex::open(&path)?),
+                dense => Kind::Dense(dense?),
+            };
+            match kind.ids().into_iter().max() {
+                Some(id) if id > MAX_ID => Err(Error::value(format!(
+                    "{}: got the id {id}, expected at most {MAX_ID}",
+                    path.display()
+                ))),
+                highest => Ok(Self::of(kind, highest.map_or(0, |id| id + 1))),
+            }
+        })
+    }
+
+    fn save(&self, py: Python<'_>, path: PathBuf) -> Result<()> {
+        Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))?)
+    }
+
+    fn count(&self, py: Python<'_>) -> usize {
+        self.read(py, |state| either!(&state.kind, index => index.len()))
+    }
+
+    fn next_id(&self, py: Python<'_>) -> u64 {
+        self.read(py, |state| state.next_id)
+    }
+
+    fn contains(&self, py: Python<'_>, id: u64) -> bool {
+        self.read(py, |state| either!(&state.kind, index => index.contains(id)))
+    }
+
+    fn ids<'py>(&self, py: Python<'py>) -> Bound<'py, PyArray1<u64>> {
+        self.read(py, |state| state.kind.ids()).into_pyarray(py)
+    }
+
+    fn get<'py>(&self, py: Python<'py>, ids: PyReadonlyArray1<'py, u64>) -> Result<Stored<'py>> {
+        let ids = ids.as_slice()?;
+        if !self.sparse {
+            check_bytes(ids.len().saturating_mul(self.dim).saturating_mul(8), "the rows")?;
+        }
+        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        self.read(py, |state| {
+            ids.iter().try_for_each(|&id| {
+                let row = match &state.kind {
+                    Kind::Dense(index) => index.get(id).map(|row| (&[][..], row)),
+                    Kind::Sparse(index) => index.get(id),
+                };
+                let row = row.ok_or_else(|| PyKeyError::new_err(id))?;
+                indices.extend_from_slice(row.0);
+                values.extend_from_slice(row.1);
+                indptr.push(values.len());
+                PyResult::Ok(())
+            })
+        })?;
+        Ok((indptr.into_pyarray(py), indices.into_pyarray(py), values.into_pyarray(py)))
+    }
+
+    /// Returns the ids, which are the next free ones if none are given.
+    fn add<'py>(
+        &self,
+        py: Python<'py>,
+        rows: PyRows<'py>,
+        ids: Option<PyReadonlyArray1<'py, u64>>,
+        replace: bool,
+    ) -> Result<Bound<'py, PyArray1<u64>>> {
+        let (rows, ids) = (rows.borrow()?, ids.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
+        check_bytes(rows.work() * size_of::<f32>(), "the rows")?;
+        let ids = self.write(py, |State { kind, next_id }| {
+            let ids = ids.map_or_else(|| (*next_id..).take(rows.count).collect(), <[u64]>::to_vec);
+            let end = ids.iter().max().map_or(0, |id| id.saturating_add(1));
+            if end > MAX_ID + 1 {
+                return Err(Error::value(format!("no ids are left after {MAX_ID}; pass ids")));
+            }
+            match (kind, replace) {
+                (Kind::Dense(index), false) => index.add(&ids, rows.dense()?),
+                (Kind::Dense(index), true) => index.upsert(&ids, rows.dense()?),
+                (Kind::Sparse(index), false) => index.add(&ids, &rows.sparse()?),
+                (Kind::Sparse(index), true) => index.upsert(&ids, &rows.sparse()?),
+            }?;
+            *next_id = end.max(*next_id);
+            Ok(ids)
+        })?;
+        Ok(ids.into_pyarray(py))
+    }
+
+    fn remove(&self, py: Python<'_>, ids: PyReadonlyArray1<'_, u64>) -> Result<usize> {
+        let ids = ids.as_slice()?.iter();
+        Ok(self.write(
+            py,
+            |state| either!(&mut state.kind, index => ids.filter(|&&id| index.remove(id)).count()),
+        ))
+    }
+
+    /// `wanted` is the metric, and either k or a threshold.
+    fn search<'py>(
+        &self,
+        py: Python<'py>,
+        engine: &Engine,
+        queries: PyRows<'py>,
+        wanted: (String, Option<usize>, Option<String>),
+        only: Option<PyReadonlyArray1<'py, u64>>,
+    ) -> Result<PyLists<'py>> {
+        let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
+        let wanted = (wanted.0.as_str(), wanted.1, wanted.2.as_deref());
+        // The first search also packs the rows, which costs about as much as eight queries.
+        let work = self.count(py).saturating_mul(queries.work() + 8 * self.dim.min(4096));
+        let lists = engine.run(py, work, |kernels| {
+            let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+            state.kind.search(kernels, queries, wanted, only)
+        })?;
+        Ok(lists.into_arrays(py))
+    }
+}

@@ -1,0 +1,91 @@
+"""k-means, int8, conflicts and files."""
+
+import numpy as np
+import polars as pl
+import pytest
+import scipy.sparse as sp
+
+import tensorchain as tc
+
+RNG = np.random.default_rng(0)
+BLOBS = (np.eye(3).repeat(20, axis=0) * 30 + RNG.normal(size=(60, 3))).astype(np.float32)
+
+
+@pytest.mark.parametrize("layout", [np.asarray, sp.csr_array])
+@pytest.mark.parametrize("init", ["k-means++", "random", BLOBS[::20]], ids=["plus", "random", "given"])
+def test_kmeans_finds_weighted_means(layout, init):
+    weights = np.arange(60) % 3
+    result = tc.kmeans(layout(BLOBS), 3, weights=weights, init=init, n_init=10)
+    groups = result.labels.reshape(3, 20)
+    assert result.converged and (groups == groups[:, :1]).all()
+    for blob, label in enumerate(groups[:, 0]):
+        own = slice(20 * blob, 20 * blob + 20)
+        np.testing.assert_allclose(result.centers[label], np.average(BLOBS[own], 0, weights[own]), atol=1e-5)
+    assert result.inertia == pytest.approx(weights @ ((BLOBS - result.centers[result.labels]) ** 2).sum(1), 1e-5)
+
+
+def test_kmeans_follows_its_seed_and_metric():
+    first, again, other = (tc.kmeans(BLOBS, 9, seed=seed).centers.tobytes() for seed in (1, 1, 2))
+    assert first == again != other
+    labels = tc.kmeans([[1, 0], [90, 0], [0, 1]], 2, metric="cosine").labels
+    assert labels[0] == labels[1] != labels[2]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"k": 61}, "k: got 61"),
+        ({"init": BLOBS[:2]}, r"init: got shape \(2, 3\), expected \(3, 3\)"),
+        ({"init": "best"}, "init: got 'best'"),
+        ({"weights": 1 - np.arange(60)}, "weights: row 2: got -1"),
+        ({"weights": np.zeros(60)}, "weights: got only zeros"),
+        ({"metric": "dot"}, "metric: got 'dot'"),
+        ({"tol": -1}, "tol: got -1"),
+    ],
+)
+def test_kmeans_refuses(arguments, message):
+    with pytest.raises(ValueError, match=message):
+        tc.kmeans(BLOBS, **{"k": 3, **arguments})
+
+
+@pytest.mark.parametrize(("mode", "shift"), [("symmetric", 0), ("minmax", 128)])
+def test_int8_is_within_half_a_step(mode, shift):
+    codes, scales, offsets, _ = quantized = tc.quantize_int8(BLOBS, mode)
+    restored = tc.dequantize_int8(quantized)
+    assert (np.abs(restored - BLOBS) <= scales[:, None] * 0.501).all()
+    np.testing.assert_allclose(restored, offsets[:, None] + (codes.astype(int) + shift) * scales[:, None], atol=1e-5)
+    with pytest.raises(ValueError, match="scales and offsets: got shapes"):
+        tc.dequantize_int8(quantized._replace(scales=scales[1:]))
+
+
+def test_conflicts_use_keys_and_structure():
+    found = tc.conflicts([[1, 2], [1, 2], [-1, -2]], keys=[["a"], {"a"}, ["a", "a"]])
+    assert (found.left.tolist(), found.right.tolist()) == ([0, 0, 1], [1, 2, 2])
+    assert (found.classes.tolist(), found.rules.tolist()) == (["identical", "opposite", "opposite"], [2, 3, 3])
+    perpendicular = [[1, 1], [1, -1]]
+    assert tc.conflicts(perpendicular).rules.tolist() == []
+    assert tc.conflicts(sp.csr_array(perpendicular)).rules.tolist() == [5]
+    with pytest.raises(ValueError, match="threshold conflict is 2"):
+        tc.conflicts(perpendicular, conflict=2)
+    with pytest.raises(TypeError, match="keys: row 0"):
+        tc.conflicts(perpendicular, keys=["ab", "c"])
+
+
+def test_read(tmp_path):
+    np.save(tmp_path / "rows.npy", BLOBS)
+    np.testing.assert_array_equal(tc.read(tmp_path / "rows.npy"), BLOBS, strict=True)
+    sp.save_npz(tmp_path / "rows.npz", sp.csr_array(BLOBS))
+    np.testing.assert_array_equal(tc.read(tmp_path / "rows.npz").toarray(), BLOBS, strict=True)
+    pl.DataFrame({"name": range(60), "a": BLOBS, "b": -BLOBS}).write_parquet(tmp_path / "rows.parquet")
+    rows, ids = tc.read(tmp_path / "rows.parquet", column="b", id_column="name")
+    assert (rows.tolist(), ids) == ((-BLOBS).tolist(), [str(row) for row in range(60)])
+    with pytest.raises(ValueError, match="column="):
+        tc.read(tmp_path / "rows.parquet")
+
+
+def test_read_reports_problems(tmp_path):
+    with pytest.raises(FileNotFoundError, match="absent.npy"):
+        tc.read(tmp_path / "absent.npy")
+    (tmp_path / "rows.csv").write_text("city,x,y\nOslo,1,2\n")
+    with pytest.warns(UserWarning, match="city"):
+        assert tc.read(tmp_path / "rows.csv").tolist() == [[1, 2]]
