@@ -15,8 +15,8 @@ use crate::simd::conflict_matrix::WANTS;
 use crate::simd::pairs::Tasks;
 use crate::types::{ConflictClass, ConflictPair, Similarity, Thresholds, Watch};
 
-/// Classifying a candidate merges its two rows twice, which takes about this many times as long as scoring it.
-const CLASSIFY_FACTOR: f64 = 4.0;
+/// Classifying a candidate merges its two rows twice: nanoseconds for each entry of an average row.
+const CLASSIFY_NS: f64 = 8.0;
 
 /// The conflicting pairs, ascending; `None` if a scan is expected to be faster.
 pub(crate) fn conflicting<B: ExactRows>(
@@ -30,8 +30,10 @@ pub(crate) fn conflicting<B: ExactRows>(
         return None;
     }
     let filters = filters(job, thresholds, watch);
-    let filters_ns: f64 = filters.iter().map(|filter| estimate(level, filter, watch).ns).sum();
-    (CLASSIFY_FACTOR * filters_ns < scan_ns).then(|| classify(level, job, thresholds, &filters, watch))
+    let candidate_ns = CLASSIFY_NS * job.right.indices().len() as f64 / job.right.rows().max(1) as f64;
+    let estimates = filters.iter().map(|filter| estimate(level, filter, watch));
+    let filters_ns: f64 = estimates.map(|work| work.ns + work.candidates as f64 * candidate_ns).sum();
+    (filters_ns < scan_ns).then(|| classify(level, job, thresholds, &filters, watch))
 }
 
 fn entries<B: ExactRows>(job: &Comparison<'_, B>) -> usize {

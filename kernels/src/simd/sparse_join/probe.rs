@@ -128,7 +128,8 @@ fn passing<S: pulp::Simd, const COSINE: bool>(
         }
         let (bound, needed) = if COSINE {
             let missing = simd.sub_f32s(simd.splat_f32s(at_least), simd.mul_f32s(head, heads[part]));
-            (simd.mul_f32s(mass, rests[part]), simd.mul_f32s(missing, simd.abs_f32s(missing)))
+            let missing = simd.max_f32s(missing, simd.splat_f32s(0.0));
+            (simd.mul_f32s(mass, rests[part]), simd.mul_f32s(missing, missing))
         } else {
             let shared = simd.add_f32s(simd.splat_f32s(1.0), simd.min_f32s(mass, rests[part]));
             (shared, simd.add_f32s(head, heads[part]))
