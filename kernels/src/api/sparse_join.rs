@@ -20,7 +20,8 @@ const CHUNK_PAIRS: usize = 1 << 18;
 impl Kernels {
     /// The pairs of sparse rows that reach a threshold, in ascending order of rows, with their scores.
     ///
-    /// It finds what [`all_pairs`](Self::all_pairs) finds, but takes more options and always runs on the CPU.
+    /// It finds what [`all_pairs`](Self::all_pairs) finds, but takes more options and always runs on the CPU. As in
+    /// a search, equal rows score 1 and no score is below the threshold.
     ///
     /// Agreement: exact: membership is that of the real numbers; scores are f64 sums in ascending position. Cost: at
     /// most one multiply-add per pair and shared position. With short rows and a high threshold, a prefix filter skips
@@ -70,6 +71,7 @@ impl Kernels {
                 return ControlFlow::Break(());
             }
             cutoff.retain(pairs, options.similarity, &mut chunk);
+            cutoff.correct_scores(pairs, &mut chunk);
             if chunk.is_empty() { ControlFlow::Continue(()) } else { sink(&chunk) }
         };
         let flow = self.watched(|watch| {

@@ -26,6 +26,15 @@ impl Cutoff {
         self.0.to_decimal().unwrap_or_else(below)
     }
 
+    /// Corrects the rounding of scores that reach the threshold: none is below it, and equal rows score 1.
+    pub(crate) fn correct_scores(self, pairs: &Pairs<'_>, found: &mut [ScoredPair]) {
+        for pair in found {
+            let are_equal = pair.score > 1.0 - SCORE_ERROR
+                && pairs.left().row(pair.left as usize) == pairs.right().row(pair.right as usize);
+            pair.score = if are_equal { 1.0 } else { pair.score.max(self.0.to_f64()) };
+        }
+    }
+
     /// Of pairs that reach the [`floor`](Self::floor), keeps those that reach the threshold.
     pub(crate) fn retain(self, pairs: &Pairs<'_>, similarity: Similarity, found: &mut Vec<ScoredPair>) {
         if self.0.to_decimal().is_some() {
