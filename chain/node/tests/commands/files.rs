@@ -253,6 +253,47 @@ fn kmeans_reports_clusters_distances_and_centroids() {
 }
 
 #[test]
+fn kmeans_takes_weights_and_first_centroids_and_predicts() {
+    let dir = Workdir::new();
+    dir.matrix("line", &[[0.0, 1.0], [4.0, 1.0], [50.0, 1.0], [900.0, 1.0]]);
+    dir.matrix("first", &[[60.0, 0.0], [2.0, 0.0]]);
+    dir.matrix("new", &[[4.0, 5.0]]);
+    dir.write("weights.csv", "weight\n3\n1\n1\n0\n");
+    for (kind, centroids) in [("npy", "centroids.csv"), ("npz", "centroids.npy")] {
+        let args =
+            format!("kmeans line.{kind} --start first.npy --weights weights.csv --centroids {centroids}");
+        let found = dir.json(&args);
+        assert_eq!([&found["inertia"], &found["sizes"]], [&json!(12.0), &json!([2, 2])]);
+        assert_eq!(matrix_in(&dir, centroids, &[]), [[50.0, 1.0], [1.0, 1.0]]);
+        let found = dir.json(&format!("kmeans new.{kind} --predict {centroids}"));
+        assert_eq!(found["results"], json!([{"row": 0, "cluster": 1, "distance": 5.0}]));
+    }
+    for (args, code, message) in [
+        ("kmeans line.npy", 2, "-k"),
+        ("kmeans line.npy -k 3 --start first.npy", 1, "2 were given, but k is 3"),
+        ("kmeans line.npy --start first.npy --runs 2", 2, "--runs"),
+        ("kmeans line.npy --predict first.npy --centroids first.npy", 2, "overwrite or change an input"),
+        ("kmeans line.npy --predict weights.csv", 1, "weights.csv have 1"),
+        ("kmeans line.npy -k 2 --weights first.npy", 1, "needs a column of 4 weights"),
+        ("kmeans line.npy -k 2 --tolerance nan", 2, "at least 0"),
+    ] {
+        dir.fails(args, code, message);
+    }
+}
+
+#[test]
+fn kmeans_restarts_stops_early_and_treats_sparse_rows_like_dense() {
+    let dir = Workdir::new();
+    dir.matrix("rows", &random_rows(200, 4));
+    let figure =
+        |flags: &str, name: &str| dir.json(&format!("kmeans rows.npy -k 9 {flags}"))[name].as_f64().unwrap();
+    assert!(figure("--init random --runs 20", "inertia") < figure("--init random", "inertia"));
+    assert!(figure("--tolerance 100", "rounds") < figure("", "rounds"));
+    let by_cosine = |file: &str| dir.json(&format!("kmeans {file} -k 9 --metric cosine"))["results"].clone();
+    assert_eq!(by_cosine("rows.npz"), by_cosine("rows.npy"));
+}
+
+#[test]
 fn quantize_writes_codes_and_scales() {
     let dir = Workdir::new();
     dir.matrix("rows", &[[127.0, -3.0, 0.0, 1.0], [-254.0, 10.0, 0.75, 0.0]]);
