@@ -11,6 +11,7 @@ mod index;
 mod int8;
 mod join;
 mod kmeans;
+mod ledger;
 mod memory;
 mod read;
 mod rows;
@@ -21,6 +22,7 @@ use pyo3::prelude::*;
 #[pymodule]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
+    ledger::register(module)?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<index::Index>()?;
     module.add_function(wrap_pyfunction!(engine::build_info, module)?)?;

@@ -14,19 +14,31 @@ from ._engine import RunInfo, last_run, show_config
 from ._index import Index
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
-from ._native import __version__
+from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
+from ._native import ConflictError, UnknownOutcomeError, __version__
 from ._pairs import distances, pairs
 from ._read import read
 from ._search import range_search, search, top_n
+from ._transaction import Receipt, Transaction
 
 __all__ = [
+    "Change",
+    "ConflictError",
     "Conflicts",
     "Index",
     "Int8Rows",
     "KMeansResult",
+    "Ledger",
+    "NearKey",
+    "Proven",
+    "Receipt",
     "RunInfo",
+    "SimilarTransaction",
+    "Transaction",
+    "UnknownOutcomeError",
     "__version__",
     "conflicts",
+    "connect",
     "dequantize_int8",
     "distances",
     "kmeans",
@@ -38,4 +50,5 @@ __all__ = [
     "search",
     "show_config",
     "top_n",
+    "verify_proof",
 ]

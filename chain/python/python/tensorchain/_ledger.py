@@ -1,0 +1,277 @@
+"""The ledger: a chain in this process, or a cluster, behind one class."""
+
+from __future__ import annotations
+
+import os
+import weakref
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from . import _native
+from ._engine import engine
+from ._inputs import Matrix, as_array, choice, integer
+from ._transaction import Receipt, Transaction, as_key, as_value, as_vector
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    import numpy as np
+    from numpy.typing import ArrayLike, NDArray
+    from typing_extensions import Self
+
+# A block holds 1,000 operations and 1 MiB. A stored component takes at most 6 bytes.
+BLOCK_OPERATIONS = 1000
+BLOCK_BYTES = 1 << 20
+COMPONENT_BYTES = 6
+
+
+class NearKey(NamedTuple):
+    """A result of `Ledger.nearest`. `height` is that of the block that wrote the vector."""
+
+    key: str
+    score: float
+    height: int
+    shard: int | None
+
+
+class SimilarTransaction(NamedTuple):
+    """A result of `Ledger.similar`: the keys that a transaction wrote, its cosine, and its place in the chain."""
+
+    keys: list[str]
+    score: float
+    height: int
+    position: int
+    shard: int | None
+
+
+class Change(NamedTuple):
+    """An operation on a key. `value` is None for "delete" and for "embed", which writes a vector."""
+
+    height: int
+    time: datetime | None
+    operation: str
+    value: bytes | None
+
+
+class Proven(NamedTuple):
+    """A key's value, or None if it is absent, after the block at `height`."""
+
+    value: bytes | None
+    height: int
+
+
+class Ledger:
+    """A key-value store in which every commit is part of a signed block. Threads may share it.
+
+    Args:
+        path: The data directory, which is created if needed and locked until `close`. None keeps the chain in memory.
+        dim: The dimension of its vectors and deltas. A new chain defaults to 128; an existing one must match.
+        preset: The conflict thresholds of a new chain. Choose "dense" if deltas come from an embedding model.
+
+    >>> ledger = Ledger(None, dim=2)
+    >>> ledger.put("greeting", "hello").height
+    1
+    >>> ledger.get("greeting"), ledger.get("greeting", at=0)
+    (b'hello', None)
+    """
+
+    def __init__(
+        self,
+        path: str | os.PathLike[str] | None,
+        *,
+        dim: int | None = None,
+        preset: Literal["sparse", "dense"] = "sparse",
+    ) -> None:
+        dense = choice("preset", preset, ("sparse", "dense")) == "dense"
+        if dim is not None:
+            dim = integer("dim", dim, 1, 65536)
+        if path is not None:
+            path = os.path.abspath(path)
+            if os.path.isdir(os.path.join(path, "shards")):
+                raise ValueError(f"{path} belongs to a sharded cluster: use tensorchain.connect")
+        self._attach(_native.Store.open(engine(None, "cpu"), path, dim, dense), path)
+        if dim not in (None, self.dim):
+            self.close()
+            raise ValueError(f"dim: got {dim}, but the chain in {path} was created with {self.dim}")
+
+    def _attach(self, store: _native.Store, location: object) -> None:
+        self._store, self._location = store, location
+        self._close = weakref.finalize(self, store.close)
+        self._dim = store.dim()
+
+    @property
+    def dim(self) -> int:
+        """The dimension of vectors and deltas."""
+        return self._dim
+
+    @property
+    def height(self) -> int:
+        """The height of the latest block."""
+        return self._store.latest()[0]
+
+    def get(self, key: str, *, at: int | None = None) -> bytes | None:
+        """Returns the value of `key`, now or at a height, or None if it is absent."""
+        return self._store.get(as_key(key), _height(at))
+
+    def get_vector(self, key: str, *, at: int | None = None) -> NDArray[np.float32] | None:
+        """Like `get`, for a key that holds a vector."""
+        return self._store.get_vector(as_key(key), _height(at))
+
+    def keys(self, prefix: str = "", *, at: int | None = None) -> list[str]:
+        """Returns the keys that start with `prefix`, ascending."""
+        return self._store.keys(prefix, _height(at))
+
+    def put(self, key: str, value: bytes | str) -> Receipt:
+        """Writes a value durably. A str is stored as UTF-8."""
+        return self._write([(as_key(key), as_value(value))])
+
+    def put_vector(self, key: str, vector: ArrayLike) -> Receipt:
+        """Writes a vector. It is stored in 16-bit fixed point."""
+        return self._write([(as_key(key), as_vector(vector, self.dim))])
+
+    def put_vectors(self, keys: Iterable[str], vectors: Matrix) -> list[Receipt]:
+        """Writes one row of `vectors` to each key, in as many blocks as it takes. Only each block is atomic."""
+        names, rows = list(keys), as_array("vectors", vectors)
+        if isinstance(keys, str):
+            raise TypeError(f"keys: got {keys!r}, expected a list of strings")
+        if len(rows) != len(names):
+            raise ValueError(f"vectors: got {len(rows)} rows, expected {len(names)}, one for each key")
+        writes = []
+        for row, (key, vector) in enumerate(zip(names, rows, strict=True)):
+            try:
+                writes.append((as_key(key), as_vector(vector, self.dim)))
+            except (TypeError, ValueError) as error:
+                raise type(error)(f"row {row}: {error}") from None
+        row_bytes = COMPONENT_BYTES * self.dim + max((len(key.encode()) for key in names), default=0) + 64
+        step = min(BLOCK_OPERATIONS, max(1, BLOCK_BYTES // row_bytes - 1))
+        return [self._write(writes[start : start + step]) for start in range(0, len(writes), step)]
+
+    def delete(self, key: str) -> Receipt:
+        """Removes a key, if it exists. Its history remains."""
+        return self._write([(as_key(key), None)])
+
+    def transaction(self) -> Transaction:
+        """Begins a transaction. As a context manager it commits at the end of the block, unless that raises.
+
+        >>> ledger = Ledger(None)
+        >>> with ledger.transaction() as tx:
+        ...     tx.put("visits", str(int(tx.get("visits") or 0) + 1))
+        >>> ledger.get("visits")
+        b'1'
+        """
+        return Transaction(self._store, self.dim)
+
+    def nearest(
+        self,
+        vector: ArrayLike,
+        k: int = 10,
+        *,
+        metric: Literal["cosine", "dot", "l2"] = "cosine",
+        prefix: str = "",
+        at: int | None = None,
+    ) -> list[NearKey]:
+        """Returns exactly the `k` keys whose vectors are nearest, now or at a height. Ties go by key.
+
+        >>> ledger = Ledger(None, dim=2)
+        >>> _ = ledger.put_vectors(["east", "north"], [[1, 0], [0, 1]])
+        >>> ledger.nearest([0, 3], k=1)
+        [NearKey(key='north', score=1.0, height=1, shard=None)]
+        """
+        found = self._store.nearest(as_vector(vector, self.dim), _count(k), metric, prefix, _height(at))
+        return [NearKey(*near) for near in found]
+
+    def similar(self, delta: ArrayLike, k: int = 10, *, prefix: str = "") -> list[SimilarTransaction]:
+        """Returns the `k` transactions whose deltas, given by `set_delta`, have the highest cosine with `delta`."""
+        found = self._store.similar(as_vector(delta, self.dim), _count(k), prefix)
+        return [SimilarTransaction(*near) for near in found]
+
+    def history(self, key: str) -> list[Change]:
+        """Returns every operation on `key`, oldest first."""
+        epoch = datetime.fromtimestamp(0, timezone.utc)
+        changes: list[Change] = []
+        start: int | None = 0
+        while start is not None:
+            page, start = self._store.history(as_key(key), start)
+            for height, ms, operation, value in page:
+                time = None if ms is None else epoch + timedelta(milliseconds=ms)
+                changes.append(Change(height, time, operation, value))
+        return changes
+
+    def prove(self, key: str) -> str:
+        """Returns a signed proof of the value or absence of `key`, as text for `verify_proof`."""
+        return self._store.prove(as_key(key))
+
+    def public_keys(self) -> list[str]:
+        """Returns the keys that sign proofs: the directory's, or one for each voter."""
+        return self._store.public_keys()
+
+    def close(self) -> None:
+        """Releases the directory or the connections. This also happens on garbage collection and at exit."""
+        self._close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<Ledger {self._location or 'in memory'}, dim={self.dim}>"
+
+    def _write(self, writes: Sequence[tuple[str, bytes | NDArray[np.float32] | None]]) -> Receipt:
+        return Receipt(*self._store.commit(None, [], writes, None))
+
+
+def connect(
+    url: str | Sequence[str],
+    *,
+    token: str | None = None,
+    ca_file: str | os.PathLike[str] | None = None,
+    timeout: float = 15.0,
+    shard: int | None = None,
+) -> Ledger:
+    """Returns the `Ledger` of a cluster.
+
+    Args:
+        url: A node, such as "https://db1:8080", or several to fail over between.
+        token: A bearer token. It is sent only over TLS or to a loopback address.
+        ca_file: PEM certificates to trust for `https://`.
+        timeout: Seconds for one request, with its retries.
+        shard: On a sharded cluster, the shard that heights and `public_keys` refer to.
+
+    Raises:
+        ConnectionError: No node responds.
+        PermissionError: The token is missing or wrong.
+    """
+    if not 0 < timeout <= 86400:
+        raise ValueError(f"timeout: got {timeout}, expected more than 0 and at most 86400 seconds")
+    if shard is not None:
+        shard = integer("shard", shard, 0, 65535)
+    urls = [url] if isinstance(url, str) else list(url)
+    ledger = Ledger.__new__(Ledger)
+    ledger._attach(_native.Store.connect(urls, token, ca_file, timedelta(seconds=timeout), shard), ", ".join(urls))
+    return ledger
+
+
+def verify_proof(proof: str, key: str, trust: str | Iterable[str]) -> Proven:
+    """Checks a proof from `Ledger.prove` offline, and returns what it shows about `key`.
+
+    `trust` holds the public keys, as a list or one per line. A majority of them must have signed.
+
+    Raises:
+        ValueError: The proof is altered, is about another key, or lacks the signatures.
+
+    >>> ledger = Ledger(None)
+    >>> _ = ledger.put("balance", "70")
+    >>> verify_proof(ledger.prove("balance"), "balance", trust=ledger.public_keys())
+    Proven(value=b'70', height=1)
+    """
+    return Proven(*_native.verify_proof(proof, key, trust if isinstance(trust, str) else "\n".join(trust)))
+
+
+def _height(at: int | None) -> int | None:
+    return None if at is None else integer("at", at, 0, 2**64 - 1)
+
+
+def _count(k: int) -> int:
+    return integer("k", k, 1, 10_000)

@@ -1,0 +1,143 @@
+"""Transactions, and the checks on what is written to a ledger."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+
+from . import _native
+
+if TYPE_CHECKING:
+    from numpy.typing import ArrayLike, NDArray
+    from typing_extensions import Self
+
+MAX_KEY_BYTES = 4096
+MAX_COMPONENT = 32639 << 16  # the limit of the 16-bit fixed point
+
+
+class Receipt(NamedTuple):
+    """The block that holds a commit. `shard` is None unless the cluster has shards."""
+
+    height: int
+    hash: str
+    shard: int | None
+
+
+def as_key(key: object) -> str:
+    if not isinstance(key, str):
+        raise TypeError(f"key: got {type(key).__name__}, expected str")
+    if not 1 <= len(key.encode()) <= MAX_KEY_BYTES:
+        raise ValueError(f"key: got {len(key.encode())} bytes, expected 1 to {MAX_KEY_BYTES}")
+    return key
+
+
+def as_value(value: object) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    raise TypeError(f"value: got {type(value).__name__}, expected bytes or str; for a vector, use put_vector")
+
+
+def as_vector(vector: ArrayLike, dim: int) -> NDArray[np.float32]:
+    """Returns a float32 copy, so that the caller may reuse its array before the commit."""
+    array = np.asarray(vector)
+    if array.dtype.kind not in "biuf":
+        raise TypeError(f"vector: got dtype {array.dtype}, expected real numbers")
+    if array.shape != (dim,):
+        raise ValueError(f"vector: got shape {array.shape}, expected ({dim},), the ledger's dimension")
+    with np.errstate(over="ignore"):
+        copy = array.astype(np.float32)
+    if not (fits := np.abs(copy) <= MAX_COMPONENT).all():
+        index = int(fits.argmin())
+        raise ValueError(
+            f"vector: component {index}: got {array[index]}, expected a magnitude up to {MAX_COMPONENT:.2g}"
+        )
+    return copy
+
+
+class Transaction:
+    """Reads one state of a ledger, and commits its writes atomically. See `Ledger.transaction`.
+
+    Attributes:
+        receipt: The commit's block. None before the commit, and if nothing was written.
+    """
+
+    def __init__(self, store: _native.Store, dim: int) -> None:
+        self.receipt: Receipt | None = None
+        self._store, self._dim = store, dim
+        _, self._begin = store.latest()
+        self._reads: set[str] = set()
+        self._writes: dict[str, bytes | NDArray[np.float32] | None] = {}
+        self._delta: NDArray[np.float32] | None = None
+        self._is_open = True
+
+    def get(self, key: str) -> bytes | None:
+        """Returns the transaction's own write to `key`, or else the value when it began."""
+        self._check_open()
+        if as_key(key) in self._writes:
+            own = self._writes[key]
+            return _native.encode_vector(own) if isinstance(own, np.ndarray) else own
+        self._reads.add(key)
+        return self._store.get(key, self._begin)
+
+    def get_vector(self, key: str) -> NDArray[np.float32] | None:
+        """Like `get`, for a key that holds a vector."""
+        value = self.get(key)
+        if value is None:
+            return None
+        vector = _native.decode_vector(value, self._dim)
+        if vector is None:
+            raise ValueError(f"key {key!r} holds a value that is not a vector")
+        return vector
+
+    def put(self, key: str, value: bytes | str) -> None:
+        """Writes a value. A str is stored as UTF-8."""
+        self._check_open()
+        self._writes[as_key(key)] = as_value(value)
+
+    def put_vector(self, key: str, vector: ArrayLike) -> None:
+        """Writes a vector of the ledger's dimension."""
+        self._check_open()
+        self._writes[as_key(key)] = as_vector(vector, self._dim)
+
+    def delete(self, key: str) -> None:
+        """Removes a key, if it exists."""
+        self._check_open()
+        self._writes[as_key(key)] = None
+
+    def set_delta(self, delta: ArrayLike) -> None:
+        """Describes the change by a vector. Concurrent transactions with similar or opposite deltas conflict."""
+        self._check_open()
+        self._delta = as_vector(delta, self._dim)
+
+    def commit(self) -> Receipt | None:
+        """Ends the transaction and applies its writes. Returns None if there are none.
+
+        Raises:
+            ConflictError: A concurrent commit wrote a key that this one read or writes, or has a conflicting delta.
+        """
+        self._check_open()
+        self._is_open = False
+        if self._writes:
+            writes = list(self._writes.items())
+            self.receipt = Receipt(*self._store.commit(self._begin, list(self._reads), writes, self._delta))
+        return self.receipt
+
+    def rollback(self) -> None:
+        """Ends the transaction and discards its writes. Does nothing if it has ended."""
+        self._is_open = False
+
+    def __enter__(self) -> Self:
+        self._check_open()
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        if error_type is None and self._is_open:
+            self.commit()
+        self.rollback()
+
+    def _check_open(self) -> None:
+        if not self._is_open:
+            raise ValueError("the transaction has ended: begin another with Ledger.transaction()")
