@@ -55,7 +55,8 @@ pub fn ratio(record: &Record, case: &Case) -> Option<f64> {
     (median(&case.wall_s) > 0.0).then(|| median(&oracle.wall_s) / median(&case.wall_s))
 }
 
-/// Whether a case is one of ours: kernels, whichever way they compute, the chain or a cluster.
+/// Whether a case is one of ours: kernels, whichever way they compute, the chain or a cluster. The Python
+/// package has the name of the cluster, followed by its version.
 pub(crate) fn is_ours(case: &Case) -> bool {
     [KERNELS, CHAIN, CLUSTER].iter().any(|ours| case.implementation.starts_with(ours))
 }

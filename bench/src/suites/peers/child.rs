@@ -19,6 +19,7 @@ use crate::error::PeerError;
 
 /// The scripts: name and text.
 const SCRIPTS: &[(&str, &str)] = &[
+    ("binding.py", include_str!("../../../peers/binding.py")),
     ("child.py", include_str!("../../../peers/child.py")),
     ("clusters.py", include_str!("../../../peers/clusters.py")),
     ("crew.py", include_str!("../../../peers/crew.py")),

@@ -5,7 +5,7 @@ use super::targets::Target;
 use crate::record::Case;
 use crate::record::environment::Environment;
 use crate::record::names::KERNELS;
-use crate::record::ratios::{counts, time};
+use crate::record::ratios::{counts, is_ours, time};
 use crate::record::timing::median;
 use crate::report::text;
 
@@ -95,8 +95,8 @@ fn best<'a>(target: &Target<'_>, threads: usize, outcomes: &'a [Outcome]) -> Tar
         return TargetResult::NotOurs;
     };
     let counting = || {
-        let peers = cases(target.theirs).filter(|(name, _)| *name != KERNELS && name.contains(target.named));
-        peers.filter(|(_, case)| counts(case))
+        let peers = cases(target.theirs).filter(|(name, _)| name.contains(target.named));
+        peers.filter(|(_, case)| !is_ours(case) && counts(case))
     };
     let inertia = |case: &Case| case.params.get("inertia").copied().unwrap_or(0.0);
     let worse = |case: &Case| inertia(ours) > target.inertia * inertia(case);
@@ -142,6 +142,7 @@ mod tests {
             outcome("w1", "slow", 1, 0.06, 0.0),
             outcome("w1", "quick", 1, 0.04, 1e-7),
             outcome("w1", "quick but wrong", 1, 0.01, 0.1),
+            outcome("w1", "tensorchain 0.1.0 Index", 1, 0.011, 0.0),
         ];
         let text = table(&outcomes);
         assert!(text.contains("target 3.50x the best peer: met: 4.00x against quick\n"), "{text}");
