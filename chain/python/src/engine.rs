@@ -1,9 +1,9 @@
 //! Runs kernels without the GIL, stops them on Ctrl-C, and remembers what ran.
 
 use std::cell::Cell;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
-use std::{mem, panic, process, thread};
+use std::{io, mem, panic, process, thread};
 
 use pyo3::prelude::*;
 use tensor_kernels::{Control, Isa, Kernels, Run, RunInfo, Threads};
@@ -61,12 +61,8 @@ impl Engine {
                 let _running = running;
                 call(&kernels)
             });
-            let worker = worker.map_err(|error| Error::runtime(format!("cannot start a thread: {error}")))?;
-            let mut signal = Ok(());
-            while signal.is_ok() && finished.recv_timeout(SIGNAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                // There is no interpreter to ask if it is shutting down under a daemon thread.
-                signal = Python::try_attach(|py| py.check_signals()).unwrap_or(Ok(()));
-            }
+            let worker = worker.map_err(no_thread)?;
+            let signal = wait(&finished);
             if signal.is_err() {
                 control.cancel();
             }
@@ -84,6 +80,36 @@ impl Drop for Engine {
             mem::forget(self.kernels.clone());
         }
     }
+}
+
+/// Runs a call that cannot be cancelled, without the GIL. After Ctrl-C it finishes in the background.
+pub(crate) fn abandonable<T: Send + 'static>(
+    py: Python<'_>,
+    call: impl FnOnce() -> T + Send + 'static,
+) -> Result<T> {
+    py.detach(|| {
+        let (running, finished) = mpsc::channel::<()>();
+        let worker = thread::Builder::new().spawn(move || {
+            let _running = running;
+            call()
+        });
+        let worker = worker.map_err(no_thread)?;
+        wait(&finished)?;
+        Ok(worker.join().unwrap_or_else(|payload| panic::resume_unwind(payload)))
+    })
+}
+
+/// Waits until the sender is dropped or a signal handler raises an exception.
+fn wait(finished: &Receiver<()>) -> PyResult<()> {
+    while finished.recv_timeout(SIGNAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        // There is no interpreter to ask if it is shutting down under a daemon thread.
+        Python::try_attach(|py| py.check_signals()).transpose()?;
+    }
+    Ok(())
+}
+
+fn no_thread(error: io::Error) -> Error {
+    Error::runtime(format!("cannot start a thread: {error}"))
 }
 
 fn default_isa() -> Result<Isa> {

@@ -6,7 +6,7 @@ use std::sync::{PoisonError, RwLock};
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
-use tensor_kernels::{IndexError, Kernels, Run, SparseIndex, Wanted};
+use tensor_kernels::{IndexError, Kernels, Run, SparseBatch, SparseIndex, Wanted};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -70,7 +70,7 @@ impl Kind {
                     let span = indptr[0]..indptr[range.len()];
                     let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
                     let (indices, values) = (&all.indices()[span.clone()], &all.values()[span]);
-                    let batch = tensor_kernels::SparseBatch::view(all.dim(), &indptr, indices, values)?;
+                    let batch = SparseBatch::view(all.dim(), &indptr, indices, values)?;
                     Ok(match only {
                         None => index.search(kernels, &batch, metric, k, threshold)?,
                         Some(_) => index.search_filtered(kernels, &batch, metric, k, threshold, allows)?,

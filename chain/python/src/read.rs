@@ -6,6 +6,7 @@ use numpy::PyArray1;
 use pyo3::prelude::*;
 use tensor_datasets::files::{FileError, ReadOptions, Rows, load};
 
+use crate::engine::abandonable;
 use crate::error::{Error, Result};
 
 /// Row pointers and column indices.
@@ -25,7 +26,7 @@ pub(crate) fn read(
 ) -> Result<Contents<'_>> {
     let mut options = ReadOptions::default();
     (options.column, options.columns, options.id_column) = (column, columns, id_column);
-    let loaded = py.detach(|| load(&path, &options)).map_err(|error| match error.kind() {
+    let loaded = abandonable(py, move || load(&path, &options))?.map_err(|error| match error.kind() {
         FileError::Io(cause) if cause.raw_os_error().is_some() => Error::os(cause, &error),
         _ => Error::value(as_arguments(&error.to_string())),
     })?;
