@@ -40,12 +40,13 @@ def test_kmeans_follows_its_seed_and_metric():
         ({"weights": 1 - np.arange(60)}, "weights: row 2: got -1"),
         ({"weights": np.zeros(60)}, "weights: got only zeros"),
         ({"metric": "dot"}, "metric: got 'dot'"),
+        ({"X": BLOBS * 0, "metric": "cosine"}, "X: got only rows of zeros"),
         ({"tol": -1}, "tol: got -1"),
     ],
 )
 def test_kmeans_refuses(arguments, message):
     with pytest.raises(ValueError, match=message):
-        tc.kmeans(BLOBS, **{"k": 3, **arguments})
+        tc.kmeans(**{"X": BLOBS, "k": 3, **arguments})
 
 
 @pytest.mark.parametrize(("mode", "shift"), [("symmetric", 0), ("minmax", 128)])

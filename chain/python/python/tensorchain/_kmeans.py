@@ -77,6 +77,8 @@ def kmeans(
         "seed": integer("seed", seed, 0, 2**64 - 1),
     }
     values, labels, inertia, iterations, converged = _native.kmeans(engine(threads, device), rows, options)
+    if not len(values):
+        raise ValueError("X: got only rows of zeros, expected rows with a direction for the metric 'cosine'")
     return KMeansResult(values.reshape(-1, rows.dim), labels, inertia, iterations, converged)
 
 
