@@ -12,7 +12,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::check_bytes;
 use crate::rows::{PyRows, Rows};
-use crate::search::{Lists, PyLists, in_batches};
+use crate::search::{Lists, PyLists, in_batches, nearest};
 
 /// Ids are returned as int64, with -1 for none.
 const MAX_ID: u64 = i64::MAX as u64;
@@ -51,9 +51,22 @@ impl Kind {
         let allows = |id| sorted.binary_search(&id).is_ok();
         match self {
             Self::Dense(index) => {
+                let Ok(wanted) =
+                    threshold.map_or(Ok(Wanted::Top(most)), |text| text.parse().map(Wanted::Within))
+                else {
+                    // The index takes only four decimal places, so other thresholds search a copy of its rows.
+                    let mut ids = self.ids();
+                    ids.retain(|&id| only.is_none() || allows(id));
+                    ids.sort_unstable();
+                    check_bytes(ids.len() * index.dim() * size_of::<f32>(), "the rows")?;
+                    let values = ids.iter().filter_map(|&id| index.get(id)).collect::<Vec<_>>().concat();
+                    let rows = Rows::from_dense("index", &values, index.dim());
+                    let threshold = threshold.map(str::parse).transpose()?;
+                    let mut run = nearest(kernels, rows, queries, metric, None, threshold)?;
+                    run.value.rename(&ids);
+                    return Ok(run);
+                };
                 let metric = metric.parse().map_err(Error::value)?;
-                let wanted =
-                    threshold.map_or(Ok(Wanted::Top(most)), |text| text.parse().map(Wanted::Within))?;
                 in_batches(queries.count, most, |range| {
                     let batch = queries.searchable_part(range)?;
                     Ok(match only {

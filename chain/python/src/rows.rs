@@ -52,6 +52,10 @@ enum Values<'a> {
 }
 
 impl<'a> Rows<'a> {
+    pub(crate) const fn from_dense(name: &'a str, values: &'a [f32], dim: usize) -> Self {
+        Self { name, count: values.len() / dim, dim, values: Values::F32(values) }
+    }
+
     pub(crate) const fn is_sparse(&self) -> bool {
         matches!(self.values, Values::Csr(..))
     }

@@ -37,6 +37,13 @@ impl Lists {
         self.offsets.push((self.ids.len() as u64).cast_signed());
     }
 
+    /// Replaces each row number by its id.
+    pub(crate) fn rename(&mut self, ids: &[u64]) {
+        for row in &mut self.ids {
+            *row = ids[row.cast_unsigned() as usize].cast_signed();
+        }
+    }
+
     pub(crate) fn into_arrays(self, py: Python<'_>) -> PyLists<'_> {
         (self.offsets.into_pyarray(py), self.ids.into_pyarray(py), self.scores.into_pyarray(py))
     }
@@ -107,7 +114,7 @@ pub(crate) fn search<'py>(
         .into_arrays(py))
 }
 
-fn nearest(
+pub(crate) fn nearest(
     kernels: &Kernels,
     corpus: Rows<'_>,
     queries: Rows<'_>,

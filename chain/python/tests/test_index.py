@@ -96,3 +96,16 @@ def test_threads_share_it(index):
     with ThreadPoolExecutor(4) as pool:
         assert all(pool.map(add_and_find, ROWS))
     assert index.ids().tolist() == list(range(80))
+
+
+@pytest.mark.parametrize(("metric", "threshold"), [("cosine", 1 / 3), ("dot", 1e-5), ("l2", 500_000)])
+@pytest.mark.parametrize("only", [None, dict.fromkeys(range(0, 100, 2)).keys()])
+def test_any_threshold_agrees_with_range_search(metric, threshold, only):
+    rows, ids = np.random.default_rng(0).integers(-1, 2, (20, 3)), np.arange(20) * 3 + 7
+    index = tc.Index(3)
+    index.add(rows[::-1], ids[::-1])
+    allowed = np.array([only is None or id in only for id in ids])
+    offsets, found, scores = tc.range_search(rows[allowed], rows, threshold, metric)
+    assert len(found) > 20
+    got = index.range_search(rows, threshold, metric, only=only)
+    np.testing.assert_equal(got, (offsets, ids[allowed][found], scores))

@@ -115,3 +115,8 @@ def test_bad_arguments(arguments, error, message):
 def test_bad_thresholds(threshold, error):
     with pytest.raises(error, match="threshold: got"):
         tc.pairs(ROWS, threshold=threshold)
+
+
+def test_masked_weights_are_refused():
+    with pytest.raises(ValueError, match="weights: row 1: got nan"):
+        tc.kmeans([[0], [1]], 1, weights=np.ma.masked_equal([1, 2], 2))

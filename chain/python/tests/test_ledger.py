@@ -14,6 +14,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import scipy.sparse as sp
 
 import tensorchain as tc
 
@@ -205,6 +206,8 @@ def test_bad_input_names_its_fault_and_writes_nothing(ledger):
         (TypeError, "key: got int", lambda: ledger.get(1)),
         (ValueError, "key: got 0 bytes", lambda: ledger.put("", "x")),
         (TypeError, "use put_vector", lambda: ledger.put("k", [1, 2])),
+        (ValueError, "component 1: got nan", lambda: ledger.put_vector("k", np.ma.masked_equal([1, 2, 3, 4], 2))),
+        (TypeError, "expected dense rows", lambda: ledger.put_vectors(["k"], sp.csr_array([[1, 2, 3, 4]]))),
         (ValueError, "bytes", lambda: ledger.put("k", b"x" * (2 << 20))),
         (ValueError, r"shape \(3,\), expected \(4,\)", lambda: ledger.put_vector("k", [1, 2, 3])),
         (

@@ -90,7 +90,11 @@ class Index:
         return scipy_sparse("get").csr_array(rows.values[::-1], shape=(rows.rows, rows.dim))
 
     def add(self, rows: Matrix, ids: Ids | None = None) -> NDArray[np.int64]:
-        """Adds rows under new ids, and returns the ids. By default they count on from the highest so far."""
+        """Adds rows under new ids, and returns the ids.
+
+        By default they count on from the highest so far. A file does not record the ids of removed rows, so after
+        `open` they count on from the highest that it holds.
+        """
         return self._add(rows, None if ids is None else as_ids("ids", ids), replace=False)
 
     def upsert(self, rows: Matrix, ids: Ids) -> None:
@@ -129,7 +133,11 @@ class Index:
         threads: int | None = None,
         device: str = "cpu",
     ) -> Lists:
-        """As `tensorchain.range_search`. For a dense index the threshold has at most four decimal places."""
+        """As `tensorchain.range_search`.
+
+        A dense index is fastest with a threshold of at most four decimal places, below 200,000. Any other searches a
+        temporary copy of the rows.
+        """
         wanted = (metric, None, decimal_text("threshold", threshold))
         return self._search(engine(threads, device), self._rows("queries", queries), wanted, only)
 

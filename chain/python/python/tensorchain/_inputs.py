@@ -7,6 +7,7 @@ import math
 import numbers
 import operator
 import sys
+from collections.abc import Set as AbstractSet
 from typing import Any, NamedTuple, TypeAlias
 
 import numpy as np
@@ -58,7 +59,7 @@ def decimal_text(name: str, value: Any) -> str:
     """The number as it prints, so that 0.7 means seven tenths and not the float next to it."""
     if isinstance(value, bool) or not isinstance(value, (float, int, np.floating, np.integer, decimal.Decimal)):
         raise TypeError(f"{name}: got {value!r}, expected a number")
-    if not math.isfinite(value):
+    if not isinstance(value, int) and not math.isfinite(value):
         raise ValueError(f"{name}: got {value}, expected a finite number")
     return str(value)
 
@@ -74,11 +75,12 @@ def check_metric(metric: str) -> None:
 
 
 def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
-    array = np.atleast_1d(list(ids) if isinstance(ids, (set, frozenset)) else ids)
+    array = np.atleast_1d(list(ids) if isinstance(ids, AbstractSet) else ids)
     if array.ndim != 1:
         raise ValueError(f"{name}: got shape {array.shape}, expected one dimension")
     if array.size and array.dtype.kind not in "iu":
-        raise TypeError(f"{name}: got dtype {array.dtype}, expected integers from 0 to {MAX_ID}")
+        hint = "; select the ids with the mask first" if array.dtype.kind == "b" else ""
+        raise TypeError(f"{name}: got dtype {array.dtype}, expected integers from 0 to {MAX_ID}{hint}")
     converted = array.astype(np.uint64)
     if (outside := converted > np.uint64(MAX_ID)).any():
         row = outside.argmax()
@@ -134,6 +136,14 @@ def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = Fa
         raise _out_of_range(name, row, column, array[row, column]) from None
 
 
+def unmasked(data: Any) -> NDArray[Any]:
+    """As `np.asarray`, which would expose the values under a mask. They become NaN, so that they are refused."""
+    masked = sys.modules.get("numpy.ma")
+    if masked is not None and masked.is_masked(data):
+        return np.where(data.mask, np.nan, data.data)
+    return np.asarray(data)
+
+
 def scipy_sparse(caller: str) -> Any:
     try:
         import scipy.sparse
@@ -160,11 +170,8 @@ def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
         column = np.asarray(data[data.columns[0]])
         if column.ndim == 2 or (column.dtype.kind == "O" and any(map(_is_sequence, column))):
             return column
-    masked = sys.modules.get("numpy.ma")
-    if masked is not None and masked.is_masked(data):
-        return np.where(data.mask, np.nan, data.data)
     try:
-        return np.asarray(data)
+        return unmasked(data)
     except ValueError:
         if not isinstance(data, (list, tuple)):
             raise

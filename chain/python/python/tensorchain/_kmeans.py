@@ -9,7 +9,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, as_array, as_dense, as_rows, choice, decimal_text, integer
+from ._inputs import Matrix, as_array, as_dense, as_rows, choice, decimal_text, integer, unmasked
 
 
 class KMeansResult(NamedTuple):
@@ -60,7 +60,7 @@ def kmeans(
     rows, k = as_rows("X", X), integer("k", k, 1)
     if k > rows.rows:
         raise ValueError(f"k: got {k}, expected at most the {rows.rows} rows of X")
-    if float(decimal_text("tol", tol)) < 0:
+    if (tolerance := float(decimal_text("tol", tol))) < 0:
         raise ValueError(f"tol: got {tol}, expected at least 0")
     centers = None if isinstance(init, str) else as_dense("init", init)
     if centers is not None and (centers.rows, centers.dim) != (k, rows.dim):
@@ -73,7 +73,7 @@ def kmeans(
         "weights": None if weights is None else _weights(weights, rows.rows),
         "n_init": integer("n_init", n_init, 1),
         "max_iter": integer("max_iter", max_iter, 0),
-        "tol": float(tol),
+        "tol": tolerance,
         "seed": integer("seed", seed, 0, 2**64 - 1),
     }
     values, labels, inertia, iterations, converged = _native.kmeans(engine(threads, device), rows, options)
@@ -83,7 +83,7 @@ def kmeans(
 
 
 def _weights(weights: ArrayLike, rows: int) -> NDArray[Any]:
-    given = np.asarray(weights)
+    given = unmasked(weights)
     if given.shape != (rows,):
         raise ValueError(f"weights: got shape {given.shape}, expected ({rows},), one for each row")
     values = as_array("weights", given[:, None])[:, 0]

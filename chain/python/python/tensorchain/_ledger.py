@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, as_array, choice, integer
+from ._inputs import Matrix, as_dense, choice, integer
 from ._transaction import Receipt, Transaction, as_key, as_value, as_vector
 
 if TYPE_CHECKING:
@@ -131,7 +131,7 @@ class Ledger:
 
     def put_vectors(self, keys: Iterable[str], vectors: Matrix) -> list[Receipt]:
         """Writes one row of `vectors` to each key, in as many blocks as it takes. Only each block is atomic."""
-        names, rows = list(keys), as_array("vectors", vectors)
+        names, rows = list(keys), as_dense("vectors", vectors).values
         if isinstance(keys, str):
             raise TypeError(f"keys: got {keys!r}, expected a list of strings")
         if len(rows) != len(names):

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from . import _native
+from ._inputs import unmasked
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
@@ -42,7 +43,7 @@ def as_value(value: object) -> bytes:
 
 def as_vector(vector: ArrayLike, dim: int) -> NDArray[np.float32]:
     """Returns a float32 copy, so that the caller may reuse its array before the commit."""
-    array = np.asarray(vector)
+    array = unmasked(vector)
     if array.dtype.kind not in "biuf":
         raise TypeError(f"vector: got dtype {array.dtype}, expected real numbers")
     if array.shape != (dim,):
