@@ -288,7 +288,7 @@ fn kmeans_restarts_stops_early_and_treats_sparse_rows_like_dense() {
     let figure =
         |flags: &str, name: &str| dir.json(&format!("kmeans rows.npy -k 9 {flags}"))[name].as_f64().unwrap();
     assert!(figure("--init random --runs 20", "inertia") < figure("--init random", "inertia"));
-    assert!(figure("--tolerance 100", "rounds") < figure("", "rounds"));
+    assert!(figure("--tolerance 100", "rounds") < figure("--tolerance 0", "rounds"));
     let by_cosine = |file: &str| dir.json(&format!("kmeans {file} -k 9 --metric cosine"))["results"].clone();
     assert_eq!(by_cosine("rows.npz"), by_cosine("rows.npy"));
 }
