@@ -80,6 +80,7 @@ fn partitions_lose_halve_and_double_no_transfer() {
 
 /// SHARD_JOINS says how many nodes join, one after the other.
 #[test]
+#[ignore = "runs in the full checks"]
 fn a_node_joins_and_takes_over_replicas_under_load() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = sharded(false);
@@ -96,7 +97,12 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
     }
     // Placement depends on the nodes' random ids, and may have passed the new node over. Without node 0 it cannot.
     let leaving = cluster.nodes[0].id.clone();
-    cluster.run(&["cluster", "remove", &leaving]);
+    // On a busy machine a request can time out, and then says to repeat it or that its outcome is unknown.
+    await_that("node 0 is removed", || {
+        let is_gone = |first: &ShardInfo| !first.voters.contains(&leaving);
+        cluster.try_run(&["cluster", "remove", &leaving]).is_ok()
+            || is_gone(&await_shards(&cluster, "the shards are listed", |_| true)[0])
+    });
     let shards = await_placement(&cluster);
     assert!(shards.iter().all(|shard| !shard.voters.contains(&leaving)), "{shards:?}");
     cluster.kill(0);
