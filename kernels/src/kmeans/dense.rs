@@ -139,6 +139,12 @@ impl<'a> DensePoints<'a> {
     #[inline(always)] // so that the loops are compiled for the level of the caller
     pub(crate) fn mean(&self, members: &[u32], sums: &mut [f64], centroid: &mut [f32]) {
         self.sum(members, sums);
+        self.round_sum(members, sums, centroid);
+    }
+
+    /// The centroid of the rows `members`, given their [`sum`](Self::sum).
+    #[inline(always)]
+    pub(crate) fn round_sum(&self, members: &[u32], sums: &mut [f64], centroid: &mut [f32]) {
         let mass = members.iter().map(|&row| weight_of(self.weights, row as usize)).sum();
         round_mean(self.metric, sums, mass, centroid);
     }
@@ -148,10 +154,16 @@ impl<'a> DensePoints<'a> {
     pub(crate) fn sum(&self, members: &[u32], sums: &mut [f64]) {
         sums.fill(0.0);
         for &row in members {
-            let weight = weight_of(self.weights, row as usize);
-            for (sum, &x) in sums.iter_mut().zip(self.row(row as usize)) {
-                *sum += weight * f64::from(x);
-            }
+            self.add_row(row as usize, sums);
+        }
+    }
+
+    /// One step of [`sum`](Self::sum).
+    #[inline(always)]
+    pub(crate) fn add_row(&self, row: usize, sums: &mut [f64]) {
+        let weight = weight_of(self.weights, row);
+        for (sum, &x) in sums.iter_mut().zip(self.row(row)) {
+            *sum += weight * f64::from(x);
         }
     }
 

@@ -15,6 +15,7 @@ use rayon::prelude::*;
 use self::assign::Assign;
 use self::seeds::Seeds;
 use super::nearest::{BytePoints, Frame};
+use super::stream::prefetch_lines;
 use super::tile::DIM_LIMIT;
 use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, Weight, fit, potentials};
 use crate::platform::isa::Level;
@@ -145,7 +146,15 @@ impl WithSimd for Mean<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) {
-        self.points.mean(self.members, self.sums, self.centroid);
+        self.sums.fill(0.0);
+        for (at, &row) in self.members.iter().enumerate() {
+            // A cluster's rows are scattered over memory.
+            if let Some(&ahead) = self.members.get(at + 2) {
+                prefetch_lines(self.points.row(ahead as usize));
+            }
+            self.points.add_row(row as usize, self.sums);
+        }
+        self.points.round_sum(self.members, self.sums, self.centroid);
     }
 }
 

@@ -114,6 +114,14 @@ pub(super) fn prefetch<T>(at: &T, ahead: usize) {
     }
 }
 
+/// Starts loading the first lines of a row; the hardware prefetcher follows from there.
+#[inline(always)]
+pub(super) fn prefetch_lines<T>(row: &[T]) {
+    for line in row.iter().step_by(64 / size_of::<T>()).take(24) {
+        prefetch(line, 0);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

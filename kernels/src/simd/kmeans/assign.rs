@@ -1,22 +1,24 @@
-//! Assigns each row to its nearest centroid: an int8 filter, then exact refinement. Rows with many candidates are
-//! compared with all centroids in f32, one row per lane.
+//! Assigns each row to its nearest centroid: an int8 filter, an f32 filter on its candidates, then exact refinement.
+//! Rows with many candidates are compared with all centroids in f32, one row per lane.
 
 use pulp::{Simd, WithSimd};
 
-use super::float::{AssignPanel, TILE, tiles};
+use super::float::{AssignPanel, Shortlist, TILE, tiles};
 use crate::kmeans::{BLOCK, DensePoints, nearest};
 use crate::platform::isa::Level;
 use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found, Frame};
+use crate::simd::stream::prefetch_lines;
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 
-/// From this many candidates on a row is cheaper to meet all centroids in f32.
-const MANY: u32 = 16;
+/// With this many candidates, and at least a third of the centroids, comparing a row with all of them is cheaper.
+const MANY: usize = 16;
 
 /// The centroids of one round.
 pub(super) struct Assign<'a> {
     level: Level,
     points: &'a DensePoints<'a>,
     centroids: &'a [f32],
+    scaled: Vec<f32>,
     tiles: Vec<[f32; TILE]>,
     /// None where a dot product of bytes might not fit 32 bits.
     bytes: Option<ByteCentroids>,
@@ -34,6 +36,7 @@ impl<'a> Assign<'a> {
             level,
             points,
             centroids,
+            scaled: centroids.iter().map(|&c| points.scaled(c)).collect(),
             tiles: tiles(points, rows()),
             bytes: (points.dim() < DIM_LIMIT).then(|| ByteCentroids::round(frame, true, rows())),
         }
@@ -44,10 +47,11 @@ impl<'a> Assign<'a> {
         let mut hard = Vec::new();
         if let (Some(points), Some(bytes)) = (points, &self.bytes) {
             let mut filter = Filter::new(self.level, bytes);
+            let shortlist = &mut Shortlist::new(self.points, &self.scaled);
             for (panel, out) in out.chunks_mut(SIDE).enumerate() {
                 let found = filter.candidates(points, panel);
                 let first = first + panel * SIDE;
-                self.level.dispatch(Decide { assign: self, first, found, hard: &mut hard, out });
+                self.level.dispatch(Decide { assign: self, first, found, shortlist, hard: &mut hard, out });
             }
         } else {
             hard.extend(first..first + out.len());
@@ -64,26 +68,37 @@ impl<'a> Assign<'a> {
 }
 
 /// Decides the rows of one panel but for the `hard` ones.
-struct Decide<'a> {
+struct Decide<'a, 's> {
     assign: &'a Assign<'a>,
     first: usize,
     found: &'a Candidates,
+    shortlist: &'a mut Shortlist<'s>,
     hard: &'a mut Vec<usize>,
     out: &'a mut [u32],
 }
 
-impl WithSimd for Decide<'_> {
+impl WithSimd for Decide<'_, '_> {
     type Output = ();
 
     #[inline(always)]
-    fn with_simd<S: Simd>(self, _: S) {
+    fn with_simd<S: Simd>(self, simd: S) {
         let Assign { points, centroids, .. } = *self.assign;
+        let many = MANY.max(centroids.len() / points.dim() / 3);
+        // The int8 filter has not read the f32 rows, so they are not in the cache.
+        for lane in (0..self.out.len()).filter(|&lane| matches!(self.found.of(lane), Found::OneOf(_))) {
+            prefetch_lines(points.row(self.first + lane));
+        }
         for (lane, out) in self.out.iter_mut().enumerate() {
             let row = self.first + lane;
             match self.found.of(lane) {
                 Found::Decided(id) => *out = id,
-                Found::OneOf(many) if many >= MANY => self.hard.push(row),
-                Found::OneOf(_) => *out = nearest(points.row(row), centroids, self.found.ids(lane)),
+                Found::OneOf(count) if count as usize >= many => self.hard.push(row),
+                Found::OneOf(_) => {
+                    *out = match self.shortlist.nearest(simd, row, self.found.ids(lane)) {
+                        Some(id) => id,
+                        None => nearest(points.row(row), centroids, self.found.ids(lane)),
+                    }
+                }
             }
         }
     }

@@ -87,6 +87,66 @@ impl WithSimd for AssignPanel<'_> {
     }
 }
 
+/// Compares one row at a time with the few centroids that an earlier filter has left.
+pub(super) struct Shortlist<'a> {
+    points: &'a DensePoints<'a>,
+    /// The scaled centroids, row-major.
+    centroids: &'a [f32],
+    bound: Bound,
+    /// The scaled row.
+    row: Vec<f32>,
+}
+
+impl<'a> Shortlist<'a> {
+    pub(super) fn new(points: &'a DensePoints<'a>, scaled_centroids: &'a [f32]) -> Self {
+        let dim = points.dim();
+        Self { points, centroids: scaled_centroids, bound: Bound::new(dim), row: vec![0.0; dim] }
+    }
+
+    /// The one of `ids` that is nearest to the row, if f32 can tell.
+    #[inline(always)]
+    pub(super) fn nearest<S: Simd>(
+        &mut self,
+        simd: S,
+        row: usize,
+        ids: impl Iterator<Item = u32>,
+    ) -> Option<u32> {
+        for (out, &x) in self.row.iter_mut().zip(self.points.row(row)) {
+            *out = self.points.scaled(x);
+        }
+        let dim = self.row.len();
+        let (mut least, mut second, mut nearest) = (f32::INFINITY, f32::INFINITY, 0);
+        for id in ids {
+            let distance = squared_distance(simd, &self.row, &self.centroids[id as usize * dim..][..dim]);
+            nearest = if distance < least { id } else { nearest };
+            second = second.min(least.max(distance));
+            least = least.min(distance);
+        }
+        self.bound.surely_less(least, second).then_some(nearest)
+    }
+}
+
+/// Σ (xᵢ − cᵢ)² in lanes. No term passes through more roundings than in a single chain, so [`Bound`] holds.
+#[inline(always)]
+fn squared_distance<S: Simd>(simd: S, x: &[f32], centroid: &[f32]) -> f32 {
+    let (x_vectors, centroid_vectors) = (S::as_simd_f32s(x).0, S::as_simd_f32s(centroid).0);
+    let groups = x_vectors.as_chunks::<4>().0;
+    let mut sums = [simd.splat_f32s(0.0); 4];
+    for (x, c) in groups.iter().zip(centroid_vectors.as_chunks::<4>().0) {
+        for at in 0..4 {
+            let difference = simd.sub_f32s(x[at], c[at]);
+            sums[at] = simd.mul_add_f32s(difference, difference, sums[at]);
+        }
+    }
+    let halves = (simd.add_f32s(sums[0], sums[1]), simd.add_f32s(sums[2], sums[3]));
+    let mut sum = simd.reduce_sum_f32s(simd.add_f32s(halves.0, halves.1));
+    let done = groups.len() * 4 * S::F32_LANES;
+    for (&x, &c) in x[done..].iter().zip(&centroid[done..]) {
+        sum = (x - c).mul_add(x - c, sum);
+    }
+    sum
+}
+
 /// The two least distances of each lane, and the centroid of the least.
 struct NearestTwo {
     least: [f32; BLOCK],

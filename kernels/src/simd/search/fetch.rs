@@ -4,12 +4,9 @@ use std::ops::Range;
 
 use crate::platform::isa::Level;
 use crate::simd::half::widen_block;
-use crate::simd::stream::prefetch;
+use crate::simd::stream::prefetch_lines;
 use crate::simd::tile::SIDE;
 use crate::types::SearchRows;
-
-/// Cache lines of a row that are prefetched; the hardware prefetcher follows from there.
-const PREFETCHED_LINES: usize = 24;
 
 /// [`SearchRows::row`], with 16-bit floats widened in SIMD.
 #[inline(always)]
@@ -48,7 +45,5 @@ pub(super) fn panel_rows(range: &Range<usize>, panel: usize) -> Range<usize> {
 /// Starts loading a row that will be read next.
 #[inline(always)]
 pub(super) fn prefetch_row(rows: SearchRows<'_>, row: usize) {
-    for line in rows.stored(row).iter().step_by(64).take(PREFETCHED_LINES) {
-        prefetch(line, 0);
-    }
+    prefetch_lines(rows.stored(row));
 }
