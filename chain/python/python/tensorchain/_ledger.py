@@ -137,9 +137,9 @@ class Ledger:
         if len(rows) != len(names):
             raise ValueError(f"vectors: got {len(rows)} rows, expected {len(names)}, one for each key")
         writes = []
-        for row, (key, vector) in enumerate(zip(names, rows, strict=True)):
+        for row, key in enumerate(names):
             try:
-                writes.append((as_key(key), as_vector(vector, self.dim)))
+                writes.append((as_key(key), as_vector(rows[row], self.dim)))
             except (TypeError, ValueError) as error:
                 raise type(error)(f"row {row}: {error}") from None
         row_bytes = COMPONENT_BYTES * self.dim + max((len(key.encode()) for key in names), default=0) + 64
