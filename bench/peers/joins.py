@@ -4,7 +4,6 @@ from collections.abc import Callable
 from typing import Any
 
 import numpy as np
-
 from isa import faiss_isa
 from registry import Inputs, Prepared, peer
 
