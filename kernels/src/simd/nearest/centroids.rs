@@ -4,21 +4,73 @@ use super::points::{Frame, Terms};
 use super::{GREATEST, TINY, U};
 use crate::simd::tile::{ByteRows, SIDE};
 
+/// Covers the roundings of a bound's own computation.
+const RAISE: f64 = 1.0 + 1.0 / (1 << 20) as f64;
+
 /// Centroids, as the rows of a product.
 #[derive(Debug)]
 pub(crate) struct ByteCentroids {
     rows: ByteRows,
-    /// β of each; −∞ behind the last.
-    offsets: Vec<f32>,
-    /// t.
-    scale: f32,
-    /// E = `by_norm`·N + `by_residual`·R + `fixed`, the greatest of all centroids.
-    by_norm: f64,
-    by_residual: f64,
-    fixed: f64,
+    /// Padded to whole blocks with centroids whose keys are −∞.
+    centroids: Vec<Centroid>,
+    /// The greatest of each term over all centroids.
+    worst: Error,
 }
 
-/// For each row of a panel s·t, and the key up to which a centroid is not near.
+/// What turns a centroid's products into keys. Each has its own scale and error, so that one distant centroid does not
+/// loosen the bounds of all others.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Centroid {
+    /// t.
+    pub(super) scale: f32,
+    /// β.
+    pub(super) offset: f32,
+    pub(super) error: Error,
+}
+
+/// E = `by_norm`·N + `by_residual`·R + `fixed`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Error {
+    pub(super) by_norm: f32,
+    pub(super) by_residual: f32,
+    pub(super) fixed: f32,
+}
+
+impl Error {
+    /// For a centroid of norm at most A, with a residual of at most ρ and an offset of magnitude B.
+    fn new(norm: f64, residual: f64, offset: f64) -> Self {
+        // f64 sums of at most 2^17 terms: what they lost is far less.
+        let (norm, residual) = (norm * RAISE + TINY, residual * RAISE + TINY);
+        Self {
+            by_norm: (RAISE * (residual + 8.0 * U * (norm + residual))) as f32,
+            by_residual: (RAISE * norm) as f32,
+            fixed: (RAISE * (8.0 * U * offset + TINY)) as f32,
+        }
+    }
+
+    fn max(self, other: Self) -> Self {
+        Self {
+            by_norm: self.by_norm.max(other.by_norm),
+            by_residual: self.by_residual.max(other.by_residual),
+            fixed: self.fixed.max(other.fixed),
+        }
+    }
+
+    #[inline(always)]
+    fn of(self, terms: &Terms, lane: usize) -> f64 {
+        let (norm, residual) = (f64::from(terms.norm[lane]), f64::from(terms.residual[lane]));
+        f64::from(self.by_norm) * norm + f64::from(self.by_residual) * residual + f64::from(self.fixed)
+    }
+}
+
+/// For each row of a panel s, N and R. All are 0 for a row without a finite bound, so that its keys are numbers.
+pub(super) struct RowTerms {
+    pub(super) scales: [f32; SIDE],
+    pub(super) norms: [f32; SIDE],
+    pub(super) residuals: [f32; SIDE],
+}
+
+/// For each row of a panel s, and the key up to which a centroid is not near.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
     pub(super) scales: [f32; SIDE],
@@ -30,50 +82,42 @@ impl ByteCentroids {
     pub(crate) fn round<'a>(
         frame: &Frame,
         euclidean: bool,
-        centroids: impl ExactSizeIterator<Item = &'a [f32]> + Clone,
+        centroids: impl ExactSizeIterator<Item = &'a [f32]>,
     ) -> Self {
         let dim = frame.centre().len();
         let sigma = frame.sigma();
-        let in_frame = |x: f32, centre: f32| f64::from(x) * sigma - f64::from(centre);
-        let mut greatest = 0.0f64;
-        for centroid in centroids.clone() {
-            for (&x, &centre) in centroid.iter().zip(frame.centre()) {
-                greatest = greatest.max(in_frame(x, centre).abs());
-            }
-        }
-        let scale = (greatest / 127.0) as f32;
-        let ordinary = greatest <= f64::from(GREATEST);
-        let inverse = if ordinary && scale > 1e-30 { 1.0 / f64::from(scale) } else { 0.0 };
-        let mut rows = ByteRows::zeroed(centroids.len(), dim);
-        let mut offsets = vec![f32::NEG_INFINITY; centroids.len().next_multiple_of(SIDE)];
-        let (mut codes, mut norm, mut residual) = (vec![0; dim], 0.0f64, 0.0f64);
+        let padding = Centroid { offset: f32::NEG_INFINITY, ..Centroid::default() };
+        let mut rounded = Self {
+            rows: ByteRows::zeroed(centroids.len(), dim),
+            centroids: vec![padding; centroids.len().next_multiple_of(SIDE)],
+            worst: Error::default(),
+        };
+        let mut codes = vec![0; dim];
         for (id, centroid) in centroids.enumerate() {
+            let components = centroid.iter().zip(frame.centre());
+            let components = components.map(|(&x, &centre)| f64::from(x) * sigma - f64::from(centre));
+            let greatest = components.clone().fold(0.0f64, |greatest, a| greatest.max(a.abs()));
+            if greatest > f64::from(GREATEST) {
+                (rounded.centroids[id], rounded.worst.fixed) = (Centroid::default(), f32::INFINITY);
+                continue;
+            }
+            let scale = (greatest / 127.0) as f32;
+            let inverse = if scale > 1e-30 { 1.0 / f64::from(scale) } else { 0.0 };
             let (mut square, mut lost) = (0.0, 0.0);
-            for ((code, &x), &centre) in codes.iter_mut().zip(centroid).zip(frame.centre()) {
-                let a = in_frame(x, centre);
-                let rounded = (a * inverse).round_ties_even().clamp(-127.0, 127.0);
-                *code = rounded as i8;
-                let rest = a - rounded * f64::from(scale);
+            for (code, a) in codes.iter_mut().zip(components) {
+                let nearest = (a * inverse).round_ties_even().clamp(-127.0, 127.0);
+                *code = nearest as i8;
+                let rest = a - nearest * f64::from(scale);
                 square += a * a;
                 lost += rest * rest;
             }
-            rows.set(id, &codes);
-            offsets[id] = if euclidean && ordinary { (-square / 2.0) as f32 } else { 0.0 };
-            norm = norm.max(square.sqrt());
-            residual = residual.max(lost.sqrt());
+            rounded.rows.set(id, &codes);
+            let offset = if euclidean { square / 2.0 } else { 0.0 };
+            let error = Error::new(square.sqrt(), lost.sqrt(), offset);
+            rounded.centroids[id] = Centroid { scale, offset: -offset as f32, error };
+            rounded.worst = rounded.worst.max(error);
         }
-        // f64 sums of at most 2^17 terms: what they lost is far less.
-        let raise = 1.0 + 1.0 / f64::from(1 << 20);
-        let (norm, residual) = (norm * raise + TINY, residual * raise + TINY);
-        let fixed = if euclidean { 8.0 * U * norm * norm / 2.0 } else { 0.0 };
-        Self {
-            rows,
-            offsets,
-            scale: if ordinary { scale } else { 0.0 },
-            by_norm: residual + 8.0 * U * (norm + residual),
-            by_residual: norm,
-            fixed: if ordinary { fixed + TINY } else { f64::INFINITY },
-        }
+        rounded
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -84,28 +128,28 @@ impl ByteCentroids {
         &self.rows
     }
 
-    /// β of the centroids of a block.
-    pub(super) fn offsets(&self, block: usize) -> &[f32] {
-        &self.offsets[block * SIDE..][..SIDE]
+    pub(super) fn of_block(&self, block: usize) -> &[Centroid] {
+        &self.centroids[block * SIDE..][..SIDE]
     }
 
-    /// For each row of a panel s·t and 2E.
     #[inline(always)] // so that it is compiled for the level of the caller
-    pub(super) fn row_terms(&self, terms: &Terms) -> ([f32; SIDE], [f32; SIDE]) {
-        let (mut scales, mut slacks) = ([0.0; SIDE], [0.0; SIDE]);
-        let raise = 1.0 + 1.0 / f64::from(1 << 20);
+    pub(super) fn row_terms(&self, terms: &Terms) -> RowTerms {
+        let mut rows = RowTerms { scales: terms.scale, norms: terms.norm, residuals: terms.residual };
         for lane in 0..SIDE {
-            scales[lane] = terms.scale[lane] * self.scale;
-            slacks[lane] = (2.0 * raise * self.error(terms, lane)) as f32;
+            if !self.worst.of(terms, lane).is_finite() {
+                (rows.scales[lane], rows.norms[lane], rows.residuals[lane]) = (0.0, 0.0, 0.0);
+            }
         }
-        (scales, slacks)
+        rows
     }
 
-    /// E.
+    /// 2E of a row and a centroid, or infinity if any centroid has no finite bound for that row.
     #[inline(always)]
-    fn error(&self, terms: &Terms, lane: usize) -> f64 {
-        let (norm, residual) = (f64::from(terms.norm[lane]), f64::from(terms.residual[lane]));
-        self.by_norm * norm + self.by_residual * residual + self.fixed
+    pub(super) fn slack(&self, terms: &Terms, lane: usize, id: u32) -> f32 {
+        match self.centroids.get(id as usize).filter(|_| self.worst.of(terms, lane).is_finite()) {
+            Some(centroid) => (2.0 * RAISE * centroid.error.of(terms, lane)) as f32,
+            None => f32::INFINITY,
+        }
     }
 
     /// The keys up to which a centroid is surely no nearer than `squares`, the squared distances that f32 sums of
@@ -116,16 +160,14 @@ impl ByteCentroids {
     /// + 2γ) + tiny.
     #[inline(always)] // so that it is compiled for the level of the caller
     pub(super) fn farther_than(&self, terms: &Terms, squares: &[f32; SIDE]) -> Limits {
-        let (mut scales, mut limits) = ([0.0; SIDE], [0.0; SIDE]);
+        let mut limits = [0.0; SIDE];
         let mu = (self.rows.dim() as f64 + 8.0) * U;
-        let raise = 1.0 + 1.0 / f64::from(1 << 20);
         for lane in 0..SIDE {
             let distance = f64::from(squares[lane]) * (1.0 + 2.0 * mu / (1.0 - mu)) + TINY;
-            let key = (f64::from(terms.square[lane]) - distance) / 2.0 - raise * self.error(terms, lane);
-            scales[lane] = terms.scale[lane] * self.scale;
+            let key = (f64::from(terms.square[lane]) - distance) / 2.0 - RAISE * self.worst.of(terms, lane);
             // Times the neighbour of 1 on the far side: a rounded key would not be safe.
             limits[lane] = (key - key.abs() * f64::from(f32::EPSILON)) as f32;
         }
-        Limits { scales, limits }
+        Limits { scales: terms.scale, limits }
     }
 }

@@ -56,12 +56,12 @@ impl Sink for Nearer<'_> {
     #[inline(always)]
     fn take<S: Simd>(&mut self, _: S, block: usize, panel: usize, dots: &Dots) {
         let (first, first_row) = (block * SIDE, (panel * SIDE) as u32);
-        let offsets = &self.centroids.offsets(block)[..(self.centroids.len() - first).min(SIDE)];
+        let centroids = &self.centroids.of_block(block)[..(self.centroids.len() - first).min(SIDE)];
         let Limits { scales, limits } = self.limits[panel];
-        for ((id, &offset), dots) in (first as u32..).zip(offsets).zip(dots) {
+        for ((id, centroid), dots) in (first as u32..).zip(centroids).zip(dots) {
             let mut reached = 0u32;
             for lane in 0..SIDE {
-                let key = (dots[lane] as f32).mul_add(scales[lane], offset);
+                let key = (dots[lane] as f32).mul_add(scales[lane] * centroid.scale, centroid.offset);
                 // A limit that is no number says nothing is far.
                 let far = key <= limits[lane];
                 reached |= u32::from(!far) << lane;

@@ -8,14 +8,14 @@
 //! A row counts as y = σx − μ and a centroid as a = σc − μ, with a power of two σ and a common centre μ,
 //! neither of which changes what is nearest. The nearest centroid has the greatest key K = y·a + β, with β
 //! = −‖a‖²/2 for Euclidean distance and β = 0 where only directions count (a then has norm 1). With the
-//! rounded vectors ŷ = s·q and â = t·p (q and p of bytes, s of the row, t of all centroids):
+//! rounded vectors ŷ = s·q and â = t·p (q and p of bytes, s of the row, t of the centroid):
 //!
 //! |y·a − ŷ·â| = |ŷ·(a − â) + (y − ŷ)·a| ≤ N·ρ + R·A, where N = ‖ŷ‖, R ≥ ‖y − ŷ‖, ρ ≥ ‖a − â‖, A ≥ ‖a‖.
 //!
-//! The computed key is v = fma(q·p, s·t, β), with u = 2^-24: q·p is exact as an integer and rounded once, so
-//! are s·t, β and v, together at most 4.2u·N(A + ρ) + 2.1u·B with B ≥ |β|. A threshold v − 2E is rounded
-//! once more, by u(N(A + ρ) + B + 2E). So E = N·(ρ + 8u(A + ρ)) + R·A + 8u·B, raised by 2^-20 of itself for
-//! the roundings of its own computation, and v ≥ max v − 2E holds for every centroid that can be nearest.
+//! With u = 2^-24 and B ≥ |β|, let E = N·(ρ + 8u(A + ρ)) + R·A + 8u·B, raised by 2^-20 of itself. The filter computes
+//! v = fma(q·p, s·t, β + E). The integer q·p is exact. Rounding it, s·t, the terms of β + E and v costs at most
+//! 3.1u·N(A + ρ) + 5.1u·B + 6u·E, so K ≤ v ≤ K + 2E. What remains of E covers the rounding of a threshold v − 2E.
+//! Hence every centroid that can be nearest reaches that threshold of the centroid with the greatest v.
 //!
 //! All values lie within 2^52 of zero, so that squares of norms stay below 2^122 and nothing overflows; what
 //! is lost below 2^-126 is far less than 2^-60, which is added to R and E. A row or centroid outside that
@@ -30,6 +30,7 @@ use pulp::{Simd, WithSimd};
 use super::tile::{self, Dots, Next, SIDE};
 use crate::platform::isa::Level;
 pub(crate) use centroids::ByteCentroids;
+use centroids::{Centroid, RowTerms};
 pub(crate) use farther::perhaps_nearer;
 pub(crate) use points::{BytePoints, Frame, unit_exponent};
 
@@ -132,23 +133,25 @@ impl WithSimd for Sift<'_, '_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
         let Filter { level, centroids, ref mut keys, ref mut found, .. } = *self.filter;
-        let (scales, slacks) = centroids.row_terms(self.points.terms(self.panel));
+        let terms = self.points.terms(self.panel);
+        let rows = centroids.row_terms(terms);
         let panel = self.points.panels().panel(self.panel);
         let mut two = GreatestTwo::default();
         let mut dots = tile::Aligned::default();
         for (block, keys) in keys.as_chunks_mut().0.iter_mut().enumerate() {
             centroids.rows().block(block).times(level, panel, Next::SamePanel, &mut dots.0);
-            two.take(simd, &dots.0, &scales, centroids.offsets(block), (block * SIDE) as u32, keys);
+            upper_keys(&dots.0, &rows, centroids.of_block(block), keys);
+            two.take(simd, (block * SIDE) as u32, keys);
         }
 
         // Only the greatest key of a decided row reaches the threshold.
         let mut thresholds = [f32::INFINITY; SIDE];
         found.decided = 0;
-        for lane in 0..SIDE {
-            let threshold = two.greatest[lane] - slacks[lane];
+        for (lane, out) in thresholds.iter_mut().enumerate() {
+            let threshold = two.greatest[lane] - centroids.slack(terms, lane, two.ids[lane]);
             let decided = two.second[lane] < threshold;
             found.decided |= u32::from(decided) << lane;
-            thresholds[lane] = if decided { f32::INFINITY } else { threshold };
+            *out = if decided { f32::INFINITY } else { threshold };
         }
         found.only = two.ids;
         found.all.clear();
@@ -178,6 +181,19 @@ impl WithSimd for Sift<'_, '_> {
     }
 }
 
+/// Turns the products of a block into v, the upper bounds of its keys.
+#[inline(always)]
+fn upper_keys(dots: &Dots, rows: &RowTerms, centroids: &[Centroid], keys: &mut [[f32; SIDE]; SIDE]) {
+    for ((keys, dots), &Centroid { scale, offset, error }) in keys.iter_mut().zip(dots).zip(centroids) {
+        let fixed = offset + error.fixed;
+        for lane in 0..SIDE {
+            let raised = rows.residuals[lane].mul_add(error.by_residual, fixed);
+            let raised = rows.norms[lane].mul_add(error.by_norm, raised);
+            keys[lane] = (dots[lane] as f32).mul_add(rows.scales[lane] * scale, raised);
+        }
+    }
+}
+
 /// The greatest key of each row of a panel and whose it is, and the second greatest.
 struct GreatestTwo {
     greatest: [f32; SIDE],
@@ -193,39 +209,25 @@ impl Default for GreatestTwo {
 }
 
 impl GreatestTwo {
-    /// Turns the products of a block, whose centroids begin with `first`, into `keys` and takes them into account.
+    /// Takes the keys of a block into account, whose centroids begin with `first`.
     #[inline(always)]
-    fn take<S: Simd>(
-        &mut self,
-        simd: S,
-        dots: &Dots,
-        scales: &[f32; SIDE],
-        offsets: &[f32],
-        first: u32,
-        keys: &mut [[f32; SIDE]; SIDE],
-    ) {
-        for (key, &dot) in keys.as_flattened_mut().iter_mut().zip(dots.as_flattened()) {
-            *key = dot as f32;
-        }
+    fn take<S: Simd>(&mut self, simd: S, first: u32, keys: &[[f32; SIDE]; SIDE]) {
         // What is known of some rows stays in registers while all centroids of the block pass.
         let (greatest, _) = S::as_mut_simd_f32s(&mut self.greatest);
         let (second, _) = S::as_mut_simd_f32s(&mut self.second);
         let (ids, _) = S::as_mut_simd_u32s(&mut self.ids);
         let known = greatest.as_chunks_mut::<TOGETHER>().0.iter_mut();
         let known = known.zip(second.as_chunks_mut::<TOGETHER>().0).zip(ids.as_chunks_mut::<TOGETHER>().0);
-        let scales = S::as_simd_f32s(scales).0.as_chunks::<TOGETHER>().0;
-        for (part, (((all_greatest, all_second), all_ids), scales)) in known.zip(scales).enumerate() {
+        for (part, ((all_greatest, all_second), all_ids)) in known.enumerate() {
             let (mut greatest, mut second, mut ids) = (*all_greatest, *all_second, *all_ids);
-            for ((id, keys), &offset) in (first..).zip(&mut *keys).zip(offsets) {
-                let keys = &mut S::as_mut_simd_f32s(keys).0.as_chunks_mut::<TOGETHER>().0[part];
-                let (id, offset) = (simd.splat_u32s(id), simd.splat_f32s(offset));
-                for at in 0..TOGETHER {
-                    let key = simd.mul_add_f32s(keys[at], scales[at], offset);
+            for (id, keys) in (first..).zip(keys) {
+                let keys = S::as_simd_f32s(keys).0.as_chunks::<TOGETHER>().0[part];
+                let id = simd.splat_u32s(id);
+                for (at, key) in keys.into_iter().enumerate() {
                     let greater = simd.less_than_f32s(greatest[at], key);
                     second[at] = simd.max_f32s(second[at], simd.min_f32s(greatest[at], key));
                     greatest[at] = simd.max_f32s(greatest[at], key);
                     ids[at] = simd.select_u32s(greater, id, ids[at]);
-                    keys[at] = key;
                 }
             }
             (*all_greatest, *all_second, *all_ids) = (greatest, second, ids);

@@ -90,6 +90,22 @@ fn well_separated_centroids_leave_one() {
 }
 
 #[test]
+fn a_distant_centroid_does_not_loosen_the_bounds_of_the_others() {
+    let dim = 64;
+    let mut centroids: Vec<f32> = (0..40 * dim).map(|i| (i * i % 10_007 % 200) as f32 - 100.0).collect();
+    let rows = centroids.clone();
+    centroids.extend((0..dim).map(|i| if i == 0 { 3e4 } else { 0.0 }));
+    let frame = Frame::new(dim, unit_exponent(&rows), rows.chunks_exact(dim));
+    let bytes = ByteCentroids::round(&frame, true, centroids.chunks_exact(dim));
+    for level in levels() {
+        let points = BytePoints::round(level, &frame, 0..SIDE, |row| &rows[row * dim..][..dim]);
+        let mut filter = Filter::new(level, &bytes);
+        let found = filter.candidates(&points, 0);
+        assert!((0..SIDE).all(|row| found.of(row) == Found::Decided(row as u32)), "{}", level.isa());
+    }
+}
+
+#[test]
 fn many_blocks_of_centroids() {
     let values: Vec<f32> = (0..549 * 3).map(|i| ((i * i) % 1_009) as f32).collect();
     check_candidates(&values[..99], &values, 3, f64::MAX);
