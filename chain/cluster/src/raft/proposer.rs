@@ -36,9 +36,6 @@ pub(super) const ENTRIES_IN_FLIGHT: usize = 3;
 /// Longest time from one entry to the next while writes wait. When it is over one more goes, whatever is under way: a leader
 /// that has lost its quorum is told so by the log, and then its clients, who can go elsewhere.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
-/// On a shard, the fewest writes of an entry that follows one in flight. Shards divide the clients among them, so their
-/// entries are small, and the other shards keep the cores and the disk busy meanwhile.
-const SHARD_FOLLOWING_WRITES: usize = 64;
 /// Writes that are looked at for one batch; no more fit a block.
 const CONSIDERED: usize = 1_000;
 /// Bytes of writes that may wait or be under way.
@@ -282,14 +279,12 @@ struct InFlight {
     /// Each ends with its number of writes.
     entries: JoinSet<usize>,
     writes: usize,
-    /// The fewest writes of an entry that follows these.
-    least_following: usize,
 }
 
 impl InFlight {
     /// Whether an entry of so many writes may go now.
     fn may_follow(&self, waiting: usize) -> bool {
-        let company = waiting >= self.writes.clamp(self.least_following, CONSIDERED);
+        let company = waiting >= self.writes.min(CONSIDERED);
         waiting > 0 && (self.entries.is_empty() || company && self.entries.len() < ENTRIES_IN_FLIGHT)
     }
 }
@@ -357,7 +352,6 @@ pub(super) async fn run(
             continue;
         }
         in_flight.writes += callers.len();
-        in_flight.least_following = chain.shard().map_or(0, |_| SHARD_FOLLOWING_WRITES);
         in_flight.entries.spawn(async move {
             let writes = callers.len();
             let mut outcomes = outcomes(result.await.ok(), writes).into_iter();
