@@ -53,11 +53,11 @@ run() {
       cargo build --release --locked -q -p tensor-node -p tensor-bench &&
         CLUSTER_PROGRAM=$CARGO_TARGET_DIR/release/tensorchain small_storage tests cluster --ignored soak::
       ;;
-    syscalls) CLUSTER_SYSCALLS=200 tests cluster disk::a_node_alone ;;
+    syscalls) CLUSTER_SYSCALLS=200 CLUSTER_SYSCALL_STEP=1 tests cluster disk::a_node_alone ;;
     faults) CLUSTER_FAULTS=200 tests cluster disk::a_fault ;;
     flips) CLUSTER_FLIPS=1000 tests cluster damage:: ;;
     puts) for _ in $(seq 20); do tests faults killing || return; done ;;
-    bytes) EVERY_BYTE=1 tests faults two_thousand ;;
+    bytes) EVERY_BYTE=1 tests faults flipped_bytes ;;
     power) POWER_IMAGES=3000 POWER_NODE_IMAGES=500 tests power ;;
     power-files) POWER_NODE_WRITES=2400 POWER_NODE_BYTES=200000 POWER_NODE_IMAGES=40 tests power of_a_node ;;
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;

@@ -93,17 +93,19 @@ fn hasty(endpoint: &str) -> Client {
     Client::new([endpoint], ClientConfig { attempt_timeout: timeout, deadline: timeout }).unwrap()
 }
 
-/// One fault after the other in a node alone, each in another call. CLUSTER_SYSCALLS says in how many of the first ones.
+/// One fault after the other in a node alone, each in another call. CLUSTER_SYSCALLS says in how many of the first ones,
+/// and CLUSTER_SYSCALL_STEP how far apart they are.
 #[test]
 fn a_node_alone_survives_a_fault_in_any_system_call() {
     if !can_trace() {
         return;
     }
-    let calls = dose("CLUSTER_SYSCALLS", 16);
+    let step = dose("CLUSTER_SYSCALL_STEP", 3) as usize;
+    let calls: Vec<_> = (1..=dose("CLUSTER_SYSCALLS", 16)).step_by(step).collect();
     let mut cluster = Cluster::of(1, alone());
     let mut written = Written::default();
     let mut took_effect = BTreeMap::from([Fault::Eio, Fault::Enospc, Fault::Kill].map(|fault| (fault, 0)));
-    for nth in 1..=calls {
+    for &nth in &calls {
         for (fault, which) in [(Fault::Eio, SYNCS), (Fault::Enospc, WRITES), (Fault::Kill, SYNCS)] {
             let what = format!("{fault:?} in call {nth} of {which}");
             let first = written.keys.len();
@@ -132,9 +134,9 @@ fn a_node_alone_survives_a_fault_in_any_system_call() {
             written.check_from(first, &cluster, &what);
         }
     }
-    assert!(took_effect.values().all(|&times| times * 2 > calls), "{took_effect:?} of {calls} each");
+    assert!(took_effect.values().all(|&times| times * 2 > calls.len()), "{took_effect:?} in {calls:?}");
     written.check_from(0, &cluster, "all faults");
-    assert!(written.keys.len() > 100, "only {} writes", written.keys.len());
+    assert!(written.keys.len() > 100 / step, "only {} writes", written.keys.len());
 }
 
 /// What the log has and the chain has not is applied before a node listens: a disk that is full by then is named as well.

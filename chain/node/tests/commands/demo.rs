@@ -155,6 +155,7 @@ fn a_gpu_builds_the_same_chain() {
 /// Who is faster is measured, kept, and measured again where what was kept cannot be used.
 #[cfg(feature = "gpu")]
 #[test]
+#[ignore = "measures a software adapter several times; run it with .ci/full gpu"]
 fn caps_say_who_is_faster_and_why() {
     let dir = tempfile::tempdir().unwrap();
     let caps = |allowed: &str, args: &[&str]| {

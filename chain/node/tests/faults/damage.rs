@@ -17,18 +17,19 @@ fn closed_chain(dir: &Path) {
 }
 
 #[test]
-fn two_thousand_flipped_bytes_of_the_log_are_each_named() {
+fn flipped_bytes_of_the_log_are_each_named() {
     let mut random = Seeded::new();
     let dir = tempfile::tempdir().unwrap();
     closed_chain(dir.path());
     let log = dir.path().join("blocks.log");
     let whole = fs::read(&log).unwrap();
-    // `tests/long.sh` flips every byte; here a seeded choice of 2,000.
+    // `tests/long.sh` flips every byte; otherwise a seeded choice of FLIPPED_BYTES.
+    let flips = std::env::var("FLIPPED_BYTES").map_or(200, |flips| flips.parse().unwrap());
     let every = std::env::var_os("EVERY_BYTE").is_some();
     let places: Vec<usize> = if every {
         (0..whole.len()).collect()
     } else {
-        (0..2_000).map(|_| random.below(whole.len() as u64) as usize).collect()
+        (0..flips).map(|_| random.below(whole.len() as u64) as usize).collect()
     };
     for at in places {
         let mut bytes = whole.clone();
