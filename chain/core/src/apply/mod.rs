@@ -16,8 +16,11 @@ mod effects;
 pub(crate) mod head;
 pub(crate) mod recent_deltas;
 pub(crate) mod replay;
+mod window;
 
 use tensor_kernels::{DeltaSum, DeltaVector, KernelError};
+
+pub(crate) use window::Window;
 
 use crate::apply::abort::Abort;
 use crate::apply::additions::Classes;
@@ -27,7 +30,7 @@ use crate::apply::effects::Effects;
 use crate::apply::head::{Head, Rules};
 use crate::error::ApplyError;
 use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, tx_root};
-use crate::model::changeset::{BEGIN_WINDOW, Changeset};
+use crate::model::changeset::Changeset;
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::model::verdict::{Accepted, Refusal, Verdict};
 use crate::primitives::ids::TxRoot;
@@ -73,6 +76,7 @@ pub(crate) fn validate(
     rules: &Rules,
     head: &Head,
     state: State<'_>,
+    window: Window,
     batch: Vec<Changeset>,
 ) -> Result<Validated, ApplyError> {
     let height = head.tip.height.next().ok_or(ApplyError::HeightExhausted)?;
@@ -84,7 +88,7 @@ pub(crate) fn validate(
     let (mut verdicts, mut accepted) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
     for (row, changeset) in batch.iter().enumerate() {
         let mut validate_one = || {
-            check_shape(rules, head, changeset)?;
+            check_shape(rules, head, window, changeset)?;
             check_keys(changeset, head, &mut effects, state.index)?;
             let (resolved, merges) = additions::resolve(changeset, row, &classes, &mut effects, state)?;
             let duplicates = merges.iter().filter(|merge| !merge.applied).count();
@@ -108,13 +112,13 @@ pub(crate) fn validate(
     Ok(Validated { verdicts, accepted, omitted: Vec::new(), effects })
 }
 
-/// Requires a begin height within the window below the tip, a delta of the chain's dimension, and that a new codebook
+/// Requires a begin height neither above the tip nor too old, a delta of the chain's dimension, and that a new codebook
 /// has the next epoch.
-fn check_shape(rules: &Rules, head: &Head, changeset: &Changeset) -> Result<(), Abort> {
+fn check_shape(rules: &Rules, head: &Head, window: Window, changeset: &Changeset) -> Result<(), Abort> {
     let tip = head.tip.height;
     match changeset.begin_height() {
         Some(begin) if begin > tip => return Err(Rejection::BeginAboveTip { begin, tip }.into()),
-        Some(begin) if tip.0 - begin.0 > BEGIN_WINDOW => {
+        Some(begin) if window.excludes(changeset, tip) => {
             return Err(Rejection::BeginTooOld { begin, tip }.into());
         }
         _ => {}
@@ -257,7 +261,8 @@ mod tests {
             changeset(delete("c"), [0.0, 1.0]),
         ];
         let validated =
-            validate(&rules, &head, State { index: &index, blocks: &log }, batch.clone()).unwrap();
+            validate(&rules, &head, State { index: &index, blocks: &log }, Window::ForDeltas, batch.clone())
+                .unwrap();
         assert!(matches!(validated.verdicts[0], Err(Refusal::Rejected(Rejection::KeyAbsent { .. }))));
         assert_eq!(validated.verdicts[1], Ok(Accepted::default()));
         assert!(matches!(
@@ -277,7 +282,9 @@ mod tests {
         let stamp = || Stamp::sign(&Identity::from_bytes(&[1; 32]), ChainId::default(), 7, &[]);
         let block = || {
             let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
-            let validated = validate(&rules, &head, State { index: &index, blocks: &log }, batch).unwrap();
+            let validated =
+                validate(&rules, &head, State { index: &index, blocks: &log }, Window::ForDeltas, batch)
+                    .unwrap();
             let summary = |accepted: &_| Summary::of(&rules, stamp(), accepted);
             link(&rules, &head, &index, validated, summary, StateTree::default()).unwrap().block
         };

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::primitives::ids::Height;
-use crate::storage::dir::{DataDir, format_for, holds_chain};
+use crate::storage::dir::{DataDir, format_of_block, holds_chain};
 use crate::storage::error::StoreError;
 use crate::storage::log::{BlockLog, FileLog, LogError, Scan};
 use crate::storage::tables::blocks;
@@ -32,7 +32,7 @@ impl TensorChain {
         let mut last = log.start();
         for block in self.store().blocks() {
             let (offset, block) = block?;
-            dir.raise_format(format_for(&block.changesets)).map_err(StoreError::from)?;
+            dir.raise_format(format_of_block(&block)).map_err(StoreError::from)?;
             last = offset;
         }
         let frames = Scan::new(log, log.start());

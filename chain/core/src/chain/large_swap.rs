@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::TensorChain;
-use crate::error::{ChainError, TransactionFailure};
+use crate::error::ChainError;
 use crate::model::block::CommitReceipt;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Transaction;
@@ -26,12 +26,7 @@ impl TensorChain {
             }
             let update = Transaction::Update { key: key.to_owned(), data: new.to_vec() };
             match self.commit_changeset(Changeset::new(Some(height), BTreeSet::new(), vec![update], None)?) {
-                Err(
-                    ChainError::ConflictDetected { .. }
-                    | ChainError::TransactionFailed(TransactionFailure::Rejected(Rejection::BeginTooOld {
-                        ..
-                    })),
-                ) => {}
+                Err(ChainError::ConflictDetected { .. }) => {}
                 outcome => return outcome,
             }
         }

@@ -11,7 +11,7 @@ use tensor_kernels::KernelError;
 
 use crate::apply::batch::{self, BatchLimits};
 use crate::apply::head::{Head, Rules};
-use crate::apply::{self, Applied, Summary, replay};
+use crate::apply::{self, Applied, Summary, Window, replay};
 use crate::config::Clock;
 use crate::error::{ChainError, TransactionFailure};
 use crate::ledger::background_worker::BackgroundWorker;
@@ -25,7 +25,7 @@ use crate::model::verdict::{Accepted, Commit, Verdict};
 use crate::primitives::encoding::Encode;
 use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::Height;
-use crate::storage::dir::format_for;
+use crate::storage::dir::format_of_block;
 use crate::storage::error::StoreError;
 use crate::storage::log::BlockLog;
 use crate::storage::state_tree::{StateProof, StateTree};
@@ -157,7 +157,7 @@ impl Ledger {
         let mut head = self.writable_head()?;
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
         let tip = Tip::of(block);
-        self.store.raise_format(format_for(&block.changesets))?;
+        self.store.raise_format(format_of_block(block))?;
         self.store.append_replicated(&block.to_bytes(), tip, ops)?;
         self.advance(&mut head, block, tip, tree);
         Ok(())
@@ -175,7 +175,7 @@ impl Ledger {
     /// The block that a batch would become, without writing it.
     pub(crate) fn propose(&self, batch: Vec<Changeset>) -> Result<Block, ChainError> {
         let mut head = self.writable_head()?;
-        let validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;
+        let validated = apply::validate(&self.rules, &head, self.store.state()?, Window::ForDeltas, batch)?;
         if let Some((_, refusal)) = validated.first_refusal() {
             return Err(refusal.to_rejection().into());
         }
@@ -201,7 +201,8 @@ impl Ledger {
     /// Validates a batch and writes a block of the accepted changesets; no block if none is accepted.
     fn write_batch(&self, batch: Vec<Changeset>) -> Result<Vec<Outcome>, ChainError> {
         let mut head = self.writable_head()?;
-        let mut validated = apply::validate(&self.rules, &head, self.store.state()?, batch)?;
+        let mut validated =
+            apply::validate(&self.rules, &head, self.store.state()?, Window::ForDeltas, batch)?;
         let verdicts = std::mem::take(&mut validated.verdicts);
         let receipt = if validated.accepted.is_empty() {
             self.receipt()
@@ -248,7 +249,7 @@ impl Ledger {
         let tip = Tip::of(&block);
         // Said beforehand, in case this does not come to an end.
         *self.lock_failure() = Some(TransactionFailure::WriterLost.into());
-        let raised = self.store.raise_format(format_for(&block.changesets));
+        let raised = self.store.raise_format(format_of_block(&block));
         let written = raised.and_then(|()| self.store.append(&bytes, tip, ops)).map_err(ChainError::from);
         *self.lock_failure() = written.as_ref().err().cloned();
         written?;

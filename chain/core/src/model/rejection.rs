@@ -21,7 +21,7 @@ pub enum Rejection {
         /// The block that holds the other commit.
         with: Height,
     },
-    /// It began more than [`BEGIN_WINDOW`] blocks ago, too long to check for conflicts.
+    /// It began more than [`BEGIN_WINDOW`] blocks ago, too long to check its delta or its additions for conflicts.
     #[error("transaction began at height {begin}, more than {BEGIN_WINDOW} blocks below the tip {tip}")]
     BeginTooOld {
         /// Its begin height.

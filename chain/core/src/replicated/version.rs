@@ -4,13 +4,14 @@
 //! version, raise [`NODE_VERSION`] and the data directory's format, name a constant here, and test for it wherever a
 //! verdict changes. A new kind of entry names its version in [`ControlEntry::since`](super::ControlEntry::since).
 
+use crate::apply::Window;
 use crate::model::changeset::Changeset;
 use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{DecodeError, Reader};
-use crate::storage::dir::{NEWEST_FORMAT, VECTOR_RULES_FORMAT, format_for};
+use crate::storage::dir::{LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, VECTOR_RULES_FORMAT, format_for};
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 4;
+pub const NODE_VERSION: u32 = 5;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
@@ -19,9 +20,17 @@ pub(super) const REQUEST_DIGESTS: u32 = 2;
 pub const VECTOR_RULES: u32 = 3;
 /// From this version on, a chain can be a shard and take part in two-phase commit.
 pub const SHARDS: u32 = 4;
+/// From this version on, a transaction without a supplied delta or an addition may be of any age.
+pub const LONG_TRANSACTIONS: u32 = 5;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
+const _: () = assert!(LONG_TRANSACTIONS_FORMAT == LONG_TRANSACTIONS);
+
+/// The limit on a transaction's age in a cluster of this version.
+pub(super) const fn window(cluster: u32) -> Window {
+    if cluster >= LONG_TRANSACTIONS { Window::ForDeltas } else { Window::ForAll }
+}
 
 /// Checks that a cluster of this version supports a changeset. Call it before proposing or forwarding one: an older
 /// member cannot decode an addition, and takes a contract for an ordinary value.

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use crate::model::block::Block;
 use crate::model::changeset::Changeset;
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, settle_dir, sweep_orphans};
 use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
@@ -25,10 +26,12 @@ use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 /// Name of the file that marks a directory as a chain's data directory and gives its format.
 pub const FORMAT_FILE: &str = "FORMAT";
 /// The highest format that this program opens. A directory starts at format 1 and is raised before it gets a block
-/// that [needs more](format_for). On a cluster node it follows the cluster version.
-pub(crate) const NEWEST_FORMAT: u32 = 4;
+/// that [needs more](format_of_block). On a cluster node it follows the cluster version.
+pub(crate) const NEWEST_FORMAT: u32 = 5;
 /// From this format on, blocks may hold additions and contracts.
 pub(crate) const VECTOR_RULES_FORMAT: u32 = 3;
+/// From this format on, blocks may hold transactions that began before the window.
+pub(crate) const LONG_TRANSACTIONS_FORMAT: u32 = 5;
 const INDEX: &str = "index";
 pub(crate) const VECTORS: &str = "vectors";
 pub(crate) const IDENTITY_FILE: &str = "identity.key";
@@ -174,6 +177,18 @@ pub fn holds_chain(path: impl AsRef<Path>) -> bool {
 pub(crate) fn format_for(changesets: &[Changeset]) -> u32 {
     let uses_vector_rules = |changeset: &Changeset| changeset.has_additions() || changeset.writes_contract();
     if changesets.iter().any(uses_vector_rules) { VECTOR_RULES_FORMAT } else { 1 }
+}
+
+/// The lowest format of a directory that holds this block. An older program takes a block with a long transaction for
+/// an invalid one.
+pub(crate) fn format_of_block(block: &Block) -> u32 {
+    let tip = block.header.height.previous();
+    let is_long = |changeset: &Changeset| tip.is_some_and(|tip| changeset.began_before_window(tip));
+    if block.changesets.iter().any(is_long) {
+        LONG_TRANSACTIONS_FORMAT
+    } else {
+        format_for(&block.changesets)
+    }
 }
 
 /// Refuses a directory in another format, without writing or locking.

@@ -1,4 +1,4 @@
-//! Verdicts in full: through commits and sessions, and behind cluster version 3 and directory format 3.
+//! Verdicts in full: through commits and sessions, and behind cluster versions and directory formats.
 
 use std::fs;
 use std::path::Path;
@@ -7,13 +7,13 @@ use tensor_chain::addition::{Addition, Fault};
 use tensor_chain::contract::{CONTRACT_KEY, Contract, Rule, Shape, Subject};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::replicated::{
-    ControlEntry, DetailedOutcome, ReplicatedChain, ReplicatedEntry, SessionRequest, VECTOR_RULES, Write,
-    WriteOutcome,
+    ControlEntry, DetailedOutcome, LONG_TRANSACTIONS, ReplicatedChain, ReplicatedEntry, SessionRequest,
+    VECTOR_RULES, Write, WriteOutcome,
 };
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
-    ChainError, Changeset, CommitError, Height, Rejection, TensorChain, TensorStore, Transaction,
-    TransactionFailure, VerifyDepth, verify_dir,
+    BEGIN_WINDOW, ChainError, Changeset, CommitError, Height, Rejection, TensorChain, TensorStore,
+    Transaction, TransactionFailure, VerifyDepth, verify_dir,
 };
 
 use crate::common::{chain, config, delta, put};
@@ -139,6 +139,47 @@ fn below_version_3_a_cluster_refuses_additions_and_contracts_and_takes_them_agai
     let after = apply(&node, &requests);
     assert!(after.iter().all(|each| matches!(each.outcome, WriteOutcome::Committed { .. })), "{after:?}");
     assert_eq!((&after[1], format_of(dir.path())), (&before[1], 3));
+}
+
+fn since_genesis(key: &str) -> Changeset {
+    Changeset::new(Some(Height::GENESIS), [].into(), vec![put(key, "x")], None).unwrap()
+}
+
+#[test]
+fn a_long_transaction_raises_the_format_and_replays() {
+    let source = chain();
+    (0..BEGIN_WINDOW).for_each(|_| _ = source.delete("other").unwrap());
+    source.commit_changeset(since_genesis("just in time")).unwrap();
+    let root = tempfile::tempdir().unwrap();
+    let dir = |name: &str| root.path().join(name);
+    let blocks: Vec<_> = source.iter().map(Result::unwrap).collect();
+    crate::common::write_log(&blocks, source.params().unwrap(), &dir("chain"));
+    let chain = TensorChain::with_config(TensorStore::open(dir("chain")).unwrap(), config());
+    chain.initialize().unwrap();
+    chain.backup(dir("before")).unwrap();
+    chain.commit_changeset(since_genesis("long")).unwrap();
+    chain.backup(dir("after")).unwrap();
+    assert_eq!(["before", "chain", "after"].map(|name| format_of(&dir(name))), [1, 5, 5]);
+    verify_dir(dir("after"), VerifyDepth::Full).unwrap();
+}
+
+#[test]
+fn a_cluster_takes_long_transactions_from_version_5_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = cluster_at(LONG_TRANSACTIONS - 1, dir.path());
+    let tip = Height(BEGIN_WINDOW + 1);
+    (1..=tip.0).for_each(|sequence| _ = apply(&node, &[(sequence, plain("other"))]));
+    let too_old = Some(Rejection::BeginTooOld { begin: Height::GENESIS, tip }.into());
+    assert_eq!(apply(&node, &[(tip.0 + 1, since_genesis("a"))])[0].refusal, too_old);
+
+    let next = node.applied().unwrap().unwrap().index + 1;
+    node.apply_control(at(next), &ControlEntry::Version(LONG_TRANSACTIONS)).unwrap();
+    let requests =
+        [(tip.0 + 1, since_genesis("a")), (tip.0 + 2, add(Some(0), &[1.0])), (tip.0 + 3, since_genesis("a"))];
+    let refusals: Vec<_> = apply(&node, &requests).into_iter().map(|outcome| outcome.refusal).collect();
+    // A retry keeps its verdict, and an addition keeps the limit.
+    assert_eq!(refusals, [too_old.clone(), too_old, None]);
+    assert_eq!(format_of(dir.path()), 5);
 }
 
 #[test]

@@ -16,7 +16,8 @@ use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
 use crate::primitives::merkle;
 
-/// Maximum number of blocks between a transaction's begin height and the tip when it commits.
+/// Maximum number of blocks between a transaction's begin height and the tip when it commits, if it has a supplied delta
+/// or an addition. In a cluster below version 5 the limit applies to every transaction.
 pub const BEGIN_WINDOW: u64 = 1_024;
 /// Maximum operations in a block, and therefore in a changeset.
 pub const MAX_BLOCK_TRANSACTIONS: usize = 1_000;
@@ -127,6 +128,11 @@ impl Changeset {
     #[must_use]
     pub fn begin_height(&self) -> Option<Height> {
         self.0.begin_height
+    }
+
+    /// Whether it began more than [`BEGIN_WINDOW`] blocks below `tip`.
+    pub(crate) fn began_before_window(&self, tip: Height) -> bool {
+        self.begin_height().is_some_and(|begin| tip.0.saturating_sub(begin.0) > BEGIN_WINDOW)
     }
 
     /// The read set, ascending.

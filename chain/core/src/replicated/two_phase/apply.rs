@@ -19,6 +19,7 @@ use crate::replicated::entry::LogPosition;
 use crate::replicated::outcome::Remembered;
 use crate::replicated::sessions::{Admission, Sessions};
 use crate::replicated::shard::ShardInfo;
+use crate::replicated::version::window;
 use crate::storage::index::IndexOp;
 
 impl ReplicatedChain {
@@ -187,7 +188,7 @@ impl Turn<'_> {
                 let state = PendingState::Waiting { holders: holders.clone(), key };
                 (StepOutcome::Blocked { holders }, since_ms, state, None)
             }
-            None => match prepare::validate(self.ledger, head, part)? {
+            None => match prepare::validate(self.ledger, head, window(self.chain.cluster_version()), part)? {
                 Ok(intent) => {
                     let (locks, writes) = (locks::count(part), intent.part.changeset().is_some());
                     let outcome = StepOutcome::Prepared { merges: intent.merges.clone() };
@@ -225,7 +226,8 @@ impl Turn<'_> {
             let Some(stamp) = self.entry.stamp.as_ref().filter(is_valid) else {
                 return Ok(StepOutcome::BadStamp);
             };
-            let validated = apply::validate(rules, head, store.state()?, vec![changeset.clone()])?;
+            let window = window(self.chain.cluster_version());
+            let validated = apply::validate(rules, head, store.state()?, window, vec![changeset.clone()])?;
             if let Some((_, refusal)) = validated.first_refusal() {
                 // The locks rule this out. An error would stop every replica; this keeps only these keys locked.
                 return Ok(invalid(tx, &format!("it was prepared and is now refused: {refusal}")));

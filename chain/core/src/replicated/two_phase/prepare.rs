@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::locks::Intent;
 use super::tx::Part;
-use crate::apply;
 use crate::apply::head::Head;
+use crate::apply::{self, Window};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
 use crate::model::addition::{Merge, Step};
@@ -21,6 +21,7 @@ use crate::storage::tables::history;
 pub(super) fn validate(
     ledger: &Ledger,
     head: &Head,
+    window: Window,
     part: &Part,
 ) -> Result<Result<Intent, Refusal>, ChainError> {
     let unchanged = || Intent { part: part.clone(), merges: Vec::new() };
@@ -33,7 +34,7 @@ pub(super) fn validate(
         Part::Read { begin: None, .. } | Part::Exclusive => return Ok(Ok(unchanged())),
     };
     let mut validated =
-        apply::validate(ledger.rules(), head, ledger.store().state()?, vec![changeset.clone()])?;
+        apply::validate(ledger.rules(), head, ledger.store().state()?, window, vec![changeset.clone()])?;
     match validated.verdicts.remove(0) {
         Ok(Accepted { merges, .. }) => {
             // Cannot fail: it is no larger than the changeset.
