@@ -14,7 +14,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 TARGET = "x86_64-unknown-linux-gnu"
 PROGRAMS = ["tensor-node", "tensor-bench"]
-NAMES = ("kernels", "datasets", "chain", "cluster", "gossip", "shards", "client", "node", "bench", "tests")
+NAMES = ("kernels", "datasets", "chain", "cluster", "gossip", "shards", "sql", "client", "node", "bench", "tests")
 CRATES = [f"tensor-{name}" for name in NAMES]
 HEAD = """# Written by unify.py; do not edit.
 

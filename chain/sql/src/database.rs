@@ -1,0 +1,220 @@
+//! What statements need from a chain or a cluster: the calls of the HTTP API.
+
+use std::ops::RangeInclusive;
+
+use async_trait::async_trait;
+use tensor_chain::{Changeset, Transaction};
+use tensor_kernels::Metric;
+
+use crate::error::Result;
+
+/// An embedded chain or a cluster, as one user sees it. An implementation checks that user's role in every call.
+///
+/// A future may be dropped at any time, except that of [`commit`](Self::commit).
+#[async_trait]
+pub trait Database: Send + Sync {
+    /// The dimension of the chain's vectors.
+    async fn dimension(&self) -> Result<usize>;
+
+    /// The latest state. It includes every commit that was acknowledged before the call.
+    async fn snapshot(&self) -> Result<Snapshot>;
+
+    /// The shard that holds a key; 0 without shards.
+    fn shard_of(&self, key: &str) -> u16;
+
+    /// Reads keys, at most [`MAX_KEYS`], and returns one result for each. With [`View::Latest`] each key may be read
+    /// at its own time.
+    async fn get(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>>;
+
+    /// Lists one page of keys, ascending.
+    async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage>;
+
+    /// The exact nearest keys, nearest first and ties by key.
+    async fn nearest(&self, search: &Search, view: &View) -> Result<Vec<Neighbor>>;
+
+    /// Names the kernel and the device that would run a search, for `EXPLAIN`.
+    async fn explain_search(&self, search: &Search) -> Result<SearchMethod>;
+
+    /// One page of a key's changes from a height on, oldest first. The heights are those of the key's shard.
+    async fn history(&self, key: &str, from: u64) -> Result<HistoryPage>;
+
+    /// The first blocks of a range, ascending: at least one, and not much more than 1 MiB. The range is not empty and
+    /// ends at or below the shard's tip. Without `with_changes`, [`BlockSummary::changes`] may be left empty.
+    async fn blocks(
+        &self,
+        shard: u16,
+        heights: RangeInclusive<u64>,
+        with_changes: bool,
+    ) -> Result<Vec<BlockSummary>>;
+
+    /// Commits a changeset atomically. With shards, `begin` takes the place of its begin height, which is that of shard 0.
+    ///
+    /// SQLSTATE 40001 must mean that nothing was written.
+    async fn commit(&self, changeset: Changeset, begin: &Snapshot) -> Result<Receipt>;
+}
+
+/// Most keys in one call of [`Database::get`].
+pub const MAX_KEYS: usize = 128;
+
+/// A consistent state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The height of each shard. Without shards there is one.
+    pub heights: Vec<u64>,
+}
+
+/// The state that a read sees. No height in it is above its shard's tip.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum View {
+    /// The latest state.
+    Latest,
+    /// A state of all shards.
+    At(Snapshot),
+    /// One shard of several, at a height. [`Database::get`] is asked only for keys of that shard.
+    Shard {
+        /// The shard.
+        shard: u16,
+        /// Its height.
+        height: u64,
+    },
+}
+
+/// A key's value.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Entry {
+    /// The height of the block that wrote it.
+    pub height: u64,
+    /// The value.
+    pub content: Content,
+}
+
+/// What a key holds.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Content {
+    /// Any bytes.
+    Bytes(Vec<u8>),
+    /// A vector, as it is stored.
+    Vector(Vec<f32>),
+}
+
+impl Content {
+    /// What an operation leaves in its key; `None` for a deletion.
+    #[must_use]
+    pub fn written_by(operation: &Transaction) -> Option<Self> {
+        match operation {
+            Transaction::Embed { vector, .. } => Some(Self::Vector(vector.to_sparse().to_dense())),
+            other => other.written().map(|bytes| Self::Bytes(bytes.into_owned())),
+        }
+    }
+}
+
+/// Which keys to list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyRange {
+    /// Only keys with this prefix.
+    pub prefix: String,
+    /// Only keys after this one.
+    pub after: Option<String>,
+    /// At most this many, from 1 to 1,000.
+    pub limit: usize,
+}
+
+/// One page of keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyPage {
+    /// The keys, ascending.
+    pub keys: Vec<String>,
+    /// Whether there may be more. The page is not empty then.
+    pub more: bool,
+}
+
+/// A search for the keys with the nearest vectors.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Search {
+    /// The query, with the chain's dimension.
+    pub vector: Vec<f32>,
+    /// The metric.
+    pub metric: Metric,
+    /// The number of keys, from 1 to [`MAX_NEAREST`](tensor_chain::MAX_NEAREST).
+    pub k: usize,
+    /// Only keys with this prefix.
+    pub prefix: String,
+}
+
+/// One result of a search.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Neighbor {
+    /// The key.
+    pub key: String,
+    /// Cosine similarity, dot product or Euclidean distance.
+    pub score: f64,
+    /// The height of the block that wrote its vector.
+    pub height: u64,
+}
+
+/// How a search runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SearchMethod {
+    /// The kernel.
+    pub kernel: String,
+    /// The device.
+    pub device: String,
+}
+
+/// One operation on a key.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Change {
+    /// The key.
+    pub key: String,
+    /// The height of its block.
+    pub height: u64,
+    /// The time of its block, in milliseconds since 1970-01-01 UTC.
+    pub timestamp_ms: u64,
+    /// The operation's [name](Transaction::name), or `add`.
+    pub operation: String,
+    /// What the key held afterwards; `None` after a deletion.
+    pub content: Option<Content>,
+}
+
+/// One page of a key's history.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HistoryPage {
+    /// The changes, oldest first.
+    pub changes: Vec<Change>,
+    /// The height at which the next page starts.
+    pub next: Option<u64>,
+}
+
+/// A block, as the tables `blocks` and `history` show it. Hashes are in hex.
+#[derive(Debug, Clone, PartialEq)]
+pub struct BlockSummary {
+    /// Its height.
+    pub height: u64,
+    /// Its hash.
+    pub hash: String,
+    /// The hash of the block before.
+    pub previous_hash: String,
+    /// Its time, in milliseconds since 1970-01-01 UTC.
+    pub timestamp_ms: u64,
+    /// The node that proposed it.
+    pub proposer: String,
+    /// The number of its changesets.
+    pub transactions: u64,
+    /// The number of their operations.
+    pub operations: u64,
+    /// The root of the state after it.
+    pub state_root: String,
+    /// Its operations, in order.
+    pub changes: Vec<Change>,
+}
+
+/// Where a commit went.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Receipt {
+    /// The height of its block.
+    pub height: u64,
+    /// The hash of that block, in hex.
+    pub hash: String,
+    /// The shard of that block, which is the lowest that it wrote to. `None` without shards.
+    pub shard: Option<u16>,
+}

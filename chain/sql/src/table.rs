@@ -1,0 +1,76 @@
+//! The four tables.
+
+use crate::value::{Column, Type};
+
+/// One of the fixed tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Table {
+    /// The keys whose value is not a vector.
+    Kv,
+    /// The keys whose value is a vector.
+    Vectors,
+    /// Every operation of every block. Read-only.
+    History,
+    /// The block headers. Read-only.
+    Blocks,
+}
+
+impl Table {
+    /// All tables, by name.
+    pub const ALL: [Self; 4] = [Self::Blocks, Self::History, Self::Kv, Self::Vectors];
+
+    /// The table with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|table| table.name() == name)
+    }
+
+    /// Its name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Kv => "kv",
+            Self::Vectors => "vectors",
+            Self::History => "history",
+            Self::Blocks => "blocks",
+        }
+    }
+
+    /// Whether it can be written. These tables have the primary key `key`, and the chain fills in their `height`.
+    #[must_use]
+    pub const fn is_writable(self) -> bool {
+        matches!(self, Self::Kv | Self::Vectors)
+    }
+
+    /// Its columns, in order.
+    #[must_use]
+    pub fn columns(self) -> Vec<Column> {
+        self.fields().iter().map(|&(name, ty)| Column::new(name, ty)).collect()
+    }
+
+    pub(crate) const fn fields(self) -> &'static [(&'static str, Type)] {
+        match self {
+            Self::Kv => &[("key", Type::Text), ("value", Type::Text), ("height", Type::Int8)],
+            Self::Vectors => &[("key", Type::Text), ("embedding", Type::Vector), ("height", Type::Int8)],
+            Self::History => &[
+                ("key", Type::Text),
+                ("height", Type::Int8),
+                ("time", Type::Timestamptz),
+                ("operation", Type::Text),
+                ("value", Type::Text),
+                ("embedding", Type::Vector),
+            ],
+            Self::Blocks => &[
+                ("height", Type::Int8),
+                ("hash", Type::Text),
+                ("previous_hash", Type::Text),
+                ("time", Type::Timestamptz),
+                ("proposer", Type::Text),
+                ("transactions", Type::Int8),
+                ("operations", Type::Int8),
+                ("state_root", Type::Text),
+            ],
+        }
+    }
+}

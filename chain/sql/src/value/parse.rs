@@ -1,0 +1,227 @@
+//! Reads values from PostgreSQL's text format.
+
+use std::num::IntErrorKind;
+
+use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
+
+use super::{Type, Value};
+use crate::error::{Error, Result, SqlState};
+
+/// Most characters of a bad value that an error repeats.
+const ECHOED: usize = 80;
+
+impl Value {
+    /// Reads a value of this type from PostgreSQL's text format. A time without a zone is in UTC.
+    ///
+    /// # Errors
+    /// The text is not a value of the type.
+    pub fn parse(text: &str, ty: Type) -> Result<Self> {
+        let trimmed = text.trim_ascii();
+        let value = match ty {
+            Type::Text if text.contains('\0') => {
+                let message = "invalid byte sequence for encoding \"UTF8\": 0x00";
+                return Err(Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, message));
+            }
+            Type::Text => Some(Self::from(text)),
+            Type::Bool => boolean(trimmed).map(Self::Bool),
+            Type::Int2 | Type::Int4 | Type::Int8 => match trimmed.parse() {
+                Ok(number) => Some(Self::integer(Some(number), ty)?),
+                Err(error) => match error.kind() {
+                    IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => Some(Self::integer(None, ty)?),
+                    _ => None,
+                },
+            },
+            Type::Float4 => trimmed.parse::<f32>().ok().map(|number| Self::Float(number.into())),
+            Type::Float8 => trimmed.parse().ok().map(Self::Float),
+            Type::Bytea => bytea(text).map(Self::Bytes),
+            Type::Timestamptz => timestamp(trimmed).map(Self::Timestamp),
+            Type::Vector => components(trimmed).map(Self::vector).transpose()?,
+            Type::TextArray => array(trimmed, Type::Text)?,
+            Type::Int8Array => array(trimmed, Type::Int8)?,
+            Type::Float8Array => array(trimmed, Type::Float8)?,
+        };
+        value.ok_or_else(|| invalid(text, ty))
+    }
+
+    /// Checks an integer against the range of its type. `None` stands for one that has overflowed already.
+    pub(crate) fn integer(number: Option<i64>, ty: Type) -> Result<Self> {
+        let fits = |number: &i64| match ty {
+            Type::Int2 => i16::try_from(*number).is_ok(),
+            Type::Int4 => i32::try_from(*number).is_ok(),
+            _ => true,
+        };
+        let out_of_range = || Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"));
+        number.filter(fits).map(Self::Int).ok_or_else(out_of_range)
+    }
+
+    /// Checks the components of a vector.
+    ///
+    /// # Errors
+    /// There are none, or one is not finite.
+    pub fn vector(components: Vec<f32>) -> Result<Self> {
+        let fault = match components.iter().find(|component| !component.is_finite()) {
+            Some(component) if component.is_nan() => "NaN not allowed in vector",
+            Some(_) => "infinite value not allowed in vector",
+            None if components.is_empty() => "vector must have at least 1 dimension",
+            None => return Ok(Self::Vector(components)),
+        };
+        Err(Error::new(SqlState::DATA_EXCEPTION, fault))
+    }
+}
+
+fn invalid(text: &str, ty: Type) -> Error {
+    let mut shown: String = text.chars().take(ECHOED).collect();
+    if shown.len() < text.len() {
+        shown.push_str("...");
+    }
+    let state = match ty {
+        Type::Timestamptz => SqlState::INVALID_DATETIME_FORMAT,
+        _ => SqlState::INVALID_TEXT_REPRESENTATION,
+    };
+    let error = Error::new(state, format!("invalid input syntax for type {ty}: \"{shown}\""));
+    if ty == Type::Vector { error.with_hint("Write a vector as '[1,2,3]'.") } else { error }
+}
+
+fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "t" | "true" | "y" | "yes" | "on" | "1" => Some(true),
+        "f" | "false" | "n" | "no" | "off" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// The hex format, or else the escape format.
+fn bytea(text: &str) -> Option<Vec<u8>> {
+    let number = |digits: &[u8], radix| {
+        let sum =
+            digits.iter().try_fold(0, |sum, &digit| Some(sum * radix + char::from(digit).to_digit(radix)?));
+        u8::try_from(sum?).ok()
+    };
+    if let Some(hex) = text.strip_prefix("\\x") {
+        let digits: Vec<u8> = hex.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
+        return digits.chunks(2).map(|pair| number(pair.get(..2)?, 16)).collect();
+    }
+    let (mut rest, mut bytes) = (text.as_bytes(), Vec::new());
+    loop {
+        let (byte, tail) = match rest {
+            [] => return Some(bytes),
+            [b'\\', b'\\', tail @ ..] => (b'\\', tail),
+            [b'\\', tail @ ..] => (number(tail.get(..3)?, 8)?, tail.get(3..)?),
+            [byte, tail @ ..] => (*byte, tail),
+        };
+        bytes.push(byte);
+        rest = tail;
+    }
+}
+
+fn timestamp(text: &str) -> Option<i64> {
+    let text = text.replacen('T', " ", 1);
+    if let Ok(time) = DateTime::parse_from_str(&text, "%Y-%m-%d %H:%M:%S%.f%#z") {
+        return Some(time.timestamp_micros());
+    }
+    let time = NaiveDateTime::parse_from_str(&text, "%Y-%m-%d %H:%M:%S%.f")
+        .or_else(|_| NaiveDateTime::parse_from_str(&text, "%Y-%m-%d %H:%M"))
+        .or_else(|_| NaiveDate::parse_from_str(&text, "%Y-%m-%d").map(|day| day.and_time(NaiveTime::MIN)));
+    time.ok().map(|time| time.and_utc().timestamp_micros())
+}
+
+fn components(text: &str) -> Option<Vec<f32>> {
+    match text.strip_prefix('[')?.strip_suffix(']')?.trim_ascii() {
+        "" => Some(Vec::new()),
+        list => list.split(',').map(|component| component.trim_ascii().parse().ok()).collect(),
+    }
+}
+
+fn array(text: &str, element: Type) -> Result<Option<Value>> {
+    let Some(texts) = elements(text) else { return Ok(None) };
+    let values =
+        texts.iter().map(|text| text.as_ref().map_or(Ok(Value::Null), |text| Value::parse(text, element)));
+    Ok(Some(Value::Array(values.collect::<Result<_>>()?)))
+}
+
+/// The elements of a one-dimensional array, without their quotes.
+fn elements(text: &str) -> Option<Vec<Option<String>>> {
+    let mut rest = text.strip_prefix('{')?.strip_suffix('}')?.trim_ascii();
+    let mut elements = Vec::new();
+    while !rest.is_empty() {
+        if !elements.is_empty() {
+            rest = rest.strip_prefix(',')?.trim_ascii_start();
+        }
+        if let Some(quoted) = rest.strip_prefix('"') {
+            let (mut characters, mut element) = (quoted.chars(), String::new());
+            loop {
+                match characters.next()? {
+                    '"' => break,
+                    '\\' => element.push(characters.next()?),
+                    other => element.push(other),
+                }
+            }
+            elements.push(Some(element));
+            rest = characters.as_str().trim_ascii_start();
+        } else {
+            let (bare, tail) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
+            let bare =
+                Some(bare.trim_ascii()).filter(|bare| !bare.is_empty() && !bare.contains(['{', '}', '"']))?;
+            elements.push((!bare.eq_ignore_ascii_case("null")).then(|| bare.to_owned()));
+            rest = tail;
+        }
+    }
+    Some(elements)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn values_are_read_and_written_as_postgresql_does() {
+        for (ty, input, output) in [
+            (Type::Bool, " Yes", "t"),
+            (Type::Int2, " -32768 ", "-32768"),
+            (Type::Float8, "1e15", "1e+15"),
+            (Type::Float8, "0.00001", "1e-05"),
+            (Type::Float8, "-inf", "-Infinity"),
+            (Type::Bytea, r"a\\\001", r"\x615c01"),
+            (Type::Bytea, r"\x00 fF", r"\x00ff"),
+            (Type::Timestamptz, "2026-01-31T12:00:00.250+02", "2026-01-31 10:00:00.25+00"),
+            (Type::Timestamptz, "2026-01-31T12:00:00Z", "2026-01-31 12:00:00+00"),
+            (Type::Timestamptz, "2026-01-31", "2026-01-31 00:00:00+00"),
+            (Type::Vector, "[1.0, -0.1,1e-4,1e6]", "[1,-0.1,0.0001,1e+06]"),
+            (Type::TextArray, r#"{a , "b\"c",null,"null",""}"#, r#"{a,"b\"c",NULL,"null",""}"#),
+        ] {
+            assert_eq!(Value::parse(input, ty).map(|value| value.to_string()).as_deref(), Ok(output));
+        }
+    }
+
+    #[test]
+    fn bad_values_have_postgresqls_codes() {
+        for (ty, input, code) in [
+            (Type::Int2, "32768", "22003"),
+            (Type::Int8, "9223372036854775808", "22003"),
+            (Type::Int8, "1.5", "22P02"),
+            (Type::Text, "a\0", "22021"),
+            (Type::Bytea, r"\x0", "22P02"),
+            (Type::Timestamptz, "soon", "22007"),
+            (Type::Vector, "[]", "22000"),
+            (Type::Vector, "[NaN]", "22000"),
+            (Type::Vector, "[1,]", "22P02"),
+            (Type::Int8Array, "{1,}", "22P02"),
+            (Type::Int8Array, "{{1}}", "22P02"),
+        ] {
+            assert_eq!(Value::parse(input, ty).map_err(|error| error.state.0), Err(code), "{input}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn whatever_is_read_is_read_again_from_its_text(text in r#"[{\[\\]?[0-9ex,." \\é-]{0,12}[}\]]?"#) {
+            for ty in [Type::Int4, Type::Float8, Type::Bytea, Type::Vector, Type::TextArray, Type::Int8Array] {
+                if let Ok(value) = Value::parse(&text, ty) {
+                    prop_assert_eq!(Value::parse(&value.to_string(), ty), Ok(value));
+                }
+            }
+        }
+    }
+}
