@@ -3,10 +3,13 @@
 use std::ops::RangeInclusive;
 
 use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
 use tensor_chain::{Changeset, Transaction};
 use tensor_kernels::Metric;
 
+pub use crate::chain::Report;
 use crate::error::Result;
+use crate::value::Row;
 
 /// An embedded chain or a cluster, as one user sees it. An implementation checks that user's role in every call.
 ///
@@ -18,6 +21,9 @@ pub trait Database: Send + Sync {
 
     /// The latest state. It includes every commit that was acknowledged before the call.
     async fn snapshot(&self) -> Result<Snapshot>;
+
+    /// The number of shards; 1 without shards.
+    fn shard_count(&self) -> u16;
 
     /// The shard that holds a key; 0 without shards.
     fn shard_of(&self, key: &str) -> u16;
@@ -51,6 +57,15 @@ pub trait Database: Send + Sync {
     ///
     /// SQLSTATE 40001 must mean that nothing was written.
     async fn commit(&self, changeset: Changeset, begin: &Snapshot) -> Result<Receipt>;
+
+    /// [Answers](Report::answer) a report on a shard's chain, with every commit that was acknowledged before the call.
+    async fn report(&self, shard: u16, report: Report) -> Result<Vec<Row>>;
+
+    /// A shard's [`compensation`](crate::local::compensation), which it does not commit. It needs the admin role.
+    async fn compensation(&self, shard: u16, to: u64, from: u64) -> Result<Option<Changeset>>;
+
+    /// The members of the cluster, sorted by node id. With shards, roles and heights are those of shard 0.
+    async fn members(&self) -> Result<Vec<Member>>;
 }
 
 /// Most keys in one call of [`Database::get`].
@@ -80,7 +95,7 @@ pub enum View {
 }
 
 /// A key's value.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
     /// The height of the block that wrote it.
     pub height: u64,
@@ -89,7 +104,7 @@ pub struct Entry {
 }
 
 /// What a key holds.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Content {
     /// Any bytes.
     Bytes(Vec<u8>),
@@ -109,7 +124,7 @@ impl Content {
 }
 
 /// Which keys to list.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRange {
     /// Only keys with this prefix.
     pub prefix: String,
@@ -120,7 +135,7 @@ pub struct KeyRange {
 }
 
 /// One page of keys.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyPage {
     /// The keys, ascending.
     pub keys: Vec<String>,
@@ -142,7 +157,7 @@ pub struct Search {
 }
 
 /// One result of a search.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Neighbor {
     /// The key.
     pub key: String,
@@ -153,7 +168,7 @@ pub struct Neighbor {
 }
 
 /// How a search runs.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchMethod {
     /// The kernel.
     pub kernel: String,
@@ -162,7 +177,7 @@ pub struct SearchMethod {
 }
 
 /// One operation on a key.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Change {
     /// The key.
     pub key: String,
@@ -177,7 +192,7 @@ pub struct Change {
 }
 
 /// One page of a key's history.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HistoryPage {
     /// The changes, oldest first.
     pub changes: Vec<Change>,
@@ -186,7 +201,7 @@ pub struct HistoryPage {
 }
 
 /// A block, as the tables `blocks` and `history` show it. Hashes are in hex.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct BlockSummary {
     /// Its height.
     pub height: u64,
@@ -217,4 +232,21 @@ pub struct Receipt {
     pub hash: String,
     /// The shard of that block, which is the lowest that it wrote to. `None` without shards.
     pub shard: Option<u16>,
+}
+
+/// A member of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    /// Its node id.
+    pub node: String,
+    /// The address of its HTTP API.
+    pub address: String,
+    /// Whether it votes.
+    pub is_voter: bool,
+    /// Its Raft role, such as `leader`. `None` if it did not respond.
+    pub role: Option<String>,
+    /// `healthy`, `warning`, `critical` or `unreachable`.
+    pub health: String,
+    /// Its height. `None` if it did not respond.
+    pub height: Option<u64>,
 }

@@ -1,0 +1,162 @@
+//! The reads of a [`Database`](crate::Database) on one chain. They block. [`Embedded`](crate::Embedded) runs them on
+//! its chain, and a node on the replica of a shard. They fail if a height is above the tip or storage cannot be read.
+
+mod compensation;
+
+use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
+
+use tensor_chain::encoding::Decode;
+use tensor_chain::{Block, ChainError, Height, MAX_BLOCK_BYTES, NearestQuery, TensorChain, Transaction};
+use tensor_kernels::DeltaVector;
+
+pub use compensation::compensation;
+
+use crate::database::{
+    BlockSummary, Change, Content, Entry, HistoryPage, KeyPage, KeyRange, Neighbor, Search, SearchMethod,
+};
+use crate::error::{Error, Result, SqlState};
+
+/// Most blocks in a page.
+const PAGE_BLOCKS: usize = 1_000;
+/// Most operations in a page of a key's history, unless its last block has more.
+const PAGE_CHANGES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+/// Most vector components in the changes of a page. Vectors are stored sparse and returned dense, so a small block can
+/// expand to gigabytes.
+const MAX_COMPONENTS: u64 = 1 << 26;
+
+/// The dimension of the chain's vectors.
+pub fn dimension(chain: &TensorChain) -> Result<usize> {
+    Ok(chain.params()?.embedding_dim.get() as usize)
+}
+
+/// What each key held at a height.
+pub fn get(chain: &TensorChain, keys: &[String], height: u64) -> Result<Vec<Option<Entry>>> {
+    keys.iter().map(|key| entry(chain, key, Height(height))).collect()
+}
+
+fn entry(chain: &TensorChain, key: &str, at: Height) -> Result<Option<Entry>> {
+    let Some((height, bytes)) = chain.get_with_height(key, at)? else { return Ok(None) };
+    // Plain values seldom decode as a vector, so they seldom take the second lookup.
+    let vector =
+        if DeltaVector::from_bytes(&bytes).is_ok() { chain.get_vector(key, Some(at))? } else { None };
+    let content = vector.map_or(Content::Bytes(bytes), |vector| Content::Vector(vector.values));
+    Ok(Some(Entry { height: height.0, content }))
+}
+
+/// One page of the keys at a height.
+pub fn list(chain: &TensorChain, range: &KeyRange, height: u64) -> Result<KeyPage> {
+    let one_more = range.limit.saturating_add(1);
+    let mut keys = chain.list_at(&range.prefix, range.after.as_deref(), one_more, Height(height))?;
+    let more = keys.len() > range.limit;
+    keys.truncate(range.limit);
+    Ok(KeyPage { keys, more })
+}
+
+/// The nearest keys at a height.
+pub fn nearest(chain: &TensorChain, search: &Search, height: u64) -> Result<Vec<Neighbor>> {
+    let query = NearestQuery::new(search.vector.clone(), search.k).metric(search.metric);
+    let found = chain.nearest(&query.prefix(&search.prefix).at(Height(height)))?.results.into_iter();
+    Ok(found.map(|near| Neighbor { key: near.key, score: near.score, height: near.height.0 }).collect())
+}
+
+/// The kernel behind [`nearest`], and what it runs on.
+pub fn search_method(chain: &TensorChain) -> Result<SearchMethod> {
+    let kernels = chain.kernels()?;
+    let cpu = format!("cpu ({}, threads: {})", kernels.isa(), kernels.threads());
+    let device = match (kernels.accelerator(), kernels.selector()) {
+        (Some(gpu), None) => gpu.name(),
+        (None, None) => cpu,
+        (_, Some(_)) => format!("{cpu}, or a GPU if it measures faster"),
+    };
+    Ok(SearchMethod { kernel: format!("search ({})", kernels.kind()), device })
+}
+
+/// One page of a key's changes from a height on.
+pub fn history(chain: &TensorChain, key: &str, from: u64) -> Result<HistoryPage> {
+    let page = chain.timed_history(key, Height(from), PAGE_CHANGES)?;
+    dense_components(page.changes.iter().map(|timed| &timed.operation))?;
+    let changes = page
+        .changes
+        .iter()
+        .map(|timed| change(&timed.operation, timed.addition.is_some(), timed.height, timed.timestamp_ms));
+    Ok(HistoryPage { changes: changes.collect(), next: page.next.map(|height| height.0) })
+}
+
+/// The first blocks of a range: up to 1,000, and about 1 MiB.
+pub fn blocks(
+    chain: &TensorChain,
+    heights: RangeInclusive<u64>,
+    with_changes: bool,
+) -> Result<Vec<BlockSummary>> {
+    let (mut page, mut bytes) = (Vec::new(), 0);
+    for height in heights.take(PAGE_BLOCKS) {
+        let block = block(chain, height)?;
+        let mut summary = summary(&block);
+        bytes += block.changesets.iter().map(|changeset| changeset.encoded_len() as u64).sum::<u64>();
+        if with_changes {
+            bytes += 4 * dense_components(block.transactions())?;
+            let changes = block.operations().map(|(operation, addition)| {
+                change(operation, addition.is_some(), block.header.height, block.header.timestamp_ms)
+            });
+            summary.changes = changes.collect();
+        }
+        page.push(summary);
+        if bytes >= MAX_BLOCK_BYTES as u64 {
+            break;
+        }
+    }
+    Ok(page)
+}
+
+pub(crate) fn block(chain: &TensorChain, height: u64) -> Result<Block> {
+    let missing = || {
+        Error::from(ChainError::BlockNotFound(Height(height)))
+            .with_hint(format!("The chain's height is {}.", chain.height()))
+    };
+    chain.get_block(Height(height))?.ok_or_else(missing)
+}
+
+/// A block without its changes.
+pub(crate) fn summary(block: &Block) -> BlockSummary {
+    let header = &block.header;
+    BlockSummary {
+        height: header.height.0,
+        hash: block.hash().to_string(),
+        previous_hash: header.prev_hash.to_string(),
+        timestamp_ms: header.timestamp_ms,
+        proposer: header.proposer.to_string(),
+        transactions: block.changesets.len() as u64,
+        operations: block.transactions().count() as u64,
+        state_root: header.state_root.to_string(),
+        changes: Vec::new(),
+    }
+}
+
+fn change(operation: &Transaction, is_addition: bool, height: Height, timestamp_ms: u64) -> Change {
+    Change {
+        key: operation.key().to_owned(),
+        height: height.0,
+        timestamp_ms,
+        operation: if is_addition { "add" } else { operation.name() }.to_owned(),
+        content: Content::written_by(operation),
+    }
+}
+
+/// Counts the components of the vectors that the operations write, and refuses too many.
+fn dense_components<'o>(operations: impl Iterator<Item = &'o Transaction>) -> Result<u64> {
+    let dimension = |operation: &Transaction| match operation {
+        Transaction::Embed { vector, .. } => u64::from(vector.dim()),
+        _ => 0,
+    };
+    match operations.map(dimension).sum() {
+        count if count <= MAX_COMPONENTS => Ok(count),
+        count => Err(Error::new(
+            SqlState::PROGRAM_LIMIT_EXCEEDED,
+            format!(
+                "one page of history has {count} vector components: at most {MAX_COMPONENTS} are allowed"
+            ),
+        )
+        .with_hint("Read it with `tensorchain history` or over the HTTP API.")),
+    }
+}
