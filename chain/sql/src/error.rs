@@ -16,6 +16,12 @@ macro_rules! states {
     ($($name:ident = $code:literal,)*) => {
         impl SqlState {
             $(#[doc = $code] pub const $name: Self = Self($code);)*
+
+            /// The constant with this code.
+            #[must_use]
+            pub fn known(code: &str) -> Option<Self> {
+                [$(Self::$name),*].into_iter().find(|state| state.0 == code)
+            }
         }
     };
 }

@@ -1,7 +1,9 @@
 //! SQL over the ledger: four fixed tables, vector search with pgvector's operators, and the `CHAIN` statements.
 //!
-//! Statements run on a [`Database`], which is an embedded chain or a cluster. There is no general query engine: a
-//! statement reads one table, and whatever is not supported is refused with SQLSTATE 0A000.
+//! A [`Session`] runs statements on a [`Database`], which is an embedded chain or a cluster. There is no general query
+//! engine: a statement reads one table, and whatever is not supported is refused with SQLSTATE 0A000.
+//!
+//! A statement passes through `syntax` (tokens), `plan` (clauses, with `expr` for names and types) and `execute`.
 #![forbid(unsafe_code)]
 
 pub mod chain;
@@ -10,6 +12,11 @@ pub mod local;
 
 mod embedded;
 mod error;
+mod execute;
+mod expr;
+mod plan;
+mod session;
+mod syntax;
 mod table;
 mod value;
 
@@ -17,5 +24,7 @@ pub use async_trait::async_trait;
 pub use database::Database;
 pub use embedded::Embedded;
 pub use error::{Error, Result, SqlState};
+pub use session::{Canceller, CopyIn, Limits, Notice, Prepared, Rows, Session, TransactionStatus};
+pub use syntax::{Piece, is_complete, split};
 pub use table::Table;
 pub use value::{Column, Row, Type, Value};

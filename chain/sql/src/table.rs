@@ -2,6 +2,13 @@
 
 use crate::value::{Column, Type};
 
+/// The position of `key` in every table that has it.
+pub(crate) const KEY: usize = 0;
+/// The position of `value` in `kv`, and of `embedding` in `vectors`.
+pub(crate) const CONTENT: usize = 1;
+/// The position of `height` in `kv` and `vectors`.
+pub(crate) const HEIGHT: usize = 2;
+
 /// One of the fixed tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -47,6 +54,14 @@ impl Table {
     #[must_use]
     pub fn columns(self) -> Vec<Column> {
         self.fields().iter().map(|&(name, ty)| Column::new(name, ty)).collect()
+    }
+
+    pub(crate) const fn height_column(self) -> usize {
+        match self {
+            Self::Kv | Self::Vectors => HEIGHT,
+            Self::History => 1,
+            Self::Blocks => 0,
+        }
     }
 
     pub(crate) const fn fields(self) -> &'static [(&'static str, Type)] {

@@ -4,6 +4,9 @@ mod parse;
 mod print;
 
 use std::fmt;
+use std::string::FromUtf8Error;
+
+use serde::{Deserialize, Serialize};
 
 /// The type of a column, a parameter or an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -76,7 +79,7 @@ impl fmt::Display for Type {
 }
 
 /// A value. It displays in PostgreSQL's text format, and `Null` as nothing.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Value {
     /// No value, of any type.
     Null,
@@ -108,19 +111,31 @@ impl Value {
     /// Stored bytes as `text`. Those that are not UTF-8, or have a zero byte, are shown as `\x` and hex digits.
     #[must_use]
     pub fn text_of(bytes: Vec<u8>) -> Self {
-        match Self::stored(bytes) {
-            binary @ Self::Bytes(_) => Self::Text(binary.to_string()),
-            text => text,
+        match String::from_utf8(bytes) {
+            Ok(text) if !text.contains('\0') => Self::Text(text),
+            other => {
+                let bytes = other.map_or_else(FromUtf8Error::into_bytes, String::into_bytes);
+                Self::Text(Self::Bytes(bytes).to_string())
+            }
         }
     }
 
-    /// Stored bytes without loss: as `Text` if they are valid text, or else as `Bytes`.
-    pub(crate) fn stored(bytes: Vec<u8>) -> Self {
-        if bytes.contains(&0) {
-            return Self::Bytes(bytes);
-        }
-        String::from_utf8(bytes).map_or_else(|error| Self::Bytes(error.into_bytes()), Self::Text)
+    /// About the bytes that it takes in memory.
+    pub(crate) fn size(&self) -> usize {
+        size_of::<Self>()
+            + match self {
+                Self::Text(text) => text.len(),
+                Self::Bytes(bytes) => bytes.len(),
+                Self::Vector(components) => size_of_val(components.as_slice()),
+                Self::Array(elements) => elements.iter().map(Self::size).sum(),
+                _ => 0,
+            }
     }
+}
+
+/// About the bytes that rows take in memory.
+pub(crate) fn size_of_rows(rows: &[Row]) -> usize {
+    rows.iter().flatten().map(Value::size).sum()
 }
 
 /// Heights and counts, which never reach 2^63.

@@ -43,6 +43,37 @@ impl Value {
         value.ok_or_else(|| invalid(text, ty))
     }
 
+    /// Checks that a client's value has a type. A text is parsed, and an integer can be a float.
+    pub(crate) fn into_type(self, ty: Type) -> Result<Self> {
+        match (self, ty, ty.element()) {
+            (Self::Text(text), ..) => Self::parse(&text, ty),
+            (Self::Int(number), Type::Int2 | Type::Int4 | Type::Int8, _) => Self::integer(Some(number), ty),
+            (Self::Int(number), Type::Float4 | Type::Float8, _) => Ok(Self::Float(number as f64)),
+            (Self::Vector(components), Type::Vector, _) => Self::vector(components),
+            (Self::Array(elements), _, Some(ty)) => elements
+                .into_iter()
+                .map(|element| element.into_type(ty))
+                .collect::<Result<_>>()
+                .map(Self::Array),
+            (value @ Self::Null, ..)
+            | (value @ Self::Bool(_), Type::Bool, _)
+            | (value @ Self::Float(_), Type::Float4 | Type::Float8, _)
+            | (value @ Self::Bytes(_), Type::Bytea, _)
+            | (value @ Self::Timestamp(_), Type::Timestamptz, _) => Ok(value),
+            _ => Err(Error::new(SqlState::DATATYPE_MISMATCH, format!("expected a value of type {ty}"))),
+        }
+    }
+
+    pub(crate) fn check_dimension(components: &[f32], expected: usize) -> Result<()> {
+        match components.len() {
+            got if got == expected => Ok(()),
+            got => Err(Error::new(
+                SqlState::DATA_EXCEPTION,
+                format!("expected {expected} dimensions, not {got}"),
+            )),
+        }
+    }
+
     /// Checks an integer against the range of its type. `None` stands for one that has overflowed already.
     pub(crate) fn integer(number: Option<i64>, ty: Type) -> Result<Self> {
         let fits = |number: &i64| match ty {

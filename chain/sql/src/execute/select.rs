@@ -1,0 +1,243 @@
+//! Runs `SELECT`: finds the rows, then filters, counts or sorts, limits and projects them.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use futures_util::future::ready;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+
+use super::access::{Access, Keys};
+use super::blocks::{Blocks, history_of};
+use super::keys::State;
+use super::search::IndexSearch;
+use super::sort::Sorter;
+use super::{PAGE_BYTES, Pages, Scope, choose_shard, one_page};
+use crate::database::{Snapshot, View};
+use crate::error::{Error, Result, SqlState};
+use crate::expr::{Expr, fold_all, project};
+use crate::plan::{Select, SortKey};
+use crate::table::{KEY, Table};
+use crate::value::{Row, Value, size_of_rows};
+
+/// A `SELECT` with its parameters put in, and its strategy chosen.
+pub(super) struct Strategy {
+    pub(super) access: Access,
+    pub(super) filter: Expr,
+    /// Empty if the rows arrive in the right order.
+    pub(super) order: Vec<SortKey>,
+    /// Whether blocks are read from the last to the first.
+    pub(super) is_descending: bool,
+    pub(super) search: Option<IndexSearch>,
+    pub(super) offset: usize,
+    /// The offset plus the limit.
+    pub(super) wanted: usize,
+    pub(super) height: Option<u64>,
+    pub(super) shard: Option<u64>,
+}
+
+impl Strategy {
+    pub(super) fn choose(select: &Select, parameters: &[Value]) -> Result<Self> {
+        let number =
+            |expr: &Option<Expr>, clause: &str, state| match expr.as_ref().map(|expr| expr.value(parameters))
+            {
+                Some(Ok(Value::Int(number))) => u64::try_from(number)
+                    .map(Some)
+                    .map_err(|_| Error::new(state, format!("{clause} must not be negative"))),
+                Some(Ok(_)) if state == SqlState::INVALID_PARAMETER_VALUE => {
+                    Err(Error::new(state, format!("{clause} must not be null")))
+                }
+                other => other.transpose().map(|_| None),
+            };
+        let height = number(&select.height, "AS OF HEIGHT", SqlState::INVALID_PARAMETER_VALUE)?;
+        let shard = number(&select.shard, "ON SHARD", SqlState::INVALID_PARAMETER_VALUE)?;
+        let limit = number(&select.limit, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?;
+        let offset = number(&select.offset, "OFFSET", SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?
+            .unwrap_or(0) as usize;
+        let wanted = limit.map_or(usize::MAX, |limit| offset.saturating_add(limit as usize));
+
+        let filter = select.source.filter.fold(parameters)?;
+        let access = Access::choose(select.source.table, &filter);
+        let order = select.order.iter().map(|key| Ok(SortKey { expr: key.expr.fold(parameters)?, ..*key }));
+        let mut order = order.collect::<Result<Vec<_>>>()?;
+        let natural = natural_order(&access, &order);
+        if natural.is_some() {
+            order.clear();
+        }
+        let search = IndexSearch::plan(&access, &filter, &order, wanted);
+        Ok(Self {
+            access,
+            filter,
+            order,
+            is_descending: natural == Some(true),
+            search,
+            offset,
+            wanted,
+            height,
+            shard,
+        })
+    }
+
+    /// The state to read. One with `AS OF HEIGHT` is without the transaction's writes.
+    async fn state(&self, scope: &mut Scope<'_>) -> Result<State> {
+        let database = scope.database.clone();
+        let is_one_key = matches!(&self.access, Access::Keys(_, Keys::Named(keys)) if keys.len() == 1);
+        if matches!(self.access, Access::OneRow)
+            || is_one_key && scope.is_alone && self.height.or(self.shard).is_none()
+        {
+            return Ok(State { database, view: View::Latest, writes: Arc::default() });
+        }
+        if self.height.or(self.shard).is_none() {
+            return scope.state().await;
+        }
+        let shard = choose_shard(self.shard, database.shard_count())?;
+        let (Snapshot { heights }, writes) = match self.height {
+            Some(_) => (database.snapshot().await?, Arc::default()),
+            None => (scope.snapshot().await?, scope.pending.writes()),
+        };
+        let tip = heights.get(usize::from(shard)).copied().unwrap_or(0);
+        let view = match self.height.unwrap_or(tip) {
+            height if height > tip => {
+                let message = format!("height {height} is above the tip, which is at height {tip}");
+                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+            }
+            height if heights.len() > 1 => View::Shard { shard, height },
+            height => View::At(Snapshot { heights: vec![height] }),
+        };
+        Ok(State { database, view, writes })
+    }
+
+    /// The rows that pass the filter.
+    fn rows(&self, state: &State) -> Result<Pages> {
+        let database = state.database.clone();
+        let visible = |heights: &RangeInclusive<u64>, shard: u16| {
+            let tip = match state.view {
+                View::At(ref snapshot) => snapshot.heights.get(usize::from(shard)).copied(),
+                View::Shard { shard: only, height } => (only == shard).then_some(height),
+                View::Latest => None,
+            };
+            tip.map_or(RangeInclusive::new(1, 0), |tip| *heights.start()..=tip.min(*heights.end()))
+        };
+        let pages = match &self.access {
+            Access::OneRow => one_page(vec![Vec::new()]),
+            Access::Keys(table, keys) => state.scan(*table, keys.clone()),
+            Access::HistoryOf(keys, heights) => {
+                let keys = keys.iter().map(|key| (key.clone(), visible(heights, database.shard_of(key))));
+                history_of(database.clone(), keys.filter(|(_, heights)| !heights.is_empty()).collect())
+            }
+            Access::Blocks(table, heights) => {
+                let shard = choose_shard(self.shard, database.shard_count())?;
+                let (table, heights, is_descending) = (*table, visible(heights, shard), self.is_descending);
+                Blocks { database, table, shard, heights, is_descending }.scan()
+            }
+        };
+        Ok(filtered(pages, self.filter.clone()))
+    }
+}
+
+/// If the rows can be read in this order: whether that is backwards.
+fn natural_order(access: &Access, order: &[SortKey]) -> Option<bool> {
+    let is_by = |columns: &[usize]| {
+        order.len() <= columns.len()
+            && order.iter().zip(columns).all(|(key, column)| key.expr == Expr::Column(*column))
+    };
+    let is_ascending = order.iter().all(|key| !key.is_descending);
+    let height = Table::History.height_column();
+    match access {
+        Access::OneRow => Some(false),
+        Access::Keys(..) => (is_ascending && is_by(&[KEY])).then_some(false),
+        Access::HistoryOf(keys, _) => {
+            (is_ascending && (is_by(&[KEY, height]) || keys.len() == 1 && is_by(&[height]))).then_some(false)
+        }
+        Access::Blocks(table, _) => is_by(&[table.height_column()]).then_some(!is_ascending),
+    }
+}
+
+pub(super) fn filtered(pages: Pages, filter: Expr) -> Pages {
+    let keep = move |rows: Vec<Row>| {
+        let kept = rows
+            .into_iter()
+            .filter_map(|row| filter.holds(&row).map(|holds| holds.then_some(row)).transpose());
+        ready(kept.collect())
+    };
+    pages.and_then(keep).boxed()
+}
+
+/// Runs a `SELECT`. Counting and sorting happen in this call; other rows are read as the pages are taken.
+pub(crate) async fn select(select: &Select, parameters: &[Value], scope: &mut Scope<'_>) -> Result<Pages> {
+    let mut strategy = Strategy::choose(select, parameters)?;
+    let mut output = fold_all(&select.output.exprs, parameters)?;
+    let state = strategy.state(scope).await?;
+    let (offset, wanted) = (strategy.offset, strategy.wanted);
+    if let Access::Keys(_, Keys::Named(keys)) = &strategy.access
+        && !scope.is_alone
+        && strategy.height.is_none()
+    {
+        keys.iter().for_each(|key| scope.pending.depend_on(key));
+    }
+    let mut pages = strategy.rows(&state)?;
+    if select.counts {
+        let count = pages.try_fold(0, |count, rows| ready(Ok(count + rows.len()))).await?;
+        return Ok(window(one_page(vec![vec![Value::from(count)]]), offset, wanted));
+    }
+    if strategy.order.is_empty() && !select.locks {
+        return Ok(projected(window(pages, offset, wanted), output));
+    }
+
+    output.extend(select.locks.then_some(Expr::Column(KEY)));
+    if strategy.order.is_empty() {
+        pages = window(pages, 0, wanted);
+    }
+    let mut sorter = Sorter::new(strategy.order, output, wanted, scope.max_rows);
+    match strategy.search.take() {
+        Some(search) => search.run(&state, &strategy.filter, &mut sorter).await?,
+        None => {
+            while let Some(rows) = pages.try_next().await? {
+                rows.iter().try_for_each(|row| sorter.push(row))?;
+            }
+        }
+    }
+    let mut rows = sorter.finish();
+    if select.locks {
+        rows.iter_mut().filter_map(Vec::pop).for_each(|key| scope.pending.depend_on(&key.to_string()));
+    }
+    Ok(stream::iter(in_pages(rows.into_iter().skip(offset).map(Ok))).boxed())
+}
+
+/// The rows from `offset` up to `end`. No page is read after those.
+fn window(pages: Pages, offset: usize, end: usize) -> Pages {
+    let windowed = stream::try_unfold((pages, 0), move |(mut pages, passed): (Pages, usize)| async move {
+        if passed.max(offset) >= end {
+            return Ok(None);
+        }
+        let Some(mut rows) = pages.try_next().await? else { return Ok(None) };
+        rows.truncate(end - passed);
+        let count = rows.len();
+        rows.drain(..offset.saturating_sub(passed).min(count));
+        Ok(Some((rows, (pages, passed + count))))
+    });
+    windowed.boxed()
+}
+
+fn projected(pages: Pages, output: Vec<Expr>) -> Pages {
+    let output = Arc::new(output);
+    let split = pages.map_ok(move |rows| {
+        let output = output.clone();
+        stream::iter(in_pages(rows.into_iter().map(move |row| project(&output, &row))))
+    });
+    split.try_flatten().boxed()
+}
+
+/// Collects rows into pages of about [`PAGE_BYTES`].
+fn in_pages(mut rows: impl Iterator<Item = Result<Row>>) -> impl Iterator<Item = Result<Vec<Row>>> {
+    let mut next_page = move || {
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        while bytes < PAGE_BYTES
+            && let Some(row) = rows.next().transpose()?
+        {
+            bytes += size_of_rows(std::slice::from_ref(&row));
+            page.push(row);
+        }
+        Ok(Some(page).filter(|page| !page.is_empty()))
+    };
+    std::iter::from_fn(move || next_page().transpose())
+}

@@ -1,0 +1,190 @@
+//! Runs `INSERT`, `UPDATE` and `DELETE`: reads the rows that they depend on, and adds operations to the transaction.
+
+use std::collections::BTreeSet;
+
+use futures_util::TryStreamExt;
+use tensor_chain::{MAX_BLOCK_TRANSACTIONS, Operation, TransactionError};
+use tensor_kernels::{DeltaVector, SparseVec};
+
+use super::Scope;
+use super::access::Keys;
+use super::keys::{is_reserved, row_of};
+use super::pending::too_large;
+use super::select::filtered;
+use crate::database::{Content, MAX_KEYS};
+use crate::error::{Error, Result, SqlState};
+use crate::expr::{Expr, fold_all, project};
+use crate::plan::{Action, OnConflict, Source, Write};
+use crate::table::{CONTENT, KEY, Table};
+use crate::value::{Row, Value};
+
+/// Returns the rows that were written, or for `DELETE` the rows that were there. After an error, the transaction may
+/// hold a part of the operations.
+pub(crate) async fn write(write: &Write, parameters: &[Value], scope: &mut Scope<'_>) -> Result<Vec<Row>> {
+    let (table, dimension) = (write.table, scope.database.dimension().await?);
+    match &write.action {
+        Action::Insert(rows, _) if rows.len() > MAX_BLOCK_TRANSACTIONS => Err(too_large()),
+        Action::Insert(rows, on_conflict) => {
+            let of_row = |[key, content]: &[Expr; 2]| {
+                operation(table, vec![key.value(parameters)?, content.value(parameters)?], dimension)
+            };
+            let operations = rows.iter().map(of_row).collect::<Result<Vec<_>>>()?;
+            insert(table, &operations, on_conflict, parameters, scope).await
+        }
+        Action::Update(source, assignment) => {
+            let assignment = fold_all(assignment, parameters)?;
+            change(table, source, parameters, scope, |row| {
+                let operation = assigned(table, &assignment, &row, dimension)?;
+                Ok((written_row(&operation), operation))
+            })
+            .await
+        }
+        Action::Delete(source) => {
+            change(table, source, parameters, scope, |row| {
+                let operation = Operation::Delete { key: row[KEY].to_string() };
+                Ok((row, operation))
+            })
+            .await
+        }
+    }
+}
+
+/// Adds an operation for each row of a source.
+async fn change(
+    table: Table,
+    source: &Source,
+    parameters: &[Value],
+    scope: &mut Scope<'_>,
+    operation_for: impl Fn(Row) -> Result<(Row, Operation)>,
+) -> Result<Vec<Row>> {
+    let filter = source.filter.fold(parameters)?;
+    let keys = Keys::allowed_by(&filter);
+    if let Keys::Named(keys) = &keys {
+        keys.iter().for_each(|key| scope.pending.depend_on(key));
+    }
+    let mut pages = filtered(scope.state().await?.scan(table, keys), filter);
+    let mut changed = Vec::new();
+    while let Some(rows) = pages.try_next().await? {
+        for row in rows {
+            let (row, operation) = operation_for(row)?;
+            scope.pending.push(operation)?;
+            changed.push(row);
+        }
+    }
+    Ok(changed)
+}
+
+/// Adds the operations whose keys do not exist, and treats the others as `on_conflict` says.
+pub(crate) async fn insert(
+    table: Table,
+    operations: &[Operation],
+    on_conflict: &OnConflict,
+    parameters: &[Value],
+    scope: &mut Scope<'_>,
+) -> Result<Vec<Row>> {
+    let update = match on_conflict {
+        OnConflict::Update(assignment, filter) => Some((
+            fold_all(assignment, parameters)?,
+            filter.fold(parameters)?,
+            scope.database.dimension().await?,
+        )),
+        _ => None,
+    };
+    let (mut written, mut written_keys) = (Vec::new(), BTreeSet::new());
+    for operations in operations.chunks(MAX_KEYS) {
+        let keys: Vec<_> = operations.iter().map(|operation| operation.key().to_owned()).collect();
+        let existing = scope.state().await?.get(&keys).await?;
+        for (new, existing) in operations.iter().zip(existing) {
+            let (key, is_repeated) = (new.key(), written_keys.contains(new.key()));
+            scope.pending.depend_on(key);
+            let operation = match (existing, &update) {
+                (None, _) if !is_repeated => new.clone(),
+                (Some((other, _)), _) if other != table => return Err(in_other_table(key, other)),
+                (_, Some(_)) if is_repeated => {
+                    let message = format!("ON CONFLICT DO UPDATE cannot change key \"{key}\" a second time");
+                    return Err(Error::new(SqlState::CARDINALITY_VIOLATION, message));
+                }
+                (Some((_, old)), Some((assignment, filter, dimension))) => {
+                    let both = [old, written_row(new)].concat();
+                    if !filter.holds(&both)? {
+                        continue;
+                    }
+                    assigned(table, assignment, &both, *dimension)?
+                }
+                _ if matches!(on_conflict, OnConflict::Skip) => continue,
+                _ => return Err(duplicate(key, table)),
+            };
+            written.push(written_row(&operation));
+            written_keys.insert(key);
+            scope.pending.push(operation)?;
+        }
+    }
+    Ok(written)
+}
+
+fn duplicate(key: &str, table: Table) -> Error {
+    let message = format!(
+        "duplicate key value violates unique constraint \"{}_pkey\": key \"{key}\" exists",
+        table.name()
+    );
+    Error::new(SqlState::UNIQUE_VIOLATION, message)
+        .with_hint("To replace it, use INSERT with ON CONFLICT (key) DO UPDATE.")
+}
+
+fn in_other_table(key: &str, other: Table) -> Error {
+    let error = Error::new(SqlState::UNIQUE_VIOLATION, format!("key \"{key}\" exists in {}", other.name()));
+    error.with_hint("kv and vectors share their keys. Use another key, or delete that row first.")
+}
+
+/// The operation that gives an existing row its new content.
+fn assigned(table: Table, assignment: &[Expr], row: &[Value], dimension: usize) -> Result<Operation> {
+    let new = project(assignment, row)?;
+    if new.get(KEY) != row.get(KEY) {
+        return Err(Error::unsupported("changing a key", "Delete the row and insert it under the new key."));
+    }
+    operation(table, new, dimension)
+}
+
+/// The row as it will be stored.
+fn written_row(operation: &Operation) -> Row {
+    Content::written_by(operation).map(|content| row_of(operation.key(), content, None).1).unwrap_or_default()
+}
+
+/// The operation that writes a key and its content.
+pub(crate) fn operation(table: Table, row: Row, dimension: usize) -> Result<Operation> {
+    let null = |column: usize| {
+        let (column, table) = (table.fields()[column].0, table.name());
+        let message =
+            format!("null value in column \"{column}\" of relation \"{table}\" violates not-null constraint");
+        Error::new(SqlState::NOT_NULL_VIOLATION, message)
+    };
+    let mut values = row.into_iter();
+    let Some(Value::Text(key)) = values.next() else { return Err(null(KEY)) };
+    if is_reserved(&key) {
+        return Err(Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("key \"{key}\" is reserved for the chain"),
+        ));
+    }
+    let operation = match values.next() {
+        Some(Value::Text(text)) => Operation::Put { key, data: text.into_bytes() },
+        Some(Value::Bytes(data)) => Operation::Put { key, data },
+        Some(Value::Vector(components)) => Operation::Embed { key, vector: rounded(&components, dimension)? },
+        _ => return Err(null(CONTENT)),
+    };
+    operation.check().map(|()| operation).map_err(|error| match error {
+        TransactionError::KeyLength { got: 0 } => {
+            Error::new(SqlState::CHECK_VIOLATION, "a key must not be empty")
+        }
+        other => Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, other.to_string()),
+    })
+}
+
+/// A vector in the chain's 16-bit fixed point.
+pub(crate) fn rounded(components: &[f32], dimension: usize) -> Result<DeltaVector> {
+    Value::check_dimension(components, dimension)?;
+    let vector = SparseVec::from_dense(components).and_then(|sparse| DeltaVector::from_sparse(&sparse));
+    vector.map_err(|error| {
+        Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("the vector cannot be stored: {error}"))
+    })
+}

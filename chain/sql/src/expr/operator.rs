@@ -1,0 +1,210 @@
+//! What the operators and functions compute.
+
+use std::cmp::Ordering;
+
+use tensor_kernels::Metric;
+
+use super::{compare, like};
+use crate::error::{Error, Result, SqlState};
+use crate::value::{Type, Value};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    Less,
+    AtMost,
+    Equal,
+    NotEqual,
+    AtLeast,
+    Greater,
+}
+
+impl Comparison {
+    /// The comparison that says the same with the operands exchanged.
+    pub(super) const fn mirrored(self) -> Self {
+        match self {
+            Self::Less => Self::Greater,
+            Self::AtMost => Self::AtLeast,
+            Self::AtLeast => Self::AtMost,
+            Self::Greater => Self::Less,
+            symmetric => symmetric,
+        }
+    }
+
+    const fn accepts(self, order: Ordering) -> bool {
+        match self {
+            Self::Less => order.is_lt(),
+            Self::AtMost => order.is_le(),
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::AtLeast => order.is_ge(),
+            Self::Greater => order.is_gt(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    Remainder,
+}
+
+/// An operator or a function. All but the first three give NULL if an operand is NULL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operator {
+    IsNull,
+    Array,
+    /// Whether the first operand is in the second, an array.
+    In,
+    Not,
+    Compare(Comparison),
+    /// On two numbers of this type.
+    Arithmetic(Arithmetic, Type),
+    Concatenate,
+    Like,
+    /// Rewrites a pattern for `LIKE ... ESCAPE`.
+    Escape,
+    Lower,
+    Upper,
+    Length,
+    /// pgvector's `<=>`, `<->` or `<#>`.
+    Distance(Metric),
+    Cast(Type),
+    /// Checks that a vector has this dimension.
+    Dimension(usize),
+    /// Shows the stored bytes of a `value` column as text.
+    StoredText,
+}
+
+impl Operator {
+    pub(super) fn apply(self, operands: &[&Value]) -> Result<Value> {
+        use Value::{Array, Bool, Bytes, Float, Int, Null, Text, Vector};
+        Ok(match (self, operands) {
+            (Self::IsNull, [value]) => Bool(**value == Null),
+            (Self::Array, _) => Array(operands.iter().copied().cloned().collect()),
+            (Self::In, [tested, Array(values)]) => {
+                match values.iter().find(|value| compare(value, tested).is_eq()) {
+                    _ if values.is_empty() => Bool(false),
+                    Some(value) if *value != Null => Bool(true),
+                    _ if **tested == Null || values.contains(&Null) => Null,
+                    _ => Bool(false),
+                }
+            }
+            _ if operands.contains(&&Null) => Null,
+            (Self::Not, [Bool(truth)]) => Bool(!truth),
+            (Self::Compare(comparison), [left, right]) => Bool(comparison.accepts(compare(left, right))),
+            (Self::Arithmetic(operation, ty), [Int(left), Int(right)]) => {
+                operation.on_integers(*left, *right, ty)?
+            }
+            (Self::Arithmetic(operation, _), [Float(left), Float(right)]) => {
+                operation.on_floats(*left, *right)?
+            }
+            (Self::Concatenate, [Text(left), Text(right)]) => Text([left.as_str(), right].concat()),
+            (Self::Like, [Text(text), Text(pattern)]) => Bool(like::matches(text, pattern)?),
+            (Self::Escape, [Text(pattern), Text(escape)]) => Text(like::with_backslash(pattern, escape)?),
+            (Self::Lower, [Text(text)]) => Text(text.to_lowercase()),
+            (Self::Upper, [Text(text)]) => Text(text.to_uppercase()),
+            (Self::Length, [Text(text)]) => text.chars().count().into(),
+            (Self::Length, [Bytes(bytes)]) => bytes.len().into(),
+            (Self::Length, [Vector(components)]) => components.len().into(),
+            (Self::Distance(metric), [Vector(left), Vector(right)]) => Float(distance(metric, left, right)?),
+            (Self::Cast(ty), [value]) => cast(value, ty)?,
+            (Self::Dimension(expected), [Vector(components)]) => {
+                Value::check_dimension(components, expected)?;
+                Vector(components.clone())
+            }
+            (Self::StoredText, [Bytes(bytes)]) => Value::text_of(bytes.clone()),
+            _ => {
+                return Err(Error::new(
+                    SqlState::INTERNAL_ERROR,
+                    format!("{self:?} got operands of other types"),
+                ));
+            }
+        })
+    }
+}
+
+impl Arithmetic {
+    fn on_integers(self, left: i64, right: i64, ty: Type) -> Result<Value> {
+        let result = match self {
+            Self::Divide | Self::Remainder if right == 0 => return Err(division_by_zero()),
+            Self::Add => left.checked_add(right),
+            Self::Subtract => left.checked_sub(right),
+            Self::Multiply => left.checked_mul(right),
+            Self::Divide => left.checked_div(right),
+            Self::Remainder => Some(left.wrapping_rem(right)),
+        };
+        Value::integer(result, ty)
+    }
+
+    fn on_floats(self, left: f64, right: f64) -> Result<Value> {
+        let result = match self {
+            Self::Divide | Self::Remainder if right == 0.0 => return Err(division_by_zero()),
+            Self::Add => left + right,
+            Self::Subtract => left - right,
+            Self::Multiply => left * right,
+            Self::Divide => left / right,
+            Self::Remainder => left % right,
+        };
+        if result.is_infinite() && left.is_finite() && right.is_finite() {
+            return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
+        }
+        Ok(Value::Float(result))
+    }
+}
+
+fn division_by_zero() -> Error {
+    Error::new(SqlState::DIVISION_BY_ZERO, "division by zero")
+}
+
+/// pgvector's distances, for which smaller is nearer. The cosine distance of a zero vector is NaN.
+pub(crate) fn distance(metric: Metric, left: &[f32], right: &[f32]) -> Result<f64> {
+    if left.len() != right.len() {
+        let message = format!("different vector dimensions {} and {}", left.len(), right.len());
+        return Err(Error::new(SqlState::DATA_EXCEPTION, message));
+    }
+    let sum = |term: fn(f64, f64) -> f64| {
+        left.iter().zip(right).fold(0.0, |sum, (&x, &y)| sum + term(x.into(), y.into()))
+    };
+    Ok(match metric {
+        Metric::Cosine => {
+            1.0 - (sum(|x, y| x * y) / (sum(|x, _| x * x) * sum(|_, y| y * y)).sqrt()).clamp(-1.0, 1.0)
+        }
+        Metric::Dot => -sum(|x, y| x * y),
+        Metric::L2 => sum(|x, y| (x - y) * (x - y)).sqrt(),
+    })
+}
+
+/// Converts a value that is not NULL. `coerce` decides which conversions are allowed.
+fn cast(value: &Value, ty: Type) -> Result<Value> {
+    let as_f32 = |element: &Value| match element {
+        Value::Float(number) => Ok(*number as f32),
+        Value::Int(number) => Ok(*number as f32),
+        _ => Err(Error::new(SqlState::DATA_EXCEPTION, "array must not contain nulls")),
+    };
+    match (value, ty) {
+        (Value::Null, _) => Ok(Value::Null),
+        (Value::Text(text), _) => Value::parse(text, ty),
+        (Value::Bool(truth), Type::Text) => Ok(truth.to_string().into()),
+        (_, Type::Text) => Ok(value.to_string().into()),
+        (Value::Int(number), Type::Float4 | Type::Float8) => cast(&Value::Float(*number as f64), ty),
+        (Value::Int(number), _) => Value::integer(Some(*number), ty),
+        (Value::Float(number), Type::Float4) => Ok(Value::Float(f64::from(*number as f32))),
+        (Value::Float(number), Type::Int2 | Type::Int4 | Type::Int8) => {
+            let in_range = (i64::MIN as f64..i64::MAX as f64).contains(number);
+            Value::integer(in_range.then(|| number.round_ties_even() as i64), ty)
+        }
+        (Value::Vector(components), Type::Float8Array) => {
+            Ok(Value::Array(components.iter().map(|&component| Value::Float(component.into())).collect()))
+        }
+        (Value::Array(elements), _) => match ty.element() {
+            Some(ty) => {
+                elements.iter().map(|element| cast(element, ty)).collect::<Result<_>>().map(Value::Array)
+            }
+            None => Value::vector(elements.iter().map(as_f32).collect::<Result<_>>()?),
+        },
+        _ => Ok(value.clone()),
+    }
+}
