@@ -2,8 +2,11 @@
 
 use std::fmt;
 
+use tensor_chain::log::LogError;
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{ChainError, ChangesetError, CommitError, Rejection, TransactionFailure, VectorError};
+use tensor_chain::{
+    ChainError, ChangesetError, CommitError, Rejection, StoreError, TransactionFailure, VectorError,
+};
 
 /// The result of anything in this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -176,12 +179,24 @@ impl From<ChainError> for Error {
             ChainError::NotInitialized | ChainError::CodebookError(_) => {
                 SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
             }
+            ChainError::StorageError(ref cause) if is_corruption(cause) => SqlState::DATA_CORRUPTED,
             ChainError::StorageError(_) => SqlState::IO_ERROR,
             ChainError::ValidationFailed { .. } | ChainError::Diverged(_) => SqlState::DATA_CORRUPTED,
             _ => SqlState::INTERNAL_ERROR,
         };
         Self::new(state, error.to_string())
     }
+}
+
+const fn is_corruption(error: &StoreError) -> bool {
+    matches!(
+        error,
+        StoreError::Log(LogError::Corrupt { .. })
+            | StoreError::Value { .. }
+            | StoreError::Block { .. }
+            | StoreError::State { .. }
+            | StoreError::OtherTip { .. }
+    )
 }
 
 impl From<CommitError> for Error {

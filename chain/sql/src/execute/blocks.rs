@@ -92,7 +92,7 @@ fn change_row(Change { key, height, timestamp_ms, operation, content }: Change) 
     vec![key.into(), height.into(), Value::from_unix_ms(timestamp_ms), operation.into(), value, embedding]
 }
 
-fn block_row(block: BlockSummary) -> Row {
+pub(crate) fn block_row(block: BlockSummary) -> Row {
     vec![
         block.height.into(),
         block.hash.into(),

@@ -1,7 +1,7 @@
 //! Runs plans against a [`Database`]. Rows travel in pages, so memory does not follow the size of a result.
 
 mod access;
-mod blocks;
+pub(crate) mod blocks;
 mod explain;
 mod keys;
 mod pending;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryStreamExt;
 use tensor_chain::Operation;
 use tokio::time::{Instant, sleep};
 
@@ -124,11 +125,9 @@ impl Session {
             }
             Plan::Chain(statement) if statement.writes() => {
                 self.forbid_transaction(statement.tag())?;
-                (
-                    Some(statement.tag().to_owned()),
-                    statement.run(self.database.clone(), parameters).await?,
-                    true,
-                )
+                // It reads first, and commits when its rows are taken.
+                let commit = budget.spend(statement.run(self.database.clone(), parameters)).await?;
+                (Some(statement.tag().to_owned()), one_page(commit.try_concat().await?), true)
             }
             Plan::Chain(statement) => {
                 let pages = budget.spend(statement.run(self.database.clone(), parameters)).await?;
