@@ -6,10 +6,10 @@
 //! A statement passes through `syntax` (tokens), `plan` (clauses, with `expr` for names and types) and `execute`.
 #![forbid(unsafe_code)]
 
-pub mod chain;
 pub mod database;
 pub mod local;
 
+mod chain;
 mod embedded;
 mod error;
 mod execute;

@@ -41,3 +41,38 @@ pub(super) fn leader(members: &[Member]) -> Vec<Row> {
 fn leader_of(members: &[Member]) -> Option<&Member> {
     members.iter().find(|member| member.role.as_deref() == Some("leader"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::value::Value;
+
+    fn member(node: &str, role: Option<&str>) -> Member {
+        Member {
+            node: node.to_owned(),
+            address: format!("{node}:8000"),
+            is_voter: true,
+            role: role.map(str::to_owned),
+            health: if role.is_some() { "healthy" } else { "unreachable" }.to_owned(),
+            height: role.map(|_| 7),
+        }
+    }
+
+    fn text(rows: &[Row]) -> Vec<String> {
+        rows.iter().map(|row| row.iter().map(Value::to_string).collect::<Vec<_>>().join("|")).collect()
+    }
+
+    #[test]
+    fn the_leader_and_silent_members_are_shown() {
+        let members =
+            [member("node1", Some("follower")), member("node2", Some("leader")), member("node3", None)];
+        assert_eq!(text(&status(&members)), ["Cluster: 3 nodes, leader: node2|3|3|2|node2"]);
+        assert_eq!(
+            text(&nodes(&members[1..])),
+            ["node2|node2:8000|t|leader|healthy|7", "node3|node3:8000|t||unreachable|"]
+        );
+        assert_eq!(text(&leader(&members)), ["node2|node2:8000"]);
+        assert_eq!(text(&status(&members[..1])), ["Cluster: 1 node, leader: none|1|1|1|"]);
+        assert!(leader(&members[..1]).is_empty());
+    }
+}

@@ -6,19 +6,19 @@ mod cluster;
 mod codebooks;
 mod grammar;
 mod report;
-mod tokens;
 
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 
-pub use grammar::parse;
+pub(crate) use grammar::parse;
 pub use report::Report;
 
 use self::argument::Argument;
 use self::report::{Fields, Question, block_columns, columns};
 use crate::database::{Change, Content, Database};
 use crate::error::{Error, Result, SqlState};
+use crate::execute::choose_shard;
 use crate::table::Table;
 use crate::value::{Column, Row, Type, Value};
 
@@ -29,7 +29,7 @@ const ROLLBACK: Fields = &[("restored_keys", Type::Int8), ("height", Type::Int8)
 
 /// A parsed statement.
 #[derive(Debug)]
-pub struct Statement {
+pub(crate) struct Statement {
     kind: Kind,
     /// The argument of `ON SHARD`.
     shard: Option<Argument>,
@@ -63,12 +63,12 @@ struct Range {
 
 impl Statement {
     /// The types of `$1`, `$2` and so on.
-    pub fn parameters(&self) -> Vec<Type> {
+    pub(crate) fn parameters(&self) -> Vec<Type> {
         self.parameters.clone()
     }
 
     /// The columns of its result.
-    pub fn columns(&self) -> Vec<Column> {
+    pub(crate) fn columns(&self) -> Vec<Column> {
         columns(match self.kind {
             Kind::Tip => return block_columns(report::TIP),
             Kind::Block(_) => return block_columns(report::BLOCK),
@@ -89,17 +89,20 @@ impl Statement {
     }
 
     /// The command tag.
-    pub const fn tag(&self) -> &'static str {
+    pub(crate) const fn tag(&self) -> &'static str {
         if self.writes() { "ROLLBACK CHAIN" } else { "SHOW" }
     }
 
     /// Whether it commits a transaction of its own.
-    pub const fn writes(&self) -> bool {
+    pub(crate) const fn writes(&self) -> bool {
         matches!(self.kind, Kind::Rollback(_))
     }
 
     /// Runs the statement with values for its parameters, and returns its rows in pages.
-    pub async fn run(
+    ///
+    /// This call only reads, so it may be cancelled. A statement that [writes](Self::writes) commits when its stream is
+    /// polled, which must then be read to its end.
+    pub(crate) async fn run(
         &self,
         database: Arc<dyn Database>,
         values: &[Value],
@@ -132,7 +135,8 @@ impl Statement {
                 return Ok(history(database, key));
             }
             Kind::Rollback(to) => {
-                return page(vec![roll_back(&*database, shard()?, to.number(values)?).await?]);
+                let (shard, to) = (shard()?, to.number(values)?);
+                return roll_back(database, shard, to).await;
             }
             Kind::ClusterStatus => return page(cluster::status(&database.members().await?)),
             Kind::ClusterNodes => return page(cluster::nodes(&database.members().await?)),
@@ -141,24 +145,6 @@ impl Statement {
         // Every shard has the same global codebook.
         let is_shared = question == Question::GlobalCodebook && named_shard.is_none();
         page(database.report(if is_shared { 0 } else { shard()? }, Report(question)).await?)
-    }
-}
-
-fn choose_shard(named: Option<u64>, count: u16) -> Result<u16> {
-    let refuse = |message: String| {
-        let hint = match count {
-            0 | 1 => "There are no shards here. Leave out ON SHARD.".to_owned(),
-            _ => format!("End the statement with ON SHARD n, where n is from 0 to {}.", count - 1),
-        };
-        Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(hint)
-    };
-    match named {
-        None if count > 1 => {
-            Err(refuse("each shard has its own chain, so this statement needs one".to_owned()))
-        }
-        None => Ok(0),
-        Some(named) => (u16::try_from(named).ok().filter(|&shard| shard < count))
-            .ok_or_else(|| refuse(format!("there is no shard {named}"))),
     }
 }
 
@@ -187,16 +173,25 @@ fn history_row(Change { key, height, timestamp_ms, operation, content }: Change)
     vec![key.into(), height.into(), Value::from_unix_ms(timestamp_ms), operation.into(), value, embedding]
 }
 
-/// Commits the transaction that restores the state at `to`. If nothing differs, there is no block.
-async fn roll_back(database: &dyn Database, shard: u16, to: u64) -> Result<Row> {
+/// Finds the transaction that restores the state at `to`, and returns the stream that commits it. If nothing differs,
+/// there is no block.
+async fn roll_back(
+    database: Arc<dyn Database>,
+    shard: u16,
+    to: u64,
+) -> Result<BoxStream<'static, Result<Vec<Row>>>> {
     let begin = database.snapshot().await?;
     let from = begin.heights.get(usize::from(shard)).copied();
     let from =
         from.ok_or_else(|| Error::new(SqlState::INTERNAL_ERROR, format!("shard {shard} has no height")))?;
-    let Some(changeset) = database.compensation(shard, to, from).await? else {
-        return Ok(vec![Value::Int(0), Value::Null, Value::Null]);
+    let changeset = database.compensation(shard, to, from).await?;
+    let commit = async move {
+        let Some(changeset) = changeset else {
+            return Ok(vec![vec![Value::Int(0), Value::Null, Value::Null]]);
+        };
+        let keys = changeset.transactions().len();
+        let receipt = database.commit(changeset, &begin).await?;
+        Ok(vec![vec![keys.into(), receipt.height.into(), receipt.hash.into()]])
     };
-    let keys = changeset.transactions().len();
-    let receipt = database.commit(changeset, &begin).await?;
-    Ok(vec![keys.into(), receipt.height.into(), receipt.hash.into()])
+    Ok(stream::once(commit).boxed())
 }

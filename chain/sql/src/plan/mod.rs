@@ -58,7 +58,8 @@ pub(crate) struct Output {
 impl Statement {
     /// Reads one statement without its semicolon. `declared` has the types that the client gave to parameters.
     pub(crate) fn parse(sql: &str, declared: &[Option<Type>]) -> Result<Self> {
-        if let Some(statement) = chain::parse(sql)? {
+        let mut reader = Reader::new(sql)?;
+        if let Some(statement) = chain::parse(&mut reader)? {
             let (inferred, columns) = (statement.parameters(), Some(statement.columns()));
             let ty = |index| declared.get(index).copied().flatten().or_else(|| inferred.get(index).copied());
             let parameters =
@@ -70,7 +71,6 @@ impl Statement {
                 columns,
             });
         }
-        let mut reader = Reader::new(sql)?;
         let mut binder = Binder::new(reader.text, declared);
         let (plan, columns) = if let Some(control) = Control::parse(&mut reader, &mut binder)? {
             let columns = control.columns();
