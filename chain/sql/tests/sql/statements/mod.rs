@@ -1,6 +1,7 @@
 //! The `CHAIN`, `CODEBOOK` and `CLUSTER` statements on an embedded chain.
 
 mod examples;
+mod manual;
 mod mistakes;
 mod rollback;
 
