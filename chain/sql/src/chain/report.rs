@@ -8,6 +8,7 @@ use tensor_kernels::SparseVec;
 
 use super::codebooks;
 use crate::error::{Error, Result, SqlState};
+use crate::execute::blocks::block_row;
 use crate::local;
 use crate::table::Table;
 use crate::value::Type::{Float8, Int8, Int8Array, Text, TextArray, Vector};
@@ -76,7 +77,8 @@ impl Report {
         let row = match &self.0 {
             Question::Height => vec![chain.height().0.into()],
             Question::Tip => {
-                [header(&local::block(chain, chain.height().0)?), vec![finalized.into()]].concat()
+                [block_row(local::summary(&local::block(chain, chain.height().0)?)), vec![finalized.into()]]
+                    .concat()
             }
             Question::Block { height } => block(&local::block(chain, *height)?)?,
             Question::Verify => {
@@ -97,26 +99,11 @@ impl Report {
     }
 }
 
-/// The columns of `blocks`.
-fn header(block: &Block) -> Row {
-    let summary = local::summary(block);
-    vec![
-        summary.height.into(),
-        summary.hash.into(),
-        summary.previous_hash.into(),
-        Value::from_unix_ms(summary.timestamp_ms),
-        summary.proposer.into(),
-        summary.transactions.into(),
-        summary.operations.into(),
-        summary.state_root.into(),
-    ]
-}
-
 fn block(block: &Block) -> Result<Row> {
     let keys: BTreeSet<_> = block.transactions().map(Transaction::key).collect();
     let codes = block.header.quantized_codes.iter().map(|&code| Value::Int(code.into()));
     let delta = block.header.delta.to_sparse().map_err(ChainError::from)?;
-    let mut row = header(block);
+    let mut row = block_row(local::summary(block));
     row.extend([
         Value::Array(keys.into_iter().map(Value::from).collect()),
         block.header.codebook_epoch.into(),

@@ -1,4 +1,5 @@
 //! SQL on an embedded chain.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+mod statements;
 mod tables;

@@ -9,7 +9,8 @@ async fn the_examples_of_the_manual_hold() {
     let mut lines = examples.flat_map(str::lines).peekable();
     let (mut db, mut compared) = (Fixture::new(), 0);
     while let Some(sql) = lines.next() {
-        let rows: Vec<_> = db.ask(sql).await.rows.iter().map(|row| format!("-- {}", row.join(" | "))).collect();
+        let rows: Vec<_> =
+            db.ask(sql).await.rows.iter().map(|row| format!("-- {}", row.join(" | "))).collect();
         let shown: Vec<_> = std::iter::from_fn(|| lines.next_if(|line| line.starts_with("--"))).collect();
         if !shown.is_empty() {
             assert_eq!(rows, shown, "{sql}");
