@@ -197,9 +197,7 @@ impl Exchange {
             Ok(read) => read.map_err(|error| broken(endpoint, error.to_string()))?,
             Err(_) => return Err(broken(endpoint, "timed out reading the response body".to_owned())),
         }
-        if let Some(connection) = coming.into_connection() {
-            self.pool.keep(endpoint, connection);
-        }
+        self.recycle(endpoint, coming);
         Ok(Answer {
             status: head.status,
             height: head.height,
@@ -207,6 +205,13 @@ impl Exchange {
             body,
             may_be_done_before: false,
         })
+    }
+
+    /// Keeps the connection of a response that has been read to its end.
+    pub(crate) fn recycle(&self, endpoint: &Endpoint, response: Body) {
+        if let Some(connection) = response.into_connection() {
+            self.pool.keep(endpoint, connection);
+        }
     }
 
     /// The node to ask first.

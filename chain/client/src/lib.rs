@@ -33,6 +33,7 @@ mod request;
 mod session;
 mod shards;
 mod socket;
+mod sql;
 mod tls;
 #[cfg(test)]
 mod tls_tests;
@@ -48,5 +49,6 @@ pub use credentials::{CaFileError, Credentials};
 pub use error::{AttemptError, ClientError};
 pub use located::Located;
 pub use session::Session;
+pub use sql::SqlStream;
 pub use watch::Watch;
 pub use workspace::Workspace;

@@ -26,6 +26,7 @@ pub mod node;
 mod notice;
 pub mod output;
 pub mod progress;
+mod script;
 mod shard_exports;
 mod shard_files;
 mod token_store;

@@ -1,6 +1,6 @@
 //! The only module that writes to stdout. Stdout carries results only; logs and progress bars go to stderr.
 //!
-//! With `--output json` a command prints one document, except `dump` and `watch` (one per line), `completions` and `man`.
+//! With `--output json` a command prints one document, except `dump`, `watch` and `sql` (one per line), `completions` and `man`.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};

@@ -26,6 +26,7 @@ mod rule;
 mod scope;
 mod search;
 mod shards;
+mod sql;
 mod tokens;
 mod transactions;
 mod vector;
@@ -61,6 +62,7 @@ pub use search::{
     SimilarBy, SimilarTransactions, VectorValue, When,
 };
 pub use shards::{Route, RouteQuery, ShardInfo, ShardMap, ShardedGenesis};
+pub use sql::{SqlColumn, SqlError, SqlEvent, SqlRequest, SqlResponse, SqlResult};
 pub use tokens::{CreatedToken, TokenInfo, TokenList};
 pub use transactions::{Begin, PendingTx, PendingTxs, Tx, TxCommit};
 pub use vector::{InvalidVector, SparseVector, Vector};

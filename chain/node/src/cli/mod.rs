@@ -148,6 +148,12 @@ pub enum AnyCommand {
     /// the chain if needed.
     #[command(after_help = tx::HELP)]
     Tx(TxArgs),
+    /// Run SQL statements, or start an interactive shell.
+    ///
+    /// Without -c it reads statements from stdin, which is a shell on a terminal. Outside BEGIN and COMMIT each
+    /// statement is its own transaction. The first error ends a script. With --output json, each result is one line.
+    #[command(after_help = crate::commands::sql::HELP)]
+    Sql(crate::commands::SqlArgs),
     /// Write the rows of a data file to the chain. Creates the chain if needed.
     ///
     /// Checks every row before it writes any. If an import stops, the same command continues it, and no row is written

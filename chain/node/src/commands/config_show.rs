@@ -19,8 +19,8 @@ impl fmt::Display for Settings<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for Setting { key, value, origin } in self.settings {
             match self.origin {
-                true => writeln!(f, "{key:<22} {value:<24} {origin}")?,
-                false => writeln!(f, "{key:<22} {value}")?,
+                true => writeln!(f, "{key:<26} {value:<24} {origin}")?,
+                false => writeln!(f, "{key:<26} {value}")?,
             }
         }
         Ok(())

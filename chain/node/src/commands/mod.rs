@@ -39,6 +39,7 @@ mod search;
 mod shards;
 mod snapshot;
 mod source;
+pub(crate) mod sql;
 mod target;
 mod token;
 mod trust;
@@ -76,6 +77,7 @@ pub use report::ReportArgs;
 pub use search::{SimilarArgs, SimilarBy};
 pub use shards::ShardsArgs;
 pub use snapshot::SnapshotAction;
+pub use sql::SqlArgs;
 pub use token::TokenAction;
 pub use trust::TrustArgs;
 pub use tx::TxArgs;
@@ -125,6 +127,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Cas(args) => write::cas(config, args),
         AnyCommand::Add(args) => add::run(config, args),
         AnyCommand::Tx(args) => tx::run(config, args),
+        AnyCommand::Sql(args) => sql::run(config, &args),
         AnyCommand::Import(args) => import::run(config, &args),
         AnyCommand::Export(args) => export::run(config, &args),
         AnyCommand::Watch(args) => watch::run(config, &args),

@@ -4,6 +4,7 @@ mod connect;
 mod flags;
 mod layers;
 mod secret;
+mod sql;
 mod variables;
 
 use std::net::SocketAddr;
@@ -27,7 +28,7 @@ use self::layers::{AsWritten, Named, check_keys, defaults, in_words, origin, rea
 use self::secret::secret;
 use crate::exit::{Exit, Failure};
 use crate::home;
-use crate::http::{HealthLimits, Token};
+use crate::http::{HealthLimits, SqlConfig, Token};
 
 /// Prefix of environment variables.
 const PREFIX: &str = "TENSORCHAIN_";
@@ -101,10 +102,14 @@ struct Raw {
     suspicion_ms: u64,
     deadlock_victim: String,
     transaction_timeout_ms: u64,
+    sql_max_connections: usize,
+    sql_statement_timeout_ms: u64,
+    sql_transaction_timeout_ms: u64,
 }
 
 impl Default for Raw {
     fn default() -> Self {
+        let sql = SqlConfig::default();
         Self {
             data_dir: "tensorchain-data".into(),
             endpoint: String::new(),
@@ -134,6 +139,9 @@ impl Default for Raw {
             suspicion_ms: 0,
             deadlock_victim: DriverConfig::default().victim.to_string(),
             transaction_timeout_ms: DriverConfig::default().lock_timeout.as_millis() as u64,
+            sql_max_connections: sql.max_connections,
+            sql_statement_timeout_ms: sql.limits.statement_timeout.as_millis() as u64,
+            sql_transaction_timeout_ms: sql.limits.transaction_timeout.as_millis() as u64,
         }
     }
 }
@@ -173,6 +181,8 @@ pub struct Config {
     pub failure_detector: members::Config,
     /// How long a transaction across shards waits for locks, and which one a deadlock aborts.
     pub(crate) transactions: DriverConfig,
+    /// The Postgres listener, and the limits of SQL sessions.
+    pub(crate) sql: SqlConfig,
     settings: Vec<Setting>,
     warnings: Vec<String>,
 }
@@ -310,6 +320,7 @@ impl Config {
                 .map_err(|(key, ms, expected)| parse_error(key, &ms.to_string(), expected))?,
             transactions: transactions(&raw)
                 .map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
+            sql: sql::checked(&raw).map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
             ambiguity,
             data_dir_given: origin("data_dir") != "default",
             // A directory on the command line means the directory, whatever the environment says.
@@ -469,6 +480,9 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("on_fallback", raw.on_fallback.clone()),
         ("output", raw.output.clone()),
         ("probe_interval_ms", raw.probe_interval_ms.to_string()),
+        ("sql_max_connections", raw.sql_max_connections.to_string()),
+        ("sql_statement_timeout_ms", raw.sql_statement_timeout_ms.to_string()),
+        ("sql_transaction_timeout_ms", raw.sql_transaction_timeout_ms.to_string()),
         ("suspicion_ms", raw.suspicion_ms.to_string()),
         ("threads", raw.threads.to_string()),
         ("timing", raw.timing.clone()),

@@ -33,7 +33,7 @@ use super::{
         contract::list, contract::put, contract::delete, contract::check,
         super::transactions::commit, super::transactions::list, super::parameters::genesis_sharded,
         super::shards::status::list, super::shards::status::route, super::shards::status::rebalance,
-        super::version::version, super::members::list,
+        super::version::version, super::members::list, super::sql::route::run,
         crdt::reads::list, crdt::reads::get, crdt::reads::conflicts, crdt::writes::write, crdt::writes::delete, crdt::writes::resolve,
         crdt::search::nearest, crdt::search::duplicates, crdt::status::status, crdt::status::checkpoint,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,

@@ -48,6 +48,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/batch", post(batch::batch)),
         ("/v1/batches", post(batch::batches)),
         ("/v1/tx", get(transactions::list).post(transactions::commit)),
+        ("/v1/sql", post(super::sql::route::run)),
         ("/v1/route", post(shards::status::route)),
         ("/v1/shards", get(shards::status::list)),
         ("/v1/watch", get(watch::watch)),

@@ -26,6 +26,7 @@ use super::config::HttpConfig;
 use super::routes::Router;
 use super::security::Security;
 use super::service::Service;
+use super::sql::SqlConfig;
 use super::tls::Tls;
 use super::write_timeout::WriteTimeout;
 use crate::upstream::Upstream;
@@ -74,6 +75,7 @@ pub struct Server {
     address: SocketAddr,
     config: HttpConfig,
     security: Security,
+    sql: SqlConfig,
 }
 
 impl Server {
@@ -90,6 +92,18 @@ impl Server {
     /// # Errors
     /// The address needs TLS and `security` has none, or it cannot be bound.
     pub async fn bind_with(config: HttpConfig, security: Security) -> Result<Self, BindError> {
+        Self::bind_with_sql(config, security, SqlConfig::default()).await
+    }
+
+    /// Binds the listen address, with these settings of SQL.
+    ///
+    /// # Errors
+    /// As [`bind_with`](Self::bind_with).
+    pub async fn bind_with_sql(
+        config: HttpConfig,
+        security: Security,
+        sql: SqlConfig,
+    ) -> Result<Self, BindError> {
         let address = config.listen;
         if !security.allows(address) {
             return Err(BindError::NotLoopback { address });
@@ -97,7 +111,7 @@ impl Server {
         let failed = |error| BindError::Io { address, error };
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, address, config, security })
+        Ok(Self { listener, address, config, security, sql })
     }
 
     /// Returns the bound address, with the actual port if port 0 was requested.
@@ -109,14 +123,14 @@ impl Server {
     /// Serves until `stop` is set or its sender is dropped. Then stops accepting, lets requests in flight
     /// finish, and aborts those that remain at the shutdown deadline.
     pub async fn serve(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
-        let Self { listener, config, security, .. } = self;
+        let Self { listener, config, security, sql, .. } = self;
         let acceptor = security.tls.as_ref().map(Tls::acceptor);
         // Dropping the set ends the task.
         let _reloading: JoinSet<()> = security.tls.clone().map(Tls::keep_current).into_iter().collect();
         let shutdown_deadline = config.shutdown_deadline;
         let slots = Arc::new(Semaphore::new(config.max_connections));
         let refusals = Arc::new(Semaphore::new(REFUSALS));
-        let service = Arc::new(Service::new(upstream, config, &security, stop.clone()));
+        let service = Arc::new(Service::new(upstream, config, &security, &sql, stop.clone()));
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
         super::peers::serve(&router);
@@ -153,6 +167,7 @@ impl Server {
             }
         }
         drop((listener, background));
+        service.sql.close();
         let drained = async { while connections.join_next().await.is_some() {} };
         if timeout(shutdown_deadline, drained).await.is_err() {
             tracing::warn!(

@@ -19,6 +19,7 @@ use super::metrics::{Fallbacks, Metrics};
 use super::refusal::{AsProblem, Refusal};
 use super::request::Consistency;
 use super::security::Security;
+use super::sql::{Sessions, SqlConfig};
 use crate::upstream::Upstream;
 
 /// The state of the router.
@@ -36,6 +37,7 @@ pub(super) struct Service {
     pub(super) incoming_bytes: Semaphore,
     /// One permit a byte of an answer that is on its way out.
     pub(super) outgoing_bytes: Arc<Semaphore>,
+    pub(super) sql: Sessions,
     recent_commits: SlidingWindow,
     recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
@@ -76,6 +78,7 @@ impl Service {
         upstream: Arc<dyn Upstream>,
         config: HttpConfig,
         security: &Security,
+        sql: &SqlConfig,
         stop: watch::Receiver<bool>,
     ) -> Self {
         Self {
@@ -84,6 +87,7 @@ impl Service {
                 .with_shards(upstream.sharding()),
             upstream,
             is_exposed: security.is_exposed(config.listen),
+            sql: Sessions::new(sql),
             scheme: security.scheme(),
             stop,
             started: Instant::now(),
@@ -107,7 +111,13 @@ impl Service {
             lookups: Arc::clone(&self.lookups),
             searches: Arc::clone(&self.searches),
             index_searches: Arc::clone(&self.index_searches),
-            ..Self::new(upstream, self.config.clone(), &Security::default(), self.stop.clone())
+            ..Self::new(
+                upstream,
+                self.config.clone(),
+                &Security::default(),
+                &SqlConfig::default(),
+                self.stop.clone(),
+            )
         }
     }
 

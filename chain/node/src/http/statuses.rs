@@ -26,8 +26,10 @@ impl Traits {
         let parameters = || operation["parameters"].as_array().into_iter().flatten();
         let takes = |name: &str| parameters().any(|parameter| parameter["name"] == name);
         let (is_get, commits) = (method == "get", takes(SEQUENCE_HEADER));
-        // The node serves these alone.
-        let is_local = path == "/v1/members" || path.starts_with("/v1/crdt") && path != "/v1/crdt-checkpoint";
+        // The node serves these alone, or reports the cluster's errors in their own way.
+        let is_local = path == "/v1/members"
+            || path == "/v1/sql"
+            || path.starts_with("/v1/crdt") && path != "/v1/crdt-checkpoint";
         let reads = takes("consistency")
             || takes("last-event-id")
             || path == "/v1/route"

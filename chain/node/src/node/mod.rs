@@ -41,7 +41,7 @@ use tokio::sync::watch;
 
 use crate::exit::{Exit, Failure};
 use crate::http::server::{BindError, Server};
-use crate::http::{HealthLimits, HttpConfig, Security, Token};
+use crate::http::{HealthLimits, HttpConfig, Security, SqlConfig, Token};
 use crate::{crdt_files, logging};
 use advertised::Advertised;
 pub(crate) use cluster_id::stored_ids;
@@ -109,8 +109,8 @@ impl Node {
     /// # Errors
     /// As [`start`](Self::start), or other machines could reach the API and it lacks TLS or a token.
     pub async fn start_with(options: NodeOptions, security: Security) -> Result<Self, Failure> {
-        Self::start_joining(options, security, None, members::Config::default(), DriverConfig::default())
-            .await
+        let (detector, transactions) = (members::Config::default(), DriverConfig::default());
+        Self::start_joining(options, security, None, detector, transactions, SqlConfig::default()).await
     }
 
     /// `join_client` presents the ticket. Without one, its members are asked over plain HTTP.
@@ -120,6 +120,7 @@ impl Node {
         join_client: Option<Client>,
         detector: members::Config,
         transactions: DriverConfig,
+        sql: SqlConfig,
     ) -> Result<Self, Failure> {
         let exposure = Exposure::check(&options, &security)?;
         let NodeOptions {
@@ -147,7 +148,7 @@ impl Node {
             max_connections: open_files::connections(defaults.max_connections),
             ..defaults
         };
-        let http = Server::bind_with(http_config.clone(), security.clone()).await;
+        let http = Server::bind_with_sql(http_config.clone(), security.clone(), sql.clone()).await;
         let http = http.map_err(|error| Failure::new(Exit::Failed, error))?;
         let listener =
             TcpListener::bind(listen_peer).await.map_err(|error| cannot_listen(listen_peer, &error))?;
@@ -234,11 +235,11 @@ impl Node {
         let mut bound = Some(http);
         tasks.run("http", move || {
             let (bound, config, security) = (bound.take(), http_config.clone(), security.clone());
-            let (upstream, stop) = (Arc::clone(&upstream), stop.clone());
+            let (upstream, sql, stop) = (Arc::clone(&upstream), sql.clone(), stop.clone());
             async move {
                 let server = match bound {
                     Some(server) => server,
-                    None => Server::bind_with(config, security).await?,
+                    None => Server::bind_with_sql(config, security, sql).await?,
                 };
                 server.serve(upstream, stop).await;
                 Ok::<_, BindError>(())

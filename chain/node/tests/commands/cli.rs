@@ -59,12 +59,15 @@ fn config_show(variables: &[(&str, &str)], file: Option<&str>) -> (i32, String, 
 fn environment_variables_are_taken_as_they_are_written() {
     for dir in ["2024", "true", "[a]", "\"quoted\"", "{a=1}", "1e3", "-1"] {
         let (code, shown, stderr) = config_show(&[("TENSORCHAIN_DATA_DIR", dir)], None);
-        assert!(code == 0 && shown.contains(&format!("data_dir               {dir}\n")), "{dir}: {stderr}");
+        assert!(
+            code == 0 && shown.contains(&format!("data_dir                   {dir}\n")),
+            "{dir}: {stderr}"
+        );
     }
     let numbers = [("TENSORCHAIN_THREADS", "3"), ("TENSORCHAIN_CHECKPOINT_EVERY", "7")];
     let (code, shown, stderr) = config_show(&numbers, None);
-    assert!(code == 0 && shown.contains("threads                3\n"), "{stderr}");
-    assert!(shown.contains("checkpoint_every       7\n"), "{shown}");
+    assert!(code == 0 && shown.contains("threads                    3\n"), "{stderr}");
+    assert!(shown.contains("checkpoint_every           7\n"), "{shown}");
     for wrong in ["three", "", "-1", "1.5", "1025"] {
         let (code, _, stderr) = config_show(&[("TENSORCHAIN_THREADS", wrong)], None);
         assert!(code == 10 && stderr.contains("THREADS"), "{wrong:?}: {stderr}");
@@ -101,7 +104,7 @@ fn a_token_comes_from_a_variable_or_a_file_and_is_never_shown() {
     let file = ("TENSORCHAIN_TOKEN_FILE", path.to_str().unwrap());
     let (code, shown, stderr) = config_show(&[("TENSORCHAIN_TOKEN", "s3cret")], None);
     assert!(
-        code == 0 && shown.contains("\ntoken                  (set)\n") && !shown.contains("s3cret"),
+        code == 0 && shown.contains("\ntoken                      (set)\n") && !shown.contains("s3cret"),
         "{stderr}"
     );
     let long = "s3cret".repeat(1_000);
@@ -141,7 +144,7 @@ fn a_directory_and_a_cluster_from_different_places_are_refused() {
 fn a_secret_is_shown_nowhere() {
     const TOKEN: &str = "1234567890123456";
     let (code, shown, stderr) = config_show(&[("TENSORCHAIN_ADMIN_TOKEN", TOKEN)], None);
-    assert!(code == 0 && shown.contains("admin_token            (set)\n"), "{stderr}");
+    assert!(code == 0 && shown.contains("admin_token                (set)\n"), "{stderr}");
     assert!(!shown.contains(TOKEN), "{shown}");
     let (code, _, stderr) = config_show(&[("TENSORCHAIN_ADMIN_TOKEN", "12345")], None);
     assert!(code == 10 && stderr.contains("16 bytes") && !stderr.contains("12345"), "{stderr}");

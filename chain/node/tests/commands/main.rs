@@ -18,6 +18,7 @@ mod ledger;
 mod matching;
 mod parameters;
 mod shards;
+mod sql;
 mod tx;
 mod vectors;
 mod workdir;

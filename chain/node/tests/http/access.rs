@@ -56,7 +56,7 @@ impl Node {
         self.ask(method, target, &headers, body.to_string().as_bytes())
     }
 
-    fn create_token(&self, name: &str, role: &str) -> String {
+    pub fn create_token(&self, name: &str, role: &str) -> String {
         let created = self.as_admin("POST", "/v1/admin/tokens", &json!({ "name": name, "role": role }));
         created.json()["secret"].as_str().unwrap().to_owned()
     }
@@ -66,7 +66,7 @@ impl Node {
 fn needs(path: &str, method: &str) -> usize {
     match (path, method) {
         ("/livez" | "/readyz" | "/v1/join", _) => 0,
-        ("/v1/conflict" | "/v1/contract-check" | "/v1/crdt-search" | "/v1/route", _) => 1,
+        ("/v1/conflict" | "/v1/contract-check" | "/v1/crdt-search" | "/v1/route" | "/v1/sql", _) => 1,
         ("/v1/codebook", "put")
         | ("/v1/codebook/train" | "/v1/contract/{name}" | "/v1/crdt-checkpoint", _) => 3,
         _ if path.starts_with("/v1/admin/") => 3,

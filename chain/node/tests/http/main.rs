@@ -21,6 +21,7 @@ mod rule_commands;
 mod sharded;
 mod shards;
 mod solo;
+mod sql;
 mod tls;
 mod token_store;
 mod vectors;
@@ -31,7 +32,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use tensor_node::http::server::Server;
-use tensor_node::http::{HttpConfig, Security, Token};
+use tensor_node::http::{HttpConfig, Security, SqlConfig, Token};
 use tokio::runtime::Runtime;
 use tokio::sync::watch::Sender;
 use tokio::task::JoinHandle;
@@ -68,9 +69,13 @@ impl Node {
     }
 
     fn serve(solo: Arc<Solo>, config: HttpConfig, security: Security) -> Self {
+        Self::serve_sql(solo, config, security, SqlConfig::default())
+    }
+
+    fn serve_sql(solo: Arc<Solo>, config: HttpConfig, security: Security, sql: SqlConfig) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        let server = runtime.block_on(Server::bind_with(config, security)).unwrap();
+        let server = runtime.block_on(Server::bind_with_sql(config, security, sql)).unwrap();
         let (stop, stopped) = tokio::sync::watch::channel(false);
         let address = server.address();
         let served = Some(runtime.spawn(server.serve(Arc::clone(&solo) as _, stopped)));

@@ -3,6 +3,7 @@
 mod openapi;
 mod roles;
 mod streams;
+mod user;
 mod writes;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use tokio::time::timeout;
 
 pub(super) use self::openapi::Roles;
 use self::roles::Need;
+pub(super) use self::user::User;
 pub(super) use self::writes::{Verdict, Written};
 use super::refusal::Refusal;
 use super::request::check_host;
@@ -109,7 +111,7 @@ impl Grant {
 }
 
 impl Service {
-    fn requires_token(&self) -> bool {
+    pub(in crate::http) fn requires_token(&self) -> bool {
         self.is_exposed || self.upstream.token_store().is_some_and(|tokens| tokens.required())
     }
 

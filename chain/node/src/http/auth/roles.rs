@@ -31,6 +31,8 @@ const TABLE: &[(&str, &[(&str, Need)])] = &[
     ("/v1/batch", &[("POST", WRITE)]),
     ("/v1/batches", &[("POST", WRITE)]),
     ("/v1/tx", &[("GET", READ), ("POST", WRITE)]),
+    // Each statement checks its own role.
+    ("/v1/sql", &[("POST", READ)]),
     ("/v1/route", &[("POST", READ)]),
     ("/v1/shards", &[("GET", READ)]),
     ("/v1/watch", &[("GET", READ)]),

@@ -74,6 +74,14 @@ impl View {
     }
 }
 
+/// The latest state of all shards.
+pub(super) async fn latest(service: &Service) -> Result<Cut, Refusal> {
+    Ok(match service.sharded() {
+        Some(sharding) => Box::pin(sharding.driver.cut()).await?,
+        None => Cut::new(vec![service.read_point(Consistency::Linearizable).await?.height]),
+    })
+}
+
 /// A shard's height in a token, if the token fits this cluster. `what` names the field that held it.
 pub(super) fn height_in(service: &Service, what: &str, cut: &Cut, shard: ShardId) -> Result<Height, Refusal> {
     let (heights, count) = (cut.heights(), usize::from(service.shard_count()));

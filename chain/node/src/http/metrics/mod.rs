@@ -11,6 +11,7 @@ mod gossip;
 mod process;
 mod replica;
 mod shards;
+mod sql;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,6 +35,7 @@ use tensor_kernels::Fallback;
 use tokio::time::Instant;
 
 pub(super) use self::gossip::counters as gossip_counters;
+pub(super) use self::sql::SqlMetrics;
 use super::config::HttpConfig;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -63,6 +65,7 @@ pub(super) struct Metrics {
     pub(super) connections_refused: Counter,
     /// Admin requests and joins sent to the leader.
     pub(super) forwarded_admin: Counter,
+    pub(super) sql_http: SqlMetrics,
     requests: Family<RequestLabels, Counter>,
     durations: Family<RouteLabels, histogram::Histogram, fn() -> histogram::Histogram>,
     commits: Histogram,
@@ -85,7 +88,9 @@ impl Metrics {
             ("device", config.device()),
         ]);
         registry.register("build", "Version, instruction set and device", build);
+        let sql_http = sql::register(&mut registry);
         let metrics = Self {
+            sql_http,
             connections: Gauge::default(),
             connections_refused: Counter::default(),
             forwarded_admin: Counter::default(),

@@ -29,6 +29,7 @@ use crate::http::ledger::{Row, rows_here};
 use crate::http::refusal::Refusal;
 use crate::http::request::{Consistency, Segment};
 use crate::http::service::{ReadPoint, Service};
+use crate::http::sql::ShardCall;
 use crate::http::{codebook, forward, outgoing, watch};
 use crate::upstream::Sharding;
 
@@ -60,6 +61,7 @@ pub(in crate::http) enum Question {
     NextBlock(u64),
     Train(wire::TrainQuery),
     Http(Relayed),
+    Sql(ShardCall),
 }
 
 /// A request to a route whose handler knows only one chain.
@@ -131,6 +133,7 @@ pub(in crate::http) async fn ask_with_bytes<T: DeserializeOwned>(
 ) -> Result<(T, Bytes), Refusal> {
     let scans = match question {
         Question::Http(relayed) => relayed.waits_for.is_none(),
+        Question::Sql(call) => call.is_scan(),
         other => matches!(other, Question::Search(_) | Question::Train(_)),
     };
     let timeout = if scans { SCAN_TIMEOUT } else { TIMEOUT };
@@ -213,6 +216,16 @@ async fn try_answer(host: &Host<'_>, message: &Bytes) -> Result<Bytes, Refusal> 
         Question::NextBlock(height) => reply(watch::next_block_here(service, Height(height)).await?, &[]),
         Question::Train(query) => reply(codebook::train_here(service, &query).await?, &[]),
         Question::Http(request) => serve(host, request, bytes).await,
+        Question::Sql(call) => {
+            match &call {
+                ShardCall::History { key, .. } => unlocked(host, key).await?,
+                ShardCall::Blocks { heights, .. } => {
+                    reach(service, Some(At::Height(*heights.end())), Consistency::Linearizable).await?
+                }
+                _ => service.read_point(Consistency::Linearizable).await?,
+            };
+            reply(call.answer_here(service).await?, &[])
+        }
     }
 }
 

@@ -56,6 +56,8 @@ impl Scope {
             "/v1/audit/keys" | "/v1/audit/checkpoint" | "/v1/audit/consistency" => Self::OnShard,
             "/v1/contract" => Self::OnAnyShard,
             "/v1/tx" | "/v1/route" | "/v1/contract/{name}" | "/v1/crdt-checkpoint" => Self::Ledger,
+            // Its statements name their shards themselves.
+            "/v1/sql" => Self::Node,
             "/v1/session" | "/v1/shards" | "/v1/cluster" | "/v1/parameters" | "/v1/members" | "/v1/join" => {
                 Self::Node
             }
@@ -137,6 +139,14 @@ fn is_unsharded(service: &Service) -> bool {
     })
 }
 
+/// Waits until this node knows whether the cluster has shards.
+pub(in crate::http) async fn await_map(service: &Service) -> Result<(), Refusal> {
+    if service.sharded().is_none() && !is_unsharded(service) {
+        service.upstream.read_barrier().await?;
+    }
+    Ok(())
+}
+
 async fn call_sharded(
     service: &Arc<Service>,
     (route, scope, named): (&'static str, Scope, Option<ShardId>),
@@ -145,8 +155,8 @@ async fn call_sharded(
 ) -> Result<Response, Refusal> {
     let is_stale =
         request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "consistency=stale"));
-    if service.sharded().is_none() && !is_unsharded(service) && !is_stale {
-        service.upstream.read_barrier().await?;
+    if !is_stale {
+        await_map(service).await?;
     }
     let count = service.shard_count();
     if let Some(shard) = named.filter(|shard| *shard >= count) {

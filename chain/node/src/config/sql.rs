@@ -1,0 +1,23 @@
+//! Checks the settings of SQL.
+
+use std::time::Duration;
+
+use super::Raw;
+use crate::http::SqlConfig;
+
+/// The settings, or the key, the value and the valid values of the one that is wrong.
+pub(super) fn checked(raw: &Raw) -> Result<SqlConfig, (&'static str, String, &'static str)> {
+    let timeout = |key, ms: u64| match ms {
+        1..=86_400_000 => Ok(Duration::from_millis(ms)),
+        _ => Err((key, ms.to_string(), "1 to 86400000")),
+    };
+    let mut config = SqlConfig::default();
+    config.limits.statement_timeout = timeout("sql_statement_timeout_ms", raw.sql_statement_timeout_ms)?;
+    config.limits.transaction_timeout =
+        timeout("sql_transaction_timeout_ms", raw.sql_transaction_timeout_ms)?;
+    config.max_connections = match raw.sql_max_connections {
+        count @ 1..=10_000 => count,
+        other => return Err(("sql_max_connections", other.to_string(), "1 to 10000")),
+    };
+    Ok(config)
+}

@@ -1,0 +1,60 @@
+//! A credential that outlives a request, as that of a SQL session does. Its role is looked up again at every use.
+
+use std::sync::Arc;
+
+use axum::http::HeaderMap;
+use tensor_chain::replicated::AccessRole;
+use tensor_client::wire::{Problem, Refused};
+
+use super::{WRITER, bearer, forbidden};
+use crate::http::refusal::Refusal;
+use crate::http::service::Service;
+
+/// Somebody with a token, or without one.
+pub(in crate::http) struct User {
+    pub(in crate::http) service: Arc<Service>,
+    pub(in crate::http) secret: Option<String>,
+}
+
+impl User {
+    pub(in crate::http) fn of_request(service: Arc<Service>, headers: &HeaderMap) -> Self {
+        Self { service, secret: bearer(headers).map(str::to_owned) }
+    }
+
+    /// Returns the user's role if it is at least `needed`.
+    pub(in crate::http) async fn require(&self, needed: AccessRole) -> Result<AccessRole, Refusal> {
+        let (service, secret) = (&self.service, self.secret.as_deref());
+        let role = match service.role(secret) {
+            Some(role) if role >= needed => return Ok(role),
+            _ => service.current_role(secret).await?,
+        };
+        match role {
+            Some(role) if role >= needed => Ok(role),
+            Some(_) if service.requires_token() || service.config.admin_token.is_some() => {
+                Err(forbidden(needed))
+            }
+            Some(_) => Err(Problem::AdminDisabled.into()),
+            None => Err(Refused::Unauthenticated.into()),
+        }
+    }
+
+    /// Runs a read. It may catch up with the leader, and must then respect a revocation that came with that.
+    pub(in crate::http) async fn read<T, E: From<Refusal>>(
+        &self,
+        read: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        self.require(AccessRole::Read).await?;
+        let result = read.await;
+        self.require(AccessRole::Read).await?;
+        result
+    }
+
+    /// Runs commits in this user's name.
+    pub(in crate::http) async fn write<T>(
+        &self,
+        write: impl Future<Output = Result<T, Refusal>>,
+    ) -> Result<T, Refusal> {
+        let writer = (self.require(AccessRole::Write).await?, self.service.caller(self.secret.as_deref()));
+        WRITER.scope(writer, write).await
+    }
+}
