@@ -8,6 +8,7 @@
 
 pub mod database;
 pub mod local;
+pub mod postgres;
 
 mod chain;
 mod embedded;
