@@ -176,7 +176,10 @@ fn bind_row(
 fn bind_value(table: Table, target: usize, expr: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr> {
     let (typed, (name, ty)) = (binder.bind(expr)?, table.fields()[target]);
     let is_bytes = typed.ty == Some(Type::Bytea) || matches!(typed.expr, Expr::Call(Operator::StoredText, _));
-    binder.coerce(typed, if name == "value" && is_bytes { Type::Bytea } else { ty }, Context::Assignment)
+    match name == "value" && is_bytes {
+        true => binder.coerce(typed, Type::Bytea, Context::Cast),
+        false => binder.coerce(typed, ty, Context::Assignment),
+    }
 }
 
 /// Refuses the tables that only the chain writes.

@@ -58,6 +58,7 @@ async fn binary_values_and_the_chains_own_keys_survive() {
         INSERT INTO kv VALUES ('bytes', '\x00'::bytea), ('text', '\x00') => INSERT 0 2
         UPDATE kv SET value = value => UPDATE 3
         SELECT value, value::bytea FROM kv => \x00|\x00 \xff00|\xff00 \x00|\x5c783030
+        INSERT INTO kv VALUES ('text', '\xfe'::bytea) ON CONFLICT (key) DO UPDATE SET value = excluded.value RETURNING value::bytea => \xfe
         DELETE FROM kv => DELETE 3";
     client.check(script).await;
     assert!(client.chain.get("_import:file").unwrap().is_some());
