@@ -1,4 +1,4 @@
-"""Starts and stops the servers that `vectors.py` measures. Both keep their data in a folder of the caller's."""
+"""Starts and stops the servers that the benchmarks measure. Both keep their data in a folder of the caller's."""
 
 import http.client
 import json
@@ -6,6 +6,7 @@ import os
 import pwd
 import secrets
 import signal
+import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -43,12 +44,13 @@ class Node:
         self.program, self.folder = program, folder
         self.env = environment() | {"TENSORCHAIN_ADMIN_TOKEN": secrets.token_hex(16)}
         self.peer = self.address = "127.0.0.1:0"
+        self.postgres_url = ""
         self.process: subprocess.Popen[str] | None = None
         self.connection: http.client.HTTPConnection | None = None
         self.last_response = 0.0
 
     def start(self) -> None:
-        listen = ["--listen-peer", self.peer, "--listen-http", self.address]
+        listen = ["--listen-peer", self.peer, "--listen-http", self.address, "--listen-pg", "127.0.0.1:0"]
         command = [str(self.program), "node", "-q", "--output", "json", "--data-dir", str(self.folder), *listen]
         self.process = subprocess.Popen(command, env=self.env, stdout=subprocess.PIPE, text=True)
         text = ""
@@ -57,6 +59,7 @@ class Node:
             if text.endswith("}\n"):
                 addresses = json.loads(text)
                 self.peer, self.address = addresses["peer_address"], addresses["http_address"]
+                self.postgres_url = addresses["postgres_url"]
                 return
         raise BenchError("the node exited before it listened")
 
@@ -121,27 +124,35 @@ def node(program: Path, folder: Path, dim: int) -> Iterator[Node]:
         started.stop()
 
 
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
 @contextmanager
-def postgres(programs: Path, folder: Path) -> Iterator[psycopg.Connection]:
-    """A new PostgreSQL with pgvector that listens only on a socket in `folder`. It refuses to run as root."""
+def postgres(programs: Path, folder: Path, tcp: bool = False) -> Iterator[psycopg.Connection]:
+    """A new PostgreSQL with pgvector, reached over a socket in `folder` or over loopback. It refuses to run as root."""
     folder.mkdir(mode=0o700)
     options: dict[str, Any] = {"env": environment(), "cwd": folder}
     if os.geteuid() == 0:
         nobody = pwd.getpwnam("nobody")
         os.chown(folder, nobody.pw_uid, nobody.pw_gid)
         options |= {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
-    flags = ["--username=bench", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync"]
+    flags = ["--username=bench", "--auth-local=trust", "--auth-host=scram-sha-256"]
+    flags += ["--encoding=UTF8", "--no-locale", "--no-sync"]
     run([programs / "initdb", "-D", "data", *flags], **options)
     # The table fits into the buffers, no checkpoint interrupts COPY, and no query pays for compilation.
-    settings = ["listen_addresses=", "shared_buffers=2GB", "max_wal_size=8GB", "jit=off", "log_min_messages=fatal"]
-    command = [str(programs / "postgres"), "-D", "data", "-k", str(folder), "-p", "5432"]
+    settings = ["shared_buffers=2GB", "max_wal_size=8GB", "jit=off", "log_min_messages=fatal"]
+    settings.append("listen_addresses=127.0.0.1" if tcp else "listen_addresses=")
+    port = free_port() if tcp else 5432
+    command = [str(programs / "postgres"), "-D", "data", "-k", str(folder), "-p", str(port)]
     with (folder / "log").open("w") as log:
         server = subprocess.Popen(command + [f"--{setting}" for setting in settings], stderr=log, **options)
     try:
         deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
-                connection = psycopg.connect(host=str(folder), port=5432, user="bench", dbname="postgres")
+                connection = psycopg.connect(host=str(folder), port=port, user="bench", dbname="postgres")
                 break
             except psycopg.OperationalError as error:
                 if server.poll() is not None or time.monotonic() > deadline:
@@ -150,6 +161,12 @@ def postgres(programs: Path, folder: Path) -> Iterator[psycopg.Connection]:
         with connection:
             connection.autocommit = True
             connection.execute("CREATE EXTENSION vector")
+            if not tcp:
+                yield connection
+                return
+            password = secrets.token_hex(16)
+            connection.execute(f"ALTER USER bench PASSWORD '{password}'")
+        with psycopg.connect(f"postgresql://bench:{password}@127.0.0.1:{port}/postgres", autocommit=True) as connection:
             yield connection
     finally:
         server.send_signal(signal.SIGQUIT)  # no checkpoint: the data is about to be deleted

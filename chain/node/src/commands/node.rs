@@ -97,6 +97,8 @@ struct Listening {
     peer_address: String,
     http_address: String,
     url: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    postgres_url: Option<String>,
 }
 
 impl fmt::Display for Listening {
@@ -104,7 +106,8 @@ impl fmt::Display for Listening {
         writeln!(f, "node      {}", self.node)?;
         writeln!(f, "cluster   {}", self.cluster)?;
         writeln!(f, "peers     {}", self.peer_address)?;
-        write!(f, "clients   {}", self.url)
+        write!(f, "clients   {}", self.url)?;
+        self.postgres_url.iter().try_for_each(|url| write!(f, "\npostgres  {url}"))
     }
 }
 
@@ -218,6 +221,7 @@ async fn serve(
             peer_address: me.peer_address.clone(),
             http_address: me.http_address.clone(),
             url: url.clone(),
+            postgres_url: node.postgres_address().map(|address| format!("postgresql://{address}")),
         },
     )?;
     service_manager::ready(&format!("clients at {url}"));

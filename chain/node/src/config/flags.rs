@@ -1,5 +1,6 @@
 //! The flags that are settings. Each is serialised under its key in the configuration file.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args};
@@ -77,10 +78,14 @@ pub struct ConnectionArgs {
     pub lock_timeout_ms: Option<u64>,
 }
 
-/// Flags of `node` that protect its API.
+/// Flags of `node` that say how clients reach it.
 #[derive(Debug, Default, Args, Serialize)]
 #[non_exhaustive]
 pub struct ApiArgs {
+    /// Serve SQL over the Postgres protocol at this address; beyond loopback it needs TLS and a token.
+    #[arg(long, value_name = "ADDRESS")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listen_pg: Option<SocketAddr>,
     /// Serve the API over TLS with the certificate chain in this PEM file.
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]

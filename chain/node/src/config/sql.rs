@@ -12,12 +12,16 @@ pub(super) fn checked(raw: &Raw) -> Result<SqlConfig, (&'static str, String, &'s
         _ => Err((key, ms.to_string(), "1 to 86400000")),
     };
     let mut config = SqlConfig::default();
-    config.limits.statement_timeout = timeout("sql_statement_timeout_ms", raw.sql_statement_timeout_ms)?;
-    config.limits.transaction_timeout =
-        timeout("sql_transaction_timeout_ms", raw.sql_transaction_timeout_ms)?;
+    if !raw.listen_pg.is_empty() {
+        config.listen =
+            Some(raw.listen_pg.parse().map_err(|_| ("listen_pg", raw.listen_pg.clone(), "ADDRESS:PORT"))?);
+    }
     config.max_connections = match raw.sql_max_connections {
         count @ 1..=10_000 => count,
         other => return Err(("sql_max_connections", other.to_string(), "1 to 10000")),
     };
+    config.limits.statement_timeout = timeout("sql_statement_timeout_ms", raw.sql_statement_timeout_ms)?;
+    config.limits.transaction_timeout =
+        timeout("sql_transaction_timeout_ms", raw.sql_transaction_timeout_ms)?;
     Ok(config)
 }

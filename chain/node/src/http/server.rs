@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::OptionFuture;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -26,7 +27,7 @@ use super::config::HttpConfig;
 use super::routes::Router;
 use super::security::Security;
 use super::service::Service;
-use super::sql::SqlConfig;
+use super::sql::{SqlConfig, postgres};
 use super::tls::Tls;
 use super::write_timeout::WriteTimeout;
 use crate::upstream::Upstream;
@@ -76,6 +77,7 @@ pub struct Server {
     config: HttpConfig,
     security: Security,
     sql: SqlConfig,
+    postgres: Option<TcpListener>,
 }
 
 impl Server {
@@ -95,23 +97,31 @@ impl Server {
         Self::bind_with_sql(config, security, SqlConfig::default()).await
     }
 
-    /// Binds the listen address, with these settings of SQL.
+    /// Also binds the address for the Postgres protocol, if `sql` has one. If other machines can reach either address,
+    /// both need a token.
     ///
     /// # Errors
-    /// As [`bind_with`](Self::bind_with).
+    /// As [`bind_with`](Self::bind_with), for either address.
     pub async fn bind_with_sql(
         config: HttpConfig,
         security: Security,
-        sql: SqlConfig,
+        mut sql: SqlConfig,
     ) -> Result<Self, BindError> {
         let address = config.listen;
         if !security.allows(address) {
             return Err(BindError::NotLoopback { address });
         }
-        let failed = |error| BindError::Io { address, error };
-        let listener = TcpListener::bind(address).await.map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, address, config, security, sql })
+        sql.check(&security)?;
+        let (listener, address) = listen(address).await?;
+        let postgres;
+        (postgres, sql.listen) = OptionFuture::from(sql.listen.map(listen)).await.transpose()?.unzip();
+        Ok(Self { listener, address, config, security, sql, postgres })
+    }
+
+    /// Returns the bound address for the Postgres protocol, if there is one.
+    #[must_use]
+    pub const fn postgres_address(&self) -> Option<SocketAddr> {
+        self.sql.listen
     }
 
     /// Returns the bound address, with the actual port if port 0 was requested.
@@ -123,7 +133,7 @@ impl Server {
     /// Serves until `stop` is set or its sender is dropped. Then stops accepting, lets requests in flight
     /// finish, and aborts those that remain at the shutdown deadline.
     pub async fn serve(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
-        let Self { listener, config, security, sql, .. } = self;
+        let Self { listener, config, security, sql, postgres, .. } = self;
         let acceptor = security.tls.as_ref().map(Tls::acceptor);
         // Dropping the set ends the task.
         let _reloading: JoinSet<()> = security.tls.clone().map(Tls::keep_current).into_iter().collect();
@@ -133,6 +143,10 @@ impl Server {
         let service = Arc::new(Service::new(upstream, config, &security, &sql, stop.clone()));
         let router = Arc::new(Router::new(Arc::clone(&service)));
         let mut connections = JoinSet::new();
+        if let Some(listener) = postgres {
+            // Among the connections, so that it drains with them.
+            connections.spawn(postgres::serve(Arc::clone(&service), listener, sql, security.tls.clone()));
+        }
         super::peers::serve(&router);
         let mut background = JoinSet::new();
         background.spawn(super::indexing::keep_current(Arc::clone(&service)));
@@ -176,6 +190,14 @@ impl Server {
             );
         }
     }
+}
+
+/// Binds an address. Also returns the actual one, which differs if port 0 was requested.
+async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), BindError> {
+    let failed = |error| BindError::Io { address, error };
+    let listener = TcpListener::bind(address).await.map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
+    Ok((listener, address))
 }
 
 /// Waits until the server is to stop.

@@ -82,11 +82,11 @@ impl Service {
         stop: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            metrics: Metrics::new(&config)
+            metrics: Metrics::new(&config, sql.listen.is_some())
                 .with_forwarder(upstream.forwarder())
                 .with_shards(upstream.sharding()),
             upstream,
-            is_exposed: security.is_exposed(config.listen),
+            is_exposed: security.is_exposed(config.listen) || sql.exposed_address().is_some(),
             sql: Sessions::new(sql),
             scheme: security.scheme(),
             stop,

@@ -119,6 +119,11 @@ impl Tls {
         TlsAcceptor::from(Arc::clone(&self.config))
     }
 
+    /// The settings for another protocol's listener, which gets every new certificate too.
+    pub(super) fn config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.config)
+    }
+
     /// Reloads the files until it is dropped.
     pub(super) async fn keep_current(self) {
         loop {

@@ -7,8 +7,8 @@ use tensor_cluster::Replica;
 
 use super::NodeOptions;
 use crate::exit::{Exit, Failure};
-use crate::http::Security;
 use crate::http::server::BindError;
+use crate::http::{Security, SqlConfig};
 use crate::upstream::TokenStore;
 
 /// What is left to check once the replica has started.
@@ -19,11 +19,17 @@ pub(super) struct Exposure {
 
 impl Exposure {
     /// Runs before the data directory is touched, so that a refused start leaves no cluster id behind.
-    pub(super) fn check(options: &NodeOptions, security: &Security) -> Result<Self, Failure> {
+    pub(super) fn check(
+        options: &NodeOptions,
+        security: &Security,
+        sql: &SqlConfig,
+    ) -> Result<Self, Failure> {
         let listen = options.listen_http;
         if !security.allows(listen) {
             return Err(Failure::new(Exit::BadConfig, BindError::NotLoopback { address: listen }));
         }
+        sql.check(security).map_err(|error| Failure::new(Exit::BadConfig, error))?;
+        let listen = sql.exposed_address().unwrap_or(listen);
         let needs_replicated_token = security.is_exposed(listen) && options.admin_token.is_none();
         if needs_replicated_token && !holds_chain(&options.data_dir) {
             return Err(no_token(listen));

@@ -85,6 +85,7 @@ pub struct NodeOptions {
 pub struct Node {
     me: Peer,
     cluster: ChainId,
+    postgres: Option<SocketAddr>,
     replica: Replica,
     shards: Shards,
     transport: Transport,
@@ -120,9 +121,9 @@ impl Node {
         join_client: Option<Client>,
         detector: members::Config,
         transactions: DriverConfig,
-        sql: SqlConfig,
+        mut sql: SqlConfig,
     ) -> Result<Self, Failure> {
-        let exposure = Exposure::check(&options, &security)?;
+        let exposure = Exposure::check(&options, &security, &sql)?;
         let NodeOptions {
             data_dir,
             listen_peer,
@@ -166,7 +167,8 @@ impl Node {
             );
             return Err(Failure::new(Exit::BadConfig, message));
         }
-        http_config.listen = http.address();
+        let postgres = http.postgres_address();
+        (http_config.listen, sql.listen) = (http.address(), postgres);
         logging::of_node(me.node);
         if !security.behind_proxy && security.tls.as_ref().is_some_and(|tls| !tls.covers(&me.http_address)) {
             let address = &me.http_address;
@@ -251,8 +253,19 @@ impl Node {
                 membership::join(asking.watch(), me.clone(), ticket.clone(), join_client.clone())
             });
         }
-        let mut node =
-            Self { me, cluster, replica, shards, transport, known, advertised, gossip, stop_http, tasks };
+        let mut node = Self {
+            me,
+            cluster,
+            postgres,
+            replica,
+            shards,
+            transport,
+            known,
+            advertised,
+            gossip,
+            stop_http,
+            tasks,
+        };
         if node.advertised.has_moved() {
             node.register_addresses();
         }
@@ -263,6 +276,11 @@ impl Node {
     #[must_use]
     pub const fn me(&self) -> &Peer {
         &self.me
+    }
+
+    /// Returns the address at which it serves the Postgres protocol, if it does.
+    pub(crate) const fn postgres_address(&self) -> Option<SocketAddr> {
+        self.postgres
     }
 
     /// Returns the id of the cluster that this node belongs to or is joining.

@@ -97,3 +97,17 @@ fn the_shell_completes_words_survives_errors_and_keeps_a_history() {
     assert!(shell.wait().unwrap().success());
     assert!(dir.read("home/.tensorchain_history").contains("SELECT value\\nFROM kv;"));
 }
+
+#[test]
+fn a_node_refuses_to_serve_postgres_to_the_network_without_tls() {
+    let dir = Workdir::new();
+    let node = "node --listen-peer 127.0.0.1:0 --listen-http 127.0.0.1:0 --listen-pg 0.0.0.0:0";
+    dir.fails(node, 10, "the Postgres protocol needs TLS");
+    dir.fails(&format!("{node} --behind-proxy"), 10, "the Postgres protocol needs TLS");
+    dir.ok("cert localhost");
+    dir.fails(
+        &format!("{node} --tls-cert certs/localhost.pem --tls-key certs/localhost.key"),
+        10,
+        "needs a token",
+    );
+}

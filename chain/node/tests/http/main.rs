@@ -44,6 +44,7 @@ const TOKEN: &str = "a token of some length";
 /// A node on a port of its own, with a runtime that ends with it.
 struct Node {
     address: SocketAddr,
+    postgres: Option<SocketAddr>,
     solo: Arc<Solo>,
     stop: Sender<bool>,
     served: Option<JoinHandle<()>>,
@@ -77,9 +78,9 @@ impl Node {
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let server = runtime.block_on(Server::bind_with_sql(config, security, sql)).unwrap();
         let (stop, stopped) = tokio::sync::watch::channel(false);
-        let address = server.address();
+        let (address, postgres) = (server.address(), server.postgres_address());
         let served = Some(runtime.spawn(server.serve(Arc::clone(&solo) as _, stopped)));
-        Self { address, solo, stop, served, runtime }
+        Self { address, postgres, solo, stop, served, runtime }
     }
 
     fn url(&self) -> String {

@@ -1,6 +1,7 @@
 //! SQL on a node: `/v1/sql`, the Postgres listener and `tensorchain sql --endpoint`.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use serde_json::{Value, json};
 use tensor_chain::CODEBOOK_KEY;
@@ -9,15 +10,16 @@ use tensor_client::wire::SqlRequest;
 use tensor_node::http::{HttpConfig, Security, SqlConfig, Token};
 
 use crate::command_line::run;
-use crate::raw::Answer;
+use crate::raw::{Answer, connect};
 use crate::sharded::{Api, SHARDS, Sharded, key_in};
 use crate::solo::{Mood, Solo};
 use crate::{Node, TOKEN, until};
 
+/// A node that also serves the Postgres protocol.
 fn start(max_connections: usize) -> Node {
     let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let mut sql = SqlConfig::default();
-    sql.max_connections = max_connections;
+    (sql.listen, sql.max_connections) = (Some(listen), max_connections);
     let config = HttpConfig { listen, admin_token: Token::new(TOKEN), ..HttpConfig::default() };
     Node::serve_sql(Solo::new(), config, Security::default(), sql)
 }
@@ -166,6 +168,74 @@ fn the_command_keeps_a_transaction_on_a_cluster_and_connects_by_statement() {
     assert!(code == 1 && stderr.contains("rolled back"), "{code}: {stderr}");
     assert_eq!(node.solo.submissions(), 1);
     until(|| node.metric("sql_sessions{protocol=\"http\"}") == 0);
+}
+
+/// A client of the Postgres protocol's simple queries.
+struct Postgres(TcpStream);
+
+impl Postgres {
+    /// The connection, or the SQLSTATE that refused it.
+    fn login(node: &Node, user: &str, password: &str) -> Result<Self, String> {
+        let mut client = Self(connect(node.postgres.unwrap()));
+        client.send(b"", format!("\0\x03\0\0user\0{user}\0\0").as_bytes());
+        client.until_ready(password).map(|_| client)
+    }
+
+    /// The first value of each row, or the SQLSTATE.
+    fn query(&mut self, sql: &str) -> Result<Vec<String>, String> {
+        self.send(b"Q", format!("{sql}\0").as_bytes());
+        self.until_ready("")
+    }
+
+    fn send(&mut self, tag: &[u8], body: &[u8]) {
+        self.0.write_all(&[tag, &(body.len() as u32 + 4).to_be_bytes(), body].concat()).unwrap();
+    }
+
+    fn until_ready(&mut self, password: &str) -> Result<Vec<String>, String> {
+        let (mut result, mut head) = (Ok(Vec::new()), [0; 5]);
+        while head[0] != b'Z' && self.0.read_exact(&mut head).is_ok() {
+            let mut body = vec![0; u32::from_be_bytes(head[1..].try_into().unwrap()) as usize - 4];
+            self.0.read_exact(&mut body).unwrap();
+            let text = String::from_utf8_lossy(&body);
+            match (head[0], &mut result) {
+                (b'R', _) if body == [0, 0, 0, 3] => self.send(b"p", format!("{password}\0").as_bytes()),
+                (b'D', Ok(values)) => values.push(text[6..].to_owned()),
+                (b'E', _) => {
+                    result =
+                        Err(text.split('\0').find_map(|field| field.strip_prefix('C')).unwrap().to_owned())
+                }
+                _ => {}
+            }
+        }
+        assert!(head[0] == b'Z' || result.is_err(), "the connection ended without an error");
+        result
+    }
+}
+
+#[test]
+fn postgres_passwords_are_tokens_and_a_revocation_reaches_open_connections() {
+    let mut node = start(10);
+    let refused = |code: &str| Err(code.to_owned());
+    let mut anonymous = Postgres::login(&node, "anybody", "").unwrap();
+    anonymous.query("INSERT INTO kv (key, value) VALUES ('a', '1')").unwrap();
+    assert_eq!(anonymous.query("ROLLBACK CHAIN TO 0"), refused("42501"));
+    assert_eq!(node.metric("sql_sessions{protocol=\"postgres\"}"), 1);
+    until(|| node.metric("sql_statements_total{protocol=\"postgres\",outcome=\"error\"}") == 1);
+    assert_eq!(Postgres::login(&node, "admin", "wrong").err().as_deref(), Some("28P01"));
+    let mut admin = Postgres::login(&node, "admin", TOKEN).unwrap();
+    admin.query("ROLLBACK CHAIN TO 1").unwrap();
+
+    let secret = node.create_token("reader", "read");
+    assert_eq!(anonymous.query("SELECT value FROM kv"), refused("28P01"));
+    assert_eq!(Postgres::login(&node, "anybody", "wrong").err().as_deref(), Some("28P01"));
+    let mut reader = Postgres::login(&node, "anybody", &secret).unwrap();
+    assert_eq!(reader.query("SELECT value FROM kv").unwrap(), ["1"]);
+    assert_eq!(reader.query("DELETE FROM kv"), refused("42501"));
+    assert_eq!(node.as_admin("POST", "/v1/admin/tokens/revoke", &json!({ "name": "reader" })).status, 204);
+    assert_eq!(reader.query("SELECT value FROM kv WHERE key = 'a'"), refused("28P01"));
+
+    node.stop();
+    until(|| node.stop.is_closed());
 }
 
 #[test]

@@ -66,6 +66,7 @@ pub(super) struct Metrics {
     /// Admin requests and joins sent to the leader.
     pub(super) forwarded_admin: Counter,
     pub(super) sql_http: SqlMetrics,
+    pub(super) sql_postgres: SqlMetrics,
     requests: Family<RequestLabels, Counter>,
     durations: Family<RouteLabels, histogram::Histogram, fn() -> histogram::Histogram>,
     commits: Histogram,
@@ -80,7 +81,7 @@ fn seconds() -> histogram::Histogram {
 
 impl Metrics {
     /// All at zero.
-    pub(super) fn new(config: &HttpConfig) -> Self {
+    pub(super) fn new(config: &HttpConfig, serves_postgres: bool) -> Self {
         let mut registry = Registry::with_prefix("tensorchain");
         let build = Info::new([
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
@@ -88,9 +89,10 @@ impl Metrics {
             ("device", config.device()),
         ]);
         registry.register("build", "Version, instruction set and device", build);
-        let sql_http = sql::register(&mut registry);
+        let (sql_http, sql_postgres) = sql::register(&mut registry, serves_postgres);
         let metrics = Self {
             sql_http,
+            sql_postgres,
             connections: Gauge::default(),
             connections_refused: Counter::default(),
             forwarded_admin: Counter::default(),

@@ -26,8 +26,8 @@ struct Outcome {
     outcome: &'static str,
 }
 
-/// Registers the metrics of HTTP.
-pub(super) fn register(registry: &mut Registry) -> SqlMetrics {
+/// Registers the metrics of HTTP and, if the node serves it, of the Postgres protocol.
+pub(super) fn register(registry: &mut Registry, serves_postgres: bool) -> (SqlMetrics, SqlMetrics) {
     let (sessions, refused) = (Family::<Protocol, Gauge>::default(), Family::<Protocol, Counter>::default());
     let statements = Family::<Outcome, Counter>::default();
     let of = |protocol| {
@@ -39,9 +39,9 @@ pub(super) fn register(registry: &mut Registry) -> SqlMetrics {
             failed: ended("error"),
         }
     };
-    let http = of("http");
+    let both = (of("http"), if serves_postgres { of("postgres") } else { SqlMetrics::default() });
     registry.register("sql_sessions", "Open SQL sessions", sessions);
     registry.register("sql_sessions_refused", "SQL sessions refused at the connection limit", refused);
     registry.register("sql_statements", "SQL statements that have ended", statements);
-    http
+    both
 }

@@ -1,21 +1,29 @@
 //! SQL on a node. `database` gives the statements the functions that the routes use, so that roles, reserved keys,
-//! forwarding and shards behave alike.
+//! forwarding and shards behave alike. `route` and `postgres` are the two ways in.
 
 mod database;
 mod errors;
+pub(super) mod postgres;
 pub(super) mod route;
 mod sessions;
 mod shard_calls;
+
+use std::io;
+use std::net::SocketAddr;
 
 use tensor_sql::Limits;
 
 pub(super) use self::sessions::Sessions;
 pub(super) use self::shard_calls::ShardCall;
+use super::Security;
+use super::server::BindError;
 
 /// Settings of SQL on a node.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct SqlConfig {
+    /// Listen address for the Postgres protocol. Any but a loopback address needs a certificate. Default: none.
+    pub listen: Option<SocketAddr>,
     /// Maximum Postgres connections. As many requests to `/v1/sql` may run or keep a transaction open. Default 100.
     pub max_connections: usize,
     /// The limits of each session.
@@ -24,6 +32,21 @@ pub struct SqlConfig {
 
 impl Default for SqlConfig {
     fn default() -> Self {
-        Self { max_connections: 100, limits: Limits::default() }
+        Self { listen: None, max_connections: 100, limits: Limits::default() }
+    }
+}
+
+impl SqlConfig {
+    /// The listen address, if other machines can reach it.
+    pub(crate) fn exposed_address(&self) -> Option<SocketAddr> {
+        self.listen.filter(|address| !address.ip().is_loopback())
+    }
+
+    /// Refuses a listener that other machines could reach without TLS. A proxy for HTTP does not protect it.
+    pub(crate) fn check(&self, security: &Security) -> Result<(), BindError> {
+        let Some(address) = self.exposed_address().filter(|_| security.tls.is_none()) else { return Ok(()) };
+        let reason = "beyond loopback the Postgres protocol needs TLS: set --tls-cert and --tls-key \
+                      (`tensorchain cert` creates them)";
+        Err(BindError::Io { address, error: io::Error::new(io::ErrorKind::InvalidInput, reason) })
     }
 }
