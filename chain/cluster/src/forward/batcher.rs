@@ -27,12 +27,27 @@ const MAX_CALLS: usize = 128;
 /// No call starts while this many bytes are in flight. It is half of what the transport buffers for a
 /// connection before it resets streams.
 const MAX_BYTES_IN_FLIGHT: usize = 16 << 20;
-/// A frame with this many writes is sent without waiting for more.
-const ENOUGH_WRITES: usize = 32;
-/// Longest time that a request waits for others to share its frame.
-const LINGER: Duration = Duration::from_millis(1);
 /// Timeout of a probe. A slower connection attempt continues, and serves the next probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// When a frame is sent.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Framing {
+    /// A frame with this many writes is sent without waiting for more.
+    enough_writes: usize,
+    /// So is one with this percentage of the writes in flight.
+    enough_percent: usize,
+    /// Longest time that a request waits for others to share its frame.
+    linger: Duration,
+}
+
+impl Framing {
+    pub(super) const UNSHARDED: Self =
+        Self { enough_writes: 32, enough_percent: 25, linger: Duration::from_millis(1) };
+    /// A busy shard waits for its writes anyway, so smaller frames would only cost more.
+    pub(super) const SHARD: Self =
+        Self { enough_writes: 128, enough_percent: 100, linger: Duration::from_millis(2) };
+}
 
 /// Why a request got no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +77,7 @@ impl Batcher {
     pub(super) fn start(
         link: Arc<dyn PeerLink>,
         leader: Peer,
+        framing: Framing,
         call_timeout: Duration,
         counters: Arc<Counters>,
     ) -> Self {
@@ -69,6 +85,7 @@ impl Batcher {
         let task = Task {
             link,
             leader,
+            framing,
             call_timeout,
             counters,
             is_probed: Arc::default(),
@@ -96,6 +113,7 @@ struct Load {
 struct Task {
     link: Arc<dyn PeerLink>,
     leader: Peer,
+    framing: Framing,
     call_timeout: Duration,
     counters: Arc<Counters>,
     /// A failed call clears it before it replies, so that a caller's next request is probed.
@@ -110,7 +128,7 @@ impl Task {
     async fn run(mut self, mut jobs: mpsc::UnboundedReceiver<Job>) {
         while self.gather(&mut jobs) {
             let has_room = self.calls.len() < MAX_CALLS && self.in_flight.bytes < MAX_BYTES_IN_FLIGHT;
-            let due = self.waiting.front().filter(|_| has_room).map(|job| job.queued + LINGER);
+            let due = self.waiting.front().filter(|_| has_room).map(|job| job.queued + self.framing.linger);
             if due.is_some_and(|due| self.has_enough() || due <= Instant::now()) {
                 if self.is_probed.load(Relaxed) {
                     self.send();
@@ -144,10 +162,11 @@ impl Task {
     }
 
     /// The more writes are in flight, the sooner others follow, so the larger a frame is worth waiting for.
-    /// A few clients never wait.
+    /// A single client never waits.
     fn has_enough(&self) -> bool {
-        let writes: usize = self.waiting.iter().take(ENOUGH_WRITES).map(|job| job.request.writes()).sum();
-        writes >= ENOUGH_WRITES.min(self.in_flight.writes / 4)
+        let Framing { enough_writes, enough_percent, .. } = self.framing;
+        let writes: usize = self.waiting.iter().take(enough_writes).map(|job| job.request.writes()).sum();
+        writes >= enough_writes.min(self.in_flight.writes * enough_percent / 100)
     }
 
     async fn probe(&mut self) {

@@ -23,7 +23,7 @@ use tensor_chain::replicated::two_phase::{Step, StepOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use self::batcher::{Batcher, Job, Undelivered};
+use self::batcher::{Batcher, Framing, Job, Undelivered};
 pub use self::caller::Caller;
 pub(crate) use self::messages::fuzz_frames;
 use self::messages::{FULL_FRAME_BYTES, Request, Response, cost};
@@ -381,7 +381,9 @@ impl Forwarder {
         let (_, _, batcher) = current.get_or_insert_with(|| {
             let Inner { replica, counters, .. } = &*self.0;
             let link = replica.link(ServiceId::Forward);
-            let batcher = Batcher::start(link, leader.clone(), replica.write_timeout(), Arc::clone(counters));
+            let framing = replica.replicated().shard().map_or(Framing::UNSHARDED, |_| Framing::SHARD);
+            let batcher =
+                Batcher::start(link, leader.clone(), framing, replica.write_timeout(), Arc::clone(counters));
             (term, leader.clone(), batcher)
         });
         batcher.push(job);

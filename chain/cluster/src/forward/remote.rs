@@ -8,7 +8,7 @@ use tensor_chain::replicated::two_phase::{Step, StepOutcome};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
-use super::batcher::{Batcher, Job, Undelivered};
+use super::batcher::{Batcher, Framing, Job, Undelivered};
 use super::messages::{FULL_FRAME_BYTES, Request, Response, cost};
 use super::{Attempts, Caller, QUEUE_BYTES};
 use crate::api::{Peer, SubmitError, Write, WriteResult};
@@ -36,7 +36,7 @@ impl Remote {
     #[must_use]
     pub fn new(link: Arc<dyn PeerLink>, leader: Peer, write_timeout: Duration) -> Self {
         let link = Arc::new(ServiceLink { id: ServiceId::Forward, link });
-        let batcher = Batcher::start(link, leader, write_timeout, Arc::default());
+        let batcher = Batcher::start(link, leader, Framing::SHARD, write_timeout, Arc::default());
         Self { batcher, room: Arc::new(Semaphore::new(QUEUE_BYTES)), write_timeout }
     }
 

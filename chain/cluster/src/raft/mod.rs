@@ -13,6 +13,7 @@ mod command;
 mod config;
 mod counters;
 mod error;
+mod linger;
 mod log;
 mod proposer;
 mod read;

@@ -24,10 +24,11 @@ use tensor_chain::Changeset;
 use tensor_chain::replicated::{DetailedOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, WriteOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::api::{Applied, Committed, Peer, SubmitError, Write, WriteResult};
 use crate::raft::command::Command;
+use crate::raft::linger::Linger;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Answer, TypeConfig, peer};
 
@@ -276,16 +277,18 @@ fn keep_back(waiting: &mut Vec<Waiting>, kept: &mut Vec<Waiting>) {
 /// Entries that are proposed and not yet applied.
 #[derive(Debug, Default)]
 struct InFlight {
-    /// Each ends with its number of writes.
-    entries: JoinSet<usize>,
+    /// Each ends with its number of writes and the time that it took.
+    entries: JoinSet<(usize, Duration)>,
     writes: usize,
+    linger: Option<Linger>,
 }
 
 impl InFlight {
     /// Whether an entry of so many writes may go now.
     fn may_follow(&self, waiting: usize) -> bool {
         let company = waiting >= self.writes.min(CONSIDERED);
-        waiting > 0 && (self.entries.is_empty() || company && self.entries.len() < ENTRIES_IN_FLIGHT)
+        let least = self.linger.map_or(1, |linger| linger.writes.min(CONSIDERED));
+        waiting >= least && (self.entries.is_empty() || company && self.entries.len() < ENTRIES_IN_FLIGHT)
     }
 }
 
@@ -301,6 +304,7 @@ pub(super) async fn run(
     let mut too_long = pin!(sleep(LONGEST_WAIT));
     loop {
         while !in_flight.may_follow(waiting.len()) {
+            let until = in_flight.linger.filter(|_| in_flight.entries.is_empty()).map(|linger| linger.until);
             tokio::select! {
                 biased;
                 arrived = queue.receiver.recv(), if waiting.len() < CONSIDERED => match arrived {
@@ -308,10 +312,15 @@ pub(super) async fn run(
                     // Their writers still hear of them.
                     None => return in_flight.entries.detach_all(),
                 },
-                Some(writes) = in_flight.entries.join_next() => {
-                    in_flight.writes -= writes.unwrap_or_default();
+                Some(ended) = in_flight.entries.join_next() => {
+                    let (writes, took) = ended.unwrap_or_default();
+                    // The rest of a large request does not wait for others.
+                    let may_linger = kept.is_empty() && chain.shard().is_some();
+                    in_flight.linger = Linger::after(in_flight.writes + waiting.len(), took).filter(|_| may_linger);
+                    in_flight.writes -= writes;
                     waiting.append(&mut kept); // behind what is left of their requests, which was here before
                 }
+                () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => in_flight.linger = None,
                 () = too_long.as_mut(), if !waiting.is_empty() => break,
             }
         }
@@ -352,6 +361,7 @@ pub(super) async fn run(
             continue;
         }
         in_flight.writes += callers.len();
+        let proposed = Instant::now();
         in_flight.entries.spawn(async move {
             let writes = callers.len();
             let mut outcomes = outcomes(result.await.ok(), writes).into_iter();
@@ -359,7 +369,7 @@ pub(super) async fn run(
             callers.into_iter().for_each(|caller| {
                 caller.end(outcomes.next().unwrap_or_else(|| Err(SubmitError::Unknown.into())))
             });
-            writes
+            (writes, proposed.elapsed())
         });
     }
 }
