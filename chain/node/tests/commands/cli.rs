@@ -59,7 +59,10 @@ fn config_show(variables: &[(&str, &str)], file: Option<&str>) -> (i32, String, 
 fn environment_variables_are_taken_as_they_are_written() {
     for dir in ["2024", "true", "[a]", "\"quoted\"", "{a=1}", "1e3", "-1"] {
         let (code, shown, stderr) = config_show(&[("TENSORCHAIN_DATA_DIR", dir)], None);
-        assert!(code == 0 && shown.contains(&format!("data_dir                   {dir}\n")), "{dir}: {stderr}");
+        assert!(
+            code == 0 && shown.contains(&format!("data_dir                   {dir}\n")),
+            "{dir}: {stderr}"
+        );
     }
     let numbers = [("TENSORCHAIN_THREADS", "3"), ("TENSORCHAIN_CHECKPOINT_EVERY", "7")];
     let (code, shown, stderr) = config_show(&numbers, None);

@@ -118,7 +118,8 @@ fn a_transaction_stays_open_for_its_own_token_and_holds_a_session() {
 
     begin();
     node.stop();
-    assert!(node.stop.is_closed(), "an open transaction keeps the service alive");
+    // An open transaction must not keep the service alive: a node waits for that.
+    until(|| node.stop.is_closed());
 }
 
 #[test]
