@@ -80,7 +80,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         for name in ("second", "third"):
             nodes.append(start(name, f"--join={ask(nodes[0], 'cluster', 'ticket')}"))
             ask(nodes[-1], "ready", "--wait")
-            ask(nodes[0], "cluster", "promote", nodes[-1]["node_id"])
+            ask(nodes[0], "cluster", "promote", nodes[-1]["node"])
         tokens = {role: ask(nodes[0], "token", "create", role, f"--role={role}") for role in ("read", "write")}
         addresses = [node["postgres_url"].removeprefix("postgresql://") for node in nodes]
         yield Cluster(addresses, tokens | {"admin": admin}, ca)

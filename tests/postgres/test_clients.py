@@ -50,7 +50,7 @@ def test_psql_runs_a_script(db: psycopg.Connection, psql: list[str], tmp_path: P
     script = r"""
         \copy kv FROM in.csv CSV HEADER
         \copy kv TO out.csv CSV HEADER
-        BEGIN CHAIN TRANSACTION;
+        BEGIN CHAIN TRANSACTION \gset began_
         UPDATE kv SET value = 'five' WHERE key = 'a';
         COMMIT CHAIN \gset
         SELECT value FROM kv WHERE height = :height;
@@ -66,7 +66,7 @@ def test_tokens_are_passwords_with_their_roles(cluster: Cluster) -> None:
         assert reader.pgconn.ssl_in_use
         assert reader.execute("SELECT value FROM kv WHERE key = 'absent'").fetchall() == []
         with pytest.raises(errors.InsufficientPrivilege):
-            reader.execute("INSERT INTO kv VALUES ('a', 'b')")
+            reader.execute("INSERT INTO kv VALUES ('absent', 'b')")
             reader.commit()
 
 

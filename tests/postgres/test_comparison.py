@@ -79,7 +79,7 @@ def test_reads(both: Pair, binary: bool) -> None:
         ("SELECT key FROM kv WHERE key = ANY(%s) ORDER BY key LIMIT %s", ["kb", "ké", "absent"], 5),
         ("SELECT key FROM kv WHERE key = %s", None),
         "SELECT key FROM kv LIMIT 0",
-        "SELECT 1, 'a', true, NULL, 5000000000, 1.5::float8, 0.1::real, '[1,2]'::vector",
+        "SELECT 1, 'a', true, NULL, 5000000000, 1.5::float8 AS a, 0.1::real AS b, '[1,2]'::vector AS c",
     ]
     compare(both, statements, binary)
 

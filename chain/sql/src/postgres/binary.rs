@@ -11,10 +11,10 @@ const EPOCH: i64 = 946_684_800_000_000;
 
 pub(super) fn decode(wire: &WireType, bytes: &[u8]) -> Result<Value> {
     let value = match (wire.name, wire.ty) {
-        ("numeric", _) => {
+        ("numeric" | "bit", _) => {
             return Err(Error::unsupported(
-                "a binary numeric",
-                "Pass an integer or a float, or use the text format.",
+                format!("the binary format of {}", wire.name),
+                "Pass the value as text.",
             ));
         }
         ("oid", _) => exactly(bytes).map(|bytes| Value::Int(u32::from_be_bytes(bytes).into())),
@@ -141,7 +141,7 @@ mod tests {
         fn any_bytes_are_decoded_or_refused(bytes in prop::collection::vec(prop_oneof![0..2_u8, any::<u8>()], 0..32)) {
             for wire in ALL {
                 if let Err(error) = decode(wire, &bytes) {
-                    prop_assert!(error.state.0.starts_with("22") || wire.name == "numeric", "{error}");
+                    prop_assert!(error.state.0.starts_with("22") || error.state.0 == "0A000", "{error}");
                 }
             }
         }

@@ -18,6 +18,7 @@ pub(super) const MAX_MESSAGE: usize = 8 << 20;
 pub(super) const MAX_STARTUP_MESSAGE: usize = 10_000;
 /// Output is sent once there is this much of it. Input is read in steps of the same size.
 const BUFFER: usize = 32 << 10;
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the handling of a message ended early.
 #[derive(Debug)]
@@ -192,12 +193,15 @@ impl Socket {
 
     /// Tells the client why the connection ends, if it still listens.
     pub(super) async fn close(mut self, failure: Failure) {
-        if let Failure::Error(error) | Failure::Fatal(error) = failure
-            && self.send_error("FATAL", &error).is_ok()
-            && self.flush().await.is_ok()
-        {
-            let _ = timeout(self.write_timeout, self.stream.shutdown()).await;
+        if let Failure::Error(error) | Failure::Fatal(error) = failure {
+            let _ = self.send_error("FATAL", &error);
         }
+        // Without the end of the TLS session, libpq reports a cancel request as failed.
+        let close = async {
+            self.stream.write_all_buf(&mut self.output).await?;
+            self.stream.shutdown().await
+        };
+        let _ = timeout(CLOSE_TIMEOUT, close).await;
     }
 }
 

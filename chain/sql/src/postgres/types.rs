@@ -73,6 +73,8 @@ pub(super) const ALL: &[&WireType] = &[
     VARCHAR,
     &scalar(1114, "timestamp", 8, Type::Timestamptz),
     TIMESTAMPTZ,
+    // pgvector's clients insist that this one exists.
+    &scalar(1560, "bit", -1, Type::Text),
     &scalar(1700, "numeric", -1, Type::Float8),
     &scalar(3802, "jsonb", -1, Type::Text),
     VECTOR,

@@ -121,7 +121,7 @@ impl<'a> Evaluator<'a> {
             self.spend(fields.len())?;
         }
         let mut sorted = Vec::new();
-        for scope in self.join(&sources, outer)? {
+        for scope in self.join(&sources, select.selection.as_ref(), outer)? {
             if self.holds(select.selection.as_ref(), &scope)? {
                 self.spend(fields.len())?;
                 sorted.push((self.project(select, &scope, outer.len())?, scope));
@@ -179,7 +179,12 @@ impl<'a> Evaluator<'a> {
         })
     }
 
-    fn join<'r>(&self, sources: &'r [Source<'_>], outer: &Scope<'r>) -> Result<Vec<Box<Scope<'r>>>> {
+    fn join<'r>(
+        &self,
+        sources: &'r [Source<'_>],
+        filter: Option<&Expr>,
+        outer: &Scope<'r>,
+    ) -> Result<Vec<Box<Scope<'r>>>> {
         let mut scopes: Vec<Box<Scope<'r>>> = self.parameters.map(|_| outer.into()).into_iter().collect();
         for Source { relation, condition, is_outer } in sources {
             for left in std::mem::take(&mut scopes) {
@@ -187,7 +192,10 @@ impl<'a> Evaluator<'a> {
                 let with = |row| [&left[..], &[(relation, row)]].concat().into_boxed_slice();
                 let before = scopes.len();
                 for scope in relation.rows.iter().map(Some).map(with) {
-                    if self.holds(*condition, &scope)? {
+                    // The condition need not be understood for a row that WHERE drops anyway.
+                    let dropped =
+                        |error| if self.holds(filter, &scope) == Ok(false) { Ok(false) } else { Err(error) };
+                    if self.holds(*condition, &scope).or_else(dropped)? {
                         scopes.push(scope);
                     }
                 }

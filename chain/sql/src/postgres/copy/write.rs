@@ -35,7 +35,7 @@ impl Format {
             field.ty.write_text(value, &mut text);
             match (value, self.style) {
                 (Value::Null, _) => out.put_slice(self.null.as_bytes()),
-                (_, Style::Csv) => self.write_quoted(&text, out),
+                (_, Style::Csv) => self.write_quoted(&text, row.len() == 1, out),
                 _ => self.write_escaped(&text, out),
             }
         }
@@ -52,9 +52,10 @@ impl Format {
         }
     }
 
-    fn write_quoted(&self, text: &[u8], out: &mut BytesMut) {
+    fn write_quoted(&self, text: &[u8], is_alone: bool, out: &mut BytesMut) {
         let is_special = |byte: &u8| [self.delimiter, self.quote, b'\n', b'\r'].contains(byte);
-        if text != self.null.as_bytes() && text != b"\\." && !text.iter().any(is_special) {
+        let looks_like_end = is_alone && text == b"\\.";
+        if text != self.null.as_bytes() && !looks_like_end && !text.iter().any(is_special) {
             return out.put_slice(text);
         }
         out.put_u8(self.quote);

@@ -23,6 +23,11 @@ async fn catalogue_queries_are_evaluated_or_refused() {
         ("SELECT oid FROM pg_type WHERE oid = to_regtype('halfvec')", "T C(SELECT 0)"),
         ("SELECT current_user, current_schema()", "T D(anyone|public) C(SELECT 1)"),
         ("SELECT key AS version FROM kv WHERE key = 'pg_class'", "T C(SELECT 0)"),
+        ("SELECT typname FROM pg_type WHERE oid = to_regtype('bit')", "T D(bit) C(SELECT 1)"),
+        (
+            "SELECT 1 FROM pg_constraint c JOIN pg_attribute a ON a.attnum = c.conkey[1] WHERE c.contype = 'n'",
+            "T C(SELECT 0)",
+        ),
         ("SELECT count(*) FROM pg_policy", "E(0A000)"),
         ("SELECT reltuples FROM pg_class", "E(0A000)"),
         ("SELECT 1 FROM pg_type a, pg_type b, pg_type c, pg_type d, pg_type e", "E(54001)"),
