@@ -41,7 +41,7 @@ use child::{Listed, Python};
 use knn::KnnWork;
 use race::{Outcome, Race};
 use registry::WORKLOADS;
-use targets::{TARGETS, Target};
+use targets::Target;
 use workload::Workload;
 
 /// Which peers to measure.
@@ -134,7 +134,7 @@ struct Comparison<'a> {
     /// One handle for each instruction set and thread count.
     kernels: Vec<Kernels>,
     print: &'a mut dyn FnMut(&str),
-    /// All results so far; a target may refer to the peers of an earlier workload.
+    /// All results so far.
     outcomes: Vec<Outcome>,
 }
 
@@ -219,15 +219,15 @@ impl Comparison<'_> {
     ) -> Result<(), BenchError> {
         let baseline = workload.baseline(&race.cases());
         let mut outcomes = race.finish()?;
-        let mut targets: Vec<Target<'_>> = TARGETS.iter().filter(|of| of.ours == id).copied().collect();
+        let vnni = matches!(kernels.isa(), Isa::Avx512Vnni | Isa::Amx);
+        let mut targets = Target::of(id, vnni);
         if let Some(baseline) = baseline {
             let cases = outcomes.iter_mut().filter_map(|outcome| outcome.case.as_mut());
             for case in cases.filter(|case| case.implementation.starts_with(baseline.library)) {
                 case.params.insert(BASELINE.to_owned(), 1.0);
             }
-            let vnni = matches!(kernels.isa(), Isa::Avx512Vnni | Isa::Amx);
             let least = if vnni { baseline.target_with_vnni } else { baseline.target };
-            targets.push(Target::at_one_thread(id, baseline.library, least));
+            targets.push(Target::against(id, baseline.library, least));
         }
         let mut text = outcomes.first().map(table::row).unwrap_or_default();
         self.bench.record.cases.extend(outcomes.iter().filter_map(|outcome| outcome.case.clone()));

@@ -1,7 +1,7 @@
 //! The lines that `peers` prints: one for each implementation, then whether each target is met.
 
 use super::race::Outcome;
-use super::targets::Target;
+use super::targets::{INERTIA, Target};
 use crate::record::Case;
 use crate::record::environment::Environment;
 use crate::record::names::KERNELS;
@@ -57,12 +57,14 @@ fn accuracy(case: &Case) -> String {
     }
 }
 
-/// Whether a target is met; empty if it does not apply at this thread count.
+/// Whether a target is met; empty for more than one thread.
 #[must_use]
 pub fn target(target: &Target<'_>, threads: usize, outcomes: &[Outcome]) -> String {
-    let Some(asked) = target.at(threads) else { return String::new() };
+    if threads != 1 {
+        return String::new();
+    }
+    let asked = target.least;
     let who = if target.named.is_empty() { "the best peer" } else { target.named };
-    let over = if target.ours == target.theirs { String::new() } else { format!(" on {}", target.theirs) };
     let verdict = match best(target, threads, outcomes) {
         TargetResult::Ratio(name, ratio) if ratio >= asked => format!("met: {ratio:.2}x against {name}"),
         TargetResult::Ratio(name, ratio) => {
@@ -72,7 +74,7 @@ pub fn target(target: &Target<'_>, threads: usize, outcomes: &[Outcome]) -> Stri
         TargetResult::NoPeer => "not measured: no such peer gave an accurate result".to_owned(),
         TargetResult::NotOurs => "not measured: we have no such operation".to_owned(),
     };
-    format!("  target {asked:.2}x {who}{over}: {verdict}\n")
+    format!("  {} {asked:.2}x {who}: {verdict}\n", target.kind)
 }
 
 /// Where we stand against the best peer that a target counts.
@@ -91,15 +93,15 @@ fn best<'a>(target: &Target<'_>, threads: usize, outcomes: &'a [Outcome]) -> Tar
         let cases = of.filter_map(|outcome| Some((outcome.name.as_str(), outcome.case.as_ref()?)));
         cases.collect::<Vec<(&'a str, &'a Case)>>().into_iter()
     };
-    let Some((_, ours)) = cases(target.ours).find(|(name, _)| *name == KERNELS) else {
+    let Some((_, ours)) = cases(target.workload).find(|(name, _)| *name == KERNELS) else {
         return TargetResult::NotOurs;
     };
     let counting = || {
-        let peers = cases(target.theirs).filter(|(name, _)| name.contains(target.named));
+        let peers = cases(target.workload).filter(|(name, _)| name.contains(target.named));
         peers.filter(|(_, case)| !is_ours(case) && counts(case))
     };
     let inertia = |case: &Case| case.params.get("inertia").copied().unwrap_or(0.0);
-    let worse = |case: &Case| inertia(ours) > target.inertia * inertia(case);
+    let worse = |case: &Case| inertia(ours) > INERTIA * inertia(case);
     if let Some((name, _)) = counting().find(|(_, case)| worse(case)) {
         return TargetResult::Worse(name);
     }
@@ -111,14 +113,12 @@ fn best<'a>(target: &Target<'_>, threads: usize, outcomes: &'a [Outcome]) -> Tar
 
 #[cfg(test)]
 mod tests {
-    use super::super::targets::TARGETS;
     use super::*;
 
     /// The rows and targets of some outcomes at one thread.
     fn table(outcomes: &[Outcome]) -> String {
-        let targets =
-            TARGETS.iter().filter(|target| outcomes.iter().any(|outcome| outcome.id == target.ours));
-        outcomes.iter().map(row).chain(targets.map(|of| target(of, 1, outcomes))).collect()
+        let targets = outcomes.iter().flat_map(|outcome| Target::of(&outcome.id, true));
+        outcomes.iter().map(row).chain(targets.map(|of| target(&of, 1, outcomes))).collect()
     }
 
     fn outcome(id: &'static str, name: &str, threads: usize, cpu_s: f64, max_error: f64) -> Outcome {
@@ -145,10 +145,11 @@ mod tests {
             outcome("w1", "tensorchain 0.1.0 Index", 1, 0.011, 0.0),
         ];
         let text = table(&outcomes);
-        assert!(text.contains("target 3.50x the best peer: met: 4.00x against quick\n"), "{text}");
-        outcomes.push(outcome("w1", "quicker", 1, 0.028, 0.0));
+        assert!(text.contains("target 2.50x the best peer: met: 4.00x against quick\n"), "{text}");
+        outcomes.push(outcome("w1", "quicker", 1, 0.02, 0.0));
         let text = table(&outcomes);
-        assert!(text.contains("MISSED by 20 %: 2.80x against quicker"), "{text}");
+        assert!(text.contains("MISSED by 20 %: 2.00x against quicker"), "{text}");
+        assert!(text.contains("floor 0.90x the best peer: met: 2.00x against quicker"), "{text}");
         assert!(text.contains("error 1.0e-1") && text.contains("exact"), "{text}");
     }
 
@@ -165,13 +166,13 @@ mod tests {
         let outcomes = [failed, outcome("w3i/128", KERNELS, 1, 1.0, 0.0)];
         let text = table(&outcomes) + &legend(&Environment::here(), false);
         assert!(text.contains("not installed") && text.contains("--python"), "{text}");
-        assert!(text.contains("the best peer on w3/128: not measured: no such peer"), "{text}");
+        assert!(text.contains("the best peer: not measured: no such peer"), "{text}");
         assert!(text.contains("we have no such operation"), "{text}");
     }
 
     #[test]
     fn a_faster_answer_has_to_be_as_good() {
-        let target = TARGETS.iter().find(|target| target.ours == "w5").unwrap();
+        let target = &Target::of("w5", false)[1];
         let with = |name: &str, seconds: f64, inertia: f64| {
             let mut outcome = outcome("w5", name, 1, seconds, 0.0);
             outcome.case.as_mut().unwrap().params.insert("inertia".to_owned(), inertia);
@@ -179,7 +180,7 @@ mod tests {
         };
         let outcomes = [with(KERNELS, 1.0, 10.0), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
         assert_eq!(best(target, 1, &outcomes), TargetResult::Ratio("faiss a", 1.6));
-        let outcomes = [with(KERNELS, 1.0, 10.1), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
+        let outcomes = [with(KERNELS, 1.0, 10.2), with("faiss a", 1.6, 11.0), with("faiss b", 1.8, 10.0)];
         assert_eq!(best(target, 1, &outcomes), TargetResult::Worse("faiss b"));
     }
 }
