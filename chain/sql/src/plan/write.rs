@@ -175,11 +175,31 @@ fn bind_row(
 /// Binds what is assigned to a column. The column `value` also takes bytes, and stores them as they are.
 fn bind_value(table: Table, target: usize, expr: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr> {
     let (typed, (name, ty)) = (binder.bind(expr)?, table.fields()[target]);
+    if let (Type::Text, Some(digits)) = (ty, plain_number(expr)) {
+        return Ok(Expr::Constant(digits.into()));
+    }
     let is_bytes = typed.ty == Some(Type::Bytea) || matches!(typed.expr, Expr::Call(Operator::StoredText, _));
     match name == "value" && is_bytes {
         true => binder.coerce(typed, Type::Bytea, Context::Cast),
         false => binder.coerce(typed, ty, Context::Assignment),
     }
+}
+
+/// A number such as `-1.50` as it is written. On its way to text through a float, it would lose digits.
+fn plain_number(expr: &ast::Expr) -> Option<String> {
+    let (sign, expr) = match expr {
+        ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr } => ("-", &**expr),
+        other => ("", other),
+    };
+    let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(number, _), .. }) = expr else {
+        return None;
+    };
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = || whole.bytes().chain(fraction.bytes());
+    let sign = if digits().all(|digit| digit == b'0') { "" } else { sign };
+    let whole = Some(whole.trim_start_matches('0')).filter(|whole| !whole.is_empty()).unwrap_or("0");
+    let point = if fraction.is_empty() { "" } else { "." };
+    digits().all(|digit| digit.is_ascii_digit()).then(|| format!("{sign}{whole}{point}{fraction}"))
 }
 
 /// Refuses the tables that only the chain writes.

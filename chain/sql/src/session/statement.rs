@@ -14,10 +14,12 @@ use crate::execute::{self, Pending, Scope, one_page};
 use crate::expr::{fold_all, project};
 use crate::plan::{Action, OnConflict, Plan, Query, Statement, Write};
 use crate::table::{HEIGHT, KEY, Table};
-use crate::value::{Column, Row, Type, Value};
+use crate::value::{Column, Row, Type, Value, size_of_rows};
 
 /// Most bytes of parameters, counting each as often as the statement names it.
 const MAX_PARAMETER_BYTES: usize = 256 << 20;
+/// Most bytes of the rows of `RETURNING`, which are all computed before the commit.
+const MAX_RETURNED_BYTES: usize = 64 << 20;
 /// The longest pause between two attempts of a write.
 const MAX_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -87,7 +89,18 @@ impl Work<'_> {
             return Ok(Vec::new());
         };
         let output = fold_all(&output.exprs, parameters)?;
-        rows.iter().map(|row| project(&output, row)).collect()
+        let (mut returned, mut bytes) = (Vec::new(), 0);
+        for row in rows {
+            let row = project(&output, row)?;
+            bytes += size_of_rows(std::slice::from_ref(&row));
+            if bytes > MAX_RETURNED_BYTES {
+                let error =
+                    Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the rows of RETURNING exceed 64 MiB");
+                return Err(error.with_hint("Return fewer columns, or write fewer rows at once."));
+            }
+            returned.push(row);
+        }
+        Ok(returned)
     }
 }
 

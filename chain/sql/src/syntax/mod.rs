@@ -3,6 +3,8 @@
 
 mod split;
 
+use std::thread;
+
 use sqlparser::ast;
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
@@ -17,6 +19,10 @@ pub(crate) const MAX_NESTING: usize = 64;
 const MAX_TOKENS: usize = 250_000;
 /// Most tokens in a row without a comma. A chain of operators becomes a tree as deep as it is long.
 const MAX_CHAIN: usize = 4_096;
+/// Most joins of a statement. sqlparser recurses without a limit for each one that has no `ON`.
+const MAX_JOINS: usize = 16;
+/// Enough for [`MAX_NESTING`] statements within each other, in a debug build too.
+const STATEMENT_STACK_BYTES: usize = 32 << 20;
 
 const DIALECT: &PostgreSqlDialect = &PostgreSqlDialect {};
 
@@ -171,8 +177,8 @@ impl<'s> Reader<'s> {
     /// The error for the next token: 0A000 if the statement is valid SQL, or else a syntax error.
     pub(crate) fn unexpected(&self) -> Error {
         let next = self.parser.peek_token_ref();
-        match Self::new(self.text.0).map(|mut whole| whole.parser.parse_statements()) {
-            Ok(Ok(_)) => {
+        match check_syntax(self.text.0) {
+            Some(Ok(())) => {
                 let token = shortened(&next.token);
                 let what = match self.parser.index() {
                     0 => format!("this {} statement", token.to_uppercase()),
@@ -180,7 +186,7 @@ impl<'s> Reader<'s> {
                 };
                 self.text.locate(Error::unsupported(what, SUPPORTED), next.span.start)
             }
-            Ok(Err(ParserError::RecursionLimitExceeded)) => too_deep(),
+            Some(Err(ParserError::RecursionLimitExceeded)) => too_deep(),
             _ => self.syntax_error_at_next(),
         }
     }
@@ -210,6 +216,20 @@ impl<'s> Reader<'s> {
         let near = tokens.find(|token| Some(token.span.start) == at || token.token == Token::EOF);
         self.syntax_error(near.unwrap_or(self.parser.peek_token_ref()))
     }
+}
+
+/// Whether sqlparser takes the whole statement; `None` if it could not be asked. It grows the stack for nested
+/// expressions but not for nested statements, as in `EXPLAIN EXPLAIN ...`, so it gets a thread with a large one.
+fn check_syntax(sql: &str) -> Option<Result<(), ParserError>> {
+    let parse = || Some(Reader::new(sql).ok()?.parser.parse_statements().map(drop));
+    thread::scope(|scope| {
+        thread::Builder::new()
+            .stack_size(STATEMENT_STACK_BYTES)
+            .spawn_scoped(scope, parse)
+            .ok()?
+            .join()
+            .ok()?
+    })
 }
 
 pub(crate) fn too_deep() -> Error {
@@ -266,6 +286,9 @@ fn check_chains(tokens: &[TokenWithSpan]) -> Result<()> {
         inner: usize,
         /// The greatest depth of any item so far.
         depth: usize,
+    }
+    if tokens.iter().filter(|TokenWithSpan { token, .. }| is_word(token, "join")).count() > MAX_JOINS {
+        return Err(Error::unsupported("a statement with so many joins", SUPPORTED));
     }
     let (mut outer, mut level, mut set_operations) = (Vec::new(), Level::default(), 0);
     for TokenWithSpan { token, .. } in tokens {

@@ -71,6 +71,15 @@ async fn deep_and_long_statements_overflow_no_stack() {
             }
         }
     }
+    for outer in ["EXPLAIN ", "PREPARE a AS ", "IF true THEN "] {
+        assert_eq!(client.ask(&format!("{}SELECT 1", outer.repeat(70)), &[]).await, "54001", "{outer}");
+    }
+    for joins in [16, 1_900].map(|count| format!("SELECT 1 FROM kv{}", " JOIN kv".repeat(count))) {
+        for depth in [0, 1, 10, 20] {
+            let sql = format!("{}{joins}{}", "SELECT (".repeat(depth), ")".repeat(depth));
+            assert_eq!(client.ask(&sql, &[]).await, "0A000");
+        }
+    }
     assert_eq!(client.ask(&format!("SELECT 1{}", " + 1".repeat(60)), &[]).await, "61");
     assert_eq!(client.ask(&format!("SELECT 1{}", " + 1".repeat(70)), &[]).await, "54001");
     assert_eq!(client.ask(&format!("SELECT false{}", " OR 1 = 1".repeat(1_000)), &[]).await, "t");

@@ -90,3 +90,20 @@ async fn concurrent_increments_are_retried_and_none_is_lost() {
     futures_util::future::join_all((0..4).map(|_| increment(client.other()))).await;
     client.check("SELECT value FROM kv => 40").await;
 }
+
+#[tokio::test]
+async fn a_number_keeps_its_digits_in_a_text_column() {
+    let script = "
+        INSERT INTO kv VALUES ('a', 12345678901234567890123) RETURNING value => 12345678901234567890123
+        INSERT INTO kv VALUES ('b', -1.50), ('c', .5), ('d', 007), ('e', -0.0) RETURNING value => -1.50 0.5 7 0.0
+        UPDATE kv SET value = 100.00 WHERE key = 'a' RETURNING value => 100.00";
+    Client::new().check(script).await;
+}
+
+#[tokio::test]
+async fn returning_is_limited_and_then_writes_nothing() {
+    let mut client = Client::new();
+    client.copy(Table::Kv, numbered(100)).await.unwrap();
+    assert_eq!(client.ask("DELETE FROM kv RETURNING $1", &["x".repeat(1 << 20).into()]).await, "54000");
+    assert_eq!(client.ask("SELECT count(*) FROM kv", &[]).await, "100");
+}
