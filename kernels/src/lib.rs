@@ -47,7 +47,7 @@ pub mod roofs {
 }
 
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
-pub use accelerator::{Accelerator, Link, Opened, Request};
+pub use accelerator::{Accelerator, Link, Opened, Request, Task};
 pub use api::Kernels;
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};

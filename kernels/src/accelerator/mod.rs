@@ -1,17 +1,19 @@
 //! The trait for a device beside the CPU, and the selector that chooses between the two.
 
 pub(crate) mod selector;
+mod task;
 
 use std::fmt::Debug;
 use std::time::Duration;
 
+pub use self::task::Task;
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
-use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
+use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
 use crate::types::{
-    ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
+    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
 };
 
 /// A device that computes some operations with the same bytes as every [`Backend`](crate::Backend), or reports why it
@@ -26,6 +28,15 @@ pub trait Accelerator: Send + Sync + Debug {
     /// # Errors
     /// Why the CPU has to compute this.
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback>;
+
+    /// [`accepts`](Self::accepts) for a [`Task`].
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
+        let _ = task;
+        Err(Fallback::NoVersion)
+    }
 
     /// Opens the device if it is not open yet, and measures its latency and bandwidth.
     ///
@@ -84,6 +95,48 @@ pub trait Accelerator: Send + Sync + Debug {
         options: &KMeansCodesOptions,
     ) -> Result<KMeansCodes, Fallback> {
         let _ = (codes, dim, options);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::kmeans_fit`](crate::Kernels::kmeans_fit). The options are valid, weights are positive, and for
+    /// the cosine no row is zero.
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this or report the invalid input.
+    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
+        let _ = (rows, options);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::quantize`](crate::Kernels::quantize).
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let _ = (book, rows);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::quantize_deltas`](crate::Kernels::quantize_deltas).
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn quantize_deltas(
+        &self,
+        book: &ConsensusCodebook,
+        deltas: &DeltaBatch,
+        metric: Metric,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let _ = (book, deltas, metric);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::int8_quantize`](crate::Kernels::int8_quantize).
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
+        let _ = (rows, mode);
         Err(Fallback::NoVersion)
     }
 

@@ -1,7 +1,8 @@
 //! Codebooks: nearest-entry lookup and training.
 
+use super::kmeans::{Stopped, train_on};
 use super::{Kernels, same_dim};
-use crate::accelerator::Request;
+use crate::accelerator::{Request, Task};
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_directions};
 use crate::run::Run;
 use crate::shared::kmeans_stream::KMeansStream;
@@ -24,7 +25,13 @@ impl Kernels {
         if rows.rows() > 0 && !book.is_empty() {
             same_dim(rows.dim(), book.dim())?;
         }
-        self.run_watched(|backend, watch| watch.lend(|| backend.quantize(book, rows)))
+        self.watched(|watch| {
+            self.run_task(
+                &Task::Quantize(book, rows),
+                |accelerator| watch.lend(|| accelerator.quantize(book, rows)),
+                || self.run(|backend| watch.lend(|| backend.quantize(book, rows))),
+            )
+        })
     }
 
     /// The nearest entry of each delta by cosine or Euclidean distance, decided in integers, ties to
@@ -43,7 +50,11 @@ impl Kernels {
         if deltas.rows() > 0 && !book.is_empty() {
             same_dim(deltas.dim() as usize, book.dim() as usize)?;
         }
-        Ok(self.run(|backend| backend.quantize_deltas(book, deltas, metric)))
+        Ok(self.run_task(
+            &Task::QuantizeDeltas(book, deltas),
+            |accelerator| accelerator.quantize_deltas(book, deltas, metric),
+            || self.run(|backend| backend.quantize_deltas(book, deltas, metric)),
+        ))
     }
 
     /// Residual quantisation: each codebook quantises the residual of the ones before it.
@@ -70,9 +81,21 @@ impl Kernels {
     /// # Errors
     /// [`Metric::Dot`], under which a longer centroid is always nearer.
     pub fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<Run<KMeans>, KernelError> {
-        self.run_watched(|backend, watch| {
-            let train = |rows: DenseView<'_>| watch.lend(|| backend.kmeans(rows, options));
-            if options.metric == Metric::Cosine { on_directions(rows, train) } else { train(rows) }
+        let KMeansOptions { k, max_iterations, metric, .. } = *options;
+        let task = Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations };
+        self.watched(|watch| {
+            self.run_task(
+                &task,
+                |accelerator| {
+                    let train = |rows: DenseView<'_>| train_on(accelerator, watch, rows, &options.into());
+                    Stopped::split(on_directions(rows, metric, train))
+                },
+                || {
+                    self.run(|backend| {
+                        on_directions(rows, metric, |rows| watch.lend(|| backend.kmeans(rows, options)))
+                    })
+                },
+            )
         })?
         .transpose()
     }

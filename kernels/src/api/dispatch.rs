@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::Kernels;
+use crate::accelerator::Accelerator;
 use crate::accelerator::selector::{Decision, Selector, Work};
-use crate::accelerator::{Accelerator, Request};
 use crate::run::{BackendKind, Fallback, Run, RunInfo};
 
 /// How often an accelerator was thought of for an operation, by what came of it.
@@ -40,20 +40,20 @@ impl Accelerated {
         Arc::as_ptr(&self.asked).addr()
     }
 
-    /// Runs a request on the accelerator, and on the CPU where that is not asked or says why not.
+    /// Runs a request on the accelerator, and on the CPU where that is not asked or says why not. `work` is why the
+    /// accelerator refuses the operation, or else its size; one without a size is never worth a selector's time.
     pub(crate) fn run<T: Send>(
         &self,
         kernels: &Kernels,
-        request: &Request<'_>,
+        (operation, work): (&'static str, Result<Option<Work>, Fallback>),
         on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback> + Send,
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
         let start = Instant::now();
         let accelerator = &*self.accelerator;
-        let accepted = accelerator.accepts(request);
-        let work = accepted.map(|()| Work::of(request));
         let Decision { who, choice } = match (work, &self.selector) {
-            (Ok(work), Some(selector)) => selector.decide(kernels.both(accelerator), &work),
+            (Ok(Some(work)), Some(selector)) => selector.decide(kernels.both(accelerator), &work),
+            (Ok(None), Some(_)) => Decision { who: Err(Fallback::Slower), choice: None },
             (accepted, _) => Decision { who: accepted.map(drop), choice: None },
         };
         let asked_at = Instant::now();
@@ -63,7 +63,7 @@ impl Accelerated {
             .asked
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .entry((request.operation(), fallback))
+            .entry((operation, fallback))
             .or_default() += 1;
         let (mut run, took) = match answer {
             Ok(value) => {
@@ -84,8 +84,8 @@ impl Accelerated {
         run
     }
 
-    fn learn(&self, work: Result<Work, Fallback>, on_gpu: bool, took: Duration) {
-        if let (Ok(work), Some(selector)) = (work, &self.selector) {
+    fn learn(&self, work: Result<Option<Work>, Fallback>, on_gpu: bool, took: Duration) {
+        if let (Ok(Some(work)), Some(selector)) = (work, &self.selector) {
             selector.learn(&work, on_gpu, took);
         }
     }

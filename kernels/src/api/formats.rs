@@ -1,6 +1,7 @@
 //! Conversions to and from deltas, int8, f16 and bf16.
 
 use super::{Kernels, same_dim, same_len};
+use crate::accelerator::Task;
 use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
 use crate::types::{
@@ -25,8 +26,14 @@ impl Kernels {
     /// Agreement: exact: quotients in f64, rounded half to even. Shape: `rows × dim`. Cost: O(rows · dim).
     #[must_use]
     pub fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Run<Int8Rows> {
-        let mut out = Int8Rows::zeroed_like(mode, rows.rows(), rows.dim());
-        self.run(|backend| backend.int8_quantize(rows, &mut out)).map(|()| out)
+        self.run_task(
+            &Task::Int8Quantize(rows),
+            |accelerator| accelerator.int8_quantize(rows, mode),
+            || {
+                let mut out = Int8Rows::zeroed_like(mode, rows.rows(), rows.dim());
+                self.run(|backend| backend.int8_quantize(rows, &mut out)).map(|()| out)
+            },
+        )
     }
 
     /// [`int8_quantize`](Self::int8_quantize) into the caller's buffer, in the mode of `out`. Reusing a buffer avoids
@@ -41,7 +48,17 @@ impl Kernels {
     ) -> Result<Run<()>, KernelError> {
         same_dim(out.dim(), rows.dim())?;
         same_len("out", out.rows(), rows.rows())?;
-        Ok(self.run(|backend| backend.int8_quantize(rows, out)))
+        let mode = out.mode();
+        let run = self.run_task(
+            &Task::Int8Quantize(rows),
+            |accelerator| accelerator.int8_quantize(rows, mode).map(Some),
+            || self.run(|backend| backend.int8_quantize(rows, out)).map(|()| None),
+        );
+        Ok(run.map(|from_device| {
+            if let Some(quantized) = from_device {
+                *out = quantized;
+            }
+        }))
     }
 
     /// Dequantises int8 rows to row-major f32; each value is one f64 product and sum, rounded once.

@@ -3,12 +3,13 @@
 use rayon::prelude::*;
 
 use super::{Kernels, same_dim, same_len};
+use crate::accelerator::{Accelerator, Task};
 use crate::kmeans::{
-    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows,
-    SparsePoints, fit, for_metric, quick_squared_distance,
+    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansPrediction, KMeansRows, SparsePoints, fit,
+    for_metric, quick_squared_distance,
 };
 use crate::platform::isa::{Isa, Level};
-use crate::run::Run;
+use crate::run::{Fallback, Run};
 use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, Watch};
 use crate::{scalar, simd};
 
@@ -46,13 +47,22 @@ impl Kernels {
         options: &KMeansFitOptions<'_>,
     ) -> Result<Run<KMeans>, KernelError> {
         options.check(rows.rows())?;
-        self.run_watched(|backend, watch| {
-            let given = match options.init {
-                KMeansInit::Given(centroids) => Some(centroids),
-                _ => None,
+        let KMeansFitOptions { k, max_iterations, metric, .. } = *options;
+        self.watched(|watch| {
+            let job = || Job::new(self.isa(), watch, rows, metric, options.init.centroids());
+            let on_cpu = || self.run(|_| job()?.fit(options, Job::train));
+            let KMeansRows::Dense(dense) = rows else { return on_cpu() };
+            let on_device = |accelerator: &dyn Accelerator| {
+                let train = |_: &Job<'_>, kept: &[usize], options: &KMeansFitOptions<'_>| {
+                    with_view(dense, kept, |view| train_on(accelerator, watch, view, options))
+                };
+                Stopped::split(job().map_err(Stopped::from).and_then(|job| job.fit(options, train)))
             };
-            let job = Job::new(backend.isa(), watch, rows, options.metric, given)?;
-            job.fit(options)
+            self.run_task(
+                &Task::KMeans { rows: rows.rows(), dim: rows.dim(), k, max_iterations },
+                on_device,
+                on_cpu,
+            )
         })?
         .transpose()
     }
@@ -97,6 +107,51 @@ impl Kernels {
     }
 }
 
+/// Why training on an accelerator gave no codebook.
+pub(super) enum Stopped {
+    /// The CPU has to train.
+    Device(Fallback),
+    /// The call fails wherever it runs.
+    Call(KernelError),
+}
+
+impl From<KernelError> for Stopped {
+    fn from(error: KernelError) -> Self {
+        Self::Call(error)
+    }
+}
+
+impl Stopped {
+    /// The call's result, or why the CPU has to compute it.
+    pub(super) fn split(trained: Result<KMeans, Self>) -> Result<Result<KMeans, KernelError>, Fallback> {
+        match trained {
+            Ok(trained) => Ok(Ok(trained)),
+            Err(Self::Call(error)) => Ok(Err(error)),
+            Err(Self::Device(reason)) => Err(reason),
+        }
+    }
+}
+
+/// Trains on an accelerator. A cancelled call does not start again on the CPU.
+pub(super) fn train_on(
+    accelerator: &dyn Accelerator,
+    watch: &Watch,
+    rows: DenseView<'_>,
+    options: &KMeansFitOptions<'_>,
+) -> Result<KMeans, Stopped> {
+    let trained = watch.lend(|| accelerator.kmeans(rows, options));
+    watch.check()?;
+    trained.map_err(Stopped::Device)
+}
+
+/// Calls `work` with the rows `kept`, which ascend, as f32.
+fn with_view<T>(rows: SearchRows<'_>, kept: &[usize], work: impl FnOnce(DenseView<'_>) -> T) -> T {
+    match rows {
+        SearchRows::F32(view) if kept.len() == view.rows() => work(view),
+        _ => work(rows.view_of(&rows.gather(kept.iter().copied()))),
+    }
+}
+
 /// The checked inputs of one call.
 struct Job<'a> {
     level: Option<Level>,
@@ -128,7 +183,12 @@ impl<'a> Job<'a> {
         Ok(Self { level: Level::open(isa), watch, rows, metric, centroids })
     }
 
-    fn fit(self, options: &KMeansFitOptions<'_>) -> Result<KMeans, KernelError> {
+    /// Has `train` cluster the rows with a weight and a direction, then assigns the others.
+    fn fit<E: From<KernelError>>(
+        self,
+        options: &KMeansFitOptions<'_>,
+        train: impl FnOnce(&Self, &[usize], &KMeansFitOptions<'_>) -> Result<KMeans, E>,
+    ) -> Result<KMeans, E> {
         let (all, dim) = (0..self.rows.rows(), self.rows.dim());
         let weight = |row: usize| options.weights.map_or(1.0, |weights| weights[row]);
         let is_zero = self.rows.without_direction(self.metric);
@@ -136,15 +196,14 @@ impl<'a> Job<'a> {
         let got = options.k.min(kept.len()).saturating_mul(dim);
         if matches!(self.rows, KMeansRows::Sparse(_)) && got > MAX_CENTROID_VALUES {
             let what = "values in the centroids of sparse rows (k × dimension)";
-            return Err(KernelError::TooLarge { what, got, limit: MAX_CENTROID_VALUES });
+            return Err(KernelError::TooLarge { what, got, limit: MAX_CENTROID_VALUES }.into());
         }
         // Equal weights give the clusters of no weights.
         let common = kept.first().map_or(1.0, |&row| weight(row));
         let differ = kept.iter().any(|&row| weight(row).to_bits() != common.to_bits());
         let weights: Option<Vec<f32>> = differ.then(|| kept.iter().map(|&row| weight(row)).collect());
         let options = KMeansFitOptions { weights: weights.as_deref(), ..*options };
-        let mut trained =
-            self.with_points(&kept, options.weights, |points| fit(points, dim, &options, &self.centroids))?;
+        let mut trained = train(&self, &kept, &options)?;
         if !differ {
             trained.inertia *= f64::from(common);
         }
@@ -154,6 +213,13 @@ impl<'a> Job<'a> {
             trained.assignments = Self { centroids, ..self }.predict()?.assignments;
         }
         Ok(trained)
+    }
+
+    /// Clusters the rows `kept` on the CPU.
+    fn train(&self, kept: &[usize], options: &KMeansFitOptions<'_>) -> Result<KMeans, KernelError> {
+        self.with_points(kept, options.weights, |points| {
+            fit(points, self.rows.dim(), options, &self.centroids)
+        })
     }
 
     fn predict(&self) -> Result<KMeansPrediction, KernelError> {
@@ -217,21 +283,17 @@ impl<'a> Job<'a> {
         weights: Option<&[f32]>,
         work: impl FnOnce(&FloatPoints<'_>) -> Result<T, KernelError>,
     ) -> Result<T, KernelError> {
-        let copy;
-        let view = match self.rows {
+        match self.rows {
             KMeansRows::Sparse(rows) => {
-                return work(&SparsePoints::new(rows, kept, self.metric, weights, self.watch));
+                work(&SparsePoints::new(rows, kept, self.metric, weights, self.watch))
             }
-            KMeansRows::Dense(SearchRows::F32(view)) if kept.len() == view.rows() => view,
-            KMeansRows::Dense(rows) => {
-                copy = rows.gather(kept.iter().copied());
-                rows.view_of(&copy)
-            }
-        };
-        let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
-        match self.level {
-            Some(level) => work(&simd::kmeans::Rows::pack(level, points, self.watch.clone())),
-            None => work(&scalar::kmeans::Rows::new(points, self.watch.clone())),
+            KMeansRows::Dense(rows) => with_view(rows, kept, |view| {
+                let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
+                match self.level {
+                    Some(level) => work(&simd::kmeans::Rows::pack(level, points, self.watch.clone())),
+                    None => work(&scalar::kmeans::Rows::new(points, self.watch.clone())),
+                }
+            }),
         }
     }
 }

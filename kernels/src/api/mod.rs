@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use self::dispatch::Accelerated;
-use crate::accelerator::selector::{Both, Selector};
-use crate::accelerator::{Accelerator, Request};
+use crate::accelerator::selector::{Both, Selector, Work};
+use crate::accelerator::{Accelerator, Request, Task};
 use crate::backend::{Backend, ScalarBackend, SimdBackend};
 use crate::platform::isa::Isa;
 use crate::platform::pool::install;
@@ -180,10 +180,21 @@ impl Kernels {
         on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback> + Send,
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
-        match &self.accelerated {
-            Some(accelerated) => accelerated.run(self, request, on_device, on_cpu),
-            None => on_cpu(),
-        }
+        let Some(accelerated) = &self.accelerated else { return on_cpu() };
+        let work = accelerated.accelerator.accepts(request).map(|()| Some(Work::of(request)));
+        accelerated.run(self, (request.operation(), work), on_device, on_cpu)
+    }
+
+    /// The same for a task.
+    fn run_task<T: Send>(
+        &self,
+        task: &Task<'_>,
+        on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback> + Send,
+        on_cpu: impl FnOnce() -> Run<T>,
+    ) -> Run<T> {
+        let Some(accelerated) = &self.accelerated else { return on_cpu() };
+        let work = accelerated.accelerator.accepts_task(task).map(|()| Work::of_task(task));
+        accelerated.run(self, (task.operation(), work), on_device, on_cpu)
     }
 
     /// Both sides, to be measured.

@@ -228,11 +228,15 @@ pub(crate) fn for_metric(centroids: DenseView<'_>, metric: Metric) -> Result<Vec
     Ok(values)
 }
 
-/// Trains on the rows that have a direction; the others belong to the first centroid, as ties do.
-pub(crate) fn on_directions(
+/// For `Cosine`, trains on the rows that have a direction; the others belong to the first centroid, as ties do.
+pub(crate) fn on_directions<E: From<KernelError>>(
     rows: DenseView<'_>,
-    train: impl FnOnce(DenseView<'_>) -> Result<KMeans, KernelError>,
-) -> Result<KMeans, KernelError> {
+    metric: Metric,
+    train: impl FnOnce(DenseView<'_>) -> Result<KMeans, E>,
+) -> Result<KMeans, E> {
+    if metric != Metric::Cosine {
+        return train(rows);
+    }
     let has_direction = |row: &&[f32]| row.iter().any(|&x| x != 0.0);
     let count = rows.iter().filter(has_direction).count();
     if count == rows.rows() || rows.dim() == 0 {

@@ -83,6 +83,16 @@ pub enum KMeansInit<'a> {
     Given(DenseView<'a>),
 }
 
+impl<'a> KMeansInit<'a> {
+    /// The caller's centroids, if there are any.
+    pub(crate) const fn centroids(self) -> Option<DenseView<'a>> {
+        match self {
+            Self::Given(centroids) => Some(centroids),
+            Self::PlusPlus | Self::Random => None,
+        }
+    }
+}
+
 /// Options of [`Kernels::kmeans_fit`](crate::Kernels::kmeans_fit). Start from [`new`](Self::new) and set fields.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]

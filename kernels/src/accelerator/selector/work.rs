@@ -1,6 +1,6 @@
 //! Estimates the size of a request from its shape alone.
 
-use crate::accelerator::Request;
+use crate::accelerator::{Request, Task};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::run::Class;
 use crate::types::{CosineRows, Pairs};
@@ -11,6 +11,10 @@ const ROUNDS: usize = 10;
 const MANY_QUERIES: usize = 8;
 /// Pairs of sparse rows that the CPU passes over in the time of one product.
 const PASSED_OVER: f64 = 16.0;
+/// Products that take as long as coding one value for the nearest-entry filter: an estimate.
+const CODING: f64 = 64.0;
+/// Bytes sent and read for each row whenever that filter runs, apart from its codes.
+const FILTER_BYTES: (f64, f64) = (20.0, 64.0);
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -61,6 +65,22 @@ impl Work {
                 Self::kmeans(rows, options.k, dim as usize, options.max_iterations)
             }
             Request::AllPairs(pairs, ..) => Self::all_pairs(Sides::of_pairs(pairs)),
+        }
+    }
+
+    /// The size of a task, in the class whose arithmetic is most like its own; `None` if the CPU is always faster.
+    pub(crate) fn of_task(task: &Task<'_>) -> Option<Self> {
+        match *task {
+            // Sending and checking a value costs the CPU more than rounding it.
+            Task::Int8Quantize(_) => None,
+            Task::Quantize(book, rows) => Some(Self::nearest(rows.rows(), book.len(), rows.dim(), 1)),
+            Task::QuantizeDeltas(book, deltas) => Some(Self {
+                cpu: deltas.indices().len() as f64 * book.len() as f64,
+                ..Self::nearest(deltas.rows(), book.len(), deltas.dim() as usize, 1)
+            }),
+            Task::KMeans { rows, dim, k, max_iterations } => {
+                Some(Self::nearest(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS)))
+            }
         }
     }
 
@@ -135,6 +155,20 @@ impl Work {
             round_trips: rounds,
             up: rows * dim + rounds * k * dim,
             down: 4.0 * rows * rounds,
+        }
+    }
+
+    /// The nearest entry of each row. Rows are coded and sent once, entries in every round.
+    fn nearest(rows: usize, entries: usize, dim: usize, rounds: usize) -> Self {
+        let [rows, entries, dim, rounds] = [rows, entries, dim, rounds].map(|count| count as f64);
+        let (products, coded) = (rows * entries * dim * rounds, (rows + rounds * entries) * dim);
+        Self {
+            class: Class::KMeans,
+            cpu: products,
+            gpu: products + CODING * coded,
+            round_trips: rounds,
+            up: coded + FILTER_BYTES.0 * rows * rounds,
+            down: FILTER_BYTES.1 * rows * rounds,
         }
     }
 

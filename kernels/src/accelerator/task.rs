@@ -1,0 +1,40 @@
+//! Operations of an accelerator that [`Request`](super::Request) does not list.
+
+use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView};
+
+/// An operation that an accelerator may implement, with its inputs. Unlike [`Request`](super::Request), this list can
+/// grow.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum Task<'a> {
+    /// [`Accelerator::int8_quantize`](super::Accelerator::int8_quantize).
+    Int8Quantize(DenseView<'a>),
+    /// [`Accelerator::quantize`](super::Accelerator::quantize).
+    Quantize(&'a Codebook, DenseView<'a>),
+    /// [`Accelerator::quantize_deltas`](super::Accelerator::quantize_deltas).
+    QuantizeDeltas(&'a ConsensusCodebook, &'a DeltaBatch),
+    /// [`Accelerator::kmeans`](super::Accelerator::kmeans).
+    #[non_exhaustive]
+    KMeans {
+        /// Number of rows.
+        rows: usize,
+        /// Components of each row.
+        dim: usize,
+        /// Centroids wanted.
+        k: usize,
+        /// Maximum number of iterations.
+        max_iterations: usize,
+    },
+}
+
+impl Task<'_> {
+    /// The operation's name in the [catalogue](crate::OPERATIONS).
+    #[must_use]
+    pub const fn operation(&self) -> &'static str {
+        match self {
+            Self::Int8Quantize(_) => "int8",
+            Self::Quantize(..) | Self::QuantizeDeltas(..) => "quantize",
+            Self::KMeans { .. } => "kmeans",
+        }
+    }
+}
