@@ -31,7 +31,7 @@ pub struct Operation {
 }
 
 const BOTH: &[BackendKind] = &[BackendKind::Scalar, BackendKind::Simd];
-/// On a GPU classes and k-means only of integer codes, pairs of sparse rows only by Jaccard index; see
+/// On a GPU classes and k-means only of integer codes; see
 /// [`Fallback`](crate::Fallback).
 const ALL: &[BackendKind] = &[BackendKind::Scalar, BackendKind::Simd, BackendKind::Gpu];
 
@@ -52,6 +52,22 @@ pub const OPERATIONS: &[Operation] = &[
         cost: "one multiply-add per pair and shared position, or less",
         agreement: Agreement::Exact,
         backends: ALL,
+    },
+    Operation {
+        name: "sparse_join",
+        formula: "all_pairs in chunks, at a threshold of any precision",
+        shapes: "rows × dim sparse f32, a threshold → a stream of pairs and scores",
+        cost: "one multiply-add per pair and shared position, or far less with a prefix filter",
+        agreement: Agreement::Exact,
+        backends: ALL,
+    },
+    Operation {
+        name: "dense_join",
+        formula: "the pairs of dense rows within a threshold, by dot, cosine or Euclidean distance",
+        shapes: "rows × dim dense f32, f16, bf16 or i8, a threshold → a stream of pairs and scores",
+        cost: "O(pairs · dim), or less with a tight threshold",
+        agreement: Agreement::Exact,
+        backends: BOTH,
     },
     Operation {
         name: "all_pairs_scores",
@@ -85,6 +101,15 @@ pub const OPERATIONS: &[Operation] = &[
         shapes: "rows × dim dense f32, i8 or deltas → one byte a pair, or the pairs that are not orthogonal",
         cost: "O(rows² · dim / 2)",
         agreement: Agreement::Exact,
+        backends: ALL,
+    },
+    Operation {
+        name: "check_regions",
+        formula: "whether a vector or a step lies in a ball, cone, box or half-space, or near a codebook entry",
+        shapes: "pairs of a delta and a region → how far each is outside",
+        cost: "O(nnz) a check, and that for each entry tried of a codebook",
+        agreement: Agreement::Exact,
+        // The CPU's backends share one function. A GPU searches codebooks for it.
         backends: ALL,
     },
     Operation {

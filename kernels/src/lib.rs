@@ -47,7 +47,7 @@ pub mod roofs {
 }
 
 pub use accelerator::selector::{Calibration, Key, Line, Rates, Selector, Work};
-pub use accelerator::{Accelerator, Link, Opened, Request, Task};
+pub use accelerator::{Accelerator, JoinChunks, Link, Opened, Request, Task};
 pub use api::Kernels;
 pub use backend::{Backend, ScalarBackend, SimdBackend};
 pub use catalog::{Agreement, OPERATIONS, Operation};
@@ -62,10 +62,10 @@ pub use kmeans::{
 pub use platform::aligned::AlignedBuf;
 pub use platform::isa::{ISA_ENV, Isa};
 pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
+pub use shared::check_regions::{Outside, Point, RecentEntries, Region, check_regions};
 pub use shared::independent_set::independent_set;
 pub use shared::kmeans_stream::{KMeansStream, StreamRate};
 pub use shared::quantize::{HierarchicalCodes, entry_is_within, residual};
-pub use shared::regions::{Outside, Point, RecentEntries, Region, check_regions};
 pub use shared::sparse_search::SparseCorpus;
 pub use simd::variant::{Explanation, Variant};
 pub use types::DensePairs;

@@ -12,6 +12,7 @@ pub mod conflict_matrix;
 pub mod kmeans;
 pub mod kmeans_seeding;
 pub mod search;
+pub mod sparse_join;
 pub mod tile;
 
 /// One kernel, or several that work on the same buffers.
@@ -72,6 +73,7 @@ pub const SHADERS: &[&Shader] = &[
     &kmeans::SHADER,
     &kmeans_seeding::SHADER,
     &all_pairs::SHADER,
+    &sparse_join::SHADER,
 ];
 
 /// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.

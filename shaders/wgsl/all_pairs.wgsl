@@ -1,7 +1,7 @@
-// The pairs of bit rows whose Jaccard index reaches a threshold: shared · 10⁴ ≥ τ · union, in integers.
+// Lists pairs of rows. A shader that uses it declares `is_listed`, which decides by a pair's product and the values of its rows.
 
 struct Job {
-    // Words of a row, a multiple of 16: 2^16 bits at most, so that nothing below leaves 32 bits.
+    // Words of a row, a multiple of 16.
     words: u32,
     // Rows without padding.
     left_count: u32,
@@ -20,9 +20,9 @@ struct Job {
 @group(0) @binding(0) var<uniform> job: Job;
 @group(0) @binding(1) var<storage, read> left_rows: array<vec4<u32>>;
 @group(0) @binding(2) var<storage, read> right_rows: array<vec4<u32>>;
-@group(0) @binding(3) var<storage, read> left: array<Row>; // the value is the number of bits
+@group(0) @binding(3) var<storage, read> left: array<Row>;
 @group(0) @binding(4) var<storage, read> right: array<Row>;
-// Σ left weight · right weight · shared bits for each of the two weights, modulo 2³²; then how many pairs there are; then
+// Σ left weight · right weight · product for each of the two weights, modulo 2³²; then how many pairs there are; then
 // the first `capacity` of them, left row before right row, counted from 1.
 @group(0) @binding(5) var<storage, read_write> found: array<atomic<u32>>;
 
@@ -34,20 +34,19 @@ fn pairs(
 ) {
     let left_four = (job.first_left + group.y) * FOURS + local.y;
     let right_four = (job.first_right + group.x) * FOURS + local.x;
-    let shared_bits = tile(left_four - local.y, right_four - local.x, job.words, local.xy);
+    let products = tile(left_four - local.y, right_four - local.x, job.words, local.xy);
     var sums = array<u32, 2>();
     for (var j = 0u; j < 4u; j++) {
         let column = right_four * 4u + j;
         for (var i = 0u; i < 4u; i++) {
             let row = left_four * 4u + i;
-            let bits = u32(shared_bits[j][i]);
+            let product = products[j][i];
             for (var k = 0u; k < 2u; k++) {
-                sums[k] += bits * left[row].weights[k] * right[column].weights[k];
+                sums[k] += bitcast<u32>(product) * left[row].weights[k] * right[column].weights[k];
             }
-            let either = u32(left[row].value + right[column].value) - bits;
             let is_pair = row < job.left_count && column < job.right_count
                 && (job.is_triangle == 0u || row < column);
-            if is_pair && bits * 10000u >= job.at_least * either {
+            if is_pair && is_listed(product, left[row].value, right[column].value) {
                 let place = atomicAdd(&found[2], 1u);
                 if place < job.capacity {
                     atomicStore(&found[3u + 2u * place], row + 1u);

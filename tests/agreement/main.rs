@@ -5,9 +5,11 @@
 mod adversarial;
 mod all_pairs;
 mod all_pairs_scores;
+mod check_regions;
 mod conflict_matrix;
 mod cosine_classes;
 mod delta;
+mod dense_join;
 mod golden;
 mod half;
 mod independent_set;
@@ -18,5 +20,6 @@ mod kmeans_stream;
 mod prepared_pair;
 mod quantize;
 mod search;
+mod sparse_join;
 mod sparse_pair;
 mod sparse_search;

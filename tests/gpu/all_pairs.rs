@@ -77,7 +77,7 @@ fn what_the_device_is_not_asked() {
             .info
             .fallback
     };
-    assert_eq!(reason(&batch(9, 20, 1), Similarity::Cosine), Some(Fallback::NoVersion));
+    assert_eq!(reason(&batch(9, 8_193, 1), Similarity::Cosine), Some(Fallback::TooWide));
     assert_eq!(reason(&batch(9, 8_193, 1), Similarity::Jaccard), Some(Fallback::TooWide));
 }
 

@@ -5,6 +5,7 @@
 
 mod agreement;
 mod all_pairs;
+mod check_regions;
 mod faults;
 mod golden;
 mod kmeans;
@@ -13,6 +14,7 @@ mod opening;
 mod rows;
 mod search;
 mod selection;
+mod sparse_join;
 mod together;
 mod wrong_answers;
 

@@ -7,11 +7,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
-    BackendKind, Decimal, DenseView, Fallback, KMeansCodesOptions, Kernels, Metric, Pairs, RowMask, Run,
-    SearchOptions, Similarity, SparseBatch, Wanted,
+    BackendKind, Decimal, DenseView, Fallback, KMeansCodesOptions, Kernels, Metric, Pairs, Point,
+    RecentEntries, RowMask, Run, SearchOptions, Similarity, SparseBatch, SparseJoinOptions, Wanted,
 };
 
+use crate::check_regions::{book_and_vectors, regions};
 use crate::rows::scattered;
+use crate::sparse_join::related;
 use crate::{by_gpu, kernels, open, options};
 
 type Spoil = fn(&mut Vec<Vec<u32>>);
@@ -141,6 +143,30 @@ fn clusters() {
             |readings| of_sample(readings, |readings| readings.truncate(15)),
         ],
         |kernels| kernels.kmeans_codes(&codes, 5, &options).unwrap(),
+    );
+}
+
+#[test]
+fn cosine_joins() {
+    let (rows, options) = (
+        related(70, 5_000, 9),
+        SparseJoinOptions::new(Similarity::Cosine, Decimal::from_ten_thousandths(6_000)),
+    );
+    check(
+        // A checksum, and a count that drops the last pair. `pairs` spoils the rest of the same layout.
+        &[|readings| readings[0][1] ^= 1, |readings| readings[0][2] -= 1],
+        |kernels| kernels.sparse_join(&Pairs::of(&rows), &options).unwrap(),
+    );
+}
+
+#[test]
+fn codebook_checks() {
+    let (book, vectors) = book_and_vectors();
+    let checks: Vec<_> = vectors.iter().map(|vector| (Point::at(vector), regions(&book)[0])).collect();
+    check(
+        // A checksum, and an entry that does not exist.
+        &[|readings| readings[0][0] ^= 1, |readings| readings[0][4] = 71],
+        |kernels| kernels.check_regions(&checks, &mut RecentEntries::default()).unwrap(),
     );
 }
 

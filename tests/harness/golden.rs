@@ -4,10 +4,10 @@
 use std::fmt::Write as _;
 
 use tensor_kernels::{
-    ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DenseView, HalfKind, Int8Mode,
-    KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels, KeySets, MIN_EXPONENT, Measure,
-    Metric, Neighbor, Pairs, PreparedSparse, Similarity, SparseBatch, SparseVec, StreamRate, Thresholds,
-    Wanted, independent_set,
+    ByteView, Codebook, ConsensusCodebook, Decimal, DeltaBatch, DeltaVector, DensePairs, DenseView, HalfKind,
+    Int8Mode, KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels, KeySets, MIN_EXPONENT,
+    Measure, Metric, Neighbor, Pairs, Point, PreparedSparse, RecentEntries, Region, ScoredPair, Similarity,
+    SparseBatch, SparseJoinOptions, SparseVec, StreamRate, Threshold, Thresholds, Wanted, independent_set,
 };
 
 /// What is committed: an operation, a seed and a digest on each line.
@@ -30,12 +30,14 @@ pub struct Golden {
 }
 
 /// Every operation of the catalogue, by name.
-pub const GOLDEN: [Golden; 14] = [
+pub const GOLDEN: [Golden; 17] = [
     Golden { name: "all_pairs", answer: all_pairs },
     Golden { name: "all_pairs_scores", answer: all_pairs_scores },
+    Golden { name: "check_regions", answer: check_regions },
     Golden { name: "conflict_matrix", answer: conflict_matrix },
     Golden { name: "cosine_classes", answer: cosine_classes },
     Golden { name: "delta", answer: delta },
+    Golden { name: "dense_join", answer: dense_join },
     Golden { name: "half", answer: half },
     Golden { name: "independent_set", answer: greedy_set },
     Golden { name: "int8", answer: int8 },
@@ -44,6 +46,7 @@ pub const GOLDEN: [Golden; 14] = [
     Golden { name: "prepared_pair", answer: prepared_pair },
     Golden { name: "quantize", answer: quantize },
     Golden { name: "search", answer: search },
+    Golden { name: "sparse_join", answer: sparse_join },
     Golden { name: "sparse_pair", answer: sparse_pair },
 ];
 
@@ -176,17 +179,17 @@ fn neighbours<'n>(found: impl IntoIterator<Item = &'n Neighbor>) -> impl Iterato
     found.into_iter().flat_map(|near| [u64::from(near.row), near.score.to_bits()])
 }
 
+fn scored(found: &[ScoredPair]) -> impl Iterator<Item = u64> {
+    found.iter().flat_map(|pair| [u64::from(pair.left), u64::from(pair.right), pair.score.to_bits()])
+}
+
 fn all_pairs(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
     let (left, right) = (inputs.sparse()?, inputs.sparse()?);
     let mut words = Vec::new();
     for pairs in [Pairs::of(&left), Pairs::between(&left, &right)?] {
         for (similarity, at_least) in [(Similarity::Jaccard, 2_500), (Similarity::Cosine, 2_000)] {
             let found = kernels.all_pairs(&pairs, similarity, Decimal::from_ten_thousandths(at_least))?.value;
-            words.extend(
-                found
-                    .iter()
-                    .flat_map(|pair| [u64::from(pair.left), u64::from(pair.right), pair.score.to_bits()]),
-            );
+            words.extend(scored(&found));
         }
     }
     Ok(words)
@@ -197,6 +200,27 @@ fn all_pairs_scores(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, K
     // Cosines are bounded, not exact.
     let scores = kernels.all_pairs_scores(&Pairs::of(&batch), Similarity::Jaccard)?.value;
     Ok(scores.iter().copied().map(float).collect())
+}
+
+fn check_regions(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
+    let (book, deltas) =
+        (&ConsensusCodebook::new(DIM as u32, MIN_EXPONENT, inputs.codes(), 1)?, inputs.deltas()?);
+    let deltas: Vec<_> = (0..ROWS).filter_map(|row| deltas.delta(row)).collect();
+    let regions = [
+        Region::NearEntry { book, metric: Metric::Cosine, radius: "0.68".parse()? },
+        Region::Reconstructed { book, metric: Metric::Cosine, max_error: "0.95".parse()? },
+        Region::Cone { axis: &deltas[0], min_cosine: "0.05".parse()? },
+    ];
+    let checks: Vec<_> = deltas
+        .iter()
+        .zip(regions.iter().cycle())
+        .map(|(delta, &region)| (Point::at(delta), region))
+        .collect();
+    let found = kernels.check_regions(&checks, &mut RecentEntries::default())?.value;
+    let words = found.iter().flat_map(|outside| {
+        outside.map_or([u64::MAX; 2], |outside| [outside.value.to_bits(), outside.index.map_or(0, u64::from)])
+    });
+    Ok(words.collect())
 }
 
 fn conflict_matrix(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
@@ -233,6 +257,16 @@ fn delta(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError>
     let deltas = kernels.delta(&inputs.sparse()?)?.value;
     let codes = deltas.codes().iter().map(|&code| u64::from(code.cast_unsigned()));
     Ok(codes.chain(deltas.exponents().iter().map(|&exponent| byte(exponent))).collect())
+}
+
+fn dense_join(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
+    let dense = inputs.dense();
+    let mut words = Vec::new();
+    for (metric, threshold) in [(Metric::Cosine, "0.25"), (Metric::Dot, "20"), (Metric::L2, "11.5")] {
+        let found = kernels.dense_join(DensePairs::of(view(&dense)?), metric, threshold.parse()?)?.value;
+        words.extend(scored(&found));
+    }
+    Ok(words)
 }
 
 fn half(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
@@ -328,6 +362,12 @@ fn search(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError
         }
     }
     Ok(words)
+}
+
+fn sparse_join(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {
+    let rows = inputs.sparse()?;
+    let options = SparseJoinOptions::new(Similarity::Cosine, "0.212345".parse::<Threshold>()?);
+    Ok(scored(&kernels.sparse_join(&Pairs::of(&rows), &options)?.value).collect())
 }
 
 fn sparse_pair(kernels: &Kernels, mut inputs: Inputs) -> Result<Vec<u64>, KernelError> {

@@ -97,18 +97,23 @@ fn is_test(path: &Path) -> bool {
 fn every_operation_of_the_catalogue_is_where_its_name_says() {
     for operation in tensor_kernels::OPERATIONS {
         let name = operation.name;
-        let mut files = vec![format!("tests/agreement/{name}.rs")];
-        let of_backends = ["scalar", "simd"].map(|kind| format!("kernels/src/{kind}/{name}.rs"));
-        if of_backends.iter().any(|file| root().join(file).exists()) {
-            files.extend(of_backends);
+        let exists = |module: &String| {
+            [".rs", "/mod.rs"].iter().any(|end| root().join(format!("{module}{end}")).exists())
+        };
+        let mut modules = vec![format!("tests/agreement/{name}")];
+        // The dense join is built from the private parts of search.
+        let in_simd = if name == "dense_join" { "search/join" } else { name };
+        let of_backends = [format!("kernels/src/scalar/{name}"), format!("kernels/src/simd/{in_simd}")];
+        if of_backends.iter().any(exists) {
+            modules.extend(of_backends);
         } else {
-            files.push(format!("kernels/src/shared/{name}.rs")); // all backends share a function
+            modules.push(format!("kernels/src/shared/{name}")); // all backends share a function
         }
         if operation.backends.contains(&tensor_kernels::BackendKind::Gpu) {
-            files.push(format!("kernels/src/gpu/{name}.rs"));
+            modules.push(format!("kernels/src/gpu/{name}"));
         }
-        for file in files {
-            assert!(root().join(&file).exists(), "operation {name} has no {file}");
+        for module in modules {
+            assert!(exists(&module), "operation {name} has no module {module}");
         }
     }
 }

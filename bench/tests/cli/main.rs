@@ -107,7 +107,15 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
         assert!(by_gpu.len() < record.cases.len(), "nothing beside it");
         by_gpu.iter().map(|case| case.workload.clone()).collect::<BTreeSet<_>>()
     };
-    let operations = ["all_pairs", "conflict_matrix", "cosine_classes", "kmeans", "search"];
+    let operations = [
+        "all_pairs",
+        "check_regions",
+        "conflict_matrix",
+        "cosine_classes",
+        "kmeans",
+        "search",
+        "sparse_join",
+    ];
     assert!(run("kernels").iter().eq(operations.iter()));
     assert!(run("search").iter().eq(["search"].iter()));
 }

@@ -1,16 +1,20 @@
 //! The trait for a device beside the CPU, and the selector that chooses between the two.
 
+mod join;
 pub(crate) mod selector;
 mod task;
 
 use std::fmt::Debug;
 use std::time::Duration;
 
+pub use self::join::JoinChunks;
+pub(crate) use self::join::{FOLDED_COLUMNS, is_folded};
 pub use self::task::Task;
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region};
 use crate::types::{
     Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
     Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
@@ -151,6 +155,31 @@ pub trait Accelerator: Send + Sync + Debug {
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
         let _ = (pairs, similarity, at_least);
+        Err(Fallback::NoVersion)
+    }
+
+    /// The pairs of [`all_pairs`](Self::all_pairs) in chunks, without those of two empty rows if `skip_empty_rows`.
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this. After a chunk that is an error, the CPU computes the remaining rows.
+    fn sparse_join<'a>(
+        &'a self,
+        pairs: &Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        skip_empty_rows: bool,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        let _ = (pairs, similarity, at_least, skip_empty_rows);
+        Err(Fallback::NoVersion)
+    }
+
+    /// For each check of [`Kernels::check_regions`](crate::Kernels::check_regions), the codebook entries that the CPU
+    /// should try first. A list that lacks an entry which passes only costs time.
+    ///
+    /// # Errors
+    /// Why the CPU has to search the codebooks.
+    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
+        let _ = checks;
         Err(Fallback::NoVersion)
     }
 }

@@ -1,6 +1,7 @@
 //! Operations of an accelerator that [`Request`](super::Request) does not list.
 
-use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView};
+use crate::shared::check_regions::{Point, Region};
+use crate::types::{Codebook, ConsensusCodebook, Decimal, DeltaBatch, DenseView, Pairs, Similarity};
 
 /// An operation that an accelerator may implement, with its inputs. Unlike [`Request`](super::Request), this list can
 /// grow.
@@ -25,6 +26,18 @@ pub enum Task<'a> {
         /// Maximum number of iterations.
         max_iterations: usize,
     },
+    /// [`Accelerator::sparse_join`](super::Accelerator::sparse_join).
+    SparseJoin(Pairs<'a>, Similarity, Decimal),
+    /// [`Accelerator::candidate_entries`](super::Accelerator::candidate_entries).
+    #[non_exhaustive]
+    CheckRegions {
+        /// Each point with its region.
+        checks: &'a [(Point<'a>, Region<'a>)],
+        /// Earlier checks that a recently matched entry decided.
+        hits: u64,
+        /// Earlier checks that searched a codebook.
+        misses: u64,
+    },
 }
 
 impl Task<'_> {
@@ -35,6 +48,8 @@ impl Task<'_> {
             Self::Int8Quantize(_) => "int8",
             Self::Quantize(..) | Self::QuantizeDeltas(..) => "quantize",
             Self::KMeans { .. } => "kmeans",
+            Self::SparseJoin(..) => "sparse_join",
+            Self::CheckRegions { .. } => "check_regions",
         }
     }
 }

@@ -42,11 +42,11 @@ impl Accelerated {
 
     /// Runs a request on the accelerator, and on the CPU where that is not asked or says why not. `work` is why the
     /// accelerator refuses the operation, or else its size; one without a size is never worth a selector's time.
-    pub(crate) fn run<T: Send>(
+    pub(crate) fn run<T>(
         &self,
         kernels: &Kernels,
         (operation, work): (&'static str, Result<Option<Work>, Fallback>),
-        on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback> + Send,
+        on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback>,
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
         let start = Instant::now();
@@ -57,7 +57,7 @@ impl Accelerated {
             (accepted, _) => Decision { who: accepted.map(drop), choice: None },
         };
         let asked_at = Instant::now();
-        let answer = who.and_then(|()| kernels.install(|| on_device(accelerator)));
+        let answer = who.and_then(|()| on_device(accelerator));
         let fallback = answer.as_ref().err().copied();
         *self
             .asked

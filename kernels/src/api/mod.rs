@@ -1,5 +1,6 @@
 //! The public entry point: [`Kernels`] validates shapes, runs a backend on its threads and reports what ran.
 
+mod check_regions;
 mod codebooks;
 mod conflicts;
 #[cfg(test)]
@@ -182,6 +183,7 @@ impl Kernels {
     ) -> Run<T> {
         let Some(accelerated) = &self.accelerated else { return on_cpu() };
         let work = accelerated.accelerator.accepts(request).map(|()| Some(Work::of(request)));
+        let on_device = |accelerator: &dyn Accelerator| self.install(|| on_device(accelerator));
         accelerated.run(self, (request.operation(), work), on_device, on_cpu)
     }
 
@@ -190,6 +192,16 @@ impl Kernels {
         &self,
         task: &Task<'_>,
         on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback> + Send,
+        on_cpu: impl FnOnce() -> Run<T>,
+    ) -> Run<T> {
+        self.run_task_here(task, |accelerator| self.install(|| on_device(accelerator)), on_cpu)
+    }
+
+    /// As [`run_task`](Self::run_task), but `on_device` runs on the caller's thread.
+    fn run_task_here<T>(
+        &self,
+        task: &Task<'_>,
+        on_device: impl FnOnce(&dyn Accelerator) -> Result<T, Fallback>,
         on_cpu: impl FnOnce() -> Run<T>,
     ) -> Run<T> {
         let Some(accelerated) = &self.accelerated else { return on_cpu() };

@@ -1,17 +1,19 @@
 //! Joins of sparse rows with a threshold.
 
+use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
 use std::time::Instant;
 
 use super::Kernels;
+use crate::accelerator::{Accelerator, Task};
 use crate::exact::{AnyComparison, ConflictInput, Cutoff};
 use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::scalar;
 use crate::simd::sparse_join::{self, Join};
 use crate::types::{
-    ConflictClass, ConflictPair, KernelError, Pairs, ScoredPair, SparseJoinExplanation, SparseJoinOptions,
-    Thresholds, Watch,
+    ConflictClass, ConflictPair, Decimal, KernelError, Pairs, ScoredPair, SparseJoinExplanation,
+    SparseJoinOptions, Thresholds, Watch,
 };
 
 /// Pairs that a chunk aims at: 4 MiB.
@@ -20,8 +22,8 @@ const CHUNK_PAIRS: usize = 1 << 18;
 impl Kernels {
     /// The pairs of sparse rows that reach a threshold, in ascending order of rows, with their scores.
     ///
-    /// It finds what [`all_pairs`](Self::all_pairs) finds, but takes more options and always runs on the CPU. As in
-    /// a search, equal rows score 1 and no score is below the threshold.
+    /// It finds what [`all_pairs`](Self::all_pairs) finds, but takes more options. As in a search, equal rows score
+    /// 1 and no score is below the threshold. Choosing a [`method`](SparseJoinOptions::method) keeps it on the CPU.
     ///
     /// Agreement: exact: membership is that of the real numbers; scores are f64 sums in ascending position. Cost: at
     /// most one multiply-add per pair and shared position. With short rows and a high threshold, a prefix filter skips
@@ -65,40 +67,80 @@ impl Kernels {
         options: &SparseJoinOptions,
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
-        let (start, cutoff) = (Instant::now(), Cutoff::new(options.at_least)?);
-        let mut give = |mut chunk: Vec<ScoredPair>, watch: &Watch| {
-            if watch.is_cancelled() {
-                return ControlFlow::Break(());
-            }
-            cutoff.retain(pairs, options.similarity, &mut chunk);
-            cutoff.correct_scores(pairs, &mut chunk);
-            if chunk.is_empty() { ControlFlow::Continue(()) } else { sink(&chunk) }
-        };
-        let flow = self.watched(|watch| {
-            let Some(level) = Level::open(self.isa()) else {
-                return watch.clone().rows(pairs.left().rows()).try_for_each(|row| {
-                    if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
-                        return ControlFlow::Continue(());
-                    }
-                    give(scalar::all_pairs::of_row(pairs, row, options.similarity, cutoff.floor()), watch)
-                });
+        let (cutoff, sink) = (Cutoff::new(options.at_least)?, RefCell::new(sink));
+        let (similarity, at_least) = (options.similarity, cutoff.floor());
+        self.watched(|watch| {
+            let give = |mut chunk: Vec<ScoredPair>| {
+                if watch.is_cancelled() {
+                    return ControlFlow::Break(());
+                }
+                cutoff.retain(pairs, similarity, &mut chunk);
+                cutoff.correct_scores(pairs, &mut chunk);
+                if chunk.is_empty() { ControlFlow::Continue(()) } else { sink.borrow_mut()(&chunk) }
             };
-            let join = self.install(|| Join::new(level, pairs, options, cutoff.floor(), watch));
-            let (mut first, mut tasks_per_thread) = (0, 1);
-            while first < join.tasks() {
-                let tasks = first..join.tasks().min(first + tasks_per_thread * self.threads());
-                first = tasks.end;
-                let chunk = self.install(|| join.run(tasks));
-                // Larger chunks keep the threads busier, and smaller ones need less memory.
-                tasks_per_thread = match chunk.len() {
-                    ..CHUNK_PAIRS => (tasks_per_thread * 2).min(32),
-                    _ => tasks_per_thread.div_ceil(2),
-                };
-                give(chunk, watch)?;
+            // If a device fails halfway, the CPU starts again and leaves out the rows that the sink already has.
+            let rows_done = Cell::new(0);
+            let on_device = |accelerator: &dyn Accelerator| {
+                let skip = options.skip_empty_rows;
+                let mut chunks =
+                    self.install(|| accelerator.sparse_join(pairs, similarity, at_least, skip))?;
+                watch.begin(pairs.count());
+                while let Some((end, chunk)) = self.install(|| chunks.next()).transpose()? {
+                    watch.advance(pairs.before(end) - pairs.before(rows_done.replace(end)));
+                    if give(chunk).is_break() {
+                        return Ok(ControlFlow::Break(()));
+                    }
+                }
+                Ok(ControlFlow::Continue(()))
+            };
+            let on_cpu = || {
+                let start = Instant::now();
+                let flow = self.join_on_cpu(pairs, options, at_least, watch, &|mut chunk| {
+                    chunk.drain(..chunk.partition_point(|pair| (pair.left as usize) < rows_done.get()));
+                    give(chunk)
+                });
+                self.ran(flow, start)
+            };
+            match options.method {
+                Some(_) => on_cpu(),
+                None => {
+                    self.run_task_here(&Task::SparseJoin(*pairs, similarity, at_least), on_device, on_cpu)
+                }
             }
-            ControlFlow::Continue(())
-        })?;
-        Ok(self.ran(flow, start))
+        })
+    }
+
+    /// Passes the pairs that score `at_least` to `give`, in chunks.
+    fn join_on_cpu(
+        &self,
+        pairs: &Pairs<'_>,
+        options: &SparseJoinOptions,
+        at_least: Decimal,
+        watch: &Watch,
+        give: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        let Some(level) = Level::open(self.isa()) else {
+            return watch.clone().rows(pairs.left().rows()).try_for_each(|row| {
+                if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
+                    return ControlFlow::Continue(());
+                }
+                give(scalar::sparse_join::of_row(pairs, row, options.similarity, at_least))
+            });
+        };
+        let join = self.install(|| Join::new(level, pairs, options, at_least, watch));
+        let (mut first, mut tasks_per_thread) = (0, 1);
+        while first < join.tasks() {
+            let tasks = first..join.tasks().min(first + tasks_per_thread * self.threads());
+            first = tasks.end;
+            let chunk = self.install(|| join.run(tasks));
+            // Larger chunks keep the threads busier, and smaller ones need less memory.
+            tasks_per_thread = match chunk.len() {
+                ..CHUNK_PAIRS => (tasks_per_thread * 2).min(32),
+                _ => tasks_per_thread.div_ceil(2),
+            };
+            give(chunk)?;
+        }
+        ControlFlow::Continue(())
     }
 
     /// Which method [`sparse_join`](Self::sparse_join) would use and why; `None` on the scalar backend, which compares

@@ -1,7 +1,7 @@
 //! Decides from shapes alone, without opening the device, which requests it supports.
 
-use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, search};
-use crate::accelerator::Request;
+use super::{conflict_matrix, cosine_classes, kmeans, search, sparse_join};
+use crate::accelerator::{Request, Task};
 use crate::run::Fallback;
 
 /// Whether there is a version for these inputs, of at least so many pairs.
@@ -16,7 +16,20 @@ pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fal
             kmeans::is_for_gpu(least_pairs, codes.len() / (dim as usize).max(1), options.k)
         }
         Request::AllPairs(pairs, similarity, at_least) => {
-            all_pairs::is_for_gpu(least_pairs, pairs, similarity, at_least)
+            sparse_join::is_for_gpu(least_pairs, pairs, similarity, at_least)
         }
+    }
+}
+
+/// The same for a task.
+pub(super) fn accepts_task(least_pairs: u64, task: &Task<'_>) -> Result<(), Fallback> {
+    match *task {
+        Task::SparseJoin(pairs, similarity, at_least) => {
+            sparse_join::is_for_gpu(least_pairs, &pairs, similarity, at_least)
+        }
+        Task::CheckRegions { checks, .. } if checks.iter().any(|(_, region)| region.codebook().is_some()) => {
+            Ok(())
+        }
+        _ => Err(Fallback::NoVersion),
     }
 }

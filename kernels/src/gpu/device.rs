@@ -7,19 +7,23 @@ use std::time::Duration;
 
 use tensor_shaders::tile::SIDE;
 
-use super::accepts::accepts;
+use super::accepts::{accepts, accepts_task};
 use super::adapters::{Adapter, AdapterKind, found, instance};
 use super::fault::Fault;
 use super::first_use::{self, FirstUse};
 use super::memory::Memory;
 use super::pipelines::Pipelines;
-use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, known_answers, link, search};
-use crate::accelerator::{Accelerator, Opened, Request};
+use super::{
+    all_pairs, check_regions, conflict_matrix, cosine_classes, kmeans, known_answers, link, search,
+    sparse_join,
+};
+use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
 use crate::kmeans::{CodePoints, KMeansCodes, KMeansCodesOptions};
 use crate::platform::isa::{Isa, Level};
 use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region};
 use crate::types::{
     ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
     Thresholds,
@@ -337,6 +341,10 @@ impl Accelerator for Gpu {
         accepts(self.options.least_pairs, request)
     }
 
+    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
+        accepts_task(self.options.least_pairs, task)
+    }
+
     fn open(&self) -> Result<Opened, Fallback> {
         let link = self.answer(link::measure)?;
         let Adapter { name, driver, .. } = &self.adapter;
@@ -398,10 +406,33 @@ impl Accelerator for Gpu {
         similarity: Similarity,
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
-        all_pairs::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
+        sparse_join::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
         self.answer(|gpu| {
-            gpu.first_use.all_pairs.pass(|| first_use::all_pairs(gpu))?;
-            all_pairs::all_pairs(gpu, pairs, at_least)
+            gpu.first_use.pair_lists(gpu, similarity)?;
+            all_pairs::all_pairs(gpu, pairs, similarity, at_least)
+        })
+    }
+
+    fn sparse_join<'a>(
+        &'a self,
+        pairs: &Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        skip_empty_rows: bool,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        sparse_join::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
+        let mut join = self.answer(|gpu| {
+            gpu.first_use.pair_lists(gpu, similarity)?;
+            sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
+        })?;
+        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk()).transpose())))
+    }
+
+    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
+        let searches = check_regions::for_gpu(checks)?;
+        self.answer(|gpu| {
+            gpu.first_use.pair_lists(gpu, Similarity::Cosine)?;
+            check_regions::candidates(gpu, &searches, checks.len())
         })
     }
 }

@@ -23,7 +23,18 @@ const SHAPES: [(usize, usize); 3] = [(3, 1), (65, 67), (200, 1_100)];
 pub(super) struct FirstUse {
     pub(super) search: Once,
     pub(super) kmeans: Once,
-    pub(super) all_pairs: Once,
+    jaccard_pairs: Once,
+    cosine_pairs: Once,
+}
+
+impl FirstUse {
+    /// Tests the shader that lists pairs by this measure, unless it has passed before.
+    pub(super) fn pair_lists(&self, gpu: &Gpu, similarity: Similarity) -> Result<(), Fault> {
+        match similarity {
+            Similarity::Jaccard => self.jaccard_pairs.pass(|| jaccard_pairs(gpu)),
+            Similarity::Cosine => self.cosine_pairs.pass(|| cosine_pairs(gpu)),
+        }
+    }
 }
 
 /// Whether one operation has passed.
@@ -75,7 +86,7 @@ pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
 }
 
 /// Compares supports, among them empty and full ones.
-pub(super) fn all_pairs(gpu: &Gpu) -> Result<bool, Fault> {
+fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
         let (mut indptr, mut indices) = (vec![0], Vec::new());
         for row in 0..rows {
@@ -89,8 +100,29 @@ pub(super) fn all_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
         let at_least = Decimal::from_ten_thousandths(7_000);
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
-            let found = all_pairs::all_pairs(gpu, &pairs, at_least)?;
+            let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
             if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Compares directions: equal, opposite and unrelated ones, with the least scale and the greatest.
+fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
+    for (rows, dim) in [(7, 1), (65, 67), (12, 1_100)] {
+        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        for row in codes(rows, dim, -127).chunks_exact(dim) {
+            let entries = (0u32..).zip(row).filter(|&(_, &code)| code != 0);
+            indices.extend(entries.clone().map(|(at, _)| at));
+            values.extend(entries.map(|(_, &code)| f32::from(code)));
+            indptr.push(indices.len());
+        }
+        let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
+        for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
+            let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
+            if found != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least) {
                 return Ok(false);
             }
         }

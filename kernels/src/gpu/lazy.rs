@@ -3,14 +3,15 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use super::accepts::accepts;
+use super::accepts::{accepts, accepts_task};
 use super::adapters::{AdapterKind, adapters};
 use super::device::{Gpu, OpenError, Options};
-use crate::accelerator::{Accelerator, Opened, Request};
+use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
 use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
 use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region};
 use crate::types::{
     ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
     Thresholds,
@@ -67,6 +68,10 @@ impl Accelerator for LazyGpu {
         accepts(self.options.least_pairs, request)
     }
 
+    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
+        accepts_task(self.options.least_pairs, task)
+    }
+
     fn open(&self) -> Result<Opened, Fallback> {
         // No `get_or_init`: opening uses the pool's threads, which meanwhile may run another request up to here.
         if self.gpu.get().is_none() {
@@ -117,6 +122,20 @@ impl Accelerator for LazyGpu {
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
         self.gpu()?.all_pairs(pairs, similarity, at_least)
+    }
+
+    fn sparse_join<'a>(
+        &'a self,
+        pairs: &Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        skip_empty_rows: bool,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        self.gpu()?.sparse_join(pairs, similarity, at_least, skip_empty_rows)
+    }
+
+    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
+        self.gpu()?.candidate_entries(checks)
     }
 }
 

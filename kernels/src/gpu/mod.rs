@@ -39,12 +39,15 @@
 //! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
 //! | `candidates.rs`, `regions.rs`, `checksum.rs` | candidate pairs by region, and the checksum of each row |
 //! | `tile_rows.rs` | rows of bytes and of bits, and checksums of whole runs |
+//! | `pair_lists.rs`, `unit_rows.rs` | lists of the pairs above a threshold; directions as rows of bytes |
+//! | `sparse_join.rs`, `check_regions.rs` | the operations on those lists |
 //! | `conflict_matrix.rs`, `cosine_classes.rs`, `search.rs`, `kmeans.rs`, `all_pairs.rs` | the operations |
 
 mod accepts;
 mod adapters;
 mod all_pairs;
 mod candidates;
+mod check_regions;
 mod checksum;
 mod coded_rows;
 mod conflict_matrix;
@@ -57,12 +60,15 @@ mod known_answers;
 mod lazy;
 mod link;
 mod memory;
+mod pair_lists;
 mod pipelines;
 mod regions;
 mod resident_rows;
 mod search;
+mod sparse_join;
 mod submit;
 mod tile_rows;
+mod unit_rows;
 
 pub use adapters::{Adapter, AdapterKind, adapters};
 pub use device::{Gpu, OpenError, Options};

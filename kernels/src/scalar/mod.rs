@@ -13,4 +13,5 @@ pub(crate) mod kmeans_codes;
 pub(crate) mod prepared_pair;
 pub(crate) mod quantize;
 pub(crate) mod search;
+pub(crate) mod sparse_join;
 pub(crate) mod sparse_pair;

@@ -1,9 +1,10 @@
 //! Measures every operation at every instruction set and checks its whole result against the scalar oracle.
 
 use tensor_kernels::{
-    ByteView, Decimal, HalfKind, Int8Mode, Isa, KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError,
-    Kernels, Measure, Metric, Pairs, PreparedSparse, Similarity, SparseVec, StreamRate, Thresholds, Wanted,
-    independent_set,
+    ByteView, ConsensusCodebook, Decimal, DeltaVector, DensePairs, HalfKind, Int8Mode, Isa,
+    KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels, Measure, Metric, Pairs, Point,
+    PreparedSparse, RecentEntries, Region, Similarity, SparseJoinOptions, SparseVec, StreamRate, Thresholds,
+    Wanted, independent_set,
 };
 
 use crate::error::BenchError;
@@ -55,6 +56,10 @@ fn sparse(bench: &mut Bench, rows: usize, dim: u32, density: f64) -> Result<(), 
     let alike = work("all_pairs", "Jaccard index of 0.5 or more, ", (pairs(rows), "pairs"));
     beside_the_oracle(bench, &alike, |kernels| {
         Ok(kernels.all_pairs(&Pairs::of(&batch), Similarity::Jaccard, half)?.value)
+    })?;
+    let joined = work("sparse_join", "cosine of 0.5 or more, ", (pairs(rows), "pairs"));
+    beside_the_oracle(bench, &joined, |kernels| {
+        Ok(kernels.sparse_join(&Pairs::of(&batch), &SparseJoinOptions::new(Similarity::Cosine, half))?.value)
     })?;
     let scores = work("all_pairs_scores", "Jaccard index of ", (pairs(rows), "pairs"));
     // The oracle's scores, the first answer, the next one, and the one that is written while the clock runs.
@@ -118,6 +123,13 @@ fn dense(bench: &mut Bench, rows: usize, dim: usize) -> Result<(), BenchError> {
     beside_the_oracle(bench, &listed, |kernels| {
         Ok(kernels.cosine_conflicts(first, &Thresholds::default()).value)
     })?;
+    let close = Decimal::from_ten_thousandths(9_000).into();
+    let variant = format!("cosine of 0.9 or more, {few} x {dim} int8 codes");
+    let joined = Work::new("dense_join", variant, (pairs(few), "pairs"));
+    beside_the_oracle(bench, &joined, |kernels| {
+        Ok(kernels.dense_join(DensePairs::of(first), Metric::Cosine, close)?.value)
+    })?;
+    codebook_checks(bench, &bytes.codes()[..few * dim], dim)?;
     let nearest = Work::nearest("quantize", rows, dim, k);
     let learnt = Work::nearest("kmeans_stream", rows, dim, k).of("a batch of running means");
     if bench.wants(&nearest) || bench.wants(&learnt) {
@@ -150,6 +162,29 @@ fn dense(bench: &mut Bench, rows: usize, dim: usize) -> Result<(), BenchError> {
         })?;
     }
     Ok(())
+}
+
+/// Checks each row against a codebook of all rows, so that a search ends halfway on average.
+fn codebook_checks(bench: &mut Bench, codes: &[i8], dim: usize) -> Result<(), BenchError> {
+    let rows = codes.len() / dim;
+    let variant = format!("{rows} vectors near one of {rows} entries, dim {dim}");
+    let work = Work::new("check_regions", variant, (rows as f64, "checks"));
+    if !bench.wants(&work) {
+        return Ok(());
+    }
+    let book = ConsensusCodebook::new(dim as u32, 0, codes.to_vec(), 1)?;
+    let vector = |row: &[i8]| {
+        let dense: Vec<f32> = row.iter().copied().map(f32::from).collect();
+        DeltaVector::from_sparse(&SparseVec::from_dense(&dense)?)
+    };
+    let vectors = codes.chunks_exact(dim).map(vector).collect::<Result<Vec<_>, _>>()?;
+    let radius = Decimal::from_ten_thousandths(100);
+    let near = Region::NearEntry { book: &book, metric: Metric::Cosine, radius };
+    let checks: Vec<_> = vectors.iter().map(|vector| (Point::at(vector), near)).collect();
+    let check = |kernels: &Kernels| Ok(kernels.check_regions(&checks, &mut RecentEntries::default())?.value);
+    // One function for every level, so it is measured once, and beside a GPU.
+    let (expected, kernels) = (check(&Kernels::scalar()?)?, bench.kernels_and_gpu(&[Isa::Scalar])?);
+    bench.ours(&work, None, &kernels, |answer| Ok(*answer == expected), check).map(drop)
 }
 
 /// Whether no two rows of the set are incompatible and no other could be added.

@@ -1,9 +1,12 @@
 //! A chain's parameters, and the explanation of a conflict under them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use tensor_chain::ConflictExplanation;
 use tensor_kernels::{Decimal, KernelError};
 
+use super::device::DeviceUse;
 use super::node::Status;
 
 /// The dimension and the conflict thresholds of a chain, fixed at genesis.
@@ -59,13 +62,16 @@ pub struct StatusWithParameters {
     /// The chain's parameters. Omitted until the node has the genesis block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Parameters>,
+    /// Where each kernel operation has run, by name. Omitted without a GPU backend, and until the first call.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub device_use: BTreeMap<String, DeviceUse>,
 }
 
 impl StatusWithParameters {
     /// Combines the two.
     #[must_use]
     pub const fn new(status: Status, parameters: Option<Parameters>) -> Self {
-        Self { status, parameters }
+        Self { status, parameters, device_use: BTreeMap::new() }
     }
 }
 

@@ -25,25 +25,20 @@ use crate::storage::tables::state::{self, State};
 
 /// One process's counters and recently matched codebook entries. No verdict depends on them.
 #[derive(Debug, Default)]
-pub(crate) struct ContractMonitor(Mutex<Activity>);
-
-#[derive(Debug, Default)]
-struct Activity {
-    recent: RecentEntries,
-    checks: u64,
-    refusals: u64,
+pub(crate) struct ContractMonitor {
+    /// Locked for a whole evaluation, which may wait for a GPU. Readers of the counters must not.
+    recent: Mutex<RecentEntries>,
+    stats: Mutex<ContractStats>,
 }
 
 impl ContractMonitor {
     pub(crate) fn stats(&self) -> ContractStats {
-        let Activity { recent, checks, refusals } = &*self.lock();
-        let (fast_path_hits, fast_path_misses) = (recent.hits(), recent.misses());
-        ContractStats { checks: *checks, refusals: *refusals, fast_path_hits, fast_path_misses }
+        *lock(&self.stats)
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, Activity> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The contract's verdicts on one batch.
@@ -115,7 +110,7 @@ impl<'a> Contracts<'a> {
                 self.verdicts(&[change(self.current.rules(), changeset, old)?])?.remove(0)
             }
         };
-        verdict.inspect_err(|_| self.rules.contract_monitor.lock().refusals += 1)?;
+        verdict.inspect_err(|_| lock(&self.rules.contract_monitor.stats).refusals += 1)?;
         self.may_be_replaced = replaces;
         Ok(())
     }
@@ -123,10 +118,13 @@ impl<'a> Contracts<'a> {
     /// One verdict for each change: the first rule that it breaks.
     fn verdicts(&self, changes: &[Change<'_>]) -> Result<Vec<Result<(), Violation>>, KernelError> {
         let codebook = self.head.codebook.as_deref().map(|active| (&active.book, active.metric));
-        let mut activity = self.rules.contract_monitor.lock();
-        let evaluation = evaluate(self.current.rules(), codebook, changes, &mut activity.recent)?;
-        activity.checks += evaluation.checks as u64;
-        drop(activity);
+        let (kernels, monitor) = (self.rules.conflict_detector.kernels(), &self.rules.contract_monitor);
+        let mut recent = lock(&monitor.recent);
+        let evaluation = evaluate(kernels, self.current.rules(), codebook, changes, &mut recent)?;
+        let mut stats = lock(&monitor.stats);
+        stats.checks += evaluation.checks as u64;
+        (stats.fast_path_hits, stats.fast_path_misses) = (recent.hits(), recent.misses());
+        drop((stats, recent));
         let mut verdicts = vec![Ok(()); changes.len()];
         for (row, _, violation) in evaluation.violations.into_iter().rev() {
             verdicts[row] = Err(violation);

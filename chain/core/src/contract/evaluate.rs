@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use tensor_kernels::{
-    ConsensusCodebook, DeltaVector, KernelError, Metric, Outside, Point, RecentEntries, Region, check_regions,
+    ConsensusCodebook, DeltaVector, KernelError, Kernels, Metric, Outside, Point, RecentEntries, Region,
 };
 
 use super::{Cause, Quantity, Rule, Shape, Subject, Violation};
@@ -45,8 +45,9 @@ pub(crate) struct Evaluation {
     pub(crate) checks: usize,
 }
 
-/// Evaluates every rule on every change. The violations do not depend on `recent`.
+/// Evaluates every rule on every change. The violations depend neither on the kernels nor on `recent`.
 pub(crate) fn evaluate(
+    kernels: &Kernels,
     rules: &[Rule],
     codebook: Option<Entries<'_>>,
     changes: &[Change<'_>],
@@ -66,7 +67,7 @@ pub(crate) fn evaluate(
         }
     }
     let _span = kernel_span("check_regions", checks.len());
-    let mut found = check_regions(&checks, recent)?.into_iter();
+    let mut found = kernels.check_regions(&checks, recent)?.value.into_iter();
     let mut violations: Vec<(usize, usize, Violation)> = Vec::new();
     for (row, number, key, cause) in cases {
         let rule = &rules[number];

@@ -55,7 +55,8 @@ impl TensorChain {
                 tally.covered += changes.iter().filter(is_covered).count() as u64;
             }
             let mut last_refused = None;
-            for (position, rule, violation) in evaluate(rules, codebook, &changes, &mut recent)?.violations {
+            let evaluation = evaluate(self.kernels()?, rules, codebook, &changes, &mut recent)?;
+            for (position, rule, violation) in evaluation.violations {
                 report.refused += u64::from(last_refused.replace(position) != Some(position));
                 let tally = &mut report.rules[rule];
                 tally.refused += 1;

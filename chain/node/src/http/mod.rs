@@ -19,6 +19,7 @@ mod config;
 mod conflict;
 mod contract;
 mod crdt;
+mod device_use;
 mod evaluator;
 mod export;
 mod forward;

@@ -21,12 +21,15 @@ fn of_chain(service: &Service) -> Result<wire::Parameters, ChainError> {
     Ok(Parameters::from(service.upstream.chain().params()?).into())
 }
 
-/// Returns this node's view of itself and the cluster, and the chain's parameters.
+/// Returns this node's view of itself and the cluster, the chain's parameters, and what has run on the GPU.
 #[utoipa::path(get, path = "/status",
     responses((status = 200, description = "Status", body = wire::StatusWithParameters)))]
 pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::StatusWithParameters> {
     let parameters = of_chain(&service).ok();
-    Answer(wire::StatusWithParameters::new(health::status(State(service)).await.0, parameters))
+    let operations = super::device_use::by_operation(&service.fallbacks());
+    let mut status = wire::StatusWithParameters::new(health::status(State(service)).await.0, parameters);
+    status.device_use = operations.into_iter().map(|(name, used)| (name.to_owned(), used)).collect();
+    Answer(status)
 }
 
 /// Returns the chain's dimension and conflict thresholds. They never change, so no quorum is needed.

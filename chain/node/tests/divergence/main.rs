@@ -39,7 +39,7 @@ fn nodes_on_different_hardware_agree_at_every_checkpoint() {
         assert!(blocks.windows(2).all(|two| two[0] == two[1]), "at height {height}: {blocks:?}");
     }
     if other.has_device() {
-        assert!(nodes.computed_by_device(2) > 0, "the device has computed nothing");
+        assert!(nodes.computed_by_device(2, "conflict_matrix") > 0, "the device has computed nothing");
     }
 }
 

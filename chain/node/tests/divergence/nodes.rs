@@ -174,14 +174,15 @@ impl Nodes {
         machine.program().args(["verify", "--full"]).arg(dir).output().unwrap()
     }
 
-    /// How often the device of a node has computed for it.
-    pub fn computed_by_device(&self, node: usize) -> u64 {
+    /// How often the device of a node has computed an operation for it.
+    pub fn computed_by_device(&self, node: usize, operation: &str) -> u64 {
         let http = self.nodes[node].http.strip_prefix("http://").unwrap();
         let mut stream = TcpStream::connect(http).unwrap();
         write!(stream, "GET /metrics HTTP/1.1\r\nhost: {http}\r\nconnection: close\r\n\r\n").unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
-        let samples = answer.lines().filter(|line| line.starts_with("tensorchain_kernel_accelerated_total"));
+        let name = format!("tensorchain_kernel_accelerated_total{{op=\"{operation}\"}}");
+        let samples = answer.lines().filter(|line| line.starts_with(&name));
         samples.map(|sample| sample.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
     }
 

@@ -26,7 +26,9 @@ fn nodes_on_different_hardware_agree_on_codebooks_contracts_and_merges() {
     merge_concurrent_additions(&nodes);
     merge_a_large_batch(&nodes);
     if machines[2].has_device() {
-        assert!(nodes.computed_by_device(2) > 0, "the device has computed nothing");
+        for operation in ["conflict_matrix", "quantize", "check_regions"] {
+            assert!(nodes.computed_by_device(2, operation) > 0, "{operation} has not run on the device");
+        }
     }
 
     let tip = |node| answer(nodes.run(node, &["info"]))["tip_hash"].clone();

@@ -349,9 +349,15 @@ fn what_an_accelerator_did_not_do_is_counted_by_reason() {
         "tensorchain_kernel_fallback_total{op=\"cosine_classes\",reason=\"timeout\"} 2",
         "tensorchain_kernel_fallback_total{op=\"kmeans\",reason=\"no_version\"} 1",
         "tensorchain_kernel_accelerated_total{op=\"cosine_classes\"} 1",
+        "tensorchain_kernel_accelerated_ratio{op=\"cosine_classes\"} 0.3333333333333333",
     ] {
         assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
     }
+    let expected = json!({
+        "cosine_classes": { "on_device": 1, "on_cpu": { "timeout": 2 }, "share": 1.0 / 3.0 },
+        "kmeans": { "on_device": 0, "on_cpu": { "no_version": 1 }, "share": 0.0 },
+    });
+    assert_eq!(node.get("/status").json()["device_use"], expected);
 }
 
 #[test]

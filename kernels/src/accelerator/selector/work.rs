@@ -1,9 +1,10 @@
 //! Estimates the size of a request from its shape alone.
 
-use crate::accelerator::{Request, Task};
+use crate::accelerator::{FOLDED_COLUMNS, Request, Task, is_folded};
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::run::Class;
-use crate::types::{CosineRows, Pairs};
+use crate::shared::check_regions::{Point, Region};
+use crate::types::{CosineRows, Pairs, Similarity};
 
 /// Rounds of k-means until it has settled, where more are allowed.
 const ROUNDS: usize = 10;
@@ -64,7 +65,7 @@ impl Work {
                 let rows = codes.len() / (dim as usize).max(1);
                 Self::kmeans(rows, options.k, dim as usize, options.max_iterations)
             }
-            Request::AllPairs(pairs, ..) => Self::all_pairs(Sides::of_pairs(pairs)),
+            Request::AllPairs(pairs, similarity, _) => Self::sparse_join(pairs, similarity),
         }
     }
 
@@ -78,6 +79,10 @@ impl Work {
                 cpu: deltas.indices().len() as f64 * book.len() as f64,
                 ..Self::nearest(deltas.rows(), book.len(), deltas.dim() as usize, 1)
             }),
+            Task::SparseJoin(pairs, similarity, _) => Some(Self::sparse_join(&pairs, similarity)),
+            Task::CheckRegions { checks, hits, misses } => {
+                Self::codebook_checks(checks, (misses as f64 + 1.0) / (hits as f64 + misses as f64 + 1.0))
+            }
             Task::KMeans { rows, dim, k, max_iterations } => {
                 Some(Self::nearest(rows, k.min(rows), dim, max_iterations.clamp(1, ROUNDS)))
             }
@@ -182,6 +187,32 @@ impl Work {
             up: sides.rows * bytes,
             down: 8.0 * sides.rows,
         }
+    }
+
+    fn sparse_join(pairs: &Pairs<'_>, similarity: Similarity) -> Self {
+        let sides = Sides::of_pairs(pairs);
+        match similarity {
+            Similarity::Jaccard => Self::all_pairs(sides),
+            Similarity::Cosine => {
+                let columns = if is_folded(pairs) { FOLDED_COLUMNS as f64 } else { sides.dim };
+                Self::directions(sides.cpu(), sides.pairs, sides.rows, columns)
+            }
+        }
+    }
+
+    /// The CPU searches a codebook only for the share of points that miss its recent entries.
+    fn codebook_checks(checks: &[(Point<'_>, Region<'_>)], miss_rate: f64) -> Option<Self> {
+        let mut books = checks.iter().filter_map(|(_, region)| region.codebook());
+        let book = books.next()?;
+        let (points, entries, dim) = (1.0 + books.count() as f64, book.len() as f64, f64::from(book.dim()));
+        let cpu = points * (1.0 + miss_rate * entries / 2.0) * dim / PASSED_OVER;
+        Some(Self::directions(cpu, points * entries, points + entries, dim))
+    }
+
+    /// The cosine filter runs the tiles of the Jaccard index on rows of one byte for each column.
+    fn directions(cpu: f64, pairs: f64, rows: f64, columns: f64) -> Self {
+        let (gpu, up) = ((pairs + CODING * rows) * columns, rows * columns);
+        Self { class: Class::AllPairs, cpu, gpu, round_trips: 1.0, up, down: 8.0 * rows }
     }
 
     /// The same work where so many bytes are on the device already.

@@ -10,6 +10,7 @@ use tensor_cluster::histogram::Distribution;
 
 use super::collected::Writer;
 use super::{Fallbacks, role_name};
+use crate::http::device_use;
 use crate::http::health::is_led;
 
 #[derive(Debug, EncodeLabelSet)]
@@ -54,6 +55,11 @@ impl Collector for Replica {
             Some((FallbackLabels { op, reason: reason.as_ref()?.name() }, *count))
         });
         out.counters(("kernel_fallback", "Kernel calls that fell back from the device to the CPU"), reasons)?;
+        let operations = device_use::by_operation(&self.fallbacks);
+        out.gauges(
+            ("kernel_accelerated_ratio", "Fraction of kernel calls since startup that ran on the device"),
+            operations.into_iter().map(|(op, used)| (OperationLabels { op }, used.share)),
+        )?;
         let computed = self.fallbacks.iter().filter(|((_, reason), _)| reason.is_none());
         out.counters(
             ("kernel_accelerated", "Kernel calls that ran on the device"),

@@ -62,6 +62,7 @@ impl RecentEntries {
         book: &ConsensusCodebook,
         metric: Metric,
         reach: Reach,
+        candidates: &[u32],
     ) -> Result<Option<Outside>, KernelError> {
         let test = EntryTest::new(point, book, metric, reach)?;
         let list = point.peak().map_or(0, |peak| 1 + peak % (LISTS - 1));
@@ -75,7 +76,10 @@ impl RecentEntries {
             return Ok(None);
         }
         self.misses += 1;
-        let Some(id) = (0..book.len()).find(|&id| test.passes(id)) else { return Ok(test.nearest()) };
+        let candidates = candidates.iter().map(|&id| id as usize).filter(|&id| id < book.len());
+        let Some(id) = candidates.chain(0..book.len()).find(|&id| test.passes(id)) else {
+            return Ok(test.nearest());
+        };
         ids.insert(0, id);
         ids.truncate(self.capacity);
         Ok(None)

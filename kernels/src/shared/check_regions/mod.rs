@@ -3,11 +3,15 @@
 //! Dot products and squared norms are integers below 2⁵⁰ times a power of two, so f64 holds them exactly. Each test
 //! compares two products of sums of such terms, which [`product_at_most`] decides exactly.
 
+#[cfg(feature = "gpu")]
+mod cone;
 mod entries;
 mod point;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "gpu")]
+pub(crate) use cone::entry_cone;
 pub use entries::RecentEntries;
 pub use point::Point;
 
@@ -69,6 +73,16 @@ pub enum Region<'a> {
     },
 }
 
+impl<'a> Region<'a> {
+    /// The codebook that a check of this region searches, if any.
+    pub(crate) const fn codebook(self) -> Option<&'a ConsensusCodebook> {
+        match self {
+            Self::NearEntry { book, .. } | Self::Reconstructed { book, .. } => Some(book),
+            Self::Ball { .. } | Self::Cone { .. } | Self::Box { .. } | Self::HalfSpace { .. } => None,
+        }
+    }
+}
+
 /// How a point misses a region. The numbers are rounded, the same way on every machine.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
@@ -84,6 +98,8 @@ pub struct Outside {
 
 /// Tests each point against its region, and returns `None` for those inside. `recent` only saves work on codebook
 /// regions; the result does not depend on it.
+///
+/// It runs on the caller's thread; [`Kernels::check_regions`](crate::Kernels::check_regions) can also use a GPU.
 ///
 /// Agreement: exact. Cost of a check: O(nnz) or O(dim), and that for each entry tried of a codebook.
 ///
@@ -102,12 +118,24 @@ pub fn check_regions(
     checks: &[(Point<'_>, Region<'_>)],
     recent: &mut RecentEntries,
 ) -> Result<Vec<Option<Outside>>, KernelError> {
-    checks.iter().map(|&(point, region)| check(point, region, recent)).collect()
+    check_with_candidates(checks, &[], recent)
+}
+
+/// [`check_regions`] that tries each check's `candidates` before the rest of its codebook. The result does not depend
+/// on them, and they may be missing or out of range.
+pub(crate) fn check_with_candidates(
+    checks: &[(Point<'_>, Region<'_>)],
+    candidates: &[Vec<u32>],
+    recent: &mut RecentEntries,
+) -> Result<Vec<Option<Outside>>, KernelError> {
+    let candidates = candidates.iter().map(Vec::as_slice).chain(std::iter::repeat(&[][..]));
+    checks.iter().zip(candidates).map(|(&(point, region), ids)| check(point, region, ids, recent)).collect()
 }
 
 fn check(
     point: Point<'_>,
     region: Region<'_>,
+    candidates: &[u32],
     recent: &mut RecentEntries,
 ) -> Result<Option<Outside>, KernelError> {
     let outside = |value, bound| Outside { value, bound, index: None };
@@ -133,10 +161,10 @@ fn check(
             (!product_at_most(&[&dot], &[&[offset]])).then(|| outside(dot[0] + dot[1], offset))
         }
         Region::NearEntry { book, metric, radius } => {
-            recent.search(point, book, metric, Reach::Distance(radius))?
+            recent.search(point, book, metric, Reach::Distance(radius), candidates)?
         }
         Region::Reconstructed { book, metric, max_error } => {
-            recent.search(point, book, metric, Reach::Error(max_error))?
+            recent.search(point, book, metric, Reach::Error(max_error), candidates)?
         }
     })
 }

@@ -1,0 +1,18 @@
+//! What an accelerator's join of sparse rows returns, and how wide its rows are there.
+
+use crate::run::Fallback;
+use crate::types::{Pairs, ScoredPair};
+
+/// The result of [`Accelerator::sparse_join`](super::Accelerator::sparse_join), computed on demand. Each item is the
+/// number of left rows done so far, and the pairs of the rows that it adds, ascending. Do not continue after an error.
+pub type JoinChunks<'a> = Box<dyn Iterator<Item = Result<(usize, Vec<ScoredPair>), Fallback>> + Send + 'a>;
+
+/// The number of buckets into which the cosine filter folds the columns of wide rows. A power of two.
+pub(crate) const FOLDED_COLUMNS: usize = 1 << 10;
+
+/// Whether the cosine filter folds these rows. If they filled most buckets, all folded rows would look alike.
+pub(crate) fn is_folded(pairs: &Pairs<'_>) -> bool {
+    let (left, right) = (pairs.left(), pairs.right());
+    let is_sparse = left.nnz() + right.nnz() <= (left.rows() + right.rows()) * (FOLDED_COLUMNS / 4);
+    left.dim() as usize > FOLDED_COLUMNS && is_sparse
+}

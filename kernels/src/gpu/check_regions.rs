@@ -1,0 +1,67 @@
+//! The codebook searches of `check_regions`. For each point, the device lists the entries whose direction is close
+//! enough for them to pass.
+//!
+//! The CPU tests those first, and searches the whole codebook before it reports a point as outside. So a wrong list can
+//! cost time, but cannot change a verdict.
+
+use tensor_shaders::sparse_join::{MOST_COLUMNS, SHADER};
+
+use super::device::Gpu;
+use super::fault::Fault;
+use super::pair_lists::{Chunk, PairLists};
+use super::unit_rows::{self, LEAST_COSINE};
+use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region, entry_cone};
+use crate::types::{ConsensusCodebook, Decimal};
+
+/// Most entries that are proposed for one point. A filter that leaves more saves little.
+const MOST_CANDIDATES: usize = 256;
+
+/// The points that are compared with one codebook.
+pub(super) struct Search<'a> {
+    book: &'a ConsensusCodebook,
+    /// The position of its check, the point, and the least cosine of an entry that passes.
+    points: Vec<(usize, Point<'a>, Decimal)>,
+}
+
+/// The checks that the device can filter, by codebook. One point is enough: a ledger often checks no more.
+pub(super) fn for_gpu<'a>(checks: &[(Point<'a>, Region<'a>)]) -> Result<Vec<Search<'a>>, Fallback> {
+    let mut searches: Vec<Search<'a>> = Vec::new();
+    for (check, &(point, region)) in checks.iter().enumerate() {
+        let cone = entry_cone(point, region).filter(|&(_, cosine)| cosine >= LEAST_COSINE);
+        let Some((book, cosine)) = cone else { continue };
+        if book.dim() as usize > MOST_COLUMNS {
+            return Err(Fallback::TooWide);
+        }
+        match searches.iter_mut().find(|search| std::ptr::eq(search.book, book)) {
+            Some(search) => search.points.push((check, point, cosine)),
+            None => searches.push(Search { book, points: vec![(check, point, cosine)] }),
+        }
+    }
+    if searches.is_empty() { Err(Fallback::NoVersion) } else { Ok(searches) }
+}
+
+/// For each of `checks` checks the entries that may pass, ascending.
+pub(super) fn candidates(gpu: &Gpu, searches: &[Search<'_>], checks: usize) -> Result<Vec<Vec<u32>>, Fault> {
+    let mut candidates = vec![Vec::new(); checks];
+    for Search { book, points } in searches {
+        let dim = book.dim() as usize;
+        let left = unit_rows::upload(gpu, points.len(), dim, |row, vector| {
+            let (_, point, cosine) = points[row];
+            point.write_dense(vector);
+            cosine
+        })?;
+        let right = unit_rows::upload(gpu, book.len(), dim, |id, vector| {
+            vector.iter_mut().zip(book.codes_of(id)).for_each(|(x, &code)| *x = f64::from(code));
+            LEAST_COSINE
+        })?;
+        let mut lists = PairLists::new(gpu, &SHADER, LEAST_COSINE, left, Some(right));
+        while let Some(Chunk { pairs, .. }) = lists.next_chunk()? {
+            for of_point in pairs.chunk_by(|a, b| a.0 == b.0) {
+                let (check, ..) = points[of_point[0].0 as usize];
+                candidates[check] = of_point.iter().take(MOST_CANDIDATES).map(|&(_, id)| id).collect();
+            }
+        }
+    }
+    Ok(candidates)
+}

@@ -1,0 +1,209 @@
+//! Runs `all_pairs.wgsl` over two sets of rows and returns the pairs that it lists, a chunk of left rows at a time.
+//!
+//! Rows are kept in strips, and each submission compares tiles of two strips. A list that overflows is never cut
+//! short: its region is halved.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use rayon::prelude::*;
+use tensor_shaders::Shader;
+use tensor_shaders::all_pairs::{FOUND_HEAD, Job, PAIRS};
+use tensor_shaders::tile::SIDE;
+use wgpu::BufferUsages;
+
+use super::device::Gpu;
+use super::fault::Fault;
+use super::memory::Lease;
+use super::submit::Dispatch;
+use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
+use crate::types::Decimal;
+
+/// Most tiles of a strip.
+const STRIP_TILES: usize = 64;
+/// Pairs that a list has room for, no fewer than a tile has.
+const ROOM: usize = 1 << 16;
+const _: () = assert!(ROOM >= SIDE * SIDE);
+/// A chunk with more pairs than these is split, down to one tile of left rows.
+const CHUNK_PAIRS: usize = 1 << 22;
+
+/// Some consecutive rows in the device's memory.
+pub(super) struct Strip {
+    first: usize,
+    rows: TileRows,
+    sums: WeightedSums,
+    words: Lease,
+    infos: Lease,
+}
+
+/// Uploads `rows` rows of `words` words each, which `pack` lays out strip by strip.
+pub(super) fn strips(
+    gpu: &Gpu,
+    rows: usize,
+    words: usize,
+    pack: impl Fn(Range<usize>) -> TileRows,
+) -> Result<Vec<Strip>, Fault> {
+    // As many tiles on each side as one submission may have products for.
+    let fits = |&tiles: &usize| tiles <= gpu.most_tiles(tiles * SIDE, WORD_BYTES * words);
+    let most = (1..=STRIP_TILES).rev().find(fits).unwrap_or(1) * SIDE;
+    let strip = |first: usize| {
+        let rows = pack(first..rows.min(first + most));
+        let upload = |bytes: &[u8]| gpu.memory().upload(gpu, bytes, BufferUsages::STORAGE);
+        let words = upload(bytemuck::cast_slice(&rows.fours))?;
+        let infos = upload(bytemuck::cast_slice(&rows.infos))?;
+        Ok(Strip { first, sums: rows.sums(), rows, words, infos })
+    };
+    (0..rows).step_by(most).map(strip).collect()
+}
+
+impl Strip {
+    fn tiles(&self) -> Range<usize> {
+        0..self.rows.tiles()
+    }
+
+    fn sums_of(&self, tiles: &Range<usize>) -> Cow<'_, WeightedSums> {
+        match *tiles == self.tiles() {
+            true => Cow::Borrowed(&self.sums),
+            false => Cow::Owned(self.rows.sums_of(tiles.clone())),
+        }
+    }
+}
+
+/// All listed pairs of some consecutive left rows.
+pub(super) struct Chunk {
+    /// The left row after its last.
+    pub(super) end: usize,
+    /// Ascending.
+    pub(super) pairs: Vec<(u32, u32)>,
+}
+
+/// A comparison in progress.
+pub(super) struct PairLists<'a> {
+    gpu: &'a Gpu,
+    shader: &'static Shader,
+    at_least: Decimal,
+    left: Vec<Strip>,
+    /// `None` for the pairs i < j of the left rows.
+    right: Option<Vec<Strip>>,
+    /// The left strips and their tiles that are still to be compared, the next one last.
+    pending: Vec<(usize, Range<usize>)>,
+}
+
+impl<'a> PairLists<'a> {
+    /// `at_least` is for a shader whose rows have no thresholds of their own.
+    pub(super) fn new(
+        gpu: &'a Gpu,
+        shader: &'static Shader,
+        at_least: Decimal,
+        left: Vec<Strip>,
+        right: Option<Vec<Strip>>,
+    ) -> Self {
+        let pending = left.iter().map(Strip::tiles).enumerate().rev().collect();
+        Self { gpu, shader, at_least, left, right, pending }
+    }
+
+    /// The next chunk, or `None` after the last left row.
+    pub(super) fn next_chunk(&mut self) -> Result<Option<Chunk>, Fault> {
+        while let Some((strip, tiles)) = self.pending.pop() {
+            let Some(mut pairs) = self.pairs_of(strip, &tiles)? else {
+                self.pending.extend(halves(&tiles).into_iter().rev().map(|tiles| (strip, tiles)));
+                continue;
+            };
+            pairs.par_sort_unstable();
+            if !pairs.is_sorted_by(|a, b| a < b) {
+                return Err(Fault::Mismatch("a pair listed twice"));
+            }
+            let Strip { first, rows, .. } = &self.left[strip];
+            return Ok(Some(Chunk { end: first + rows.rows().min(tiles.end * SIDE), pairs }));
+        }
+        Ok(None)
+    }
+
+    /// The pairs of some tiles of a left strip, or `None` if they are too many for one chunk.
+    fn pairs_of(&self, strip: usize, tiles: &Range<usize>) -> Result<Option<Vec<(u32, u32)>>, Fault> {
+        let (left, mut found) = (&self.left[strip], Vec::new());
+        for right in self.right.as_deref().unwrap_or(&self.left[strip..]) {
+            let mut regions = vec![Region { left: tiles.clone(), right: right.tiles() }];
+            while let Some(region) = regions.pop() {
+                match self.list(left, right, &region)? {
+                    Some(listed) => found.extend(listed),
+                    None => regions.extend(region.halves()),
+                }
+                if found.len() > CHUNK_PAIRS && tiles.len() > 1 {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(found))
+    }
+
+    /// The pairs of one region, or `None` if there are more than a list has room for.
+    fn list(&self, left: &Strip, right: &Strip, region: &Region) -> Result<Option<Vec<(u32, u32)>>, Fault> {
+        let (gpu, is_triangle) = (self.gpu, std::ptr::eq(left, right));
+        // Tiles and rows of a strip are few, and the threshold is positive.
+        let job = Job {
+            words: left.rows.words() as u32,
+            left_count: left.rows.rows() as u32,
+            right_count: right.rows.rows() as u32,
+            at_least: self.at_least.ten_thousandths().unsigned_abs(),
+            is_triangle: u32::from(is_triangle),
+            first_left: region.left.start as u32,
+            first_right: region.right.start as u32,
+            capacity: ROOM as u32,
+        };
+        let words = FOUND_HEAD + 2 * ROOM;
+        let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
+        let found = gpu.memory().lease(gpu, (WORD_BYTES * words) as u64, usage)?;
+        let job = gpu.memory().upload(gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
+        let dispatch = Dispatch {
+            pipeline: &gpu.pipelines().get(gpu, self.shader, PAIRS)?,
+            bindings: &[&job, &left.words, &right.words, &left.infos, &right.infos, &found],
+            workgroups: (region.right.len() as u32, region.left.len() as u32),
+            cleared: &[(&found, words)],
+        };
+        let readings = gpu.submit(&[dispatch], &[(&found, 0, words)])?;
+        let found = readings.first().filter(|found| found.len() == words);
+        let (head, room) = found.ok_or(Fault::Mismatch("a truncated readback"))?.split_at(FOUND_HEAD);
+        if head[..2] != left.sums_of(&region.left).checksums(&right.sums_of(&region.right)) {
+            return Err(Fault::Mismatch("the products of pairs"));
+        }
+        let count = head[2] as usize;
+        if count > region.left.len() * region.right.len() * SIDE * SIDE {
+            return Err(Fault::Mismatch("more pairs than exist"));
+        }
+        // Rows count from 1, so 0 marks a place that was not written.
+        let Some((listed, rest)) = room.as_chunks::<2>().0.split_at_checked(count) else { return Ok(None) };
+        if rest.first().is_some_and(|&pair| pair != [0, 0]) {
+            return Err(Fault::Mismatch("more pairs written than counted"));
+        }
+        let place = |pair: &[u32; 2]| {
+            let [i, j] = pair.map(|row| row.wrapping_sub(1) as usize);
+            let is_inside = region.left.contains(&(i / SIDE)) && region.right.contains(&(j / SIDE));
+            let exists = i < left.rows.rows() && j < right.rows.rows() && (!is_triangle || i < j);
+            (is_inside && exists).then(|| ((left.first + i) as u32, (right.first + j) as u32))
+        };
+        let pairs: Option<_> = listed.iter().map(place).collect();
+        pairs.map(Some).ok_or(Fault::Mismatch("a pair out of range"))
+    }
+}
+
+/// Tiles of two strips.
+struct Region {
+    left: Range<usize>,
+    right: Range<usize>,
+}
+
+impl Region {
+    /// Both halves of the longer side. One tile's pairs always fit a list, so there are two.
+    fn halves(self) -> [Self; 2] {
+        match self.left.len() > self.right.len() {
+            true => halves(&self.left).map(|left| Self { left, right: self.right.clone() }),
+            false => halves(&self.right).map(|right| Self { left: self.left.clone(), right }),
+        }
+    }
+}
+
+fn halves(tiles: &Range<usize>) -> [Range<usize>; 2] {
+    let middle = tiles.start + tiles.len() / 2;
+    [tiles.start..middle, middle..tiles.end]
+}
