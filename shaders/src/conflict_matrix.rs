@@ -2,7 +2,8 @@
 //!
 //! Bindings, in order: [`Job`], left codes, right codes, left [`Row`]s, right [`Row`]s, the list, the tallies.
 //! The codes of a row are whole chunks of 16 bytes: the high plane, the low plane if there is one, then presence
-//! bits. An entry of the list is `WRITTEN | left << 15 | right`, rows counted from the region's first. The
+//! bits. The chunks of [`INTERLEAVED`] rows alternate.
+//! An entry of the list is `WRITTEN | left << 15 | right`, rows counted from the region's first. The
 //! tallies are the entries found, the workgroups done, and for each left row two checksums and its entries.
 
 use bytemuck::{Pod, Zeroable};
@@ -11,6 +12,8 @@ use crate::{Binding, Entry, Shader, compose};
 
 /// Rows and columns of a workgroup.
 pub const SIDE: usize = 32;
+/// Rows whose chunks alternate in memory, so that neighbouring invocations read neighbouring chunks.
+pub const INTERLEAVED: usize = 8;
 /// Maximum rows on either side of a region, limited by the bits of an entry.
 pub const MOST_ROWS: usize = 1 << 15;
 /// Greatest dimension: the sum of the two mixed products stays below 2^28 and thus in 32 bits, and `dot · 2^13`
@@ -35,7 +38,7 @@ pub struct Job {
     pub right_first: u32,
     /// Right rows, at least one.
     pub right_rows: u32,
-    /// Row stride, in chunks.
+    /// Chunks of a row.
     pub row_chunks: u32,
     /// Planes of digits: 1 where codes are multiples of 256, otherwise 2.
     pub planes: u32,

@@ -24,7 +24,7 @@ pub const ASSIGN: Entry = tile::entry("assign");
 /// The shader.
 pub const SHADER: Shader = Shader {
     name: "kmeans",
-    source: compose!("bytes", "rows", "tile", "kmeans"),
+    source: compose!("bytes", "rows", "tile", "sum", "kmeans"),
     entries: &[ASSIGN],
     bindings: &[
         Binding::uniform::<Job>("job"),

@@ -5,6 +5,9 @@
 //! so a broken shader fails even on a machine without a GPU.
 //!
 //! Everything here is integer arithmetic, which WGSL defines to the bit; a shader with a float in it fails the tests.
+//!
+//! Shaders are compiled without loop bounding and without zeroing of workgroup memory. So every loop must end whatever
+//! the storage buffers hold, and a shader must write workgroup memory before it reads it.
 #![forbid(unsafe_code)]
 
 pub mod all_pairs;

@@ -26,9 +26,28 @@ pub struct Job {
     pub wanted: u32,
     /// Capacity of a query's candidate list.
     pub capacity: u32,
-    /// Offsets, which are below 2²⁹ and not negative, are shifted right by so many bits, 0 to 31.
+    /// Offsets, which are at most 2²⁹ and not negative, are shifted right by so many bits, 0 to 31.
     pub shift: u32,
 }
+
+/// The uniform of a dispatch: its [`Job`], and where the heads of the rows are.
+#[repr(C)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
+pub struct Pass {
+    /// The rows and what is wanted of them.
+    pub job: Job,
+    /// Coordinates of a head, at most 8. Each is an `i32` with [`FRACTION`] bits of fraction.
+    pub directions: u32,
+    /// The vector of `left_rows` at which the heads begin. They are laid out like rows with a word for each direction.
+    pub left_heads: u32,
+    /// The same in `right_rows`.
+    pub right_heads: u32,
+    /// The first query of [`LIST`].
+    pub first_query: u32,
+}
+
+/// Bits of fraction in a coordinate of a head.
+pub const FRACTION: u32 = 14;
 
 /// Per-query data other than its codes.
 #[repr(C)]
@@ -57,10 +76,10 @@ pub const FOUND_HEAD: usize = 2;
 /// The shader.
 pub const SHADER: Shader = Shader {
     name: "search",
-    source: compose!("bytes", "rows", "tile", "search"),
+    source: compose!("bytes", "rows", "tile", "sum", "search"),
     entries: &[SCAN, CHOOSE, LIST],
     bindings: &[
-        Binding::uniform::<Job>("job"),
+        Binding::uniform::<Pass>("job"),
         Binding::read::<[u32; 4]>("left_rows"),
         Binding::read::<[u32; 4]>("right_rows"),
         Binding::read::<tile::Row>("rows"),

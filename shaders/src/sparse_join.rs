@@ -19,6 +19,6 @@ pub const fn row_value(scale: u32, error: u32, at_least: u32) -> i32 {
 /// The shader.
 pub const SHADER: Shader = Shader {
     name: "sparse_join",
-    source: compose!("bytes", "rows", "tile", "all_pairs", "sparse_join"),
+    source: compose!("bytes", "rows", "tile", "sum", "all_pairs", "sparse_join"),
     ..all_pairs::SHADER
 };

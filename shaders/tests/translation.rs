@@ -6,7 +6,9 @@
 use naga::back::{glsl, hlsl, msl, spv};
 use naga::proc::BoundsCheckPolicies;
 use naga::valid::{Capabilities, ModuleInfo, ValidationFlags, Validator};
-use naga::{AddressSpace, Module, ShaderStage, StorageAccess, TypeInner};
+use naga::{
+    AddressSpace, Block, Expression, Handle, Module, ShaderStage, Statement, StorageAccess, TypeInner,
+};
 use tensor_shaders::{
     Access, Binding, Entry, MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES, SHADERS, Shader,
 };
@@ -136,6 +138,48 @@ fn a_float_is_noticed_in_any_guise() {
         "pack4x8unorm(unpack4x8unorm(x[1]))",
     ] {
         assert!(noticed(float), "{float}");
+    }
+}
+
+/// The pointers that a block stores to.
+fn stores(block: &Block) -> Vec<Handle<Expression>> {
+    let of_statement = |statement: &Statement| match statement {
+        Statement::Store { pointer, .. } => vec![*pointer],
+        Statement::Block(block) => stores(block),
+        Statement::If { accept: a, reject: b, .. } | Statement::Loop { body: a, continuing: b, .. } => {
+            [stores(a), stores(b)].concat()
+        }
+        Statement::Switch { cases, .. } => cases.iter().flat_map(|case| stores(&case.body)).collect(),
+        _ => Vec::new(),
+    };
+    block.iter().flat_map(of_statement).collect()
+}
+
+/// Whether a vector's component is assigned through a variable index. FXC, the fallback compiler of DX12, refuses that.
+fn assigns_variable_component(module: &Module, info: &ModuleInfo) -> bool {
+    let functions = module.functions.iter().map(|(handle, function)| (function, &info[handle]));
+    let entries = module.entry_points.iter().enumerate();
+    let entries = entries.map(|(number, entry)| (&entry.function, info.get_entry_point(number)));
+    functions.chain(entries).any(|(function, info)| {
+        stores(&function.body).into_iter().any(|pointer| {
+            let Expression::Access { base, .. } = function.expressions[pointer] else { return false };
+            match *info[base].ty.inner_with(&module.types) {
+                TypeInner::Pointer { base, .. } => {
+                    matches!(module.types[base].inner, TypeInner::Vector { .. })
+                }
+                ref other => matches!(other, TypeInner::ValuePointer { .. }),
+            }
+        })
+    })
+}
+
+#[test]
+fn no_shader_assigns_a_vector_component_through_a_variable_index() {
+    let (module, info) =
+        parse("refused", "fn f() { var v = vec4(0u); for (var i = 0u; i < 4u; i++) { v[i] = i; } }");
+    assert!(assigns_variable_component(&module, &info));
+    for (shader, module, info) in parsed() {
+        assert!(!assigns_variable_component(&module, &info), "{}", shader.name);
     }
 }
 

@@ -26,36 +26,50 @@ struct Job {
 // the first `capacity` of them, left row before right row, counted from 1.
 @group(0) @binding(5) var<storage, read_write> found: array<atomic<u32>>;
 
+// Pairs that the workgroup lists, and where in the list they begin.
+var<workgroup> listed_pairs: atomic<u32>;
+var<workgroup> first_place: u32;
+
 // One tile: x counts those of the right side, y those of the left.
 @compute @workgroup_size(16, 16)
 fn pairs(
     @builtin(workgroup_id) group: vec3<u32>,
     @builtin(local_invocation_id) local: vec3<u32>,
+    @builtin(local_invocation_index) index: u32,
 ) {
+    if index == 0u {
+        atomicStore(&listed_pairs, 0u);
+    }
     let left_four = (job.first_left + group.y) * FOURS + local.y;
     let right_four = (job.first_right + group.x) * FOURS + local.x;
     let products = tile(left_four - local.y, right_four - local.x, job.words, local.xy);
-    var sums = array<u32, 2>();
+    var sums = vec2(0u);
+    // Bit 4j + i: row i and column j are listed.
+    var mask = 0u;
     for (var j = 0u; j < 4u; j++) {
         let column = right_four * 4u + j;
         for (var i = 0u; i < 4u; i++) {
             let row = left_four * 4u + i;
-            let product = products[j][i];
-            for (var k = 0u; k < 2u; k++) {
-                sums[k] += bitcast<u32>(product) * left[row].weights[k] * right[column].weights[k];
-            }
+            sums += bitcast<u32>(products[j][i]) * weights_of(left[row]) * weights_of(right[column]);
             let is_pair = row < job.left_count && column < job.right_count
                 && (job.is_triangle == 0u || row < column);
-            if is_pair && is_listed(product, left[row].value, right[column].value) {
-                let place = atomicAdd(&found[2], 1u);
-                if place < job.capacity {
-                    atomicStore(&found[3u + 2u * place], row + 1u);
-                    atomicStore(&found[4u + 2u * place], column + 1u);
-                }
+            if is_pair && is_listed(products[j][i], left[row].value, right[column].value) {
+                mask |= 1u << (4u * j + i);
             }
         }
     }
-    for (var k = 0u; k < 2u; k++) {
-        atomicAdd(&found[k], sums[k]);
+    let before = atomicAdd(&listed_pairs, countOneBits(mask));
+    let total = workgroup_sum(sums, index);
+    if index == 0u {
+        atomicAdd(&found[0], total.x);
+        atomicAdd(&found[1], total.y);
+        first_place = atomicAdd(&found[2], atomicLoad(&listed_pairs));
+    }
+    workgroupBarrier();
+    for (var place = first_place + before; mask != 0u && place < job.capacity; place++) {
+        let bit = firstTrailingBit(mask);
+        mask &= mask - 1u;
+        atomicStore(&found[3u + 2u * place], left_four * 4u + bit % 4u + 1u);
+        atomicStore(&found[4u + 2u * place], right_four * 4u + bit / 4u + 1u);
     }
 }

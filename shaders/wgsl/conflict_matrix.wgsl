@@ -12,7 +12,7 @@ struct Job {
     left_rows: u32,
     right_first: u32,
     right_rows: u32,
-    row_chunks: u32,       // chunks of 16 bytes from one row to the next
+    row_chunks: u32,       // chunks of 16 bytes in a row
     planes: u32,           // 1 where codes are multiples of 256, which have no low plane
     code_chunks: u32,      // chunks of one plane
     bit_chunks: u32,       // chunks of presence bits, behind the planes
@@ -118,9 +118,11 @@ fn row_of_pairs(
     return mask;
 }
 
+// The first chunk of a row. Eight rows are interleaved, so the next chunk is STEP further and neighbours' loads are coalesced.
 fn chunk_of(first: u32, row: u32, rows: u32) -> u32 {
     // Lanes behind the last row repeat it; their pairs are never counted.
-    return (first + min(row, rows - 1u)) * job.row_chunks;
+    let at = first + min(row, rows - 1u);
+    return at / STEP * STEP * job.row_chunks + at % STEP;
 }
 
 @compute @workgroup_size(8, 8)
@@ -138,6 +140,14 @@ fn conflict_matrix(
         return;
     }
 
+    for (var t = index; t < SIDE * TALLIES; t += STEP * STEP) {
+        atomicStore(&row_tallies[t], 0u);
+    }
+    if (index == 0u) {
+        atomicStore(&found, 0u);
+    }
+    workgroupBarrier();
+
     let row = first_row + local.y;
     let column = first_column + local.x;
     let l0 = chunk_of(job.left_first, row, job.left_rows);
@@ -152,7 +162,8 @@ fn conflict_matrix(
     var high0 = vec4(0i); var high1 = vec4(0i); var high2 = vec4(0i); var high3 = vec4(0i);
     var middle0 = vec4(0i); var middle1 = vec4(0i); var middle2 = vec4(0i); var middle3 = vec4(0i);
     var low0 = vec4(0i); var low1 = vec4(0i); var low2 = vec4(0i); var low3 = vec4(0i);
-    for (var c = 0u; c < job.code_chunks; c++) {
+    for (var chunk = 0u; chunk < job.code_chunks; chunk++) {
+        let c = chunk * STEP;
         let rh = array(right_codes[r0 + c], right_codes[r1 + c], right_codes[r2 + c], right_codes[r3 + c]);
         let lh0 = left_codes[l0 + c];
         let lh1 = left_codes[l1 + c];
@@ -163,7 +174,7 @@ fn conflict_matrix(
         high2 += dots(lh2, rh);
         high3 += dots(lh3, rh);
         if (job.planes == 2u) {
-            let b = job.code_chunks + c;
+            let b = job.code_chunks * STEP + c;
             let rl = array(right_codes[r0 + b], right_codes[r1 + b], right_codes[r2 + b], right_codes[r3 + b]);
             let ll0 = left_codes[l0 + b];
             let ll1 = left_codes[l1 + b];
@@ -181,7 +192,8 @@ fn conflict_matrix(
     }
     var common0 = vec4(0u); var common1 = vec4(0u); var common2 = vec4(0u); var common3 = vec4(0u);
     let bits = job.code_chunks * job.planes;
-    for (var c = bits; c < bits + job.bit_chunks; c++) {
+    for (var chunk = 0u; chunk < job.bit_chunks; chunk++) {
+        let c = (bits + chunk) * STEP;
         let rb = array(right_codes[r0 + c], right_codes[r1 + c], right_codes[r2 + c], right_codes[r3 + c]);
         common0 += commons(left_codes[l0 + c], rb);
         common1 += commons(left_codes[l1 + c], rb);

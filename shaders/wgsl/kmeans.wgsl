@@ -26,10 +26,8 @@ fn assign(
     @builtin(local_invocation_index) index: u32,
 ) {
     let row_tile = job.first_tile + group.x;
-    var squares = vec4(0i);
-    for (var i = 0u; i < 4u; i++) {
-        squares[i] = rows[row_tile * SIDE + local.y * 4u + i].value;
-    }
+    let row = row_tile * SIDE + local.y * 4u;
+    let squares = vec4(rows[row].value, rows[row + 1u].value, rows[row + 2u].value, rows[row + 3u].value);
     var least = vec4(0xffffffffu);
     var ids = vec4(0u);
     var sums = array<vec4<u32>, 2>();
@@ -47,21 +45,21 @@ fn assign(
                 least = select(least, distances, nearer);
                 ids = select(ids, vec4(id), nearer);
             }
-            for (var k = 0u; k < 2u; k++) {
-                sums[k] += bitcast<vec4<u32>>(products[j]) * centroid.weights[k];
-            }
+            sums[0] += bitcast<vec4<u32>>(products[j]) * centroid.weights[0];
+            sums[1] += bitcast<vec4<u32>>(products[j]) * centroid.weights[1];
         }
     }
     left_words[index] = least;
     right_words[index] = ids;
-    for (var k = 0u; k < 2u; k++) {
-        var sum = 0u;
-        for (var i = 0u; i < 4u; i++) {
-            sum += sums[k][i] * rows[row_tile * SIDE + local.y * 4u + i].weights[k];
-        }
-        atomicAdd(&checksums[k], sum);
+    var own = vec2(0u);
+    for (var i = 0u; i < 4u; i++) {
+        own += vec2(sums[0][i], sums[1][i]) * weights_of(rows[row + i]);
     }
-    workgroupBarrier();
+    let total = workgroup_sum(own, index);
+    if index == 0u {
+        atomicAdd(&checksums[0], total.x);
+        atomicAdd(&checksums[1], total.y);
+    }
     // One invocation a row: component index % 4 of the sixteen that share its four.
     if index >= SIDE {
         return;

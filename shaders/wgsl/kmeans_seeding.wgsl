@@ -126,6 +126,8 @@ fn draw(@builtin(local_invocation_id) local: vec3<u32>, @builtin(local_invocatio
         }
         state.places[index] = vec4(span, rest, 0u);
     }
+    // All invocations have read the round before it changes.
+    storageBarrier();
     if index == 0u {
         state.winner = winner;
         state.round = round + 1u;
@@ -153,9 +155,11 @@ fn take(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index
         found = first + at;
     }
     let row = workgroupUniformLoad(&found);
+    // All invocations have read the place before it changes.
+    storageBarrier();
     if is_here {
         for (var word = index; word < job.words; word += 256u) {
-            state.words[word * TRIALS + group.x] = left_rows[row / 4u * job.words + word][row % 4u];
+            state.words[word * TRIALS + group.x] = left_rows[word_at(row / 4u, word, job.words)][row % 4u];
         }
         if index == 0u {
             state.places[group.x].w = bitcast<u32>(rows[row].value);
@@ -177,7 +181,7 @@ fn measure(
         var products = vec4(0i);
         for (var first = 0u; first < job.words; first += DEPTH) {
             workgroupBarrier();
-            row_words[local.x * FOURS + local.y] = left_rows[(tile * FOURS + local.y) * job.words + first + local.x];
+            row_words[index] = left_rows[word_at(tile * FOURS, first, job.words) + index];
             trial_words[index] = state.words[first * TRIALS + index];
             workgroupBarrier();
             for (var word = 0u; word < DEPTH; word++) {
@@ -197,8 +201,7 @@ fn measure(
             if local.x == 0u {
                 nearest[row + i] = before[i];
             }
-            let weights = vec2(info.weights[0], info.weights[1]);
-            sum = add(sum, vec4(min(before[i], distance), 0u, bitcast<u32>(products[i]) * weights));
+            sum = add(sum, vec4(min(before[i], distance), 0u, bitcast<u32>(products[i]) * weights_of(info)));
         }
     }
     partial[index] = sum;

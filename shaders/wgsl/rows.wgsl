@@ -1,5 +1,5 @@
-// Prelude: rows in fours: word w of rows 4p .. 4p + 3 is the vector at p · words + w. The number of words is a multiple of 16, and
-// rows of zeros fill up the last tile.
+// Prelude: rows in tiles of 64, each by word and then by row, so that neighbouring invocations read neighbouring memory. A vector
+// holds one word of four rows. The number of words is a multiple of 16, and rows of zeros fill up the last tile.
 //
 // A shader that uses it declares `meet`, what two words add to a sum.
 
@@ -15,6 +15,16 @@ const SIDE = 64u;
 const FOURS = 16u;
 // Words of each row that are in shared memory at a time.
 const DEPTH = 16u;
+
+// The index of the vector with this word of rows 4 · four .. 4 · four + 3, if rows have so many words.
+fn word_at(four: u32, word: u32, words: u32) -> u32 {
+    return (four / FOURS * words + word) * FOURS + four % FOURS;
+}
+
+// The two weights of a row.
+fn weights_of(row: Row) -> vec2<u32> {
+    return vec2(row.weights[0], row.weights[1]);
+}
 
 fn meet_four(sums: vec4<i32>, left: vec4<u32>, right: u32) -> vec4<i32> {
     return vec4(

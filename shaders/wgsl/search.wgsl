@@ -1,9 +1,9 @@
 // Which rows of a corpus may be among the nearest to each query: three passes over rows of signed bytes.
 //
-// The key of a query and a row is their product less the row's offset. `scan` finds the greatest key of each strip of the
-// corpus, `choose` from those a floor under the k-th greatest key (where floors are not given), and `list` lists the rows
-// whose key reaches the floor, once that is lowered by the query's reach. Only strips that have such a row are read a
-// second time, and no matrix of keys is kept.
+// The key of a query and a row is the product of their tails, plus that of their heads, less the row's offset. `scan` finds
+// the greatest key of each strip of the corpus, `choose` from those a floor under the k-th greatest key (where floors are not
+// given), and `list` lists the rows whose key reaches the floor, once that is lowered by the query's reach. Only strips that
+// have such a row are read a second time, and no matrix of keys is kept.
 
 struct Job {
     // Words of a row, a multiple of 16.
@@ -23,6 +23,13 @@ struct Job {
     capacity: u32,
     // Offsets are shifted right by so many bits, 0 to 31.
     shift: u32,
+    // Coordinates of a head, at most 8.
+    directions: u32,
+    // Where the heads begin in `left_rows` and `right_rows`. They are laid out like rows with a word for each direction.
+    left_heads: u32,
+    right_heads: u32,
+    // The first query of `list`.
+    first_query: u32,
 }
 
 struct Query {
@@ -40,8 +47,8 @@ struct Query {
 @group(0) @binding(4) var<storage, read> allowed: array<u32>; // bit i of word w: row 32w + i may be found
 @group(0) @binding(5) var<storage, read_write> strips: array<i32>; // by query and strip the greatest key
 @group(0) @binding(6) var<storage, read_write> queries: array<Query>;
-// Σ query's weight · row's weight · product for each of the two weights, modulo 2³², where the products of query 0 have what
-// `known` says of the row added; then by query how many rows there are to list; then by query the first `capacity` of them,
+// Σ query's weight · row's weight · (tails + whole + mixed) for each of the two weights, modulo 2³², where query 0 also
+// adds what `known` says of the row; then by query how many rows were found; then by query the first `capacity` of them,
 // counted from 1.
 @group(0) @binding(7) var<storage, read_write> found: array<atomic<u32>>;
 
@@ -49,6 +56,37 @@ struct Query {
 const NONE = -2147483647 - 1;
 
 var<workgroup> total: atomic<u32>;
+
+// A coordinate of a head has 14 bits of fraction.
+const FRACTION = 14u;
+
+// Products of heads, from coordinates split into a nearest integer and a rest: Σ integer · integer, and Σ integer · rest.
+struct HeadProducts {
+    whole: vec4<i32>,
+    mixed: vec4<i32>,
+}
+
+// Adds the products of one coordinate of four heads with that of another.
+fn meet_heads(sums: HeadProducts, four: vec4<u32>, one: u32) -> HeadProducts {
+    let a = (bitcast<vec4<i32>>(four) + (1 << (FRACTION - 1u))) >> vec4(FRACTION);
+    let b = (bitcast<i32>(one) + (1 << (FRACTION - 1u))) >> FRACTION;
+    let a_rest = bitcast<vec4<i32>>(four) - a * (1 << FRACTION);
+    let b_rest = bitcast<i32>(one) - b * (1 << FRACTION);
+    return HeadProducts(sums.whole + a * b, sums.mixed + a * b_rest + a_rest * b);
+}
+
+// Keys before the offset is taken off.
+fn joined(tails: vec4<i32>, heads: HeadProducts) -> vec4<i32> {
+    return tails + heads.whole + (heads.mixed >> vec4(FRACTION));
+}
+
+fn left_head(four: u32, direction: u32) -> vec4<u32> {
+    return left_rows[job.left_heads + word_at(four, direction, job.directions)];
+}
+
+fn right_head(four: u32, direction: u32) -> vec4<u32> {
+    return right_rows[job.right_heads + word_at(four, direction, job.directions)];
+}
 
 fn is_allowed(row: u32) -> bool {
     return ((allowed[row / 32u] >> (row % 32u)) & 1u) == 1u;
@@ -72,28 +110,39 @@ fn scan(
     for (var i = 0u; i < job.strip_tiles; i++) {
         let first = (group.x * job.strip_tiles + i) * FOURS;
         let products = tile(group.y * FOURS, first, job.words, local.xy);
+        var heads = array<HeadProducts, 4>();
+        for (var direction = 0u; direction < job.directions; direction++) {
+            let left = left_head(group.y * FOURS + local.y, direction);
+            let right = right_head(first + local.x, direction);
+            heads[0] = meet_heads(heads[0], left, right.x);
+            heads[1] = meet_heads(heads[1], left, right.y);
+            heads[2] = meet_heads(heads[2], left, right.z);
+            heads[3] = meet_heads(heads[3], left, right.w);
+        }
         for (var j = 0u; j < 4u; j++) {
             let row = (first + local.x) * 4u + j;
             if is_allowed(row) {
-                greatest = max(greatest, products[j] - vec4(rows[row].value >> job.shift));
+                greatest = max(greatest, joined(products[j], heads[j]) - vec4(rows[row].value >> job.shift));
             }
-            var summed = bitcast<vec4<u32>>(products[j]);
+            var summed = bitcast<vec4<u32>>(products[j]) + bitcast<vec4<u32>>(heads[j].whole)
+                + bitcast<vec4<u32>>(heads[j].mixed);
             // Once: weights are odd, and times an even number of them the highest bit would count for nothing.
             summed.x += select(0u, known(row), group.y == 0u && local.y == 0u);
-            for (var k = 0u; k < 2u; k++) {
-                sums[k] += summed * rows[row].weights[k];
-            }
+            sums[0] += summed * rows[row].weights[0];
+            sums[1] += summed * rows[row].weights[1];
         }
     }
     left_words[index] = bitcast<vec4<u32>>(greatest);
-    for (var k = 0u; k < 2u; k++) {
-        var sum = 0u;
-        for (var i = 0u; i < 4u; i++) {
-            sum += sums[k][i] * queries[group.y * SIDE + local.y * 4u + i].weights[k];
-        }
-        atomicAdd(&found[k], sum);
+    var own = vec2(0u);
+    for (var i = 0u; i < 4u; i++) {
+        let weights = queries[group.y * SIDE + local.y * 4u + i].weights;
+        own += vec2(sums[0][i] * weights[0], sums[1][i] * weights[1]);
     }
-    workgroupBarrier();
+    let checksums = workgroup_sum(own, index);
+    if index == 0u {
+        atomicAdd(&found[0], checksums.x);
+        atomicAdd(&found[1], checksums.y);
+    }
     // One invocation a query: component index % 4 of the sixteen that share its four.
     if index >= SIDE {
         return;
@@ -137,23 +186,32 @@ fn choose(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_ind
 // One strip (x) and one query (y).
 @compute @workgroup_size(64)
 fn list(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index) index: u32) {
-    let query = group.y;
+    let query = job.first_query + group.y;
     let floor = bitcast<u32>(queries[query].floor);
     // The difference, or what is below every key where it leaves the range.
     let least = bitcast<i32>(floor - min(queries[query].reach, floor ^ 0x80000000u));
     if strips[query * job.strips + job.first_strip + group.x] < least {
         return;
     }
+    // The list has overflowed, so the host searches for this query itself.
+    if atomicLoad(&found[2u + query]) > job.capacity {
+        return;
+    }
     for (var i = index; i < job.strip_tiles * FOURS; i += 64u) {
         let four = group.x * job.strip_tiles * FOURS + i;
         var products = vec4(0i);
         for (var word = 0u; word < job.words; word++) {
-            let asked = left_rows[query / 4u * job.words + word][query % 4u];
-            products = meet_four(products, right_rows[four * job.words + word], asked);
+            let asked = left_rows[word_at(query / 4u, word, job.words)][query % 4u];
+            products = meet_four(products, right_rows[word_at(four, word, job.words)], asked);
         }
+        var heads = HeadProducts();
+        for (var direction = 0u; direction < job.directions; direction++) {
+            heads = meet_heads(heads, right_head(four, direction), left_head(query / 4u, direction)[query % 4u]);
+        }
+        let keys = joined(products, heads);
         for (var j = 0u; j < 4u; j++) {
             let row = four * 4u + j;
-            if is_allowed(row) && products[j] - (rows[row].value >> job.shift) >= least {
+            if is_allowed(row) && keys[j] - (rows[row].value >> job.shift) >= least {
                 let place = atomicAdd(&found[2u + query], 1u);
                 if place < job.capacity {
                     atomicStore(&found[2u + job.queries + query * job.capacity + place], job.first_row + row + 1u);

@@ -8,17 +8,15 @@ var<workgroup> left_words: array<vec4<u32>, 256>;
 var<workgroup> right_words: array<vec4<u32>, 256>;
 
 // Component i of element j is the sum of row i of the invocation's left four, which is number local.y of the tile, and row j
-// of its right four, number local.x. The tile begins at these fours of the two sides.
+// of its right four, number local.x. The tile begins at these fours of the two sides, which are multiples of 16.
 fn tile(left_four: u32, right_four: u32, words: u32, local: vec2<u32>) -> array<vec4<i32>, 4> {
     var sums = array<vec4<i32>, 4>();
-    // Neighbours load neighbouring words of one four.
-    let from_left = (left_four + local.y) * words + local.x;
-    let from_right = (right_four + local.y) * words + local.x;
-    let to = local.x * FOURS + local.y;
+    // Sixteen words of a tile are 256 consecutive vectors: the loads are coalesced, and the stores have no bank conflicts.
+    let index = local.y * FOURS + local.x;
     for (var first = 0u; first < words; first += DEPTH) {
         workgroupBarrier();
-        left_words[to] = left_rows[from_left + first];
-        right_words[to] = right_rows[from_right + first];
+        left_words[index] = left_rows[word_at(left_four, first, words) + index];
+        right_words[index] = right_rows[word_at(right_four, first, words) + index];
         workgroupBarrier();
         for (var word = 0u; word < DEPTH; word++) {
             let left = left_words[word * FOURS + local.y];

@@ -117,6 +117,24 @@ fn no_answer_in_time() {
 }
 
 #[test]
+fn a_device_survives_running_out_of_memory_once() {
+    let Some((gpu, _, lines)) = breakable(|_, _| {}) else { return };
+    let gpu = Arc::new(gpu);
+    let (kernels, batch) = (kernels(Arc::clone(&gpu)), deltas(40, 50, 60, 3));
+    let expected = by_gpu(ask(&kernels, &batch));
+    gpu.fail_allocations(1);
+    let run = ask(&kernels, &batch);
+    assert_eq!((run.info.fallback, &run.value), (Some(Fallback::OutOfMemory), &expected));
+    assert_eq!(by_gpu(ask(&kernels, &batch)), expected);
+    assert_eq!((gpu.fault(), gpu.memory_bytes()), (None, 64 << 20));
+    assert!(lines.lock().unwrap().is_empty());
+
+    gpu.fail_allocations(1);
+    falls_back(&kernels, &batch, Fallback::OutOfMemory, Fallback::Quarantined);
+    assert!(lines.lock().unwrap()[0].contains("out of device memory"));
+}
+
+#[test]
 fn more_memory_than_is_allowed_is_no_fault() {
     let Some(gpu) = open(Options { memory_bytes: 1 << 20, ..options() }) else { return };
     let kernels = kernels(Arc::new(gpu));

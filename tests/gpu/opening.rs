@@ -20,6 +20,12 @@ fn a_number_that_no_adapter_has() {
 }
 
 #[test]
+fn opening_measures_a_rate() {
+    let Some(gpu) = shared() else { return };
+    assert!((1e4..1e16).contains(&gpu.rate()), "{}", gpu.rate());
+}
+
+#[test]
 fn a_device_that_fails_a_known_answer_is_never_opened() {
     if shared().is_none() {
         return;

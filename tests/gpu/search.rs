@@ -70,6 +70,30 @@ fn floats_of_every_shape() {
 }
 
 #[test]
+fn rows_with_a_common_mean_or_large_columns() {
+    let Some(gpu) = shared() else { return };
+    let (gpu, rows, dim) = (kernels(gpu), 200, 40);
+    let mut draw = scattered(7);
+    for (mean, noise, column) in
+        [(100.0, 1.0, 1.0), (3.0, 1.0, 1.0), (0.0, 1.0, 1e3), (1e-20, 1e-22, 1.0), (5.0, 1.0, 1e9)]
+    {
+        let value = |at: usize| {
+            mean + noise * (draw() as f32 / 32_768.0 - 1.0) * if at % dim == 3 { column } else { 1.0 }
+        };
+        let mut data: Vec<f32> = (0..rows * dim).map(value).collect();
+        data[dim..2 * dim].fill(0.0);
+        let corpus = DenseView::new(&data, rows, dim).unwrap();
+        let queries = DenseView::new(&data[..5 * dim], 5, dim).unwrap();
+        // Thresholds that cut through the rows with a mean of 3.
+        for (metric, t) in [(Metric::Dot, 3_600_000), (Metric::Cosine, 9_650), (Metric::L2, 51_000)] {
+            for wanted in [Wanted::Top(3), Wanted::Within(Decimal::from_ten_thousandths(t))] {
+                check(&gpu, corpus.into(), queries.into(), &SearchOptions::new(metric, wanted));
+            }
+        }
+    }
+}
+
+#[test]
 fn bytes_halves_and_masks() {
     let Some(gpu) = shared() else { return };
     let gpu = kernels(gpu);

@@ -56,7 +56,7 @@ fn check_searches(spoils: &'static [Spoil], options: &SearchOptions<'_>) {
 #[test]
 fn searches() {
     check_searches(
-        // Two checksums, five counts, five lists. The head is also read alone.
+        // Two checksums, five counts, five lists.
         &[
             |readings| readings[0][0] ^= 1,
             |readings| readings[0][1] ^= 1 << 31,

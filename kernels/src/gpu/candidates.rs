@@ -1,5 +1,6 @@
 //! Candidate pairs from the device, all verified before any is used.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use rayon::prelude::*;
@@ -38,9 +39,12 @@ pub(super) fn candidates(gpu: &Gpu, questions: &[PairQuery<'_>]) -> Result<Vec<V
     let mut answers: Vec<_> = uploads.iter().map(Proposals::to).collect();
     let mut regions: Vec<_> =
         (0..).zip(&uploads).flat_map(|(number, upload)| Region::all(number, upload)).collect();
+    // The CPU computes its checksums during the first submission.
+    let checksums = OnceCell::new();
+    let expected = || checksums.get_or_init(|| uploads.iter().map(Upload::expected).collect::<Vec<_>>());
     while !regions.is_empty() {
         let portion = regions.split_off(regions.len() - regions::at_once(gpu, &uploads, &regions));
-        let proposals = regions::ask(gpu, &uploads, &portion)?;
+        let proposals = regions::ask(gpu, &uploads, &portion, || _ = expected())?;
         for (region, proposal) in portion.into_iter().zip(proposals) {
             match proposal {
                 Some(proposal) => answers[region.question].add(&region, proposal),
@@ -48,7 +52,7 @@ pub(super) fn candidates(gpu: &Gpu, questions: &[PairQuery<'_>]) -> Result<Vec<V
             }
         }
     }
-    uploads.iter().zip(answers).map(|(upload, answer)| answer.checked(upload)).collect()
+    answers.into_iter().zip(expected()).map(|(answer, expected)| answer.checked(expected)).collect()
 }
 
 /// What has been proposed to a question so far.
@@ -70,8 +74,8 @@ impl Proposals {
     }
 
     /// The pairs, once every row has met each of its columns in just one region.
-    fn checked(mut self, upload: &Upload<'_>) -> Result<Vec<(u32, u32)>, Fault> {
-        if self.checksums != upload.expected() {
+    fn checked(mut self, expected: &[[u32; 2]]) -> Result<Vec<(u32, u32)>, Fault> {
+        if self.checksums != expected {
             return Err(Fault::Mismatch("a row's checksum"));
         }
         self.pairs.par_sort_unstable();

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use rayon::prelude::*;
+use tensor_shaders::conflict_matrix::INTERLEAVED;
 
 use crate::exact::SquaredNorm;
 use crate::types::{ByteView, DeltaBatch};
@@ -109,19 +110,22 @@ impl Layout {
         self.row_chunks() * CHUNK
     }
 
-    /// Some rows as they lie on the device.
+    /// Some rows as they lie on the device, filled up to whole groups of interleaved rows.
     pub(super) fn pack(self, rows: CodedRows<'_>, range: Range<usize>) -> Vec<u8> {
-        let mut packed = vec![0; range.len() * self.row_bytes()];
-        packed.par_chunks_mut(self.row_bytes().max(1)).zip(range).for_each(|(bytes, row)| {
-            let (high, rest) = bytes.split_at_mut(self.code_chunks * CHUNK);
-            let (low, bits) = rest.split_at_mut((self.planes - 1) * self.code_chunks * CHUNK);
-            for Component { position, high: h, low: l } in rows.components(row) {
-                high[position] = h.cast_unsigned();
-                if self.planes == 2 {
-                    low[position] = l.cast_unsigned();
-                }
-                if self.bit_chunks > 0 {
-                    bits[position / 8] |= 1 << (position % 8);
+        let mut packed = vec![0; range.len().next_multiple_of(INTERLEAVED) * self.row_bytes()];
+        let plane = self.code_chunks * CHUNK;
+        let groups = packed.par_chunks_mut((INTERLEAVED * self.row_bytes()).max(1)).enumerate();
+        groups.for_each(|(group, bytes)| {
+            for (slot, row) in (range.start + group * INTERLEAVED..range.end).take(INTERLEAVED).enumerate() {
+                let at = |byte: usize| (byte / CHUNK * INTERLEAVED + slot) * CHUNK + byte % CHUNK;
+                for Component { position, high, low } in rows.components(row) {
+                    bytes[at(position)] = high.cast_unsigned();
+                    if self.planes == 2 {
+                        bytes[at(plane + position)] = low.cast_unsigned();
+                    }
+                    if self.bit_chunks > 0 {
+                        bytes[at(self.planes * plane + position / 8)] |= 1 << (position % 8);
+                    }
                 }
             }
         });
@@ -152,13 +156,13 @@ mod tests {
         let layout = Layout::of(rows);
         assert_eq!((layout.row_chunks(), layout.row_bytes()), (3, 48));
         let packed = layout.pack(rows, 0..2);
-        assert_eq!((packed[0], packed[16], packed[32]), (1, 3, 1));
-        assert_eq!((packed[48 + 1], packed[48 + 17], packed[48 + 32]), (0x81, 0x81, 2));
+        assert_eq!((packed[0], packed[128], packed[256]), (1, 3, 1));
+        assert_eq!((packed[16 + 1], packed[128 + 17], packed[256 + 16]), (0x81, 0x81, 2));
         assert_eq!(packed.iter().filter(|&&byte| byte != 0).count(), 6);
 
         let codes = [1i8, 0, -128, 127];
         let rows = CodedRows::Bytes(ByteView::new(&codes, 2, 2).unwrap());
         let packed = Layout::of(rows).pack(rows, 0..2);
-        assert_eq!((packed.len(), packed[0], packed[16], packed[17]), (32, 1, 0x80, 0x7F));
+        assert_eq!((packed.len(), packed[0], packed[16], packed[17]), (128, 1, 0x80, 0x7F));
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use tensor_shaders::tile::SIDE;
 
 use super::accepts::{accepts, accepts_task};
-use super::adapters::{Adapter, AdapterKind, found, instance};
+use super::adapters::{Adapter, found, instance};
 use super::fault::Fault;
 use super::first_use::{self, FirstUse};
 use super::memory::Memory;
 use super::pipelines::Pipelines;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, kmeans, known_answers, link, search,
+    all_pairs, check_regions, conflict_matrix, cosine_classes, kmeans, known_answers, link, rate, search,
     sparse_join,
 };
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
@@ -42,6 +42,8 @@ pub struct Gpu {
     uncaptured: Arc<Mutex<Option<String>>>,
     fault: OnceLock<Fault>,
     first_use: FirstUse,
+    /// Products of 16 bytes a second, as measured on opening; 0 until then.
+    rate: f64,
 }
 
 /// Resource limits and the fault callback of a device.
@@ -57,8 +59,8 @@ pub struct Options {
     pub least_pairs: u64,
     /// Maximum pairs that one tile may list before it is split; at least 1,024. Default: 2²².
     pub list_entries: usize,
-    /// Maximum 16-byte products in one submission. Default: 2³¹, or 2²⁵ in software. That takes tens of milliseconds,
-    /// far below the timeout at which an operating system resets a device.
+    /// Maximum 16-byte products in one submission. Default: what the device does in 30 ms at the rate measured when it
+    /// is opened, from 2²⁵ to 2³⁴. That is far below the timeout at which an operating system resets a device.
     pub work: Option<u64>,
     /// Called once, with a one-line message, when a fault disables the device.
     pub on_fault: Option<Arc<OnFault>>,
@@ -154,8 +156,8 @@ impl Gpu {
         let (device, queue) = pollster::block_on(adapter.request_device(&descriptor))
             .map_err(|error| OpenError::Refused { adapter: described.clone(), reason: error.to_string() })?;
         let gpu = Self::new(described, device, queue, options);
-        match known_answers::check(&gpu) {
-            Ok(()) => Ok(gpu),
+        match known_answers::check(&gpu).and_then(|()| rate::measure(&gpu)) {
+            Ok(rate) => Ok(Self { rate, ..gpu }),
             Err(fault) => Err(OpenError::Failed { adapter: gpu.adapter, fault }),
         }
     }
@@ -183,6 +185,7 @@ impl Gpu {
             uncaptured,
             fault,
             first_use: FirstUse::default(),
+            rate: 0.0,
         }
     }
 
@@ -208,6 +211,24 @@ impl Gpu {
     #[must_use]
     pub fn kept_bytes(&self) -> u64 {
         self.memory.kept_bytes()
+    }
+
+    /// The limit on device memory: that of the options, or less after the driver has run out.
+    #[must_use]
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory.allowed()
+    }
+
+    /// Multiply-adds of bytes per second, as measured roughly on opening. Submissions are sized by it.
+    #[must_use]
+    pub const fn rate(&self) -> f64 {
+        16.0 * self.rate
+    }
+
+    /// Makes the next requests for a buffer fail as if the driver had no memory, for tests.
+    #[doc(hidden)]
+    pub fn fail_allocations(&self, requests: usize) {
+        self.memory.fail(requests);
     }
 
     /// Sets the timeout of later submissions.
@@ -263,8 +284,7 @@ impl Gpu {
 
     /// Products of 16 bytes that one submission may make.
     pub(super) fn work(&self) -> u64 {
-        let software = self.adapter.kind == AdapterKind::Software;
-        self.options.work.unwrap_or(if software { 1 << 25 } else { 1 << 31 })
+        self.options.work.unwrap_or_else(|| rate::work(self.rate))
     }
 
     /// Tiles of rows of so many bytes that may meet `others` such rows in one submission.
@@ -319,7 +339,9 @@ impl Gpu {
         }
         compute(self).map_err(|fault| {
             let reason = fault.fallback();
-            if fault.is_final() {
+            // Other programs share the device's memory, so one shortage is no reason to give it up.
+            let has_recovered = matches!(fault, Fault::OutOfMemory(_)) && self.memory.shrink();
+            if fault.is_final() && !has_recovered {
                 let line = format!("{}: {fault}; the CPU computes from now on", self.adapter);
                 if self.fault.set(fault).is_ok()
                     && let Some(on_fault) = &self.options.on_fault

@@ -12,7 +12,8 @@ use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    ByteView, Decimal, KernelError, Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,
+    ByteView, Decimal, DenseView, KernelError, Metric, Pairs, SearchOptions, SearchRows, Similarity,
+    SparseBatch, Wanted,
 };
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
@@ -52,17 +53,22 @@ impl Once {
     }
 }
 
-/// Searches bytes, where integers alone decide, and their cosines.
+/// Searches bytes, where integers alone decide, their cosines, and floats with a common mean, which have heads.
 pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
         let codes = codes(rows, dim, -128);
         let view = SearchRows::Bytes(ByteView::new(&codes, rows, dim).map_err(refused)?);
-        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
-            for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
-                let options = SearchOptions::new(metric, wanted);
-                let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
-                if found != scalar::search::search(view, view, &options) {
-                    return Ok(false);
+        let floats: Vec<f32> = codes.iter().map(|&code| f32::from(code) + 300.0).collect();
+        let floats = SearchRows::F32(DenseView::new(&floats, rows, dim).map_err(refused)?);
+        // The largest shape is there for its sums, which only bytes reach.
+        for view in [view, floats].into_iter().take(if dim < 1_000 { 2 } else { 1 }) {
+            for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+                for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
+                    let options = SearchOptions::new(metric, wanted);
+                    let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
+                    if found != scalar::search::search(view, view, &options) {
+                        return Ok(false);
+                    }
                 }
             }
         }

@@ -135,26 +135,33 @@ impl<'a> Rows<'a> {
         let pipeline = gpu.pipelines().get(gpu, &SHADER, ASSIGN)?;
         let most_tiles = gpu.most_tiles(coded.infos.len(), row_bytes(dim)).max(1);
         let mut nearest = Vec::with_capacity(self.cpu.rows());
+        let tile_work = (SIDE * coded.infos.len() * row_bytes(dim) / 16) as u64;
         for part in &self.parts {
-            let mut readings = Vec::new();
-            for first in (0..part.tiles).step_by(most_tiles) {
-                let tiles = most_tiles.min(part.tiles - first);
+            let firsts = (0..part.tiles).step_by(most_tiles);
+            let job = |first: usize| {
                 // A codebook has at most 2^16 entries of 2^16 components, a part at most 2^15 tiles.
                 let job =
                     Job { words: coded.words() as u32, centroids: count as u32, first_tile: first as u32 };
-                let job = upload(bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
-                let dispatch = Dispatch {
-                    pipeline: &pipeline,
-                    bindings: &[&job, &part.codes, &codes, &part.infos, &infos, &part.nearest, &checksums],
-                    workgroups: (tiles as u32, 1),
-                    cleared: if first == 0 { &[(&checksums, 2)] } else { &[] },
-                };
-                let is_last = first + tiles == part.tiles;
-                let reads = [(&*checksums, 0, 2), (&*part.nearest, 0, part.rows.len())];
-                readings = gpu.submit(&[dispatch], if is_last { &reads } else { &reads[..1] })?;
-            }
+                upload(bytemuck::bytes_of(&job), BufferUsages::UNIFORM)
+            };
+            let jobs = firsts.clone().map(job).collect::<Result<Vec<_>, _>>()?;
+            let bindings: Vec<[&wgpu::Buffer; 7]> = jobs
+                .iter()
+                .map(|job| [&**job, &part.codes, &codes, &part.infos, &infos, &part.nearest, &checksums])
+                .collect();
+            let cleared = [(&*checksums, 2)];
+            let steps = firsts.zip(&bindings).map(|(first, bindings)| {
+                let tiles = most_tiles.min(part.tiles - first);
+                let cleared = if first == 0 { &cleared[..] } else { &[] };
+                let dispatch =
+                    Dispatch { pipeline: &pipeline, bindings, workgroups: (tiles as u32, 1), cleared };
+                (dispatch, tiles as u64 * tile_work)
+            });
+            let reads = [(&*checksums, 0, 2), (&*part.nearest, 0, part.rows.len())];
+            let (readings, expected) =
+                gpu.submit_steps(&steps.collect::<Vec<_>>(), &reads, || part.sums.checksums(&sums))?;
             let [found, ids] = &readings[..] else { return Err(Fault::Mismatch("a missing readback")) };
-            if found[..] != part.sums.checksums(&sums) {
+            if found[..] != expected {
                 return Err(Fault::Mismatch("the products of rows and centroids"));
             }
             if ids.len() != part.rows.len() || ids.iter().any(|&id| id as usize >= count) {

@@ -10,6 +10,8 @@ use super::fault::Fault;
 const LEAST_BYTES: u64 = 256;
 /// Bytes that are sent off at once: until then the driver holds them a second time.
 const MANY_BYTES: usize = 16 << 20;
+/// The limit is not lowered below this when the driver runs out of memory.
+const LEAST_LIMIT: u64 = 64 << 20;
 
 /// Buffers that nobody uses at the moment, and how many bytes all buffers take.
 #[derive(Debug)]
@@ -22,6 +24,10 @@ struct State {
     allowed: u64,
     /// Bytes of all buffers that batches keep.
     kept: u64,
+    /// Whether the driver has run out of memory before.
+    has_shrunk: bool,
+    /// Requests that are to fail as if the driver had no memory, for tests.
+    failures: usize,
 }
 
 impl State {
@@ -48,7 +54,14 @@ pub(super) struct Kept {
 
 impl Memory {
     pub(super) fn new(allowed: u64) -> Self {
-        Self(Arc::new(Mutex::new(State { free: Vec::new(), bytes: 0, allowed, kept: 0 })))
+        Self(Arc::new(Mutex::new(State {
+            free: Vec::new(),
+            bytes: 0,
+            allowed,
+            kept: 0,
+            has_shrunk: false,
+            failures: 0,
+        })))
     }
 
     /// Leave to keep buffers of so many bytes. All that is kept takes half of what is allowed at most, so that the
@@ -78,6 +91,28 @@ impl Memory {
         state.free_unused();
     }
 
+    /// After the driver ran out of memory: lowers the limit to what it did grant, and releases idle buffers. Returns
+    /// `false`, and does nothing, the second time.
+    pub(super) fn shrink(&self) -> bool {
+        let mut state = lock(&self.0);
+        if std::mem::replace(&mut state.has_shrunk, true) {
+            return false;
+        }
+        state.allowed = state.allowed.min(state.bytes.max(LEAST_LIMIT));
+        state.free_unused();
+        true
+    }
+
+    /// The limit on the bytes of all buffers.
+    pub(super) fn allowed(&self) -> u64 {
+        lock(&self.0).allowed
+    }
+
+    /// Makes the next requests for a buffer fail.
+    pub(super) fn fail(&self, requests: usize) {
+        lock(&self.0).failures = requests;
+    }
+
     /// Whether what is kept is kept on this device.
     pub(super) fn keeps(&self, kept: &Kept) -> bool {
         Arc::ptr_eq(&self.0, &kept.state)
@@ -88,6 +123,10 @@ impl Memory {
         let size = buffer_size(bytes);
         {
             let mut state = lock(&self.0);
+            if let Some(left) = state.failures.checked_sub(1) {
+                state.failures = left;
+                return Err(Fault::OutOfMemory("injected".to_owned()));
+            }
             if let Some(at) = state.free.iter().position(|free| free.size() == size && free.usage() == usage)
             {
                 let buffer = state.free.swap_remove(at);

@@ -4,8 +4,9 @@
 //! every backend uses. The one exception is k-means on codes, where the GPU's initial centroids and assignments are
 //! used after checksums and a sample of 16 rows per iteration. Three checks guard against missing candidates:
 //! known-answer tests (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run
-//! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded,
-//! the CPU computes, and the [`Gpu`] is disabled permanently. A program opens one and shares it.
+//! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded
+//! and the CPU computes. The [`Gpu`] is then disabled permanently, unless it ran out of memory for the first time. A
+//! program opens one and shares it.
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -34,8 +35,8 @@
 //! |---|---|
 //! | `adapters.rs` | which adapters there are |
 //! | `device.rs`, `lazy.rs` | an open device with its limits and faults; opening on demand |
-//! | `accepts.rs`, `link.rs` | supported requests; latency and bandwidth |
-//! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, one submission and one wait |
+//! | `accepts.rs`, `link.rs`, `rate.rs` | supported requests; latency and bandwidth; the size of a submission |
+//! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, submissions |
 //! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
 //! | `candidates.rs`, `regions.rs`, `checksum.rs` | candidate pairs by region, and the checksum of each row |
 //! | `tile_rows.rs` | rows of bytes and of bits, and checksums of whole runs |
@@ -62,6 +63,7 @@ mod link;
 mod memory;
 mod pair_lists;
 mod pipelines;
+mod rate;
 mod regions;
 mod resident_rows;
 mod search;

@@ -161,10 +161,11 @@ impl<'a> PairLists<'a> {
             workgroups: (region.right.len() as u32, region.left.len() as u32),
             cleared: &[(&found, words)],
         };
-        let readings = gpu.submit(&[dispatch], &[(&found, 0, words)])?;
+        let checksums = || left.sums_of(&region.left).checksums(&right.sums_of(&region.right));
+        let (readings, checksums) = gpu.submit_while(&[dispatch], &[(&found, 0, words)], checksums)?;
         let found = readings.first().filter(|found| found.len() == words);
         let (head, room) = found.ok_or(Fault::Mismatch("a truncated readback"))?.split_at(FOUND_HEAD);
-        if head[..2] != left.sums_of(&region.left).checksums(&right.sums_of(&region.right)) {
+        if head[..2] != checksums {
             return Err(Fault::Mismatch("the products of pairs"));
         }
         let count = head[2] as usize;

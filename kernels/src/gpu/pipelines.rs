@@ -32,10 +32,7 @@ impl Pipelines {
 
 fn compile(gpu: &Gpu, shader: &Shader, entry: Entry) -> Result<wgpu::ComputePipeline, Fault> {
     gpu.checked(|device| {
-        let source = wgpu::ShaderSource::Wgsl(shader.source.into());
-        // Checked: indices out of bounds never leave a buffer, and no loop is endless.
-        let module =
-            device.create_shader_module(wgpu::ShaderModuleDescriptor { label: Some(shader.name), source });
+        let module = module(device, shader);
         // All of the shader's buffers, also those that this entry point leaves alone.
         let entries: Vec<_> = (0..).zip(shader.bindings).map(layout_entry).collect();
         let bindings = wgpu::BindGroupLayoutDescriptor { label: None, entries: &entries };
@@ -49,10 +46,31 @@ fn compile(gpu: &Gpu, shader: &Shader, entry: Entry) -> Result<wgpu::ComputePipe
             layout: Some(&layout),
             module: &module,
             entry_point: Some(entry.name),
-            compilation_options: wgpu::PipelineCompilationOptions::default(),
+            compilation_options: wgpu::PipelineCompilationOptions {
+                // On Metal and DX12 one invocation would clear all of it. The shaders write what they read.
+                zero_initialize_workgroup_memory: false,
+                ..Default::default()
+            },
             cache: None,
         })
     })
+}
+
+/// Compiles without loop bounding: its 64-bit counter in every loop keeps drivers from unrolling the tiles.
+#[expect(unsafe_code, reason = "wgpu cannot know that the loops of a shader end")]
+fn module(device: &wgpu::Device, shader: &Shader) -> wgpu::ShaderModule {
+    let source = wgpu::ShaderSource::Wgsl(shader.source.into());
+    let checks =
+        wgpu::ShaderRuntimeChecks { force_loop_bounding: false, ..wgpu::ShaderRuntimeChecks::checked() };
+    // SAFETY: bounds checks stay on, so the only obligation is that no loop is endless. The sources are the constants of
+    // `tensor_shaders`. Each of their loops consumes the bits of a word, or counts up to a constant or to a size that this
+    // module puts into the uniform, and such sizes are too far below 2³² for the counter to wrap.
+    unsafe {
+        device.create_shader_module_trusted(
+            wgpu::ShaderModuleDescriptor { label: Some(shader.name), source },
+            checks,
+        )
+    }
 }
 
 fn layout_entry((binding, declared): (u32, &Binding)) -> wgpu::BindGroupLayoutEntry {

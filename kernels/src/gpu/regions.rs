@@ -92,10 +92,12 @@ pub(super) fn at_once(gpu: &Gpu, uploads: &[Upload<'_>], regions: &[Region]) -> 
 }
 
 /// The pairs of each region and the tallies of its rows, or `None` where its list has no room for the pairs.
+/// `meanwhile` runs while the device works.
 pub(super) fn ask(
     gpu: &Gpu,
     uploads: &[Upload<'_>],
     regions: &[Region],
+    meanwhile: impl FnOnce(),
 ) -> Result<Vec<Option<Proposal>>, Fault> {
     let asked = regions
         .iter()
@@ -115,7 +117,7 @@ pub(super) fn ask(
         })
         .collect();
     let reads: Vec<_> = asked.iter().flat_map(RegionBuffers::reads).collect();
-    let readings = gpu.submit(&dispatches, &reads)?;
+    let (readings, ()) = gpu.submit_while(&dispatches, &reads, meanwhile)?;
     if readings.len() != reads.len() {
         return Err(Fault::Mismatch("a missing readback"));
     }

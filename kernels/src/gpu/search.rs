@@ -5,13 +5,15 @@
 
 mod coded;
 mod resident;
+mod side;
 
-use tensor_shaders::search::{CHOOSE, FOUND_HEAD, Job, LIST, SCAN, SHADER};
+use tensor_shaders::Entry;
+use tensor_shaders::search::{CHOOSE, FOUND_HEAD, Job, LIST, Pass, SCAN, SHADER};
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
 use self::coded::CodedQueries;
-use self::resident::{Mask, Part, ResidentRows, STRIP_TILES};
+use self::resident::{Mask, ResidentRows, STRIP_TILES};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
@@ -39,6 +41,8 @@ const LEAST_ROOM: usize = 512;
 const ROOM_WITHIN: usize = 4_096;
 /// Bytes of a row that meet as many of another in one step of `gpu.work()`.
 const WORK_BYTES: u64 = 16;
+/// `list` reuses nothing that it loads, so memory limits it: one of its products costs about this many of `scan`.
+const LIST_COST: u64 = 8;
 
 /// Whether a search is worth a device's time.
 pub(super) fn is_for_gpu(
@@ -73,23 +77,29 @@ pub(super) fn search(
 ) -> Result<Vec<Vec<Neighbor>>, Fault> {
     let work_bytes = usize::try_from(gpu.work().saturating_mul(WORK_BYTES)).unwrap_or(usize::MAX);
     // A part of the corpus and all queries that are asked together are one submission's work.
-    let resident = ResidentRows::of(gpu, corpus, options.metric, work_bytes / MOST_QUERIES)?;
+    let resident = ResidentRows::of(gpu, level, corpus, options.metric, work_bytes / MOST_QUERIES)?;
     let (rows, queries) = (corpus.rows().rows(), queries.for_metric(options.metric));
     let findable = options.only.map_or(rows, |mask| (0..rows).filter(|&row| mask.allows(row)).count());
     let masks = options.only.map(|only| resident.parts.iter().map(|part| part.mask(gpu, only)).collect());
     let masks = masks.transpose()?;
-    let values = queries.gather(0..queries.rows());
-    let asked = queries.view_of(&values);
-    let mut candidates = Vec::with_capacity(queries.rows());
-    for first in (0..asked.rows()).step_by(MOST_QUERIES) {
-        let range = first..(first + MOST_QUERIES).min(asked.rows());
-        let some = queries.view_of(&values[range.start * asked.dim()..range.end * asked.dim()]);
-        let is_bytes = queries.are_integers();
-        let request = SearchRequest { gpu, resident: &resident, masks: &masks, options, rows, findable };
-        candidates.extend(request.ask(some, is_bytes)?);
+    let request = SearchRequest { gpu, resident: &resident, masks: &masks, options, rows, findable };
+    let decide = |(values, candidates): (Vec<f32>, Candidates)| {
+        simd::search::among(level, corpus.view(), queries.view_of(&values).into(), options, candidates)
+    };
+    let (mut answers, mut previous) = (Vec::with_capacity(queries.rows()), None);
+    for first in (0..queries.rows()).step_by(MOST_QUERIES) {
+        let values = queries.gather(first..(first + MOST_QUERIES).min(queries.rows()));
+        // The CPU decides one batch while the device scans for the next.
+        let meanwhile = || answers.extend(previous.take().into_iter().flat_map(decide));
+        let candidates = request.ask(queries.view_of(&values), queries.are_integers(), meanwhile)?;
+        previous = Some((values, candidates));
     }
-    Ok(simd::search::among(level, corpus.view(), queries, options, candidates))
+    answers.extend(previous.into_iter().flat_map(decide));
+    Ok(answers)
 }
+
+/// For each query the rows that may be wanted, ascending, or `None` where there are too many.
+type Candidates = Vec<Option<Vec<u32>>>;
 
 /// Tiles of a strip of a corpus of so many rows.
 const fn strip_tiles(rows: usize) -> usize {
@@ -121,54 +131,59 @@ struct SearchRequest<'a> {
     findable: usize,
 }
 
+/// One dispatch on one part of the corpus.
+struct Step {
+    entry: Entry,
+    part: usize,
+    first_query: usize,
+    workgroups: (u32, u32),
+    /// At worst, in the unit of `gpu.work()`.
+    work: u64,
+}
+
 impl SearchRequest<'_> {
-    /// For each query the rows that may be wanted, ascending, or `None` where there are too many.
-    fn ask(&self, asked: DenseView<'_>, is_bytes: bool) -> Result<Vec<Option<Vec<u32>>>, Fault> {
+    /// The candidates of some queries. `meanwhile` runs while the device works.
+    fn ask(
+        &self,
+        asked: DenseView<'_>,
+        is_bytes: bool,
+        meanwhile: impl FnOnce(),
+    ) -> Result<Candidates, Fault> {
         let Self { gpu, resident, options, .. } = *self;
         let (memory, storage) = (gpu.memory(), BufferUsages::STORAGE);
-        let corpus = (resident.coding, resident.worst);
+        let corpus = (&resident.coding, resident.worst);
         let coded = CodedQueries::new(corpus, asked, is_bytes, options.metric, options.wanted);
-        let left = memory.upload(gpu, bytemuck::cast_slice(&coded.rows.fours), storage)?;
+        let left = coded.side.upload(gpu)?;
         let queries = memory.upload(gpu, bytemuck::cast_slice(&coded.queries), storage)?;
         let strips = memory.lease(gpu, 4 * (coded.queries.len() * self.strips()) as u64, storage)?;
         let found_words = FOUND_HEAD + asked.rows() * (1 + self.room());
         let read = BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let found = memory.lease(gpu, 4 * found_words as u64, storage | read)?;
-        let jobs = self.jobs(&coded)?;
-        let bindings = |i: usize| {
-            let part = &resident.parts[i];
-            let allowed = &self.mask(i).words;
-            [&*jobs[i], &left, &part.codes, &part.infos, allowed, &strips, &queries, &found]
-        };
-        let bindings: Vec<[&wgpu::Buffer; 8]> = (0..jobs.len()).map(bindings).collect();
 
-        let kernel = |entry| gpu.pipelines().get(gpu, &SHADER, entry);
-        let (scan, choose, list) = (kernel(SCAN)?, kernel(CHOOSE)?, kernel(LIST)?);
-        for (i, bindings) in bindings.iter().enumerate() {
-            let workgroups = (self.strips_of(i), coded.rows.tiles() as u32);
-            let cleared: &[_] = if i == 0 { &[(&*found, found_words)] } else { &[] };
-            let dispatch = Dispatch { pipeline: &scan, bindings, workgroups, cleared };
-            gpu.submit(&[dispatch], &[(&found, 0, FOUND_HEAD)])?;
-        }
-        let asked_rows = asked.rows() as u32;
-        let mut readings = Vec::new();
-        // Part by part again: where many rows are found, listing takes as long as scanning.
-        for (i, part) in bindings.iter().enumerate() {
-            let workgroups = (self.strips_of(i), asked_rows);
-            let mut dispatches = vec![Dispatch { pipeline: &list, bindings: part, workgroups, cleared: &[] }];
-            if i == 0 && matches!(options.wanted, Wanted::Top(_)) {
-                let workgroups = (asked_rows, 1);
-                dispatches
-                    .insert(0, Dispatch { pipeline: &choose, bindings: part, workgroups, cleared: &[] });
-            }
-            let words = if i + 1 == bindings.len() { found_words } else { FOUND_HEAD };
-            readings = gpu.submit(&dispatches, &[(&found, 0, words)])?;
-        }
+        let steps = self.steps(asked.rows());
+        let passes = steps.iter().map(|step| self.pass(&coded, step)).collect::<Result<Vec<_>, _>>()?;
+        let pipelines = steps.iter().map(|step| gpu.pipelines().get(gpu, &SHADER, step.entry));
+        let pipelines = pipelines.collect::<Result<Vec<_>, _>>()?;
+        let bindings = |(i, step): (usize, &Step)| {
+            let (part, allowed) = (&resident.parts[step.part], &self.mask(step.part).words);
+            [&*passes[i], &left, &part.codes, &part.infos, allowed, &strips, &queries, &found]
+        };
+        let bindings: Vec<[&wgpu::Buffer; 8]> = steps.iter().enumerate().map(bindings).collect();
+        let cleared = [(&*found, found_words)];
+        let dispatch = |(i, &Step { workgroups, work, .. }): (usize, &Step)| {
+            let cleared = if i == 0 { &cleared[..] } else { &[] };
+            (Dispatch { pipeline: &pipelines[i], bindings: &bindings[i], workgroups, cleared }, work)
+        };
+        let dispatches: Vec<_> = steps.iter().enumerate().map(dispatch).collect();
+        let (readings, checksums) = gpu.submit_steps(&dispatches, &[(&found, 0, found_words)], || {
+            meanwhile();
+            self.checksums(&coded)
+        })?;
         let found = readings.first().filter(|found| found.len() == found_words);
         let found = found.ok_or(Fault::Mismatch("a reading cut short"))?;
 
         let (head, lists) = found.split_at(FOUND_HEAD);
-        if head != self.checksums(&coded) {
+        if head != checksums {
             return Err(Fault::Mismatch("the keys of a search"));
         }
         let (counts, lists) = lists.split_at(asked.rows());
@@ -183,7 +198,7 @@ impl SearchRequest<'_> {
 
     /// Of all products, and, with those of the first query, of the offsets and the masks.
     fn checksums(&self, coded: &CodedQueries) -> [u32; 2] {
-        let products = coded.rows.sums().checksums(&self.resident.sums);
+        let products = coded.side.sums().checksums(&self.resident.sums);
         let first = coded.queries.first().map_or([0; 2], |query| query.weights);
         std::array::from_fn(|k| {
             let masks = (0..self.resident.parts.len()).map(|part| self.mask(part).sums[k]);
@@ -192,25 +207,57 @@ impl SearchRequest<'_> {
         })
     }
 
-    /// One for each part. Counts of rows, and of what is fewer than rows, fit 32 bits.
-    fn jobs(&self, coded: &CodedQueries) -> Result<Vec<Lease>, Fault> {
-        let mut first_strip = 0;
-        let job = |(i, part): (usize, &Part)| {
-            let job = Job {
-                words: self.resident.words as u32,
-                queries: coded.rows.rows() as u32,
-                strip_tiles: self.strip_tiles() as u32,
-                strips: self.strips() as u32,
-                first_strip,
-                first_row: part.rows.start as u32,
-                wanted: self.least() as u32,
-                capacity: self.room() as u32,
-                shift: coded.shift,
-            };
-            first_strip += self.strips_of(i);
-            self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)
+    /// Scans all parts, chooses the floors, and lists part by part.
+    fn steps(&self, queries: usize) -> Vec<Step> {
+        let parts = 0..self.resident.parts.len();
+        let strip_work = (self.strip_tiles() * SIDE * self.resident.words * 4) as u64 / WORK_BYTES;
+        let step = |entry, part, workgroups, work| Step { entry, part, first_query: 0, workgroups, work };
+        let tiles = queries.div_ceil(SIDE);
+        let scan = |part: usize| {
+            let work = (tiles * SIDE) as u64 * u64::from(self.strips_of(part)) * strip_work;
+            step(SCAN, part, (self.strips_of(part), tiles as u32), work)
         };
-        self.resident.parts.iter().enumerate().map(job).collect()
+        let mut steps: Vec<_> = parts.clone().map(scan).collect();
+        if matches!(self.options.wanted, Wanted::Top(_)) {
+            steps.push(step(CHOOSE, 0, (queries as u32, 1), (32 * queries * self.strips()) as u64));
+        }
+        for part in parts {
+            // Each strip that is read adds to the query's list, and reading stops once that is full.
+            let work = u64::from(self.strips_of(part)).min(self.room() as u64) * strip_work * LIST_COST;
+            // No fewer than a part was sized for, which is about 1 / LIST_COST of a batch.
+            let least = MOST_QUERIES as u64 / LIST_COST;
+            let at_once = (self.gpu.work() / work).clamp(least, MOST_QUERIES as u64) as usize;
+            for first_query in (0..queries).step_by(at_once) {
+                let count = at_once.min(queries - first_query);
+                let list = step(LIST, part, (self.strips_of(part), count as u32), count as u64 * work);
+                steps.push(Step { first_query, ..list });
+            }
+        }
+        steps
+    }
+
+    /// The uniform of a step. Counts of rows, and of what is fewer than rows, fit 32 bits.
+    fn pass(&self, coded: &CodedQueries, step: &Step) -> Result<Lease, Fault> {
+        let part = &self.resident.parts[step.part];
+        let job = Job {
+            words: self.resident.words as u32,
+            queries: coded.side.tails.rows() as u32,
+            strip_tiles: self.strip_tiles() as u32,
+            strips: self.strips() as u32,
+            first_strip: (0..step.part).map(|part| self.strips_of(part)).sum(),
+            first_row: part.rows.start as u32,
+            wanted: self.least() as u32,
+            capacity: self.room() as u32,
+            shift: coded.shift,
+        };
+        let pass = Pass {
+            job,
+            directions: self.resident.coding.directions() as u32,
+            left_heads: coded.side.heads_at(),
+            right_heads: part.heads_at,
+            first_query: step.first_query as u32,
+        };
+        self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&pass), BufferUsages::UNIFORM)
     }
 
     fn strip_tiles(&self) -> usize {
@@ -259,49 +306,4 @@ impl SearchRequest<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::Write;
-    use std::time::Duration;
-
-    use super::*;
-    use crate::gpu::Options;
-    use crate::platform::isa::Isa;
-    use crate::types::Metric;
-
-    #[test]
-    fn what_a_device_forgets_of_a_corpus_is_found() {
-        // A processor that stands in for a device takes its time.
-        let options = Options { timeout: Duration::from_secs(60), ..Options::default() };
-        let gpu = match Gpu::open(0, options) {
-            Ok(gpu) => gpu,
-            Err(error) => {
-                assert!(std::env::var_os("REQUIRE_GPU").is_none(), "{error}");
-                // Not by a macro, whose words a test runner keeps to itself.
-                let _ = writeln!(std::io::stderr(), "SKIPPED: {error}; nothing was tested on a GPU");
-                return;
-            }
-        };
-        let data: Vec<f32> = (0..300u16 * 5).map(|n| f32::from(n * 37 % 101) - 50.0).collect();
-        let view = DenseView::new(&data, 300, 5).unwrap();
-        let queries = DenseView::new(&data[..25], 5, 5).unwrap();
-        let (level, options) =
-            (Level::open(Isa::best()).unwrap(), SearchOptions::new(Metric::L2, Wanted::Top(4)));
-        let offset_of_last = 299 * size_of::<tensor_shaders::tile::Row>() as u64;
-        type Buffer = fn(&Part) -> &Lease;
-        let forgotten: [(Buffer, u64, u32); 4] = [
-            (|part| &part.infos, offset_of_last, 1),
-            (|part| &part.all.words, 4, !(1 << 5)),  // row 37 is there
-            (|part| &part.all.words, 4, !(1 << 31)), // and row 63, whose bit is the highest
-            (|part| &part.codes, 0, 0),
-        ];
-        for (buffer, at, word) in forgotten {
-            let corpus = Corpus::unpacked(view);
-            let ask = || search(&gpu, level, &corpus, queries.into(), &options);
-            ask().unwrap();
-            let resident = ResidentRows::of(&gpu, &corpus, options.metric, usize::MAX).unwrap();
-            let buffer = buffer(&resident.parts[0]);
-            gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
-            assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");
-        }
-    }
-}
+mod tests;

@@ -1,14 +1,16 @@
-//! One submission: clears the outputs, runs the kernels, copies the results and waits with a timeout.
+//! Submissions: clear the outputs, run the kernels, copy the results and wait with a timeout. The CPU can work meanwhile.
 
+use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::mpsc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::Lease;
 
 /// A kernel with its buffers.
+#[derive(Clone, Copy)]
 pub(super) struct Dispatch<'a> {
     pub(super) pipeline: &'a wgpu::ComputePipeline,
     /// Buffers in the order of their binding numbers.
@@ -28,52 +30,114 @@ impl Gpu {
         dispatches: &[Dispatch<'_>],
         reads: &[Reading<'_>],
     ) -> Result<Vec<Vec<u32>>, Fault> {
+        self.submit_while(dispatches, reads, || ()).map(|(readings, ())| readings)
+    }
+
+    /// As [`submit`](Self::submit), and runs `meanwhile` on the CPU while the device works.
+    pub(super) fn submit_while<T>(
+        &self,
+        dispatches: &[Dispatch<'_>],
+        reads: &[Reading<'_>],
+        meanwhile: impl FnOnce() -> T,
+    ) -> Result<(Vec<Vec<u32>>, T), Fault> {
+        self.submit_batches(&[dispatches], reads, meanwhile)
+    }
+
+    /// The same for dispatches with their work, in as many submissions as [`work`](Self::work) requires.
+    pub(super) fn submit_steps<T>(
+        &self,
+        steps: &[(Dispatch<'_>, u64)],
+        reads: &[Reading<'_>],
+        meanwhile: impl FnOnce() -> T,
+    ) -> Result<(Vec<Vec<u32>>, T), Fault> {
+        let dispatches: Vec<_> = steps.iter().map(|&(dispatch, _)| dispatch).collect();
+        let batches = batches(steps.iter().map(|&(_, work)| work), self.work());
+        let batches: Vec<_> = batches.into_iter().map(|batch| &dispatches[batch]).collect();
+        self.submit_batches(&batches, reads, meanwhile)
+    }
+
+    /// Runs dispatches, reads nothing, and returns how long that took.
+    pub(super) fn time(&self, dispatches: &[Dispatch<'_>]) -> Result<Duration, Fault> {
+        let began = Instant::now();
+        self.wait(self.start(dispatches, None)?)?;
+        Ok(began.elapsed())
+    }
+
+    /// One submission for each of at least one batch. Two are in flight, so that the device never waits for the host,
+    /// and no more, so that other threads' submissions do not time out behind them.
+    fn submit_batches<T>(
+        &self,
+        batches: &[&[Dispatch<'_>]],
+        reads: &[Reading<'_>],
+        meanwhile: impl FnOnce() -> T,
+    ) -> Result<(Vec<Vec<u32>>, T), Fault> {
         self.still_there()?;
         let words: usize = reads.iter().map(|&(_, _, words)| words).sum();
         let usage = wgpu::BufferUsages::MAP_READ | wgpu::BufferUsages::COPY_DST;
         let staging = self.memory().lease(self, bytes(words), usage)?;
-        self.checked(|device| {
-            let mut encoder = device.create_command_encoder(&wgpu::CommandEncoderDescriptor::default());
-            for dispatch in dispatches {
-                encode(device, &mut encoder, dispatch);
-            }
-            let mut at = 0;
-            for &(buffer, first, words) in reads {
-                encoder.copy_buffer_to_buffer(buffer, bytes(first), &staging, at, bytes(words));
-                at += bytes(words);
-            }
-            self.queue().submit([encoder.finish()]);
-        })?;
-        let all = self.read(&staging, words)?;
+        let start =
+            |at: usize| self.start(batches[at], (at + 1 == batches.len()).then_some((reads, &staging)));
+        let mut in_flight = start(0)?;
+        let value = meanwhile();
+        for next in 1..batches.len() {
+            self.wait(std::mem::replace(&mut in_flight, start(next)?))?;
+        }
+        let all = self.read(&staging, words, in_flight)?;
         let mut rest = &all[..];
         let split = |&(_, _, words): &Reading<'_>| {
             let (own, behind) = rest.split_at(words);
             rest = behind;
             own.to_vec()
         };
-        Ok(self.tampered(reads.iter().map(split).collect()))
+        Ok((self.tampered(reads.iter().map(split).collect()), value))
     }
 
-    fn read(&self, staging: &Lease, words: usize) -> Result<Vec<u32>, Fault> {
+    /// Submits dispatches, and copies of what is to be read into a staging buffer.
+    fn start(
+        &self,
+        dispatches: &[Dispatch<'_>],
+        copies: Option<(&[Reading<'_>], &Lease)>,
+    ) -> Result<wgpu::SubmissionIndex, Fault> {
+        self.checked(|device| {
+            let mut encoder = device.create_command_encoder(&wgpu::CommandEncoderDescriptor::default());
+            for dispatch in dispatches {
+                encode(device, &mut encoder, dispatch);
+            }
+            if let Some((reads, staging)) = copies {
+                let mut at = 0;
+                for &(buffer, first, words) in reads {
+                    encoder.copy_buffer_to_buffer(buffer, bytes(first), staging, at, bytes(words));
+                    at += bytes(words);
+                }
+            }
+            self.queue().submit([encoder.finish()])
+        })
+    }
+
+    fn wait(&self, submission: wgpu::SubmissionIndex) -> Result<(), Fault> {
+        let timeout = self.timeout();
+        let wait = wgpu::PollType::Wait { submission_index: Some(submission), timeout: Some(timeout) };
+        // Where the driver says meanwhile that the device is lost, wgpu panics: it has no error for that.
+        let waited = self.checked(|device| panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait))))?;
+        let waited = waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))?;
+        waited.map(drop).map_err(|error| match error {
+            wgpu::PollError::Timeout => Fault::Timeout(timeout),
+            error @ wgpu::PollError::WrongSubmissionIndex(..) => Fault::Refused(error.to_string()),
+        })
+    }
+
+    fn read(&self, staging: &Lease, words: usize, copied: wgpu::SubmissionIndex) -> Result<Vec<u32>, Fault> {
         let timeout = self.timeout();
         let began = Instant::now();
         let (done, mapped) = mpsc::channel();
         let slice = staging.slice(..bytes(words));
-        let wait = wgpu::PollType::Wait { submission_index: None, timeout: Some(timeout) };
-        let waited = self.checked(|device| {
+        self.checked(|_| {
             slice.map_async(wgpu::MapMode::Read, move |result| {
                 // The receiver is gone only after a timeout.
                 let _ = done.send(result);
             });
-            // Where the driver says meanwhile that the device is lost, wgpu panics: it has no error for that.
-            panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait)))
         })?;
-        let waited = waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))?;
-        waited.map_err(|error| match error {
-            wgpu::PollError::Timeout => Fault::Timeout(timeout),
-            error @ wgpu::PollError::WrongSubmissionIndex(..) => Fault::Refused(error.to_string()),
-        })?;
-        self.still_there()?;
+        self.wait(copied)?;
         // Another thread's poll may be about to say so.
         let rest = timeout.saturating_sub(began.elapsed());
         match mapped.recv_timeout(rest) {
@@ -90,6 +154,20 @@ impl Gpu {
         staging.unmap();
         Ok(values)
     }
+}
+
+/// Consecutive steps whose work is at most `most` together, or one step that has more; at least one range.
+fn batches(works: impl ExactSizeIterator<Item = u64>, most: u64) -> Vec<Range<usize>> {
+    let (mut batches, mut first, mut sum, steps) = (Vec::new(), 0, 0u64, works.len());
+    for (step, work) in works.enumerate() {
+        sum = sum.saturating_add(work);
+        if sum > most && step > first {
+            batches.push(first..step);
+            (first, sum) = (step, work);
+        }
+    }
+    batches.push(first..steps);
+    batches
 }
 
 fn encode(device: &wgpu::Device, encoder: &mut wgpu::CommandEncoder, dispatch: &Dispatch<'_>) {
@@ -112,4 +190,14 @@ fn encode(device: &wgpu::Device, encoder: &mut wgpu::CommandEncoder, dispatch: &
 
 const fn bytes(words: usize) -> u64 {
     words as u64 * 4
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_share_a_submission_up_to_its_work() {
+        assert_eq!(batches([4, 6, 1, 30, 0, 10].into_iter(), 10), [0..2, 2..3, 3..4, 4..6]);
+    }
 }

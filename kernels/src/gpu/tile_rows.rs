@@ -1,4 +1,4 @@
-//! Rows in the layout of `tile.wgsl`: interleaved in fours, padded to whole tiles, each with two secret checksum
+//! Rows in the layout of `tile.wgsl`: by tile, word and row, padded to whole tiles, each with two secret checksum
 //! weights.
 //!
 //! # The checksums
@@ -19,7 +19,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 use rayon::prelude::*;
-use tensor_shaders::tile::{DEPTH, FOUR, Row, SIDE};
+use tensor_shaders::tile::{DEPTH, FOUR, Row, SIDE, word_at};
 
 /// Bytes and bits of a word.
 pub(super) const WORD_BYTES: usize = 4;
@@ -137,7 +137,7 @@ impl TileRows {
                     row_words.fill(0);
                     info.value = fill(row, &mut row_words);
                     for (at, &word) in row_words.iter().enumerate() {
-                        fours[slot / FOUR * words + at][slot % FOUR] = word;
+                        fours[word_at(slot, at, words)][slot % FOUR] = word;
                     }
                 }
             }
@@ -156,7 +156,7 @@ impl TileRows {
         let nothing = || WeightedSums(std::array::from_fn(|_| vec![0; positions]));
         let sums = tiles.into_par_iter().fold(nothing, |mut sums, tile| {
             for row in tile * SIDE..(tile + 1) * SIDE {
-                let words = self.fours[row / FOUR * self.words..].iter().take(self.words);
+                let words = (0..self.words).map(|at| &self.fours[word_at(row, at, self.words)]);
                 for (k, weight) in self.infos[row].weights.into_iter().enumerate() {
                     let sums = sums.0[k].chunks_exact_mut(self.element.per_word());
                     for (sums, four) in sums.zip(words.clone()) {
@@ -260,8 +260,8 @@ mod tests {
         });
         assert_eq!((rows.words(), rows.rows(), rows.tiles(), rows.fours.len()), (16, 5, 1, 16 * 16));
         assert_eq!(rows.fours[0], [0x0101_0101, 0x0202_0202, 0x0303_0303, 0x0404_0404]);
-        assert_eq!(rows.fours[1], [1, 2, 3, 4], "the fifth byte");
-        assert_eq!(rows.fours[16], [0x0505_0505, 0, 0, 0], "the fifth row");
+        assert_eq!(rows.fours[16], [1, 2, 3, 4], "the fifth byte");
+        assert_eq!(rows.fours[1], [0x0505_0505, 0, 0, 0], "the fifth row");
         assert_eq!(rows.infos.iter().map(|info| info.value).sum::<i32>(), 5 * 7);
     }
 

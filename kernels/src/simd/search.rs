@@ -19,6 +19,8 @@ mod refine;
 mod scan;
 mod score;
 mod shortlist;
+#[cfg(feature = "gpu")]
+pub(crate) mod splitter;
 mod terms;
 mod wide;
 

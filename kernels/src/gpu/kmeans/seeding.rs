@@ -26,6 +26,8 @@ use crate::kmeans::{Points, squared_distance, trials};
 const CHUNK: usize = 16;
 /// Products for which there is time while a round passes from one dispatch to the next.
 const ROUND_WORK: u64 = 1 << 20;
+/// Rounds of one submission: the time between dispatches does not shrink on a faster device.
+const MOST_ROUNDS: u64 = 1 << 10;
 /// 65,536 centroids have 2 + ⌊ln 65,536⌋ = 13 trials each.
 const _: () = assert!(TRIALS >= 13);
 
@@ -148,7 +150,7 @@ impl<'a> Search<'a> {
     fn rounds_at_once(&self) -> usize {
         let row_chunks = row_bytes(self.rows.cpu.points().dim()) / CHUNK;
         let work = (self.rows.rows() * row_chunks * TRIALS) as u64 + ROUND_WORK;
-        usize::try_from(self.rows.gpu.work() / work).unwrap_or(usize::MAX)
+        (self.rows.gpu.work() / work).min(MOST_ROUNDS) as usize
     }
 
     fn submit(&self, queue: &[Dispatch<'_>], rounds: Range<usize>) -> Result<Vec<Round>, Fault> {

@@ -1,18 +1,31 @@
-//! Rows and queries as signed bytes under one scale each, and how far that can put a key wrong.
+//! Rows and queries in integers under one scale each, and how far that can put a key wrong.
 //!
-//! A search orders rows by a *key*: q·x for the dot product, q·x / ‖x‖ for the cosine, q·x − ‖x‖² / 2 for the distance. So
-//! what is coded of a row is y = x / ‖x‖ for the cosine and else y = x.
+//! Vectors are split as on the CPU (`simd/search/frame.rs`): into a *head* along the corpus' few dominant directions,
+//! and a *tail*. Only tails become signed bytes, so a common mean or a few large columns do not coarsen the codes. What
+//! is coded of a row x, scaled to length 1 for the cosine, is r = x − c, where c is the centre of the heads. A query q
+//! orders rows by a *key*:
+//!
+//! | | s | key |
+//! |---|---|---|
+//! | dot product, and cosine without directions | q | s·r |
+//! | distance, and otherwise cosine, of unit vectors | q − c | s·r − ‖r‖²/2 |
+//!
+//! In the second form a zero row has cosine 0 if 1 is added to its ‖r‖².
 //!
 //! # The bound
-//! With a and b the inverse scales of corpus and queries, a·y = c + r and b·q = d + e, codes c and d and what they leave
-//! out, and a·b as the unit of keys,
+//! Let a and b be the inverse scales of corpus and query, so that a·b is the unit of keys. They keep a‖r‖ and b‖s‖ within
+//! about 2¹⁵, and so keys within 32 bits. An integer key is off by at most the sum E of these:
 //!
-//! (b·q)·(a·y) − d·c = d·r + e·(a·y), so |a·b·q·y − d·c| ≤ ‖d‖·ρ + ‖e‖·ν,
-//!
-//! where ρ is the greatest ‖r‖ of the corpus and ν its greatest ‖a·y‖. For the distance b is a / 2^k and what is taken off
-//! is ⌊o / 2^k⌋, o the integer nearest to a²‖x‖² / 2, which is within 1.5 of a·b‖x‖² / 2. All of this is computed in f64
-//! from sums of at most 2^16 terms, within 2^−36 of ‖d‖·ν ≤ 2^30, of ρ and of ‖e‖. So
-//! E = (‖d‖·ρ + ‖e‖·ν)(1 + 2^−20) + 2 is an upper bound of what any key of a query is off by.
+//! * **Tails.** If the scaled tails are f + g for the row and d + e for the query, with codes f and d, their product is
+//!   off by d·g + e·(f + g), at most ‖d‖ρ + ‖e‖ν. Here ρ is the greatest ‖g‖ of the corpus and ν its greatest ‖f + g‖.
+//!   These are f64 sums of at most 2¹⁶ terms, which a factor 1 + 2⁻²⁰ covers.
+//! * **Heads.** Eight coordinates are each rounded by 2⁻¹⁵, which gives 2√8 for both sides. The shader leaves out the
+//!   products of the fractions, 8/4, and rounds down once: less than 9 in all.
+//! * **Offset.** In the second form b = a / 2ᵏ. The shader takes off ⌊o / 2ᵏ⌋, where o is the integer nearest to
+//!   a²‖r‖²/2. That is within 2 of a·b‖r‖²/2, with the rounding of the scaling.
+//! * **Split.** With R the greatest ‖r‖, N = R + ‖s‖ and δ the relative error of a split, r and s are each off by at
+//!   most ε = 2δ(‖c‖ + N). That moves −‖s − r‖²/2 by at most 2ε(N + ε). In the first form s is off by δ‖s‖ only, and
+//!   s·r + s·c by at most 8δ(‖c‖ + R)‖s‖.
 //!
 //! Of k rows whose integer keys reach some floor, the true keys reach floor − E. A row whose integer key is below
 //! floor − 2E has a lower true key than these, and is not among the k nearest. Likewise a row whose integer key is below
@@ -22,37 +35,94 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use rayon::prelude::*;
-use tensor_shaders::search::Query;
+use tensor_shaders::search::{FRACTION, Query};
 
-use super::super::tile_rows::TileRows;
+use super::side::{Head, Side};
+use crate::simd::search::splitter::{Split, Splitter};
 use crate::types::{DenseView, Metric, SearchRows, Wanted};
 
 /// The greatest magnitude of a code. Bytes that are coded as themselves may also be −128.
 const MOST_CODE: f64 = 127.0;
+/// The greatest length of a scaled vector: that of 2¹⁶ bytes of −128.
+const MOST_LENGTH: f64 = 32_768.0;
+/// What the product of two heads can be off by.
+const HEAD_ERROR: f64 = 9.0;
+/// Covers the roundings of f64 sums.
+const SLACK: f64 = 1.0 + 1.0 / (1 << 20) as f64;
 /// Queries are coded at a scale of at most 2^this times the corpus'.
 const MOST_SHIFT: u32 = 31;
 /// The offset plays no part: it is below 2^this.
 const NO_OFFSET: u32 = 31;
 
 /// How the rows of a corpus are coded.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Coding {
+    splitter: Splitter,
     is_normalised: bool,
     /// a: codes of a unit.
     inverse: f64,
 }
 
-/// What is known of coded rows: the ρ and ν of the bound.
+/// What is known of coded rows: the ρ, ν and R of the bound.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Worst {
     rest: f64,
-    norm: f64,
+    tail: f64,
+    radius: f64,
 }
 
 impl Worst {
     pub(super) fn join(self, other: Self) -> Self {
-        Self { rest: self.rest.max(other.rest), norm: self.norm.max(other.norm) }
+        Self {
+            rest: self.rest.max(other.rest),
+            tail: self.tail.max(other.tail),
+            radius: self.radius.max(other.radius),
+        }
     }
+}
+
+/// A row's r or a query's s, with its squared length.
+struct Vector {
+    split: Split,
+    square: f64,
+}
+
+impl Vector {
+    fn new(mut split: Split, centre: Option<&[f64; Splitter::MAX_DIRECTIONS]>) -> Self {
+        for (coordinate, centre) in split.head.iter_mut().zip(centre.into_iter().flatten()) {
+            *coordinate -= centre;
+        }
+        Self { square: square(&split.head) + square(&split.tail), split }
+    }
+
+    /// The greatest inverse scale at which it fits; infinite for zero.
+    fn fit(&self) -> f64 {
+        let greatest = self.split.tail.iter().fold(0f64, |greatest, x| greatest.max(x.abs()));
+        (MOST_CODE / greatest).min(MOST_LENGTH / self.square.sqrt())
+    }
+
+    /// Writes the codes nearest to its scaled tail.
+    fn encode(&self, inverse: f64, codes: &mut [i8]) -> Encoded {
+        let (mut rest, mut tail, mut own) = (0.0, 0.0, 0.0);
+        for (&x, code) in self.split.tail.iter().zip(codes) {
+            let y = x * inverse;
+            // Saturates: whatever the code, what it leaves out is measured.
+            *code = y.round_ties_even() as i8;
+            rest += (y - f64::from(*code)).powi(2);
+            tail += y * y;
+            own += f64::from(*code).powi(2);
+        }
+        let head = self.split.head.map(|x| (x * inverse * f64::from(1 << FRACTION)).round_ties_even() as i32);
+        Encoded { head, rest: rest.sqrt(), tail: tail.sqrt(), codes: own.sqrt() }
+    }
+}
+
+/// A coded head, and the lengths of what the codes leave out, of the scaled tail, and of the codes.
+struct Encoded {
+    head: Head,
+    rest: f64,
+    tail: f64,
+    codes: f64,
 }
 
 impl Coding {
@@ -61,49 +131,102 @@ impl Coding {
         metric == Metric::Cosine
     }
 
-    /// The scale at which the greatest component just fits.
-    pub(super) fn of(rows: SearchRows<'_>, is_normalised: bool) -> Self {
+    /// The scale at which every row just fits.
+    pub(super) fn of(splitter: Splitter, rows: SearchRows<'_>, is_normalised: bool) -> Self {
+        let coding = Self { splitter, is_normalised, inverse: 1.0 };
         if rows.are_integers() && !is_normalised {
-            return Self { is_normalised, inverse: 1.0 };
+            return coding;
         }
-        let row_greatest = |room: &mut Vec<f32>, row: usize| {
-            room.resize(rows.dim(), 0.0);
-            let row = rows.row(row, room);
-            greatest(row) * if is_normalised { inverse_norm(row) } else { 1.0 }
-        };
-        let all = (0..rows.rows()).into_par_iter().map_init(Vec::new, row_greatest);
-        Self { is_normalised, inverse: inverse_scale(all.reduce(|| 0.0, f64::max)) }
+        let fit = |room: &mut Vec<f32>, row: usize| coding.row(rows.row(row, room)).fit();
+        let fits = (0..rows.rows()).into_par_iter().map_init(|| vec![0.0; rows.dim()], fit);
+        Self { inverse: finite_or_one(fits.reduce(|| f64::INFINITY, f64::min)), ..coding }
+    }
+
+    pub(super) const fn directions(&self) -> usize {
+        self.splitter.directions()
     }
 
     /// The rows of `range`, filled up to a multiple of so many tiles. The value of a row is its offset.
-    pub(super) fn code(
-        self,
-        rows: SearchRows<'_>,
-        range: Range<usize>,
-        multiple: usize,
-    ) -> (TileRows, Worst) {
-        let (rest, norm) = (AtomicU64::new(0), AtomicU64::new(0));
-        let coded = TileRows::bytes(range.len(), rows.dim(), multiple, |row, codes| {
-            let mut room = vec![0.0; rows.dim()];
-            let row = rows.row(range.start + row, &mut room);
-            let factor = self.inverse * if self.is_normalised { inverse_norm(row) } else { 1.0 };
-            let coded = encode(row, factor, codes);
-            // The bits of numbers that are not negative are ordered as they are.
-            rest.fetch_max(coded.rest.to_bits(), Relaxed);
-            norm.fetch_max(coded.norm.to_bits(), Relaxed);
-            // At most 2^29: half of 2^16 squares of at most 128.
-            (coded.norm * coded.norm / 2.0).round_ties_even() as i32
+    pub(super) fn code(&self, rows: SearchRows<'_>, range: Range<usize>, multiple: usize) -> (Side, Worst) {
+        let greatest = [const { AtomicU64::new(0) }; 3];
+        let coded = Side::new((range.len(), rows.dim(), self.directions()), multiple, |row, codes| {
+            let row = self.row(rows.row(range.start + row, &mut rows.room()));
+            let coded = row.encode(self.inverse, codes);
+            for (greatest, value) in greatest.iter().zip([coded.rest, coded.tail, row.square.sqrt()]) {
+                // The bits of numbers that are not negative are ordered as they are.
+                greatest.fetch_max(value.to_bits(), Relaxed);
+            }
+            // At most 2²⁹.
+            (coded.head, (row.square * self.inverse * self.inverse / 2.0).round_ties_even() as i32)
         });
-        let worst =
-            Worst { rest: f64::from_bits(rest.into_inner()), norm: f64::from_bits(norm.into_inner()) };
-        (coded, worst)
+        let [rest, tail, radius] = greatest.map(|bits| f64::from_bits(bits.into_inner()));
+        (coded, Worst { rest, tail, radius })
+    }
+
+    fn centre(&self) -> &[f64; Splitter::MAX_DIRECTIONS] {
+        self.splitter.centre(self.is_normalised)
+    }
+
+    /// Whether keys have the second form.
+    const fn has_offset(&self, metric: Metric) -> bool {
+        matches!(metric, Metric::L2) || self.is_normalised && self.directions() > 0
+    }
+
+    fn row(&self, values: &[f32]) -> Vector {
+        let mut row = Vector::new(self.splitter.split(values, self.is_normalised), Some(self.centre()));
+        if self.is_normalised && self.directions() > 0 && values.iter().all(|&x| x == 0.0) {
+            row.square += 1.0;
+        }
+        row
+    }
+
+    fn query(&self, values: &[f32], metric: Metric) -> Vector {
+        let has_offset = self.has_offset(metric);
+        Vector::new(
+            self.splitter.split(values, self.is_normalised && has_offset),
+            has_offset.then(|| self.centre()),
+        )
+    }
+
+    /// E for a query that is coded at this inverse scale.
+    fn error(&self, worst: Worst, metric: Metric, (query, coded): (&Vector, &Encoded), inverse: f64) -> f64 {
+        let (delta, centre, length) =
+            (self.splitter.delta(), square(self.centre()).sqrt(), query.square.sqrt());
+        let split = if self.has_offset(metric) {
+            let epsilon = 2.0 * delta * (centre + worst.radius + length);
+            2.0 * epsilon * (worst.radius + length + epsilon)
+        } else {
+            8.0 * delta * (centre + worst.radius) * length
+        };
+        let heads = if self.directions() > 0 { HEAD_ERROR } else { 0.0 };
+        (coded.codes * worst.rest + coded.rest * worst.tail + split * self.inverse * inverse) * SLACK
+            + heads
+            + 2.0
+    }
+
+    /// A key that no row as near as the threshold stays below.
+    ///
+    /// f64 sums of at most 2¹⁶ terms and the few operations here are off by less than 2⁻³⁰ of the magnitudes involved.
+    fn least_key(&self, metric: Metric, threshold: f64, query: &Vector) -> f64 {
+        let within = |squared: f64| ((query.square - squared) / 2.0, (query.square + squared.abs()) / 2.0);
+        let (key, magnitude) = match metric {
+            Metric::Dot => {
+                let terms = query.split.head.iter().zip(self.centre()).map(|(x, centre)| x * centre);
+                (threshold - terms.clone().sum::<f64>(), threshold.abs() + terms.map(f64::abs).sum::<f64>())
+            }
+            // The last term covers the rounding of the threshold, which the difference may magnify.
+            Metric::Cosine if self.has_offset(metric) => within(2.0 - 2.0 * threshold + 4.0 * f64::EPSILON),
+            Metric::Cosine => (threshold * query.square.sqrt(), threshold.abs() * query.square.sqrt()),
+            Metric::L2 => within(threshold * threshold),
+        };
+        key - magnitude / f64::from(1 << 30)
     }
 }
 
 /// Queries that are asked together.
 pub(super) struct CodedQueries {
-    pub(super) rows: TileRows,
-    /// One for every row of `rows`, those that fill up included.
+    pub(super) side: Side,
+    /// One for every row of `side`, those that fill up included.
     pub(super) queries: Vec<Query>,
     /// What offsets are shifted by.
     pub(super) shift: u32,
@@ -112,171 +235,69 @@ pub(super) struct CodedQueries {
 impl CodedQueries {
     /// Codes the rows of `asked`; `is_bytes` says that they are bytes.
     pub(super) fn new(
-        (corpus, worst): (Coding, Worst),
+        (corpus, worst): (&Coding, Worst),
         asked: DenseView<'_>,
         is_bytes: bool,
         metric: Metric,
         wanted: Wanted,
     ) -> Self {
-        let shift = match metric {
-            Metric::Dot | Metric::Cosine => NO_OFFSET,
-            Metric::L2 => {
-                let most = asked.iter().map(greatest).fold(0.0, f64::max) * corpus.inverse;
-                let fits = |&shift: &u32| {
-                    is_bytes && shift == 0 && corpus.inverse == 1.0
-                        || most <= MOST_CODE * f64::from(1u32 << shift)
-                };
-                (0..MOST_SHIFT).find(fits).unwrap_or(MOST_SHIFT)
-            }
-        };
-        let inverse = |query: &[f32]| match metric {
-            Metric::Dot | Metric::Cosine if is_bytes => 1.0,
-            Metric::Dot | Metric::Cosine => inverse_scale(greatest(query)),
-            Metric::L2 => corpus.inverse / f64::from(1u32 << shift),
-        };
-        let rows = TileRows::bytes(asked.rows(), asked.dim(), 1, |row, codes| {
-            encode(asked.row(row), inverse(asked.row(row)), codes);
-            0
+        let vectors: Vec<_> =
+            (0..asked.rows()).into_par_iter().map(|row| corpus.query(asked.row(row), metric)).collect();
+        let (shift, inverses) = scales(corpus, &vectors, is_bytes, metric);
+        // A query that no shift makes fit is left zero, and its reach lets every row through.
+        let fits = |row: usize| vectors[row].square.sqrt() * inverses[row] <= MOST_LENGTH * SLACK * SLACK;
+        let side = Side::new((asked.rows(), asked.dim(), corpus.directions()), 1, |row, codes| {
+            (if fits(row) { vectors[row].encode(inverses[row], codes).head } else { Head::default() }, 0)
         });
         let mut codes = vec![0; asked.dim()];
-        let queries = rows.infos.iter().enumerate().map(|(row, info)| {
-            let mut query = Query { floor: i32::MAX, reach: 0, weights: info.weights };
-            if row < asked.rows() {
-                let (row, inverse) = (asked.row(row), inverse(asked.row(row)));
-                let coded = encode(row, inverse, &mut codes);
-                let own = codes.iter().map(|&code| f64::from(code).powi(2)).sum::<f64>().sqrt();
-                let error =
-                    (own * worst.rest + coded.rest * worst.norm) * (1.0 + 1.0 / (1 << 20) as f64) + 2.0;
-                // Saturating casts: a reach beyond its range lets every row through, and so does a floor above all keys
-                // with such a reach; without one it lets none through, as it should.
-                (query.floor, query.reach) = match wanted {
-                    Wanted::Top(_) => (0, (2.0 * error).ceil() as u32),
-                    Wanted::Within(near) => {
-                        let unit = corpus.inverse * inverse;
-                        (least_key(metric, near.to_f64(), row, unit), error.ceil() as u32)
+        let queries = side.tails.infos.iter().enumerate().map(|(row, info)| {
+            let (floor, reach) = match vectors.get(row) {
+                None => (i32::MAX, 0),
+                Some(_) if !fits(row) => (0, u32::MAX),
+                Some(query) => {
+                    let coded = query.encode(inverses[row], &mut codes);
+                    let error = corpus.error(worst, metric, (query, &coded), inverses[row]);
+                    // Saturating casts: a reach beyond its range lets every row through, and so does a floor above all
+                    // keys with such a reach; without one it lets none through, as it should.
+                    match wanted {
+                        Wanted::Top(_) => (0, (2.0 * error).ceil() as u32),
+                        Wanted::Within(near) => {
+                            let key = corpus.least_key(metric, near.to_f64(), query);
+                            ((key * corpus.inverse * inverses[row]).floor() as i32, error.ceil() as u32)
+                        }
                     }
-                };
-            }
-            query
+                }
+            };
+            Query { floor, reach, weights: info.weights }
         });
         let queries = queries.collect();
-        Self { rows, queries, shift }
+        Self { side, queries, shift }
     }
 }
 
-/// An integer that no integer key of a row as near as the threshold, were keys not off, stays below.
-///
-/// f64 sums of at most 2^16 terms and the few operations here are off by less than 2^−30 of the magnitudes involved.
-fn least_key(metric: Metric, threshold: f64, query: &[f32], unit: f64) -> i32 {
-    let square: f64 = query.iter().map(|&x| f64::from(x) * f64::from(x)).sum();
-    let (key, magnitude) = match metric {
-        Metric::Dot => (threshold, threshold.abs()),
-        Metric::Cosine => (threshold * square.sqrt(), threshold.abs() * square.sqrt()),
-        Metric::L2 => ((square - threshold * threshold) / 2.0, (square + threshold * threshold) / 2.0),
-    };
-    ((key - magnitude / (1 << 30) as f64) * unit).floor() as i32
-}
-
-/// What an encoded row leaves out, and its length, in codes.
-struct Encoded {
-    rest: f64,
-    norm: f64,
-}
-
-/// Writes the codes nearest to `row` · `factor`.
-fn encode(row: &[f32], factor: f64, codes: &mut [i8]) -> Encoded {
-    let (mut rest, mut square) = (0.0, 0.0);
-    for (&x, code) in row.iter().zip(codes) {
-        let y = f64::from(x) * factor;
-        // Saturates: whatever the code, what it leaves out is measured.
-        *code = y.round_ties_even() as i8;
-        let left_out = y - f64::from(*code);
-        rest += left_out * left_out;
-        square += y * y;
+/// The shift of offsets, and b for each query.
+fn scales(corpus: &Coding, queries: &[Vector], is_bytes: bool, metric: Metric) -> (u32, Vec<f64>) {
+    let are_codes = is_bytes && corpus.directions() == 0;
+    if !corpus.has_offset(metric) {
+        let inverse = |query: &Vector| if are_codes { 1.0 } else { finite_or_one(query.fit()) };
+        return (NO_OFFSET, queries.iter().map(inverse).collect());
     }
-    Encoded { rest: rest.sqrt(), norm: square.sqrt() }
+    let fit = queries.iter().map(Vector::fit).fold(f64::INFINITY, f64::min) * SLACK;
+    let inverse = |shift: u32| corpus.inverse / f64::from(1u32 << shift);
+    let fits = |&shift: &u32| are_codes && inverse(shift) == 1.0 || inverse(shift) <= fit;
+    let shift = (0..MOST_SHIFT).find(fits).unwrap_or(MOST_SHIFT);
+    (shift, vec![inverse(shift); queries.len()])
 }
 
-fn greatest(row: &[f32]) -> f64 {
-    f64::from(row.iter().fold(0f32, |greatest, x| greatest.max(x.abs())))
+/// In f64 no square of an f32 overflows or vanishes.
+fn square(values: &[f64]) -> f64 {
+    values.iter().map(|x| x * x).sum()
 }
 
-/// 1 / ‖x‖, or 0 for zero. In f64 no square of an f32 overflows or vanishes.
-fn inverse_norm(row: &[f32]) -> f64 {
-    let square: f64 = row.iter().map(|&x| f64::from(x) * f64::from(x)).sum();
-    if square == 0.0 { 0.0 } else { 1.0 / square.sqrt() }
-}
-
-/// Codes of a unit where the greatest magnitude is this.
-fn inverse_scale(greatest: f64) -> f64 {
-    if greatest == 0.0 { 1.0 } else { MOST_CODE / greatest }
+/// Any scale suits vectors that are all zero.
+fn finite_or_one(inverse: f64) -> f64 {
+    if inverse.is_finite() { inverse } else { 1.0 }
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    /// Components of one or of very different magnitudes.
-    fn rows(dim: usize) -> impl Strategy<Value = Vec<f32>> {
-        let scale = prop_oneof![3 => Just(1.0f32), 1 => Just(1e-30), 1 => Just(1e20), 1 => Just(37.0)];
-        let row = (scale, prop::collection::vec(-1.0f32..1.0, dim));
-        prop::collection::vec(row, 1..20).prop_map(|rows| {
-            rows.into_iter().flat_map(|(s, row)| row.into_iter().map(move |x| x * s)).collect()
-        })
-    }
-
-    fn key(metric: Metric, query: &[f32], row: &[f32]) -> f64 {
-        let dot: f64 = query.iter().zip(row).map(|(&a, &b)| f64::from(a) * f64::from(b)).sum();
-        let square: f64 = row.iter().map(|&x| f64::from(x) * f64::from(x)).sum();
-        match metric {
-            Metric::Dot => dot,
-            Metric::Cosine => dot * inverse_norm(row),
-            Metric::L2 => dot - square / 2.0,
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn no_key_is_further_off_than_the_bound(
-            (dim, corpus, queries) in (1usize..40).prop_flat_map(|dim| (Just(dim), rows(dim), rows(dim))),
-            metric in prop::sample::select(&[Metric::Dot, Metric::Cosine, Metric::L2][..]),
-        ) {
-            let view = DenseView::new(&corpus, corpus.len() / dim, dim).unwrap();
-            let asked = DenseView::new(&queries, queries.len() / dim, dim).unwrap();
-            let coding = Coding::of(view.into(), Coding::is_normalised(metric));
-            let (coded, worst) = coding.code(view.into(), 0..view.rows(), 4);
-            let asking = CodedQueries::new((coding, worst), asked, false, metric, Wanted::Top(1));
-            let byte = |rows: &TileRows, row: usize, at: usize| {
-                rows.fours[row / 4 * rows.words() + at / 4][row % 4].to_le_bytes()[at % 4].cast_signed()
-            };
-            for i in 0..asked.rows() {
-                let inverse = match metric {
-                    Metric::L2 => coding.inverse / f64::from(1u32 << asking.shift),
-                    _ => inverse_scale(greatest(asked.row(i))),
-                };
-                for j in 0..view.rows() {
-                    let product: i32 = (0..dim)
-                        .map(|at| i32::from(byte(&asking.rows, i, at)) * i32::from(byte(&coded, j, at)))
-                        .sum();
-                    let integer = f64::from(product - (coded.infos[j].value >> asking.shift));
-                    let truth = key(metric, asked.row(i), view.row(j)) * coding.inverse * inverse;
-                    let off = (integer - truth).abs();
-                    let reach = asking.queries[i].reach;
-                    prop_assert!(reach == u32::MAX || 2.0 * off <= f64::from(reach), "{} off by {}", truth, off);
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn bytes_are_coded_as_themselves() {
-        let codes: Vec<i8> = vec![-128, 127, 3, 0];
-        let view = crate::types::ByteView::new(&codes, 2, 2).unwrap();
-        let (coded, worst) = Coding::of(view.into(), false).code(view.into(), 0..2, 4);
-        assert_eq!(worst.rest, 0.0);
-        assert_eq!(coded.fours[0][0].to_le_bytes()[..2], [128, 127]);
-        assert_eq!(coded.infos[0].value, (128 * 128 + 127 * 127) / 2);
-    }
-}
+mod tests;

@@ -10,9 +10,12 @@ use wgpu::BufferUsages;
 use super::super::device::Gpu;
 use super::super::fault::Fault;
 use super::super::memory::{Kept, Lease, buffer_size};
-use super::super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use super::super::tile_rows::{TileRows, WORD_BYTES, weighted};
 use super::coded::{Coding, Worst};
+use super::side::Sums;
 use crate::corpus::Corpus;
+use crate::platform::isa::Level;
+use crate::simd::search::splitter::Splitter;
 use crate::types::{Metric, RowMask, SearchRows};
 
 /// Tiles of a long strip: parts of a corpus are filled up to whole ones.
@@ -23,10 +26,10 @@ pub(super) const STRIP_TILES: usize = 4;
 pub(super) struct ResidentRows {
     pub(super) coding: Coding,
     pub(super) worst: Worst,
-    pub(super) sums: WeightedSums,
+    pub(super) sums: Sums,
     /// What their offsets add to the checksums, by the weight of a query.
     pub(super) offsets: [u32; 2],
-    /// Words of a row.
+    /// Words of the tail of a row.
     pub(super) words: usize,
     pub(super) parts: Vec<Part>,
     /// Their share of the memory that may be kept.
@@ -40,7 +43,9 @@ pub(super) struct Part {
     pub(super) rows: Range<usize>,
     /// Tiles, padding included: a multiple of [`STRIP_TILES`].
     pub(super) tiles: usize,
+    /// Tails, and from the vector `heads_at` on heads.
     pub(super) codes: Lease,
+    pub(super) heads_at: u32,
     pub(super) infos: Lease,
     /// Every row that is there.
     pub(super) all: Mask,
@@ -82,6 +87,7 @@ impl ResidentRows {
     /// The rows of the corpus as the metric needs them, on this device.
     pub(super) fn of(
         gpu: &Gpu,
+        level: Level,
         corpus: &Corpus<'_>,
         metric: Metric,
         most_part_bytes: usize,
@@ -98,7 +104,8 @@ impl ResidentRows {
         }
         // Not under the lock: while rows are coded, this thread of the pool may run another search up to here.
         let most = most_part_bytes.min(gpu.part_bytes());
-        let uploaded = Arc::new(Self::upload(gpu, corpus.rows().for_metric(metric), is_normalised, most)?);
+        let uploaded =
+            Arc::new(Self::upload(gpu, level, corpus.rows().for_metric(metric), is_normalised, most)?);
         let mut slot = residence.lock();
         if let Some(resident) = on_this_device(slot.as_ref()) {
             // Another search uploaded them first.
@@ -108,36 +115,47 @@ impl ResidentRows {
         Ok(uploaded)
     }
 
-    fn upload(gpu: &Gpu, rows: SearchRows<'_>, is_normalised: bool, most: usize) -> Result<Self, Fault> {
+    fn upload(
+        gpu: &Gpu,
+        level: Level,
+        rows: SearchRows<'_>,
+        is_normalised: bool,
+        most: usize,
+    ) -> Result<Self, Fault> {
         let strip = STRIP_TILES * SIDE;
         let words = TileRows::words_of_bytes(rows.dim());
-        let rows_at_once = (most / (words * WORD_BYTES) / strip * strip).max(strip);
+        let splitter = Splitter::find(level, rows);
+        let row_bytes = (words + splitter.directions()) * WORD_BYTES;
+        let rows_at_once = (most / row_bytes / strip * strip).max(strip);
         // Before they are coded: that would be in vain, and for every search anew.
         let bytes_of_part = |first: usize| {
             let padded = (rows.rows() - first).min(rows_at_once).next_multiple_of(strip) as u64;
-            let buffers =
-                [(words * WORD_BYTES) as u64 * padded, size_of::<Row>() as u64 * padded, padded / 8];
+            let buffers = [row_bytes as u64 * padded, size_of::<Row>() as u64 * padded, padded / 8];
             buffers.into_iter().map(buffer_size).sum::<u64>()
         };
         let wanted = (0..rows.rows()).step_by(rows_at_once).map(bytes_of_part).sum();
         let kept = gpu.memory().keep(wanted)?;
-        let coding = Coding::of(rows, is_normalised);
-        let (mut worst, mut sums, mut parts) = (Worst::default(), WeightedSums::default(), Vec::new());
+        let coding = Coding::of(splitter, rows, is_normalised);
+        let (mut worst, mut sums, mut parts) = (Worst::default(), Sums::default(), Vec::new());
         let mut offsets = [0u32; 2];
         for first in (0..rows.rows()).step_by(rows_at_once) {
             let range = first..(first + rows_at_once).min(rows.rows());
             let (coded, part_worst) = coding.code(rows, range.clone(), STRIP_TILES);
             worst = worst.join(part_worst);
             sums = sums.add(&coded.sums());
-            let infos = || coded.infos.iter();
+            let infos = || coded.tails.infos.iter();
             let part_offsets = weighted(infos().map(|info| (info.value.cast_unsigned(), info.weights)));
             offsets = std::array::from_fn(|k| offsets[k].wrapping_add(part_offsets[k]));
             let weights: Vec<_> = infos().step_by(32).map(|info| info.weights).collect();
-            let upload = |bytes: &[u8]| gpu.memory().upload(gpu, bytes, BufferUsages::STORAGE);
             parts.push(Part {
-                tiles: coded.tiles(),
-                codes: upload(bytemuck::cast_slice(&coded.fours))?,
-                infos: upload(bytemuck::cast_slice(&coded.infos))?,
+                tiles: coded.tails.tiles(),
+                codes: coded.upload(gpu)?,
+                heads_at: coded.heads_at(),
+                infos: gpu.memory().upload(
+                    gpu,
+                    bytemuck::cast_slice(&coded.tails.infos),
+                    BufferUsages::STORAGE,
+                )?,
                 all: Mask::upload(gpu, &range, &weights, None)?,
                 weights,
                 rows: range,

@@ -1,0 +1,84 @@
+//! Measures how fast a device multiplies, and sizes submissions by that.
+//!
+//! An operating system resets a device whose submission takes about two seconds, and each submission costs a round
+//! trip. Devices differ by a factor of several hundred, so no constant suits them all.
+
+use std::time::Duration;
+
+use tensor_shaders::conflict_matrix::{HEADER, Job, LIST, Row, SHADER, SIDE, TALLIES};
+use wgpu::BufferUsages;
+
+use super::device::Gpu;
+use super::fault::Fault;
+use super::submit::Dispatch;
+
+/// How long a submission should take.
+const SUBMISSION: Duration = Duration::from_millis(30);
+/// Limits of a submission, in products of 16 bytes. The lower one also covers a measurement that was disturbed.
+const LEAST_WORK: u64 = 1 << 25;
+const MOST_WORK: u64 = 1 << 34;
+/// Rows of the probes, and chunks of 16 bytes in a row.
+const ROWS: [usize; 8] = [32, 64, 128, 256, 512, 1_024, 2_048, 4_096];
+const CHUNKS: usize = 16;
+/// A probe is long enough if it takes this much more than the smallest, which is all latency.
+const LONG_ENOUGH: Duration = Duration::from_millis(2);
+
+/// Products of 16 bytes in one submission, at a rate of so many per second.
+pub(super) fn work(rate: f64) -> u64 {
+    ((rate * SUBMISSION.as_secs_f64()) as u64).clamp(LEAST_WORK, MOST_WORK)
+}
+
+/// Products of 16 bytes per second, from growing probes. Latency is included, so the result errs on the low side.
+pub(super) fn measure(gpu: &Gpu) -> Result<f64, Fault> {
+    let (mut rate, mut latency) = (0f64, None);
+    for rows in ROWS {
+        let time = match probe(gpu, rows) {
+            Err(Fault::OverCap { .. }) => break,
+            time => time?,
+        };
+        rate = rate.max((rows * rows * CHUNKS) as f64 / time.as_secs_f64().max(1e-6));
+        if time > *latency.get_or_insert(time) + LONG_ENOUGH {
+            break;
+        }
+    }
+    Ok(rate)
+}
+
+/// The better of two times for all pairs of so many zero rows. It uses the conflict kernel, which opening has compiled.
+fn probe(gpu: &Gpu, rows: usize) -> Result<Duration, Fault> {
+    let (memory, storage) = (gpu.memory(), BufferUsages::STORAGE);
+    let (count, chunks) = (rows as u32, CHUNKS as u32);
+    let job = Job {
+        left_rows: count,
+        right_rows: count,
+        row_chunks: chunks,
+        planes: 1,
+        code_chunks: chunks,
+        ..Job::default()
+    };
+    let job = memory.upload(gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
+    let codes = memory.upload(gpu, &vec![0; rows * CHUNKS * 16], storage)?;
+    // Orthogonal to every row, so nothing is listed.
+    let row = Row { reach: 1, root: 1, positions: 1, weights: [0; 2] };
+    let table = memory.upload(gpu, bytemuck::cast_slice(&vec![row; rows]), storage)?;
+    let list = memory.lease(gpu, 4, storage)?;
+    let tallies = memory.lease(gpu, 4 * (HEADER + TALLIES * rows) as u64, storage)?;
+    let groups = (rows / SIDE) as u32;
+    let dispatch = Dispatch {
+        pipeline: &gpu.pipelines().get(gpu, &SHADER, LIST)?,
+        bindings: &[&job, &codes, &codes, &table, &table, &list, &tallies],
+        workgroups: (groups, groups),
+        cleared: &[],
+    };
+    Ok(gpu.time(&[dispatch])?.min(gpu.time(&[dispatch])?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_submission_grows_with_the_rate_within_its_limits() {
+        assert_eq!([0.0, 1e8, 1e10, 1e14].map(work), [LEAST_WORK, LEAST_WORK, 300_000_000, MOST_WORK]);
+    }
+}

@@ -1,0 +1,71 @@
+use std::io::Write;
+use std::time::Duration;
+
+use super::resident::Part;
+use super::*;
+use crate::gpu::Options;
+use crate::platform::isa::Isa;
+use crate::types::Metric;
+
+/// A device, or `None`, loudly, where there is none and none is required.
+fn open() -> Option<Gpu> {
+    // A processor that stands in for a device takes its time.
+    let options = Options { timeout: Duration::from_secs(60), ..Options::default() };
+    let skipped = |error: &_| {
+        assert!(std::env::var_os("REQUIRE_GPU").is_none(), "{error}");
+        // Not by a macro, whose words a test runner keeps to itself.
+        let _ = writeln!(std::io::stderr(), "SKIPPED: {error}; nothing was tested on a GPU");
+    };
+    Gpu::open(0, options).inspect_err(skipped).ok()
+}
+
+#[test]
+fn a_common_mean_and_large_columns_leave_few_candidates() {
+    let Some(gpu) = open() else { return };
+    let (rows, dim, level) = (1_000, 48, Level::open(Isa::best()).unwrap());
+    let secret = |n: usize| (n as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let noise = |n: usize| (secret((secret(n) ^ secret(n) >> 29) as usize) >> 48) as f32 / 32_768.0 - 1.0;
+    let shifted = |n: usize| noise(n) + 100.0;
+    let stretched = |n: usize| noise(n) * if n % dim < 2 { 300.0 } else { 1.0 };
+    for data in [(0..rows * dim).map(shifted).collect::<Vec<_>>(), (0..rows * dim).map(stretched).collect()] {
+        let view = DenseView::new(&data, rows, dim).unwrap();
+        let queries = DenseView::new(&data[..8 * dim], 8, dim).unwrap();
+        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+            let options = &SearchOptions::new(metric, Wanted::Top(2));
+            let resident =
+                &ResidentRows::of(&gpu, level, &Corpus::unpacked(view), metric, usize::MAX).unwrap();
+            let request = SearchRequest { gpu: &gpu, resident, masks: &None, options, rows, findable: rows };
+            let candidates = request.ask(queries, false, || ()).unwrap();
+            let listed: usize = candidates.iter().map(|listed| listed.as_ref().map_or(rows, Vec::len)).sum();
+            assert!(listed <= 8 * 6, "{metric:?}: {listed} candidates for 8 queries");
+        }
+    }
+}
+
+#[test]
+fn what_a_device_forgets_of_a_corpus_is_found() {
+    let Some(gpu) = open() else { return };
+    let data: Vec<f32> = (0..300u16 * 5).map(|n| f32::from(n * 37 % 101) - 50.0).collect();
+    let view = DenseView::new(&data, 300, 5).unwrap();
+    let queries = DenseView::new(&data[..25], 5, 5).unwrap();
+    let (level, options) =
+        (Level::open(Isa::best()).unwrap(), SearchOptions::new(Metric::L2, Wanted::Top(4)));
+    let offset_of_last = 299 * size_of::<tensor_shaders::tile::Row>() as u64;
+    type Buffer = fn(&Part) -> &Lease;
+    let forgotten: [(Buffer, u64, u32); 4] = [
+        (|part| &part.infos, offset_of_last, 1),
+        (|part| &part.all.words, 4, !(1 << 5)),  // row 37 is there
+        (|part| &part.all.words, 4, !(1 << 31)), // and row 63, whose bit is the highest
+        // Rows this short are all head, and the heads follow 512 tails of 64 bytes.
+        (|part| &part.codes, 512 * 64, 0),
+    ];
+    for (buffer, at, word) in forgotten {
+        let corpus = Corpus::unpacked(view);
+        let ask = || search(&gpu, level, &corpus, queries.into(), &options);
+        ask().unwrap();
+        let resident = ResidentRows::of(&gpu, level, &corpus, options.metric, usize::MAX).unwrap();
+        let buffer = buffer(&resident.parts[0]);
+        gpu.checked_queue(|queue| queue.write_buffer(buffer, at, &word.to_ne_bytes())).unwrap();
+        assert!(matches!(ask(), Err(Fault::Mismatch("the keys of a search"))), "byte {at}");
+    }
+}
