@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use clap::{ArgAction, ArgMatches, Args, FromArgMatches, Parser, Subcommand};
 
 use crate::error::BenchError;
-use crate::harness::options::{Options, Output};
+use crate::harness::gpu::MemoryOption;
+use crate::harness::options::{Device, Options, Output};
 use crate::harness::runner::Bench;
 use crate::harness::user_data::UserData;
 use crate::record::Record;
 use crate::record::compare::{Comparison, compare};
 use crate::report::{self, text};
 use crate::suites::cluster::{self, ClusterOptions};
+use crate::suites::gpu_check::{self, GpuCheckOptions};
 use crate::suites::kernels::Family;
 use crate::suites::peers::{self, FileOptions, PeerOptions};
 use crate::suites::{chain, machine};
@@ -67,6 +69,8 @@ enum Command {
         #[command(flatten)]
         with: ClusterOptions,
     },
+    /// Test a GPU: known answers, agreement with the CPU and timings, written to one file that you can send in.
+    GpuCheck(GpuCheckOptions),
     /// Render a record written by --json as one HTML page with a summary and plots.
     Report(ReportOptions),
 }
@@ -88,6 +92,8 @@ struct Run {
     /// The column or array of the --data file that holds the vectors.
     #[arg(long, value_name = "NAME", requires = "data")]
     column: Option<String>,
+    #[command(flatten)]
+    memory: MemoryOption,
     #[arg(skip)]
     further_data: Vec<String>,
 }
@@ -127,6 +133,15 @@ impl Run {
         } else {
             options.without_gpu()?
         };
+        // The nodes of a cluster have the setting themselves, as TENSORCHAIN_GPU_MEMORY_MIB.
+        if self.memory.gpu_memory_mib.is_some() && (options.device == Device::Cpu || command == "cluster") {
+            let flag = if command == "cluster" {
+                "--gpu-memory-mib"
+            } else {
+                "--gpu-memory-mib without --device gpu"
+            };
+            return Err(BenchError::NoUseForFlag { command, flag });
+        }
         Ok(Self { options, ..self })
     }
 }
@@ -170,6 +185,7 @@ pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
         Command::Peers { run, files, peers, .. } => {
             streamed(run.0.of("peers")?, out, |bench, print| peers::stream(bench, &peers, &files, print))
         }
+        Command::GpuCheck(options) => gpu_check::run(&options, out),
         Command::Report(options) => draw(&options, out),
     }
 }
@@ -189,7 +205,7 @@ fn measured(
 
 /// Measures, prints, writes the requested files and compares. `measure` may print rows as it goes.
 fn streamed(
-    Run { options, column, further_data }: Run,
+    Run { options, column, memory, further_data }: Run,
     out: &mut impl Write,
     measure: impl FnOnce(&mut Bench, &mut dyn FnMut(&str)) -> Result<(), BenchError>,
 ) -> Result<(), BenchError> {
@@ -204,7 +220,7 @@ fn streamed(
     for warning in data.iter().flat_map(|data| &data.warnings) {
         let _ = writeln!(io::stderr(), "warning: {warning}");
     }
-    let mut bench = Bench::with_data(options.clone(), data)?;
+    let mut bench = Bench::with_data(options.clone(), data, memory.gpu_memory_mib)?;
     // A failure to print is reported at the end, so that the files are still written.
     let mut printed = Ok(());
     let mut print = |text: &str| match options.output {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use clap::Args;
 use tensor_kernels::{Fallback, Kernels};
 
 use crate::error::BenchError;
@@ -9,29 +10,42 @@ use crate::error::BenchError;
 /// What stands in place of an instruction-set level.
 pub const NAME: &str = "gpu";
 
+// The flag that limits a GPU's memory. No doc comment: clap would take it for the command's.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct MemoryOption {
+    /// GPU memory to use at most, in MiB [default: 2048].
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..=1 << 20))]
+    pub(crate) gpu_memory_mib: Option<u32>,
+}
+
 /// Kernels that ask this GPU first, with all cores beside it.
 ///
 /// # Errors
 /// No such adapter, or one that fails its tests, in its own words; a build without GPU backend.
-#[cfg(feature = "gpu")]
 pub fn open(number: usize) -> Result<Kernels, BenchError> {
-    use std::sync::Arc;
+    open_with(number, None)
+}
 
-    use tensor_kernels::gpu::{Gpu, Options};
-
-    // Nothing is too small to be measured.
-    let options = Options { least_pairs: 0, ..Options::default() };
-    let gpu = Gpu::open(number, options).map_err(|error| BenchError::NoGpu { reason: error.to_string() })?;
-    Ok(Kernels::detect()?.with_accelerator(Arc::new(gpu)))
+/// As [`open`], with another limit on its memory.
+#[cfg(feature = "gpu")]
+pub(crate) fn open_with(number: usize, memory_mib: Option<u32>) -> Result<Kernels, BenchError> {
+    let gpu = tensor_kernels::gpu::Gpu::open(number, options(memory_mib));
+    let gpu = gpu.map_err(|error| BenchError::NoGpu { reason: error.to_string() })?;
+    Ok(Kernels::detect()?.with_accelerator(std::sync::Arc::new(gpu)))
 }
 
 /// Refused: there is no backend for it.
-///
-/// # Errors
-/// Always.
 #[cfg(not(feature = "gpu"))]
-pub fn open(_: usize) -> Result<Kernels, BenchError> {
+pub(crate) fn open_with(_: usize, _: Option<u32>) -> Result<Kernels, BenchError> {
     Err(BenchError::NoGpu { reason: "this build has no GPU backend".to_owned() })
+}
+
+/// Options under which nothing is too small to be measured.
+#[cfg(feature = "gpu")]
+pub(crate) fn options(memory_mib: Option<u32>) -> tensor_kernels::gpu::Options {
+    let default = tensor_kernels::gpu::Options::default();
+    let memory_bytes = memory_mib.map_or(default.memory_bytes, |mib| u64::from(mib) << 20);
+    tensor_kernels::gpu::Options { least_pairs: 0, memory_bytes, ..default }
 }
 
 /// Why what ran since `before` was not all the GPU's own work; `None` where it was, or there is no GPU.

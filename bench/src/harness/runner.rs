@@ -52,17 +52,21 @@ impl Bench {
     /// Data or a GPU that cannot be opened.
     pub fn new(options: Options) -> Result<Self, BenchError> {
         let data = UserData::open_all(options.data.as_slice(), None)?;
-        Self::with_data(options, data)
+        Self::with_data(options, data, None)
     }
 
     /// As [`new`](Self::new), with inputs that the caller has read in place of `options.data`.
-    pub(crate) fn with_data(options: Options, data: Vec<UserData>) -> Result<Self, BenchError> {
+    pub(crate) fn with_data(
+        options: Options,
+        data: Vec<UserData>,
+        gpu_memory_mib: Option<u32>,
+    ) -> Result<Self, BenchError> {
         let (mut record, progress) = (Record::new(), Progress::new());
         record.environment.data.extend(data.iter().map(|data| (data.name.clone(), data.sha256.clone())));
         let data = data.into_iter().map(Arc::new).collect();
         let gpu = match options.device {
             Device::Cpu => None,
-            Device::Gpu(number) => Some(gpu::open(number)?),
+            Device::Gpu(number) => Some(gpu::open_with(number, gpu_memory_mib)?),
         };
         Ok(Self {
             options,

@@ -3,6 +3,7 @@
 pub mod chain;
 pub mod cluster;
 mod deltas;
+pub(crate) mod gpu_check;
 pub mod kernels;
 pub(crate) mod machine;
 pub mod peers;

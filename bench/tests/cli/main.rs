@@ -121,6 +121,35 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
 }
 
 #[test]
+fn gpu_check_writes_one_report_whether_it_passes_or_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let report = |name: &str| -> serde_json::Value {
+        serde_json::from_slice(&std::fs::read(folder.path().join(name)).unwrap()).unwrap()
+    };
+    let output = bench(folder.path(), &["gpu-check", "--device", "gpu:99", "--out", "new/absent.json"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("the report is in new/absent.json"), "{}", stderr(&output));
+    let absent = report("new/absent.json");
+    assert_eq!(absent["passed"], false);
+    assert!(absent["error"].as_str().unwrap().contains("no adapter"));
+    if absent["adapters"][0].is_null() && std::env::var_os("REQUIRE_GPU").is_none() {
+        return skipped();
+    }
+
+    let output = bench(folder.path(), &["gpu-check", "--quick", "--gpu-memory-mib", "100"]);
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{printed}{}", stderr(&output));
+    let report = report("gpu-check.json");
+    assert_eq!(report["gpu_check_format"], 1);
+    assert_eq!(report["passed"], true);
+    assert_eq!(report["device"]["memory_bytes"], 100 << 20);
+    let checks = report["checks"].as_array().unwrap();
+    assert!(checks.iter().all(|check| check["outcome"] == "passed"), "{printed}");
+    let timed = checks.iter().filter(|check| check["cpu_s"][0].is_f64() && check["gpu_s"][0].is_f64());
+    assert_eq!((timed.count(), checks.len()), (14, 28));
+}
+
+#[test]
 fn missing_and_foreign_files_are_named() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("foreign.json"), "{\"format\": 1}").unwrap();
