@@ -154,6 +154,6 @@ mod gpu {
                 std::process::exit(Exit::NoDevice.code().into());
             }
         });
-        Options { on_fault: Some(on_fault), ..Options::default() }
+        Options { memory_bytes: config.gpu_memory_bytes, on_fault: Some(on_fault), ..Options::default() }
     }
 }

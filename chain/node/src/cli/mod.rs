@@ -18,7 +18,7 @@ use crate::commands::{
     SimilarArgs, SnapshotAction, TxArgs, VerifyArgs, VerifyProofArgs, WatchArgs, tx,
 };
 pub use crate::config::GlobalArgs;
-use crate::config::{ApiArgs, Config, ConnectionArgs};
+use crate::config::{ApiArgs, Config, ConnectionArgs, GpuArgs};
 use crate::exit::Failure;
 
 const EXIT_CODES: &str = "Exit codes:
@@ -53,6 +53,9 @@ pub struct Program {
     /// More flags of every command.
     #[command(flatten)]
     pub connection: ConnectionArgs,
+    /// Limits on the use of a GPU.
+    #[command(flatten)]
+    pub gpu: GpuArgs,
     /// Use only this shard of a sharded cluster. Needed with a height, as each shard has its own.
     #[arg(long, global = true, value_name = "N", help_heading = "Global options",
         value_parser = clap::value_parser!(u16).range(..i64::from(MAX_SHARDS)))]
@@ -69,8 +72,8 @@ impl Program {
     /// As [`Config::load`].
     pub fn config(&self) -> Result<Config, Failure> {
         let mut config = match &self.command {
-            AnyCommand::Node(args) => Config::load_with(&self.global, &self.connection, &args.api),
-            _ => Config::load_with(&self.global, &self.connection, &ApiArgs::default()),
+            AnyCommand::Node(args) => Config::load_with(&self.global, &self.connection, &self.gpu, &args.api),
+            _ => Config::load_with(&self.global, &self.connection, &self.gpu, &ApiArgs::default()),
         }?;
         config.client.shard = self.shard;
         if let Some(shard @ 1..) = self.shard {

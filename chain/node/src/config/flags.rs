@@ -77,6 +77,17 @@ pub struct ConnectionArgs {
     pub lock_timeout_ms: Option<u64>,
 }
 
+/// Flags of every command that limit the use of a GPU.
+#[derive(Debug, Default, Args, Serialize)]
+#[command(next_help_heading = "Global options")]
+#[non_exhaustive]
+pub struct GpuArgs {
+    /// GPU memory to use at most, in MiB [default: 2048].
+    #[arg(long, global = true, value_name = "MIB")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpu_memory_mib: Option<u64>,
+}
+
 /// Flags of `node` that protect its API.
 #[derive(Debug, Default, Args, Serialize)]
 #[non_exhaustive]

@@ -22,7 +22,7 @@ use tensor_kernels::{ISA_ENV, Threads};
 use tensor_shards::driver::DriverConfig;
 
 pub use self::connect::ClientSettings;
-pub use self::flags::{ApiArgs, ConnectionArgs, GlobalArgs};
+pub use self::flags::{ApiArgs, ConnectionArgs, GlobalArgs, GpuArgs};
 use self::layers::{AsWritten, Named, check_keys, defaults, in_words, origin, read_file};
 use self::secret::secret;
 use crate::exit::{Exit, Failure};
@@ -77,6 +77,7 @@ struct Raw {
     endpoint: String,
     device: String,
     on_fallback: String,
+    gpu_memory_mib: u64,
     threads: usize,
     output: String,
     log_format: String,
@@ -110,6 +111,7 @@ impl Default for Raw {
             endpoint: String::new(),
             device: "auto".into(),
             on_fallback: "warn".into(),
+            gpu_memory_mib: 2_048,
             threads: 0,
             output: "table".into(),
             log_format: "text".into(),
@@ -153,6 +155,8 @@ pub struct Config {
     pub device: Device,
     /// What to do when a device fails in use.
     pub on_fallback: OnFallback,
+    /// Bytes of GPU memory that may be used.
+    pub gpu_memory_bytes: u64,
     /// Worker threads.
     pub threads: Threads,
     /// Form of answers.
@@ -256,13 +260,14 @@ impl Config {
     /// # Errors
     /// Exit 10 naming the key: a file that cannot be read, an unknown key in it, a value out of range.
     pub fn load(args: &GlobalArgs) -> Result<Self, Failure> {
-        Self::load_with(args, &ConnectionArgs::default(), &ApiArgs::default())
+        Self::load_with(args, &ConnectionArgs::default(), &GpuArgs::default(), &ApiArgs::default())
     }
 
     /// As [`load`](Self::load), with all flags that are settings.
     pub(crate) fn load_with(
         args: &GlobalArgs,
         connection: &ConnectionArgs,
+        gpu: &GpuArgs,
         api: &ApiArgs,
     ) -> Result<Self, Failure> {
         let bad = |message: String| Failure::new(Exit::BadConfig, message);
@@ -277,6 +282,7 @@ impl Config {
             .merge(AsWritten { variables: Env::prefixed(PREFIX), defaults: &defaults })
             .merge(Named(COMMAND_LINE, Serialized::defaults(args)))
             .merge(Named(COMMAND_LINE, Serialized::defaults(connection)))
+            .merge(Named(COMMAND_LINE, Serialized::defaults(gpu)))
             .merge(Named(COMMAND_LINE, Serialized::defaults(api)));
         check_keys(&figment, &defaults).map_err(bad)?;
         let mut raw: Raw = figment.extract().map_err(|error| bad(in_words(error)))?;
@@ -324,6 +330,11 @@ impl Config {
                 "warn" => OnFallback::Warn,
                 "error" => OnFallback::Error,
                 other => return Err(parse_error("on_fallback", other, "warn or error")),
+            },
+            gpu_memory_bytes: match raw.gpu_memory_mib {
+                // Opening a device takes a few MiB.
+                mib @ 16..=1_048_576 => mib << 20,
+                other => return Err(parse_error("gpu_memory_mib", &other.to_string(), "16 to 1048576")),
             },
             threads: match raw.threads {
                 count @ 0..=MAX_THREADS => Threads::from_count(count),
@@ -461,6 +472,7 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("device", raw.device.clone()),
         ("disk_limit_percent", raw.disk_limit_percent.to_string()),
         ("endpoint", raw.endpoint.clone()),
+        ("gpu_memory_mib", raw.gpu_memory_mib.to_string()),
         ("health", raw.health.clone()),
         ("listen_http", raw.listen_http.clone()),
         ("listen_peer", raw.listen_peer.clone()),

@@ -26,7 +26,7 @@ use crate::progress::Progress;
 /// How long the nodes may take to agree on something.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Settings that the nodes have from this process, and variables that they must not have.
-const OF_DEVICE: [&str; 3] = ["device", "threads", "on_fallback"];
+const OF_DEVICE: [&str; 4] = ["device", "threads", "on_fallback", "gpu_memory_mib"];
 const OF_A_PLACE: [&str; 8] = [
     "TENSORCHAIN_CONFIG",
     "TENSORCHAIN_ENDPOINT",
