@@ -116,14 +116,21 @@ impl Gpu {
 
     fn wait(&self, submission: wgpu::SubmissionIndex) -> Result<(), Fault> {
         let timeout = self.timeout();
-        let wait = wgpu::PollType::Wait { submission_index: Some(submission), timeout: Some(timeout) };
-        // Where the driver says meanwhile that the device is lost, wgpu panics: it has no error for that.
-        let waited = self.checked(|device| panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait))))?;
-        let waited = waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))?;
-        waited.map(drop).map_err(|error| match error {
-            wgpu::PollError::Timeout => Fault::Timeout(timeout),
-            error @ wgpu::PollError::WrongSubmissionIndex(..) => Fault::Refused(error.to_string()),
-        })
+        let poll = |submission_index| {
+            let wait = wgpu::PollType::Wait { submission_index, timeout: Some(timeout) };
+            // Where the driver says meanwhile that the device is lost, wgpu panics: it has no error for that.
+            let waited =
+                self.checked(|device| panic::catch_unwind(AssertUnwindSafe(|| device.poll(wait))))?;
+            waited.map_err(|_| Fault::Lost("while waiting for a submission".to_owned()))
+        };
+        match poll(Some(submission))? {
+            Ok(_) => Ok(()),
+            Err(wgpu::PollError::Timeout) => Err(Fault::Timeout(timeout)),
+            // A lost device drops submissions silently, and reports its loss only in a poll for those that it took.
+            Err(error @ wgpu::PollError::WrongSubmissionIndex(..)) => {
+                poll(None).and(Err(Fault::Refused(error.to_string())))
+            }
+        }
     }
 
     fn read(&self, staging: &Lease, words: usize, copied: wgpu::SubmissionIndex) -> Result<Vec<u32>, Fault> {
