@@ -72,7 +72,16 @@ proptest! {
             let offs: Vec<f64> = (0..view.rows()).map(off).collect();
             let spread = offs.iter().copied().fold(f64::MIN, f64::max) - offs.iter().copied().fold(f64::MAX, f64::min);
             let reach = asking.queries[i].reach;
-            prop_assert!(reach == u32::MAX || spread <= f64::from(reach), "{} apart, reach {}", spread, reach);
+            // The reference is rounded too, which shows where the rows are nearly equal and the unit is tiny.
+            let length = |x: &[f32]| x.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
+            let (query, row) = (length(asked.row(i)), view.iter().map(length).fold(0.0, f64::max));
+            let magnitude = match metric {
+                Metric::Dot => query * row,
+                Metric::Cosine => if coding.has_offset(metric) { 1.0 } else { query },
+                Metric::L2 => (query + row) * row,
+            };
+            let allowed = f64::from(reach) + 1e-14 * magnitude * coding.inverse * inverse;
+            prop_assert!(reach == u32::MAX || spread <= allowed, "{} apart, reach {}", spread, reach);
         }
     }
 }
