@@ -31,7 +31,7 @@ pub struct Operation {
 }
 
 const BOTH: &[BackendKind] = &[BackendKind::Scalar, BackendKind::Simd];
-/// On a GPU classes and k-means only of integer codes; see
+/// On a GPU classes only of integer codes, k-means only of dense rows; see
 /// [`Fallback`](crate::Fallback).
 const ALL: &[BackendKind] = &[BackendKind::Scalar, BackendKind::Simd, BackendKind::Gpu];
 
@@ -144,7 +144,7 @@ pub const OPERATIONS: &[Operation] = &[
         shapes: "rows × dim and k × dim → rows entries",
         cost: "O(rows · k · dim)",
         agreement: Agreement::Exact,
-        backends: BOTH,
+        backends: ALL,
     },
     Operation {
         name: "delta",
@@ -160,7 +160,7 @@ pub const OPERATIONS: &[Operation] = &[
         shapes: "rows × dim dense f32 ↔ i8",
         cost: "O(rows · dim)",
         agreement: Agreement::Exact,
-        backends: BOTH,
+        backends: ALL,
     },
     Operation {
         name: "half",

@@ -12,8 +12,10 @@
 
 pub mod all_pairs;
 pub mod conflict_matrix;
+pub mod int8;
 pub mod kmeans;
 pub mod kmeans_seeding;
+pub mod nearest;
 pub mod search;
 pub mod sparse_join;
 pub mod tile;
@@ -75,6 +77,8 @@ pub const SHADERS: &[&Shader] = &[
     &search::SHADER,
     &kmeans::SHADER,
     &kmeans_seeding::SHADER,
+    &nearest::SHADER,
+    &int8::SHADER,
     &all_pairs::SHADER,
     &sparse_join::SHADER,
 ];

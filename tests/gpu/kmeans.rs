@@ -1,12 +1,15 @@
-//! k-means on codes with the device's assignments: the oracle's codebooks.
+//! k-means on codes and on f32 rows with the device's assignments: the oracle's codebooks.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use proptest::prelude::*;
 use tensor_kernels::gpu::Options;
-use tensor_kernels::{Fallback, KMeansCodesOptions, Kernels};
+use tensor_kernels::{
+    Control, Fallback, HalfKind, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions,
+    KernelError, Kernels, Metric,
+};
 
-use crate::rows::scattered;
+use crate::rows::{floats, scattered, view};
 use crate::{by_gpu, kernels, open, options, shared};
 
 fn training(k: usize) -> KMeansCodesOptions {
@@ -73,6 +76,65 @@ fn what_is_wrong_is_for_the_cpu_to_say() {
     assert!(gpu.kmeans_codes(&[-128, 1], 1, &training(1)).is_err());
     let run = gpu.kmeans_codes(&[], 3, &training(4)).unwrap();
     assert_eq!(run.info.fallback, Some(Fallback::TooFew));
+}
+
+#[test]
+fn f32_rows_with_zeros_duplicates_and_an_outlier() {
+    let Some(gpu) = shared() else { return };
+    let (gpu, oracle) = (kernels(gpu), Kernels::scalar().unwrap());
+    for (rows, dim, k, outlier) in [(1, 1, 1, 1.0), (70, 2, 70, 1.0), (200, 33, 66, 1.0), (150, 9, 20, 1e6)] {
+        let mut values = floats(rows * dim, 5);
+        values[0] *= outlier;
+        if rows > 9 {
+            values[3 * dim..4 * dim].fill(0.0);
+            values.copy_within(4 * dim..6 * dim, 6 * dim);
+        }
+        for metric in [Metric::L2, Metric::Cosine] {
+            let options = KMeansOptions { k, max_iterations: 4, seed: 3, metric };
+            let train = |kernels: &Kernels| kernels.kmeans(view(&values, dim), &options).unwrap();
+            assert_eq!(by_gpu(train(&gpu)), train(&oracle).value, "{rows} × {dim} by {metric:?}");
+        }
+    }
+}
+
+#[test]
+fn f32_and_f16_rows_with_every_option() {
+    let Some(gpu) = shared() else { return };
+    let (gpu, oracle) = (kernels(gpu), Kernels::scalar().unwrap());
+    let (values, given) = (floats(130 * 6, 1), floats(5 * 6, 2));
+    let halves = oracle.half_narrow(view(&values, 6), HalfKind::F16).unwrap().value;
+    let weights: Vec<f32> = (0..130u8).map(|row| f32::from(row % 4)).collect();
+    for init in [KMeansInit::PlusPlus, KMeansInit::Random, KMeansInit::Given(view(&given, 6))] {
+        for (rows, metric) in [(view(&values, 6).into(), Metric::L2), (halves.view().into(), Metric::Cosine)]
+        {
+            let mut options = KMeansFitOptions::new(5);
+            (options.init, options.metric, options.weights) = (init, metric, Some(&weights[..]));
+            (options.runs, options.tolerance, options.max_iterations) = (2, 1e-3, 4);
+            let train = |kernels: &Kernels| kernels.kmeans_fit(rows, &options).unwrap();
+            assert_eq!(by_gpu(train(&gpu)), train(&oracle).value, "{init:?} by {metric:?}");
+        }
+    }
+    let by_dot = KMeansOptions { k: 2, metric: Metric::Dot, ..KMeansOptions::default() };
+    assert!(matches!(gpu.kmeans(view(&values, 6), &by_dot), Err(KernelError::UnsupportedMetric { .. })));
+}
+
+#[test]
+fn f32_rows_in_many_parts_and_cancelled_between_them() {
+    let to_cancel = Arc::new(OnceLock::<Control>::new());
+    let armed = Arc::clone(&to_cancel);
+    let cancel = move |_: &mut Vec<Vec<u32>>| armed.get().into_iter().for_each(Control::cancel);
+    let Some(gpu) = open(Options { work: Some(1), tamper: Some(Arc::new(cancel)), ..options() }) else {
+        return;
+    };
+    let (gpu, values) = (kernels(Arc::new(gpu)), floats(300 * 10, 4));
+    let options = KMeansOptions { k: 40, max_iterations: 3, seed: 1, metric: Metric::L2 };
+    let train = |kernels: &Kernels| kernels.kmeans(view(&values, 10), &options);
+    let expected = train(&Kernels::scalar().unwrap()).unwrap().value;
+    assert_eq!(by_gpu(train(&gpu).unwrap()), expected);
+
+    let watched = gpu.with_control(to_cancel.get_or_init(Control::new));
+    assert_eq!(train(&watched), Err(KernelError::Cancelled));
+    assert_eq!(by_gpu(train(&gpu).unwrap()), expected, "cancelling is no fault");
 }
 
 proptest! {

@@ -1,7 +1,7 @@
 //! Rows for the tests of the GPU: deltas and bytes of given shapes whose pairs are of every class.
 
 use proptest::prelude::*;
-use tensor_kernels::{DeltaBatch, DeltaVector, KeySets, SparseVec};
+use tensor_kernels::{DeltaBatch, DeltaVector, DenseView, KeySets, SparseVec};
 
 /// Numbers that are the same everywhere and look like none in particular.
 pub fn scattered(seed: u32) -> impl FnMut() -> u32 {
@@ -10,6 +10,28 @@ pub fn scattered(seed: u32) -> impl FnMut() -> u32 {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         state >> 16
     }
+}
+
+/// Values in −1..1.
+pub fn floats(count: usize, seed: u32) -> Vec<f32> {
+    let mut draw = scattered(seed);
+    (0..count).map(|_| draw() as f32 / 32_768.0 - 1.0).collect()
+}
+
+/// Rows of `dim` values.
+pub fn view(values: &[f32], dim: usize) -> DenseView<'_> {
+    DenseView::new(values, values.len() / dim, dim).unwrap()
+}
+
+/// Values that tie, nearly tie, or have any magnitude.
+pub fn awkward() -> impl Strategy<Value = f32> {
+    let extremes = [f32::MAX, f32::MIN, f32::from_bits(1), f32::MIN_POSITIVE, -0.0, 1.0f32.next_up()];
+    prop_oneof![
+        8 => (-3i8..=3).prop_map(f32::from),
+        8 => -1.0f32..1.0,
+        1 => prop::sample::select(extremes.to_vec()),
+        1 => any::<f32>().prop_filter("finite", |x| x.is_finite()),
+    ]
 }
 
 /// Deltas of which about `filled` of 100 positions are not zero, every seventh row like the one before it.

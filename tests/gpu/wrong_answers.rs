@@ -1,4 +1,4 @@
-//! Answers of search, k-means and Jaccard pairs that were spoiled on the way are found: the CPU's answer is given, the
+//! Answers of search, k-means, codebook lookup, int8 and Jaccard pairs that were spoiled on the way are found: the CPU's answer is given, the
 //! reason told, the device out of use.
 
 use std::fmt::Debug;
@@ -7,12 +7,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tensor_kernels::gpu::Options;
 use tensor_kernels::{
-    BackendKind, Decimal, DenseView, Fallback, KMeansCodesOptions, Kernels, Metric, Pairs, Point,
-    RecentEntries, RowMask, Run, SearchOptions, Similarity, SparseBatch, SparseJoinOptions, Wanted,
+    BackendKind, Codebook, ConsensusCodebook, Decimal, DenseView, Fallback, Int8Mode, KMeansCodesOptions,
+    KMeansOptions, Kernels, Metric, Pairs, Point, RecentEntries, RowMask, Run, SearchOptions, Similarity,
+    SparseBatch, SparseJoinOptions, Wanted,
 };
 
 use crate::check_regions::{book_and_vectors, regions};
-use crate::rows::scattered;
+use crate::rows::{deltas, floats, scattered, view};
 use crate::sparse_join::related;
 use crate::{by_gpu, kernels, open, options};
 
@@ -143,6 +144,54 @@ fn clusters() {
             |readings| of_sample(readings, |readings| readings.truncate(15)),
         ],
         |kernels| kernels.kmeans_codes(&codes, 5, &options).unwrap(),
+    );
+}
+
+/// Replaces each row's candidates by one wrong entry, and keeps the sum of its list's words and so the checksums. A list is
+/// two checksums, a count and 13 entries.
+fn wrong_choices(readings: &mut [Vec<u32>]) {
+    for list in readings[0].chunks_exact_mut(16) {
+        let sum = list[2..].iter().sum::<u32>();
+        let wrong = (0..).find(|id| !list[3..].contains(id)).unwrap();
+        list[2..].fill(0);
+        (list[2], list[3], list[15]) = (1, wrong, sum.wrapping_sub(1 + wrong));
+    }
+}
+
+#[test]
+fn nearest_entries() {
+    let (book, values) = (Codebook::new(Metric::L2, 20, 5, floats(20 * 5, 1)).unwrap(), floats(100 * 5, 2));
+    check(
+        &[
+            |readings| readings[0][16 * 70 + 3] ^= 1,
+            // An empty list with the right checksums.
+            |readings| (readings[0][2], readings[0][15]) = (0, readings[0][2] + readings[0][15]),
+            |readings| wrong_choices(readings),
+        ],
+        |kernels| kernels.quantize(&book, view(&values, 5)).unwrap(),
+    );
+    let codes = floats(20 * 5, 3).iter().map(|x| (x * 127.0) as i8).collect();
+    let (book, delta) = (ConsensusCodebook::new(5, -7, codes, 1).unwrap(), deltas(1, 5, 100, 4));
+    check(&[|readings| wrong_choices(readings)], |kernels| {
+        kernels.quantize_deltas(&book, &delta, Metric::Cosine).unwrap()
+    });
+    let options = KMeansOptions { k: 20, max_iterations: 3, seed: 1, metric: Metric::L2 };
+    check(&[|readings| wrong_choices(readings)], |kernels| {
+        kernels.kmeans(view(&values, 5), &options).unwrap()
+    });
+}
+
+#[test]
+fn int8_codes() {
+    let values = floats(100 * 8, 1);
+    check(
+        // The codes; then two checksums and the bits of the fours in doubt.
+        &[
+            |readings| readings[0][199] ^= 1 << 8,
+            // An even number of highest bits leaves the checksums as they are, so only the sample notices.
+            |readings| readings[0].iter_mut().for_each(|word| *word ^= 1 << 31),
+        ],
+        |kernels| kernels.int8_quantize(view(&values, 8), Int8Mode::MinMax),
     );
 }
 

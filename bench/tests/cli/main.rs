@@ -112,7 +112,9 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
         "check_regions",
         "conflict_matrix",
         "cosine_classes",
+        "int8",
         "kmeans",
+        "quantize",
         "search",
         "sparse_join",
     ];

@@ -1,6 +1,6 @@
 //! Decides from shapes alone, without opening the device, which requests it supports.
 
-use super::{conflict_matrix, cosine_classes, kmeans, search, sparse_join};
+use super::{conflict_matrix, cosine_classes, int8, kmeans, nearest, search, sparse_join};
 use crate::accelerator::{Request, Task};
 use crate::run::Fallback;
 
@@ -24,12 +24,22 @@ pub(super) fn accepts(least_pairs: u64, request: &Request<'_>) -> Result<(), Fal
 /// The same for a task.
 pub(super) fn accepts_task(least_pairs: u64, task: &Task<'_>) -> Result<(), Fallback> {
     match *task {
+        Task::Int8Quantize(rows) => int8::is_for_gpu(least_pairs, rows),
+        // Dimensions that differ are for the CPU to report.
+        Task::Quantize(book, rows) if book.dim() != rows.dim() => Err(Fallback::NoVersion),
+        Task::QuantizeDeltas(book, deltas) if book.dim() != deltas.dim() => Err(Fallback::NoVersion),
+        Task::Quantize(book, rows) => nearest::is_for_gpu(least_pairs, rows.rows(), book.len(), rows.dim()),
+        // No minimum: a block has one delta, and a node that is told to use the GPU computes its code there.
+        Task::QuantizeDeltas(book, deltas) => {
+            nearest::is_for_gpu(0, deltas.rows(), book.len(), deltas.dim() as usize)
+        }
+        Task::KMeans { rows, dim, k, .. } => nearest::is_for_gpu(least_pairs, rows, k.min(rows), dim),
         Task::SparseJoin(pairs, similarity, at_least) => {
             sparse_join::is_for_gpu(least_pairs, &pairs, similarity, at_least)
         }
         Task::CheckRegions { checks, .. } if checks.iter().any(|(_, region)| region.codebook().is_some()) => {
             Ok(())
         }
-        _ => Err(Fallback::NoVersion),
+        Task::CheckRegions { .. } => Err(Fallback::NoVersion),
     }
 }

@@ -14,19 +14,19 @@ use super::first_use::{self, FirstUse};
 use super::memory::Memory;
 use super::pipelines::Pipelines;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, kmeans, known_answers, link, rate, search,
-    sparse_join,
+    all_pairs, check_regions, conflict_matrix, cosine_classes, int8, kmeans, known_answers, link, nearest,
+    quantize, rate, search, sparse_join,
 };
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
-use crate::kmeans::{CodePoints, KMeansCodes, KMeansCodesOptions};
+use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::platform::isa::{Isa, Level};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
+    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds, Watch,
 };
 
 /// A GPU that has passed its self-tests. Share one among all threads.
@@ -419,6 +419,50 @@ impl Accelerator for Gpu {
         self.answer(|gpu| {
             gpu.first_use.kmeans.pass(|| first_use::kmeans_codes(gpu, level))?;
             kmeans::kmeans_codes(gpu, level, points, dim, options)
+        })
+    }
+
+    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
+        let watch = Watch::claim();
+        nearest::is_for_gpu(self.options.least_pairs, rows.rows(), options.k.min(rows.rows()), rows.dim())?;
+        let level = level()?;
+        let trained = self.answer(|gpu| {
+            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
+            kmeans::dense::kmeans(gpu, level, rows, options, watch)
+        })?;
+        // Invalid input is for the CPU to report.
+        trained.map_err(|_| Fallback::NoVersion)
+    }
+
+    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let watch = Watch::claim();
+        self.accepts_task(&Task::Quantize(book, rows))?;
+        let level = level()?;
+        self.answer(|gpu| {
+            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
+            quantize::quantize(gpu, level, book, rows, &watch)
+        })
+    }
+
+    fn quantize_deltas(
+        &self,
+        book: &ConsensusCodebook,
+        deltas: &DeltaBatch,
+        metric: Metric,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.accepts_task(&Task::QuantizeDeltas(book, deltas))?;
+        let level = level()?;
+        self.answer(|gpu| {
+            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
+            quantize::quantize_deltas(gpu, book, deltas, metric)
+        })
+    }
+
+    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
+        self.accepts_task(&Task::Int8Quantize(rows))?;
+        self.answer(|gpu| {
+            gpu.first_use.int8.pass(|| first_use::int8(gpu))?;
+            int8::quantize(gpu, rows, mode)
         })
     }
 

@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Release};
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::{all_pairs, kmeans, search};
+use super::{all_pairs, int8, kmeans, quantize, search};
 use crate::corpus::Corpus;
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    ByteView, Decimal, DenseView, KernelError, Metric, Pairs, SearchOptions, SearchRows, Similarity,
-    SparseBatch, Wanted,
+    ByteView, Codebook, Decimal, DenseView, Int8Mode, Int8Rows, KernelError, Metric, Pairs, SearchOptions,
+    SearchRows, Similarity, SparseBatch, Wanted, Watch,
 };
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
@@ -24,6 +24,8 @@ const SHAPES: [(usize, usize); 3] = [(3, 1), (65, 67), (200, 1_100)];
 pub(super) struct FirstUse {
     pub(super) search: Once,
     pub(super) kmeans: Once,
+    pub(super) nearest: Once,
+    pub(super) int8: Once,
     jaccard_pairs: Once,
     cosine_pairs: Once,
 }
@@ -85,6 +87,46 @@ pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let points = CodePoints::new(&codes, dim, &options).map_err(refused)?;
         let found = kmeans::kmeans_codes(gpu, level, points, dim, &options)?;
         if found != scalar::kmeans_codes::kmeans_codes(&codes, dim, &options).map_err(refused)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Looks up nearest entries by every metric, which tests the filter of deltas and of f32 k-means too.
+pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
+    for (rows, entries, dim) in [(3, 2, 1), (65, 70, 19), (5, 4, 1_100)] {
+        let values: Vec<f32> = codes(rows + entries, dim, -127).into_iter().map(f32::from).collect();
+        let (book, asked) = values.split_at(entries * dim);
+        // Rows both longer and shorter than the entries.
+        let asked: Vec<f32> = (0..).zip(asked).map(|(at, x)| x * [0.3, 1.0, 2.5][at / dim % 3]).collect();
+        let asked = DenseView::new(&asked, rows, dim).map_err(refused)?;
+        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+            let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
+            let found = quantize::quantize(gpu, level, &book, asked, &Watch::default())?;
+            if found != scalar::quantize::quantize(&book, asked) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Rounds rows of every magnitude: denormal, with ties, far from zero, and near the greatest f32.
+pub(super) fn int8(gpu: &Gpu) -> Result<bool, Fault> {
+    let (rows, dim) = (35, 67);
+    let maps =
+        [(1e-44, 0.0), (1e-20, 0.0), (0.5, 0.25), (1.0, 1.0), (1e-3, -900.0), (0.37, 3.0), (2e36, 0.0)];
+    let value = |(at, code): (usize, i8)| {
+        let (step, offset) = maps[at / dim % maps.len()];
+        f32::from(code) * step + offset
+    };
+    let values: Vec<f32> = codes(rows, dim, -127).into_iter().enumerate().map(value).collect();
+    let view = DenseView::new(&values, rows, dim).map_err(refused)?;
+    for mode in [Int8Mode::Symmetric, Int8Mode::MinMax] {
+        let mut expected = Int8Rows::zeroed_like(mode, rows, dim);
+        scalar::int8::quantize(view, &mut expected);
+        if int8::quantize(gpu, view, mode)? != expected {
             return Ok(false);
         }
     }

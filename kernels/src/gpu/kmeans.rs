@@ -3,8 +3,9 @@
 //!
 //! Rows stay in its memory; a round of Lloyd's sends centroids there and assignments back. Means are the CPU's, and so
 //! are some assignments that the device cannot foresee: those that differ give it away. Its products are covered by
-//! checksums (`tile_rows.rs`).
+//! checksums (`tile_rows.rs`). `dense.rs` has k-means on f32 rows.
 
+pub(super) mod dense;
 mod seeding;
 
 use std::ops::Range;

@@ -9,12 +9,12 @@ use super::device::{Gpu, OpenError, Options};
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
-use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
+use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
+    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
 };
 
 /// Name of the environment variable that, set to `1`, lets [`LazyGpu`] open an adapter that computes on the CPU.
@@ -113,6 +113,27 @@ impl Accelerator for LazyGpu {
         options: &KMeansCodesOptions,
     ) -> Result<KMeansCodes, Fallback> {
         self.gpu()?.kmeans_codes(codes, dim, options)
+    }
+
+    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
+        self.gpu()?.kmeans(rows, options)
+    }
+
+    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.gpu()?.quantize(book, rows)
+    }
+
+    fn quantize_deltas(
+        &self,
+        book: &ConsensusCodebook,
+        deltas: &DeltaBatch,
+        metric: Metric,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.gpu()?.quantize_deltas(book, deltas, metric)
+    }
+
+    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
+        self.gpu()?.int8_quantize(rows, mode)
     }
 
     fn all_pairs(

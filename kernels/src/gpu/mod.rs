@@ -1,8 +1,8 @@
 //! Kernels on a graphics processor, through wgpu.
 //!
 //! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
-//! every backend uses. The one exception is k-means on codes, where the GPU's initial centroids and assignments are
-//! used after checksums and a sample of 16 rows per iteration. Three checks guard against missing candidates:
+//! every backend uses. The exceptions are int8 codes that are clear of a tie, and the initial centroids and assignments
+//! of k-means on codes: they are used after checksums and a sample of 16 rows. Three checks guard against missing candidates:
 //! known-answer tests (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run
 //! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded
 //! and the CPU computes. The [`Gpu`] is then disabled permanently, unless it ran out of memory for the first time. A
@@ -43,6 +43,7 @@
 //! | `pair_lists.rs`, `unit_rows.rs` | lists of the pairs above a threshold; directions as rows of bytes |
 //! | `sparse_join.rs`, `check_regions.rs` | the operations on those lists |
 //! | `conflict_matrix.rs`, `cosine_classes.rs`, `search.rs`, `kmeans.rs`, `all_pairs.rs` | the operations |
+//! | `int8.rs`, `quantize.rs`, `nearest.rs` | int8 codes; codebook lookup, and the filter that it shares with f32 k-means |
 
 mod accepts;
 mod adapters;
@@ -56,13 +57,16 @@ mod cosine_classes;
 mod device;
 mod fault;
 mod first_use;
+mod int8;
 mod kmeans;
 mod known_answers;
 mod lazy;
 mod link;
 mod memory;
+mod nearest;
 mod pair_lists;
 mod pipelines;
+mod quantize;
 mod rate;
 mod regions;
 mod resident_rows;

@@ -242,6 +242,15 @@ impl Secret {
         [(z >> 32) as u32 | 1, z as u32 | 1]
     }
 
+    /// Rows of so many for the CPU to compute again: 16 that a device cannot foresee, or all if there are no more.
+    pub(super) fn sample(rows: usize) -> Vec<usize> {
+        const SAMPLE: usize = 16;
+        let secret = Self::new();
+        (0..rows.min(SAMPLE))
+            .map(|draw| if rows > SAMPLE { secret.row_of(rows, draw) } else { draw })
+            .collect()
+    }
+
     /// A row of so many, for each number another one. Weights are odd: among an even number they would never name an even row.
     pub(super) fn row_of(&self, rows: usize, number: usize) -> usize {
         (self.weights(number)[0] >> 1) as usize % rows

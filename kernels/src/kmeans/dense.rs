@@ -105,6 +105,13 @@ impl<'a> DensePoints<'a> {
         self.view.dim()
     }
 
+    /// All rows, as [`row`](Self::row) gives them.
+    #[cfg(feature = "gpu")]
+    pub(crate) fn view(&self) -> DenseView<'_> {
+        let normalized = self.normalized.as_ref();
+        normalized.map_or(self.view, |rows| DenseView::from_checked(rows, self.rows(), self.dim()))
+    }
+
     pub(crate) fn row(&self, row: usize) -> &[f32] {
         match &self.normalized {
             Some(rows) => &rows[row * self.dim()..(row + 1) * self.dim()],

@@ -17,7 +17,7 @@ pub(crate) fn quantize(rows: DenseView<'_>, out: &mut Int8Rows) {
 }
 
 /// The least and the greatest value of a row; zeros for an empty one. Zeros are +0.
-fn extremes(row: &[f32]) -> (f32, f32) {
+pub(crate) fn extremes(row: &[f32]) -> (f32, f32) {
     let first = row.first().copied().unwrap_or(0.0);
     let (least, greatest) =
         row.iter().fold((first, first), |(least, greatest), &x| (least.min(x), greatest.max(x)));

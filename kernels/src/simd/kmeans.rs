@@ -60,6 +60,11 @@ impl<'a> Rows<'a> {
         let bytes = bytes.collect();
         Self { level, points, frame, bytes, watch }
     }
+
+    #[cfg(feature = "gpu")]
+    pub(crate) const fn points(&self) -> &DensePoints<'a> {
+        &self.points
+    }
 }
 
 impl Points for Rows<'_> {

@@ -136,7 +136,7 @@ fn a_gpu_builds_the_same_chain() {
         let all = caps["operations"].as_array().unwrap();
         all.iter().find(|operation| operation["name"] == name).unwrap()["runs_on"].clone()
     };
-    assert_eq!((runs_on("conflict_matrix"), runs_on("int8")), ("gpu".into(), "simd".into()));
+    assert_eq!(["conflict_matrix", "int8", "quantize", "half"].map(runs_on), ["gpu", "gpu", "gpu", "simd"]);
 
     let (expected, _) = answer(dir.path(), "", &[]);
     let (same, device) = answer(dir.path(), "", &["--device", "gpu"]);

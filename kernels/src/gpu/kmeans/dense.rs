@@ -1,0 +1,132 @@
+//! k-means on f32 rows. The rows stay on the device, which lists the centroids that can be nearest to each in every
+//! iteration (`nearest.rs`). The CPU decides among them, and computes the first centroids and the means.
+
+use std::sync::OnceLock;
+
+use rayon::prelude::*;
+
+use super::super::device::Gpu;
+use super::super::fault::Fault;
+use super::super::nearest::{Filter, Part, Shortlist, Source};
+use super::super::quantize::on_cpu;
+use super::super::tile_rows::Secret;
+use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansFitOptions, Points, fit, for_metric, nearest};
+use crate::platform::isa::Level;
+use crate::simd::kmeans::Rows as CpuRows;
+use crate::types::{Codebook, DenseView, KernelError, Metric, Watch};
+
+/// Clusters the rows: the answer of every backend. The inner error is the call's own: invalid input, or cancellation.
+pub(in crate::gpu) fn kmeans(
+    gpu: &Gpu,
+    level: Level,
+    rows: DenseView<'_>,
+    options: &KMeansFitOptions<'_>,
+    watch: Watch,
+) -> Result<Result<KMeans, KernelError>, Fault> {
+    let given = options.init.centroids().map_or(Ok(Vec::new()), |given| for_metric(given, options.metric));
+    let (points, given) = match (DensePoints::new(rows, options.metric), given) {
+        (Ok(points), Ok(given)) => (points.weighted(options.weights).covering(&given), given),
+        (Err(error), _) | (_, Err(error)) => return Ok(Err(error)),
+    };
+    let (dim, source) = (points.dim(), Source::Dense(points.view()));
+    // Spherical k-means, too, assigns by distance: its rows and centroids are normalised.
+    let filter = Filter::new(gpu, Metric::L2, source);
+    let k = options.k.min(points.rows()).max(given.len() / dim);
+    let ranges = filter.parts(points.rows(), k).take_while(|_| !watch.is_cancelled());
+    let parts = ranges.map(|range| filter.part(source, range)).collect::<Result<_, _>>()?;
+    let rows =
+        Rows { level, cpu: CpuRows::pack(level, points, watch), filter, parts, fault: OnceLock::new() };
+    let trained = fit(&rows, dim, options, &given);
+    rows.fault.into_inner().map_or(Ok(trained), Err)
+}
+
+struct Rows<'a> {
+    level: Level,
+    cpu: CpuRows<'a>,
+    filter: Filter<'a>,
+    parts: Vec<Part>,
+    /// The first fault. After it all rows go to centroid 0, which soon ends the training.
+    fault: OnceLock<Fault>,
+}
+
+impl Rows<'_> {
+    /// The nearest centroid of each row; `None` once the call is cancelled.
+    fn nearest(&self, centroids: &[f32]) -> Result<Option<Vec<u32>>, Fault> {
+        let rows = self.cpu.points().view();
+        let book = Codebook::new(Metric::L2, centroids.len() / rows.dim(), rows.dim(), centroids.to_vec());
+        // Centroids are finite.
+        let book = book.map_err(|error| Fault::Refused(error.to_string()))?;
+        let entries = self.filter.entries(Source::Dense(book.view()))?;
+        let decide = |(row, list): (usize, &Shortlist)| match list.ids()? {
+            &[only] => Some(only),
+            ids => Some(nearest(rows.row(row), centroids, ids.iter().copied())),
+        };
+        let mut found = Vec::with_capacity(rows.rows());
+        for part in &self.parts {
+            if self.watch().is_cancelled() {
+                break;
+            }
+            let lists = self.filter.shortlists(part, &entries)?;
+            let numbers = (found.len()..rows.rows()).into_par_iter();
+            let mut ids: Vec<Option<u32>> = numbers.zip(&lists).map(decide).collect();
+            // Rows without a list go to the CPU part by part, which bounds their copy.
+            let open: Vec<usize> =
+                (0..ids.len()).filter(|&at| ids[at].is_none()).map(|at| found.len() + at).collect();
+            for (row, entry) in open.iter().zip(on_cpu(self.level, &book, rows, &open)) {
+                ids[row - found.len()] = entry.map(|entry| entry.row);
+            }
+            found.extend(ids.into_iter().flatten());
+        }
+        if self.watch().is_cancelled() {
+            return Ok(None);
+        }
+        let sample = Secret::sample(rows.rows());
+        let expected = on_cpu(self.level, &book, rows, &sample).into_iter().flatten().map(|entry| entry.row);
+        if sample.iter().map(|&row| found[row]).eq(expected) {
+            Ok(Some(found))
+        } else {
+            Err(Fault::Mismatch("a nearest centroid"))
+        }
+    }
+}
+
+impl Points for Rows<'_> {
+    type Value = f32;
+    type Weight = f32;
+    type Deviation = f64;
+
+    fn rows(&self) -> usize {
+        self.cpu.rows()
+    }
+
+    fn gather(&self, rows: &[usize]) -> Vec<f32> {
+        self.cpu.gather(rows)
+    }
+
+    fn watch(&self) -> Watch {
+        self.cpu.watch()
+    }
+
+    fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
+        self.cpu.distances(candidates, nearest, out, sums);
+    }
+
+    fn assign(&self, centroids: &[f32]) -> Vec<u32> {
+        if self.fault.get().is_none() {
+            match self.nearest(centroids) {
+                Ok(Some(found)) => return found,
+                Ok(None) => {}
+                Err(fault) => _ = self.fault.set(fault),
+            }
+        }
+        vec![0; self.rows()]
+    }
+
+    fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
+        self.cpu.update(clusters, changed, centroids);
+    }
+
+    fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
+        self.cpu.deviations(centroids, assignments)
+    }
+}

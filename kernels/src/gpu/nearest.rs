@@ -1,0 +1,190 @@
+//! The filter of codebook lookup and f32 k-means: the device lists the entries that can be nearest to each row.
+//!
+//! `nearest/coded.rs` proves that the nearest entry and its ties are in the list. A row with too many candidates gets no
+//! list, and the CPU compares it with all entries. The checksums (`tile_rows.rs`) cover the products, all that the device
+//! read, and the lists as it wrote them. Callers check its choice on a sample of rows.
+
+mod coded;
+
+use std::ops::Range;
+
+use rayon::prelude::*;
+use tensor_shaders::nearest::{Job, List, SHADER, SHORTLIST, Terms};
+use tensor_shaders::tile::SIDE;
+use wgpu::BufferUsages;
+
+pub(super) use self::coded::Source;
+use self::coded::{Coded, Frame};
+use super::device::Gpu;
+use super::fault::Fault;
+use super::memory::{Lease, buffer_size};
+use super::submit::Dispatch;
+use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums, weighted};
+use crate::run::Fallback;
+use crate::types::Metric;
+
+/// The greatest dimension: products stay within ±2³⁰.
+const MOST_DIMENSIONS: usize = 1 << 16;
+/// One workgroup meets all entries, so more would take too long for one submission.
+const MOST_ENTRIES: usize = 1 << 16;
+/// Bytes of codes in one part, which bounds the memory of a lookup.
+const MOST_PART_BYTES: usize = 32 << 20;
+
+/// Whether there is a version for this shape, of at least so many pairs of a row and an entry.
+pub(super) fn is_for_gpu(least_pairs: u64, rows: usize, entries: usize, dim: usize) -> Result<(), Fallback> {
+    match (rows as u64).saturating_mul(entries as u64) {
+        _ if dim > MOST_DIMENSIONS => Err(Fallback::TooWide),
+        _ if entries > MOST_ENTRIES => Err(Fallback::NoVersion),
+        pairs if dim == 0 || pairs < least_pairs.max(1) => Err(Fallback::TooFew),
+        _ => Ok(()),
+    }
+}
+
+/// Codes rows and entries alike, and sends them to the device.
+pub(super) struct Filter<'a> {
+    gpu: &'a Gpu,
+    frame: Frame,
+    row_bytes: usize,
+}
+
+/// Entries on the device.
+pub(super) struct Entries {
+    job: Lease,
+    codes: Lease,
+    infos: Lease,
+    count: usize,
+    worst: Coded,
+    sums: WeightedSums,
+    /// Σ weight · offset.
+    offsets: [u32; 2],
+}
+
+/// Consecutive rows on the device: one submission's work.
+pub(super) struct Part {
+    codes: Lease,
+    rows: Vec<Coded>,
+    /// Also of the rows that pad the last tile.
+    weights: Vec<[u32; 2]>,
+    sums: WeightedSums,
+}
+
+/// The candidates of one row.
+pub(super) struct Shortlist(List);
+
+impl Shortlist {
+    /// The entries that can be nearest, ascending; `None` if they are too many.
+    pub(super) fn ids(&self) -> Option<&[u32]> {
+        self.0.ids.get(..self.0.count as usize)
+    }
+}
+
+impl<'a> Filter<'a> {
+    /// A filter for vectors that lie around `typical`.
+    pub(super) fn new(gpu: &'a Gpu, metric: Metric, typical: Source<'_>) -> Self {
+        let row_bytes = WORD_BYTES * TileRows::words_of_bytes(typical.dim());
+        Self { gpu, frame: Frame::new(metric, typical), row_bytes }
+    }
+
+    /// Cuts so many rows into parts that may each meet so many entries.
+    pub(super) fn parts(&self, rows: usize, entries: usize) -> impl Iterator<Item = Range<usize>> + use<> {
+        let by_bytes = self.gpu.part_bytes().min(MOST_PART_BYTES) / (SIDE * self.row_bytes);
+        let step =
+            by_bytes.min(self.gpu.most_tiles(entries.next_multiple_of(SIDE), self.row_bytes)).max(1) * SIDE;
+        (0..rows).step_by(step).map(move |first| first..rows.min(first + step))
+    }
+
+    /// Sends entries, of which there is at least one.
+    pub(super) fn entries(&self, entries: Source<'_>) -> Result<Entries, Fault> {
+        let count = entries.rows();
+        let wanted = buffer_size((count.next_multiple_of(SIDE) * self.row_bytes) as u64);
+        let allowed = self.gpu.bindable_bytes();
+        if wanted > allowed {
+            return Err(Fault::OverCap { wanted, allowed });
+        }
+        let (coded, worst) = self.frame.entries(entries);
+        let job = Job { words: coded.words() as u32, entries: count as u32 };
+        Ok(Entries {
+            job: self.gpu.memory().upload(self.gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?,
+            codes: self.upload(bytemuck::cast_slice(&coded.fours))?,
+            infos: self.upload(bytemuck::cast_slice(&coded.infos))?,
+            count,
+            worst,
+            sums: coded.sums(),
+            offsets: weighted(coded.infos.iter().map(|info| (info.value.cast_unsigned(), info.weights))),
+        })
+    }
+
+    /// Sends one of the [`parts`](Self::parts).
+    pub(super) fn part(&self, rows: Source<'_>, range: Range<usize>) -> Result<Part, Fault> {
+        let (coded, rows) = self.frame.rows(rows, range);
+        let weights = coded.infos.iter().map(|info| info.weights).collect();
+        Ok(Part {
+            codes: self.upload(bytemuck::cast_slice(&coded.fours))?,
+            rows,
+            weights,
+            sums: coded.sums(),
+        })
+    }
+
+    /// The candidates of each row of a part.
+    pub(super) fn shortlists(&self, part: &Part, entries: &Entries) -> Result<Vec<Shortlist>, Fault> {
+        let terms_of = |(row, &weights): (usize, &[u32; 2])| {
+            let terms = part.rows.get(row).map(|&row| self.frame.terms(row, entries.worst));
+            Terms { weights, ..terms.unwrap_or_default() }
+        };
+        let terms: Vec<Terms> = part.weights.iter().enumerate().map(terms_of).collect();
+        let mut lists = self.submit(part, entries, &terms)?;
+
+        let found = lists.iter().fold([0u32; 2], |sums, list| add(sums, list.checksums));
+        let of_rows = weighted(terms.iter().zip(&lists).map(|(terms, list)| {
+            let words = [terms.by_product, terms.by_offset, terms.reach, list.count];
+            (words.into_iter().chain(list.ids).fold(0, u32::wrapping_add), terms.weights)
+        }));
+        let row_weights = part.weights.iter().copied().fold([0; 2], add);
+        let of_offsets = [0, 1].map(|k| row_weights[k].wrapping_mul(entries.offsets[k]));
+        if found != add(part.sums.checksums(&entries.sums), add(of_rows, of_offsets)) {
+            return Err(Fault::Mismatch("the checksums of nearest entries"));
+        }
+
+        lists.truncate(part.rows.len());
+        let is_possible = |list: &mut List| {
+            list.ids.get_mut(..list.count as usize).is_none_or(|ids| {
+                ids.sort_unstable();
+                ids.is_sorted_by(|a, b| a < b) && ids.last().is_some_and(|&id| (id as usize) < entries.count)
+            })
+        };
+        if lists.par_iter_mut().all(is_possible) {
+            Ok(lists.into_iter().map(Shortlist).collect())
+        } else {
+            Err(Fault::Mismatch("a list of entries that is empty, out of range or has one twice"))
+        }
+    }
+
+    /// The device's list for each of `terms`.
+    fn submit(&self, part: &Part, entries: &Entries, terms: &[Terms]) -> Result<Vec<List>, Fault> {
+        let gpu = self.gpu;
+        let rows = self.upload(bytemuck::cast_slice(terms))?;
+        let words = terms.len() * size_of::<List>() / WORD_BYTES;
+        let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC;
+        let found = gpu.memory().lease(gpu, (words * WORD_BYTES) as u64, usage)?;
+        let dispatch = Dispatch {
+            pipeline: &gpu.pipelines().get(gpu, &SHADER, SHORTLIST)?,
+            bindings: &[&entries.job, &part.codes, &entries.codes, &rows, &entries.infos, &found],
+            // At most 2^13: a tile has 2^12 bytes or more.
+            workgroups: ((terms.len() / SIDE) as u32, 1),
+            cleared: &[],
+        };
+        match &gpu.submit(&[dispatch], &[(&found, 0, words)])?[..] {
+            [lists] if lists.len() == words => Ok(bytemuck::pod_collect_to_vec(lists)),
+            _ => Err(Fault::Mismatch("a truncated readback")),
+        }
+    }
+
+    fn upload(&self, bytes: &[u8]) -> Result<Lease, Fault> {
+        self.gpu.memory().upload(self.gpu, bytes, BufferUsages::STORAGE)
+    }
+}
+
+const fn add(a: [u32; 2], b: [u32; 2]) -> [u32; 2] {
+    [a[0].wrapping_add(b[0]), a[1].wrapping_add(b[1])]
+}

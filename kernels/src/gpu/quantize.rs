@@ -1,0 +1,93 @@
+//! The nearest codebook entry of f32 rows and of deltas: the device lists candidates (`nearest.rs`), and the CPU decides.
+
+use rayon::prelude::*;
+
+use super::device::Gpu;
+use super::fault::Fault;
+use super::nearest::{Filter, Source};
+use super::tile_rows::Secret;
+use crate::corpus::Corpus;
+use crate::exact::DeltaRow;
+use crate::platform::isa::Level;
+use crate::simd;
+use crate::types::{
+    Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted,
+    Watch,
+};
+
+/// The nearest entry of each row: the answer of every backend, unless the call is cancelled.
+pub(super) fn quantize(
+    gpu: &Gpu,
+    level: Level,
+    book: &Codebook,
+    rows: DenseView<'_>,
+    watch: &Watch,
+) -> Result<Vec<Option<Neighbor>>, Fault> {
+    let filter = Filter::new(gpu, book.metric(), Source::Dense(book.view()));
+    let entries = filter.entries(Source::Dense(book.view()))?;
+    let mut candidates = Vec::with_capacity(rows.rows());
+    watch.begin(rows.rows() as u64);
+    for range in filter.parts(rows.rows(), book.len()) {
+        if watch.is_cancelled() {
+            return Ok(Vec::new());
+        }
+        let lists = filter.shortlists(&filter.part(Source::Dense(rows), range)?, &entries)?;
+        candidates.extend(lists.iter().map(|list| list.ids().map(<[u32]>::to_vec)));
+        watch.advance(lists.len() as u64);
+    }
+    let (corpus, options) =
+        (Corpus::unpacked(book.view()), SearchOptions::new(book.metric(), Wanted::Top(1)));
+    let found = simd::search::among(level, corpus.view(), rows.into(), &options, candidates);
+    let found: Vec<_> = found.iter().map(|nearest| nearest.first().copied()).collect();
+    let sample = Secret::sample(rows.rows());
+    let expected = on_cpu(level, book, rows, &sample);
+    if sample.iter().map(|&row| found[row]).eq(expected) {
+        Ok(found)
+    } else {
+        Err(Fault::Mismatch("a nearest entry"))
+    }
+}
+
+/// The nearest entry of some rows, without the device.
+pub(super) fn on_cpu(
+    level: Level,
+    book: &Codebook,
+    rows: DenseView<'_>,
+    some: &[usize],
+) -> Vec<Option<Neighbor>> {
+    let rows = SearchRows::from(rows);
+    simd::quantize::quantize(level, book, rows.view_of(&rows.gather(some.iter().copied())))
+}
+
+/// The nearest entry of each delta: the answer of every backend.
+pub(super) fn quantize_deltas(
+    gpu: &Gpu,
+    book: &ConsensusCodebook,
+    deltas: &DeltaBatch,
+    metric: Metric,
+) -> Result<Vec<Option<Neighbor>>, Fault> {
+    let all: Vec<u32> = (0..).take(book.len()).collect();
+    let nearest = |row: usize, ids: &[u32]| {
+        let delta = DeltaRow::of(deltas, row);
+        delta.nearest(
+            book,
+            metric,
+            ids.iter().map(|&id| (id as usize, delta.dot(book.codes_of(id as usize)))),
+        )
+    };
+    let filter = Filter::new(gpu, metric, Source::Codes(book));
+    let entries = filter.entries(Source::Codes(book))?;
+    let mut found = Vec::with_capacity(deltas.rows());
+    for range in filter.parts(deltas.rows(), book.len()) {
+        let lists = filter.shortlists(&filter.part(Source::Deltas(deltas), range.clone())?, &entries)?;
+        found.par_extend(
+            lists.par_iter().zip(range).map(|(list, row)| nearest(row, list.ids().unwrap_or(&all))),
+        );
+    }
+    let is_right = |row: usize| found[row] == nearest(row, &all);
+    if Secret::sample(deltas.rows()).into_iter().all(is_right) {
+        Ok(found)
+    } else {
+        Err(Fault::Mismatch("a nearest entry"))
+    }
+}
