@@ -1,3 +1,5 @@
+//! Tests on a device of what callers cannot see: the length of candidate lists, and damaged resident rows.
+
 use std::io::Write;
 use std::time::Duration;
 

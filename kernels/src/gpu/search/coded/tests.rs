@@ -1,3 +1,5 @@
+//! Holds the integer keys of a search to their error bound, without a device.
+
 use proptest::prelude::*;
 use tensor_shaders::tile::{FOUR, word_at};
 
