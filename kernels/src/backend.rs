@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use crate::corpus::Corpus;
 use crate::exact::{AnyComparison, ConflictInput};
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::{Isa, Level};
 use crate::run::BackendKind;
 use crate::simd::variant::Explanation;
@@ -17,6 +18,10 @@ use crate::types::{
 };
 use crate::{scalar, simd};
 
+mod portable;
+
+pub(crate) use portable::PortableBackend;
+
 /// A provider of every batch operation. Inputs are validated; outputs of `Exact` operations are
 /// identical for every backend, level and number of threads. [`Kernels`](crate::Kernels) documents
 /// each operation.
@@ -26,6 +31,11 @@ pub trait Backend: Send + Sync + Debug {
 
     /// The instruction-set level it uses.
     fn isa(&self) -> Isa;
+
+    /// The level it uses, which [`isa`](Self::isa) only approximates.
+    fn level(&self) -> CpuLevel {
+        self.isa().into()
+    }
 
     /// Classes of all pairs.
     fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList;
@@ -172,7 +182,12 @@ impl SimdBackend {
     /// One particular level, or `None` where this machine lacks it (`Isa::Scalar` is no SIMD level).
     #[must_use]
     pub fn open(isa: Isa) -> Option<Self> {
-        Level::open(isa).map(|level| Self { level })
+        Self::at_level(CpuLevel::serving(isa))
+    }
+
+    /// `None` where this machine lacks the level, and for those that have a backend of their own.
+    pub(crate) fn at_level(level: CpuLevel) -> Option<Self> {
+        Level::open(level).map(|level| Self { level })
     }
 }
 
@@ -314,6 +329,10 @@ impl Backend for SimdBackend {
 
     fn isa(&self) -> Isa {
         self.level.isa()
+    }
+
+    fn level(&self) -> CpuLevel {
+        self.level.cpu_level()
     }
 
     fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList {

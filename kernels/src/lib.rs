@@ -60,6 +60,7 @@ pub use kmeans::{
     KMeansRows,
 };
 pub use platform::aligned::AlignedBuf;
+pub use platform::cpu_level::CpuLevel;
 pub use platform::isa::{ISA_ENV, Isa};
 pub use run::{BackendKind, Choice, Class, Fallback, Run, RunInfo, Threads};
 pub use shared::check_regions::{Outside, Point, RecentEntries, Region, check_regions};

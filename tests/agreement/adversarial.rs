@@ -8,14 +8,14 @@ use tensor_kernels::{
     Codebook, Decimal, DenseView, Int8Mode, KMeansOptions, KernelError, Kernels, Measure, Metric,
     SparseBatch, SparseVec, Thresholds, Wanted,
 };
-use tensor_tests::every_backend;
+use tensor_tests::every_backend_and_portable;
 use tensor_tests::values::rows;
 
 const METRICS: [Metric; 3] = [Metric::Dot, Metric::L2, Metric::Cosine];
 
 /// Asserts that all backends give one answer.
 fn agreed<T: PartialEq + Debug>(run: impl Fn(&Kernels) -> Result<T, KernelError>) {
-    let backends = every_backend().unwrap();
+    let backends = every_backend_and_portable().unwrap();
     let expected = run(&backends[0]).unwrap();
     for kernels in &backends[1..] {
         assert_eq!(run(kernels).unwrap(), expected, "{kernels:?}");

@@ -1,7 +1,7 @@
 //! Golden vectors: every backend of this machine reproduces what is committed.
 
 use tensor_kernels::OPERATIONS;
-use tensor_tests::every_backend;
+use tensor_tests::every_backend_and_portable;
 use tensor_tests::golden::{GOLDEN, differences};
 
 #[test]
@@ -13,7 +13,7 @@ fn every_operation_has_vectors() {
 
 #[test]
 fn every_backend_reproduces_them() {
-    for kernels in every_backend().unwrap() {
+    for kernels in every_backend_and_portable().unwrap() {
         assert_eq!(differences(kernels).unwrap(), "", "golden.txt as {kernels:?} would have it");
     }
 }

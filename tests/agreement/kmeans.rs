@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use tensor_datasets::generate::clustered_dense;
 use tensor_kernels::{KMeansCodesOptions, KMeansOptions, Kernels, Metric};
-use tensor_tests::every_backend;
+use tensor_tests::every_backend_and_portable;
 
 proptest! {
     #[test]
@@ -14,7 +14,7 @@ proptest! {
         for metric in [Metric::L2, Metric::Cosine] {
             let options = KMeansOptions { k, max_iterations: 10, seed, metric };
             let run = |kernels: &Kernels| kernels.kmeans(data.view().unwrap(), &options).unwrap().value;
-            let backends = every_backend().unwrap();
+            let backends = every_backend_and_portable().unwrap();
             let expected = run(&backends[0]);
             for kernels in &backends[1..] {
                 prop_assert_eq!(&run(kernels), &expected, "{} on {:?}", metric, kernels);
@@ -29,7 +29,7 @@ proptest! {
     ) {
         let options = KMeansCodesOptions { k, max_iterations: 10, seed, exponent: -7, epoch: 1 };
         let run = |kernels: &Kernels| kernels.kmeans_codes(&codes, dim as u32, &options).unwrap().value;
-        let backends = every_backend().unwrap();
+        let backends = every_backend_and_portable().unwrap();
         let expected = run(&backends[0]);
         prop_assert_eq!(expected.codebook.epoch(), 1);
         for kernels in &backends[1..] {

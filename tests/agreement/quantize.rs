@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use tensor_kernels::{
     Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, SparseVec, residual,
 };
-use tensor_tests::every_backend;
+use tensor_tests::every_backend_and_portable;
 
 proptest! {
     #[test]
@@ -17,7 +17,7 @@ proptest! {
         let view = DenseView::new(&rows, 5, dim).unwrap();
         for metric in [Metric::L2, Metric::Cosine] {
             let book = Codebook::new(metric, 9, dim, entries.clone()).unwrap();
-            let backends = every_backend().unwrap();
+            let backends = every_backend_and_portable().unwrap();
             let expected = backends[0].quantize(&book, view).unwrap().value;
             let codes = backends[0].hierarchical_codes(&[book.clone(), book.clone()], view).unwrap().value;
             for kernels in &backends[1..] {
@@ -53,7 +53,7 @@ proptest! {
             .collect();
         let deltas = DeltaBatch::pack(dim as u32, &deltas).unwrap();
         for metric in [Metric::L2, Metric::Cosine] {
-            let backends = every_backend().unwrap();
+            let backends = every_backend_and_portable().unwrap();
             let expected = backends[0].quantize_deltas(&book, &deltas, metric).unwrap().value;
             for kernels in &backends[1..] {
                 prop_assert_eq!(&kernels.quantize_deltas(&book, &deltas, metric).unwrap().value, &expected, "{:?}", kernels);

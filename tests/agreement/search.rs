@@ -10,7 +10,7 @@ use tensor_kernels::{
     Int8Mode, Int8Rows, Int8Scale, Isa, KMeansStream, Kernels, Metric, Neighbor, Opened, Request, RowMask,
     SearchOptions, SearchRows, SparseBatch, StreamRate, Threads, Thresholds, Wanted,
 };
-use tensor_tests::every_backend;
+use tensor_tests::every_backend_and_portable;
 
 /// The answer of every backend, all equal to the oracle's.
 fn agreed(
@@ -20,7 +20,7 @@ fn agreed(
     wanted: Wanted,
 ) -> Vec<Vec<Neighbor>> {
     let run = |kernels: &Kernels| kernels.search(corpus, queries, metric, wanted).unwrap().value;
-    let backends = every_backend().unwrap();
+    let backends = every_backend_and_portable().unwrap();
     let expected = run(&backends[0]);
     for kernels in &backends[1..] {
         assert_eq!(run(kernels), expected, "{metric} {wanted:?} on {kernels:?}");
@@ -37,7 +37,7 @@ fn agreed_in(
     let run = |kernels: &Kernels, corpus: &Corpus<'_>| {
         kernels.search_corpus(corpus, queries, options).unwrap().value
     };
-    let backends = every_backend().unwrap();
+    let backends = every_backend_and_portable().unwrap();
     let expected = run(&backends[0], &Corpus::unpacked(corpus));
     for kernels in &backends[1..] {
         let packed = kernels.corpus(corpus).value;
@@ -169,7 +169,7 @@ fn agreed_within(
     threshold: Option<&str>,
 ) -> Vec<Vec<Neighbor>> {
     let threshold = threshold.map(|text| text.parse().unwrap());
-    let backends = every_backend().unwrap();
+    let backends = every_backend_and_portable().unwrap();
     let expected = backends[0].search_with_stats(&Corpus::unpacked(rows), queries, metric, k, threshold);
     let expected = expected.unwrap().0.value;
     for kernels in &backends[1..] {
@@ -288,7 +288,7 @@ fn int8_rows_are_searched_with_their_scales() {
 fn a_mask_of_another_corpus_is_refused() {
     let rows = DenseView::new(&[1.0, 2.0], 2, 1).unwrap();
     let mask = RowMask::none(3);
-    for kernels in every_backend().unwrap() {
+    for kernels in every_backend_and_portable().unwrap() {
         let options = SearchOptions::new(Metric::Dot, Wanted::Top(1)).only(&mask);
         let got = kernels.search_corpus(&Corpus::unpacked(rows), rows, &options);
         assert!(matches!(got, Err(tensor_kernels::KernelError::LengthMismatch { got: 3, expected: 2, .. })));
@@ -307,7 +307,7 @@ fn an_empty_side_may_have_any_dimension() {
         assert_eq!(agreed_in(corpus, SearchRows::F32(queries), &options), [vec![]]);
     }
     let book = Codebook::new(Metric::L2, 1, 1 << 17, long.clone()).unwrap();
-    for kernels in every_backend().unwrap() {
+    for kernels in every_backend_and_portable().unwrap() {
         assert_eq!(kernels.quantize(&book, none).unwrap().value, []);
         let mut stream = KMeansStream::new(book.clone(), StreamRate::Mean).unwrap();
         assert_eq!(kernels.kmeans_stream(&mut stream, none).unwrap().value, [0u32; 0]);

@@ -11,9 +11,9 @@ pub mod values;
 use std::io::Write;
 use std::sync::OnceLock;
 
-use tensor_kernels::{Isa, KernelError, Kernels, Threads};
+use tensor_kernels::{CpuLevel, KernelError, Kernels, Threads};
 
-/// One handle per instruction-set level of this machine and per thread count 1 and 3, the oracle first.
+/// The oracle, then each SIMD level of this machine on 3 threads, and on 1 unless only its tile sets it apart.
 ///
 /// The levels come from the machine, not from the environment, so one run covers all of them; the
 /// levels that this machine lacks are named once on stderr, because what did not run was not tested.
@@ -21,20 +21,30 @@ use tensor_kernels::{Isa, KernelError, Kernels, Threads};
 /// # Errors
 /// Threads that cannot be started.
 pub fn every_backend() -> Result<&'static [Kernels], KernelError> {
+    every_backend_and_portable().map(|backends| &backends[..backends.len() - 1])
+}
+
+/// [`every_backend`], then the portable level: for the operations in which that is not the oracle.
+///
+/// # Errors
+/// Threads that cannot be started.
+pub fn every_backend_and_portable() -> Result<&'static [Kernels], KernelError> {
     static BACKENDS: OnceLock<Vec<Kernels>> = OnceLock::new();
     if let Some(backends) = BACKENDS.get() {
         return Ok(backends);
     }
-    let available = Isa::available();
-    for isa in Isa::ALL.into_iter().filter(|isa| !available.contains(isa)) {
-        tell(&format!("SKIPPED: this machine has no {isa}; nothing was tested at that level"));
-    }
     let mut backends = vec![Kernels::scalar()?];
-    for &isa in available.iter().filter(|&&isa| isa != Isa::Scalar) {
-        for threads in [1, 3] {
-            backends.push(Kernels::new(isa, Threads::from_count(threads))?);
+    for &level in CpuLevel::ALL.iter().filter(|&&level| level > CpuLevel::Portable) {
+        if !level.is_available() {
+            tell(&format!("SKIPPED: this machine has no {level}; nothing was tested at that level"));
+            continue;
         }
+        if level == level.isa().into() {
+            backends.push(Kernels::at_level(level, Threads::from_count(1))?);
+        }
+        backends.push(Kernels::at_level(level, Threads::from_count(3))?);
     }
+    backends.push(Kernels::at_level(CpuLevel::Portable, Threads::from_count(3))?);
     Ok(BACKENDS.get_or_init(|| backends))
 }
 

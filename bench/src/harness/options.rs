@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use tensor_kernels::{Isa, Kernels, Threads};
+use tensor_kernels::{CpuLevel, Kernels, Threads};
 
 use crate::error::BenchError;
 use crate::record::timing::Budget;
@@ -97,7 +97,7 @@ pub enum Output {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
     /// This one.
-    One(Isa),
+    One(CpuLevel),
     /// Every one.
     All,
 }
@@ -165,12 +165,12 @@ impl Options {
     ///
     /// # Errors
     /// A level this machine lacks, threads that cannot be started, nothing left to measure.
-    pub fn kernels(&self, default: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
-        let mut levels: Vec<Isa> = if self.isa.is_empty() { default.to_vec() } else { Vec::new() };
+    pub fn kernels(&self, default: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
+        let mut levels: Vec<CpuLevel> = if self.isa.is_empty() { default.to_vec() } else { Vec::new() };
         for chosen in &self.isa {
             match chosen {
                 Level::One(isa) => levels.push(*isa),
-                Level::All => levels.extend(Isa::available()),
+                Level::All => levels.extend(CpuLevel::available()),
             }
         }
         levels.sort_unstable();
@@ -178,8 +178,8 @@ impl Options {
         let mut kernels = Vec::new();
         for isa in levels {
             for threads in self.thread_counts() {
-                if isa != Isa::Scalar || threads == 1 {
-                    kernels.push(Kernels::new(isa, Threads::from_count(threads))?);
+                if isa != CpuLevel::Scalar || threads == 1 {
+                    kernels.push(Kernels::at_level(isa, Threads::from_count(threads))?);
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tensor_kernels::{Accelerator, Isa, KernelError, Kernels};
+use tensor_kernels::{Accelerator, CpuLevel, Isa, KernelError, Kernels};
 
 use super::gpu;
 use super::options::{Device, Options};
@@ -144,14 +144,14 @@ impl Bench {
     /// # Errors
     /// A level this machine lacks, threads that cannot be started.
     pub fn kernels(&self) -> Result<Vec<Kernels>, BenchError> {
-        self.options.kernels(&[Isa::from_env()?.unwrap_or_else(Isa::best)])
+        self.options.kernels(&[CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best)])
     }
 
     /// Our handles at these levels, unless others were chosen, and the GPU where that was.
     ///
     /// # Errors
     /// As [`kernels`](Self::kernels).
-    pub fn kernels_and_gpu(&self, levels: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
+    pub fn kernels_and_gpu(&self, levels: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
         let mut kernels = self.options.kernels(levels)?;
         kernels.extend(self.gpu.clone());
         Ok(kernels)
@@ -310,7 +310,7 @@ impl std::fmt::Debug for Contender<'_> {
 
 /// Where a handle computes.
 fn place(handle: &Kernels) -> &'static str {
-    if handle.accelerator().is_some() { gpu::NAME } else { handle.isa().name() }
+    if handle.accelerator().is_some() { gpu::NAME } else { handle.level().name() }
 }
 
 /// The case of one of our handles.

@@ -5,7 +5,7 @@ use std::fs::read_to_string;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use tensor_kernels::Isa;
+use tensor_kernels::CpuLevel;
 
 /// The machine, the build and the inputs of one run. What the system does not tell is `unknown`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ impl Environment {
     pub fn here() -> Self {
         Self {
             cpu: field("/proc/cpuinfo", "model name").unwrap_or_else(unknown),
-            isa: Isa::available().iter().map(ToString::to_string).collect(),
+            isa: CpuLevel::available().iter().map(ToString::to_string).collect(),
             cores: std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get),
             memory: field("/proc/meminfo", "MemTotal").and_then(|text| kib(&text)).unwrap_or(0),
             caches: caches(),

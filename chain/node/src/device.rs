@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::thread::JoinHandle;
 
-use tensor_kernels::{Fallback, Isa, KernelError, Kernels};
+use tensor_kernels::{CpuLevel, Fallback, KernelError, Kernels};
 
 use crate::config::Config;
 pub use crate::config::Device;
@@ -18,29 +18,19 @@ pub const NO_GPU: &str = "this build has no GPU backend";
 /// # Errors
 /// Exit 6 where they are not to be had, or where the two contradict each other; never another device instead.
 pub fn open(config: &Config) -> Result<Kernels, Failure> {
-    let forced = Isa::from_env().map_err(|error| Failure::new(Exit::BadConfig, error))?;
-    let no_device = |message: String| Failure::new(Exit::NoDevice, message);
-    let isa = match (config.device, forced) {
+    let forced = CpuLevel::from_env().map_err(|error| Failure::new(Exit::BadConfig, error))?;
+    let level = match (config.device, forced) {
         // Beside a GPU the CPU decides, at whatever level is asked for.
-        (Device::Auto | Device::Gpu(_), forced) => forced.unwrap_or_else(Isa::best),
-        (Device::Scalar, None | Some(Isa::Scalar)) => Isa::Scalar,
-        (Device::Simd, None) => match Isa::best() {
-            Isa::Scalar => {
-                return Err(no_device(
-                    "device simd: this machine has no supported SIMD instruction set".to_owned(),
-                ));
-            }
-            best => best,
-        },
-        (Device::Simd, Some(isa)) if isa != Isa::Scalar => isa,
-        (device, Some(isa)) => {
-            return Err(no_device(format!(
-                "device {device:?} contradicts {}={isa}",
-                tensor_kernels::ISA_ENV
-            )));
+        (Device::Auto | Device::Gpu(_), forced) => forced.unwrap_or_else(CpuLevel::best),
+        (Device::Scalar, None | Some(CpuLevel::Scalar)) => CpuLevel::Scalar,
+        (Device::Simd, None) => CpuLevel::best(),
+        (Device::Simd, Some(level)) if level != CpuLevel::Scalar => level,
+        (device, Some(level)) => {
+            let message = format!("device {device:?} contradicts {}={level}", tensor_kernels::ISA_ENV);
+            return Err(Failure::new(Exit::NoDevice, message));
         }
     };
-    let kernels = Kernels::new(isa, config.threads).map_err(|error| match error {
+    let kernels = Kernels::at_level(level, config.threads).map_err(|error| match error {
         KernelError::Threads { .. } => Failure::new(Exit::Failed, error),
         error => Failure::new(Exit::NoDevice, error),
     })?;

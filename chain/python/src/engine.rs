@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{io, mem, panic, process, thread};
 
 use pyo3::prelude::*;
-use tensor_kernels::{Control, Isa, Kernels, Run, RunInfo, Threads};
+use tensor_kernels::{Control, CpuLevel, Kernels, Run, RunInfo, Threads};
 
 use crate::error::{Error, Result};
 
@@ -31,8 +31,8 @@ impl Engine {
     /// `threads` is 0 for all cores. `gpu` is the number of the adapter for the device `gpu`.
     #[new]
     fn new(py: Python<'_>, threads: usize, device: &str, gpu: usize) -> Result<Self> {
-        let isa = if device == "scalar" { Isa::Scalar } else { default_isa()? };
-        let cpu = Kernels::new(isa, Threads::from_count(threads))?;
+        let level = if device == "scalar" { CpuLevel::Scalar } else { default_level()? };
+        let cpu = Kernels::at_level(level, Threads::from_count(threads))?;
         let kernels = if device == "gpu" { py.detach(|| with_gpu(cpu, gpu))? } else { cpu };
         Ok(Self { kernels, process: process::id() })
     }
@@ -112,8 +112,8 @@ fn no_thread(error: io::Error) -> Error {
     Error::runtime(format!("cannot start a thread: {error}"))
 }
 
-fn default_isa() -> Result<Isa> {
-    Ok(Isa::from_env()?.unwrap_or_else(Isa::best))
+fn default_level() -> Result<CpuLevel> {
+    Ok(CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best))
 }
 
 #[cfg(feature = "gpu")]
@@ -136,9 +136,9 @@ fn with_gpu(_: Kernels, number: usize) -> Result<Kernels> {
 /// optimised.
 #[pyfunction]
 pub(crate) fn build_info() -> Result<(String, Vec<String>, usize, bool, bool)> {
-    let levels = Isa::available().iter().map(Isa::to_string).collect();
+    let levels = CpuLevel::available().iter().map(CpuLevel::to_string).collect();
     let (gpu, optimised) = (cfg!(feature = "gpu"), !cfg!(debug_assertions));
-    Ok((default_isa()?.to_string(), levels, Threads::Auto.count(), gpu, optimised))
+    Ok((default_level()?.to_string(), levels, Threads::Auto.count(), gpu, optimised))
 }
 
 /// Backend, level, threads, seconds and the reason for a fallback, of this thread's latest call.

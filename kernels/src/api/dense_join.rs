@@ -73,7 +73,7 @@ impl Kernels {
             }
             watch.begin(pairs.count());
             let prepare = |level| self.install(|| Join::new(level, pairs, metric, threshold, watch));
-            let join = Level::open(self.isa()).map(prepare);
+            let join = Level::open(self.level()).map(prepare);
             let (left, right) = (pairs.left.rows(), pairs.right.rows());
             let task = |task: usize| {
                 let rows = task * TASK_ROWS..((task + 1) * TASK_ROWS).min(left);
@@ -127,7 +127,7 @@ impl Kernels {
         }
         self.run_watched(|backend, watch| {
             watch.begin(count as u64);
-            let (level, mut all) = (Level::open(backend.isa()), vec![0.0; count]);
+            let (level, mut all) = (Level::open(backend.level()), vec![0.0; count]);
             let strips = all.par_chunks_mut(TASK_ROWS * pairs.right.rows().max(1));
             strips.enumerate().for_each(|(task, scores)| {
                 let strip = Strip { pairs, metric, first: task * TASK_ROWS, scores, watch };

@@ -8,7 +8,8 @@ use crate::kmeans::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansPrediction, KMeansRows, SparsePoints, fit,
     for_metric, quick_squared_distance,
 };
-use crate::platform::isa::{Isa, Level};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
 use crate::run::{Fallback, Run};
 use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, Watch};
 use crate::{scalar, simd};
@@ -49,7 +50,7 @@ impl Kernels {
         options.check(rows.rows())?;
         let KMeansFitOptions { k, max_iterations, metric, .. } = *options;
         self.watched(|watch| {
-            let job = || Job::new(self.isa(), watch, rows, metric, options.init.centroids());
+            let job = || Job::new(self.level(), watch, rows, metric, options.init.centroids());
             let on_cpu = || self.run(|_| job()?.fit(options, Job::train));
             let KMeansRows::Dense(dense) = rows else { return on_cpu() };
             let on_device = |accelerator: &dyn Accelerator| {
@@ -80,7 +81,7 @@ impl Kernels {
     ) -> Result<Run<KMeansPrediction>, KernelError> {
         self.run_watched(|backend, watch| {
             watch.begin(rows.rows() as u64);
-            Job::new(backend.isa(), watch, rows, book.metric(), Some(book.view()))?.predict()
+            Job::new(backend.level(), watch, rows, book.metric(), Some(book.view()))?.predict()
         })?
         .transpose()
     }
@@ -101,7 +102,7 @@ impl Kernels {
         same_len("out", out.len(), rows.rows().saturating_mul(book.len()))?;
         self.run_watched(|backend, watch| {
             watch.begin(rows.rows() as u64);
-            Job::new(backend.isa(), watch, rows, book.metric(), Some(book.view()))?.transform(out)
+            Job::new(backend.level(), watch, rows, book.metric(), Some(book.view()))?.transform(out)
         })?
         .transpose()
     }
@@ -154,7 +155,7 @@ fn with_view<T>(rows: SearchRows<'_>, kept: &[usize], work: impl FnOnce(DenseVie
 
 /// The checked inputs of one call.
 struct Job<'a> {
-    level: Option<Level>,
+    level: CpuLevel,
     watch: &'a Watch,
     rows: KMeansRows<'a>,
     metric: Metric,
@@ -164,7 +165,7 @@ struct Job<'a> {
 
 impl<'a> Job<'a> {
     fn new(
-        isa: Isa,
+        level: CpuLevel,
         watch: &'a Watch,
         rows: KMeansRows<'a>,
         metric: Metric,
@@ -180,7 +181,7 @@ impl<'a> Job<'a> {
             same_dim(rows.dim(), centroids.dim()).and_then(|()| for_metric(centroids, metric))
         };
         let centroids = centroids.map_or(Ok(Vec::new()), checked)?;
-        Ok(Self { level: Level::open(isa), watch, rows, metric, centroids })
+        Ok(Self { level, watch, rows, metric, centroids })
     }
 
     /// Has `train` cluster the rows with a weight and a direction, then assigns the others.
@@ -289,9 +290,13 @@ impl<'a> Job<'a> {
             }
             KMeansRows::Dense(rows) => with_view(rows, kept, |view| {
                 let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
-                match self.level {
-                    Some(level) => work(&simd::kmeans::Rows::pack(level, points, self.watch.clone())),
-                    None => work(&scalar::kmeans::Rows::new(points, self.watch.clone())),
+                let watch = self.watch.clone();
+                match Level::open(self.level) {
+                    Some(level) => work(&simd::kmeans::Rows::pack(level, points, watch)),
+                    None if self.level == CpuLevel::Portable => {
+                        work(&simd::kmeans::portable::Rows::new(points, watch))
+                    }
+                    None => work(&scalar::kmeans::Rows::new(points, watch)),
                 }
             }),
         }

@@ -23,7 +23,8 @@ use std::time::Instant;
 use self::dispatch::Accelerated;
 use crate::accelerator::selector::{Both, Selector, Work};
 use crate::accelerator::{Accelerator, Request, Task};
-use crate::backend::{Backend, ScalarBackend, SimdBackend};
+use crate::backend::{Backend, PortableBackend, ScalarBackend, SimdBackend};
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::platform::pool::install;
 use crate::run::{BackendKind, Fallback, Run, RunInfo, Threads};
@@ -55,7 +56,7 @@ impl Kernels {
     /// # Errors
     /// A forced level that does not exist or that this machine lacks; threads that cannot be started.
     pub fn detect() -> Result<Self, KernelError> {
-        Self::new(Isa::from_env()?.unwrap_or_else(Isa::best), Threads::Auto)
+        Self::at_level(CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best), Threads::Auto)
     }
 
     /// The scalar reference backend on one thread.
@@ -66,15 +67,25 @@ impl Kernels {
         Self::new(Isa::Scalar, Threads::from_count(1))
     }
 
-    /// A given instruction-set level and number of threads. `Isa::Scalar` is the reference backend.
+    /// A given instruction set and number of threads. `Isa::Scalar` is the reference backend. Otherwise [`Isa::best`]
+    /// gives [`CpuLevel::best`], which may use further instructions; [`at_level`](Self::at_level) forces a level exactly.
     ///
     /// # Errors
     /// [`KernelError::IsaUnavailable`] if this machine lacks the level. There is no fallback to another level.
     pub fn new(isa: Isa, threads: Threads) -> Result<Self, KernelError> {
-        let backend: Arc<dyn Backend> = match SimdBackend::open(isa) {
-            Some(simd) => Arc::new(simd),
-            None if isa == Isa::Scalar => Arc::new(ScalarBackend),
-            None => return Err(KernelError::IsaUnavailable { wanted: isa, available: Isa::available() }),
+        Self::at_level(CpuLevel::serving(isa), threads)
+    }
+
+    /// A given level and number of threads.
+    ///
+    /// # Errors
+    /// [`KernelError::IsaUnavailable`] or, for a level that is no [`Isa`], [`KernelError::LevelUnavailable`] if this
+    /// machine lacks it. There is no fallback to another level.
+    pub fn at_level(level: CpuLevel, threads: Threads) -> Result<Self, KernelError> {
+        let backend: Arc<dyn Backend> = match level {
+            CpuLevel::Scalar => Arc::new(ScalarBackend),
+            CpuLevel::Portable => Arc::new(PortableBackend),
+            _ => Arc::new(SimdBackend::at_level(level).ok_or_else(|| level.unavailable())?),
         };
         Self::with_backend(backend, threads)
     }
@@ -101,7 +112,7 @@ impl Kernels {
     /// the time. No effect without an accelerator.
     #[must_use]
     pub fn with_selector(mut self, selector: Selector) -> Self {
-        selector.drop_foreign_figures(self.isa(), self.threads());
+        selector.drop_foreign_figures(self.level(), self.threads());
         if let Some(accelerated) = &mut self.accelerated {
             accelerated.selector = Some(Arc::new(selector));
         }
@@ -162,7 +173,13 @@ impl Kernels {
         self.backend.kind()
     }
 
-    /// The instruction-set level this runs.
+    /// The level this runs.
+    #[must_use]
+    pub fn level(&self) -> CpuLevel {
+        self.backend.level()
+    }
+
+    /// The instruction set that is nearest to its [`level`](Self::level).
     #[must_use]
     pub fn isa(&self) -> Isa {
         self.backend.isa()
@@ -279,7 +296,7 @@ fn same_len(what: &'static str, got: usize, expected: usize) -> Result<(), Kerne
 
 impl fmt::Debug for Kernels {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Kernels({}, {}, {} threads", self.kind(), self.isa(), self.threads())?;
+        write!(f, "Kernels({}, {}, {} threads", self.kind(), self.level(), self.threads())?;
         if let Some(accelerator) = self.accelerator() {
             write!(f, ", {}", accelerator.name())?;
         }

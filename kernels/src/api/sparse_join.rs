@@ -119,7 +119,7 @@ impl Kernels {
         watch: &Watch,
         give: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let Some(level) = Level::open(self.isa()) else {
+        let Some(level) = Level::open(self.level()) else {
             return watch.clone().rows(pairs.left().rows()).try_for_each(|row| {
                 if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
                     return ControlFlow::Continue(());
@@ -155,7 +155,8 @@ impl Kernels {
     ) -> Result<Option<SparseJoinExplanation>, KernelError> {
         let at_least = Cutoff::new(options.at_least)?.floor();
         let run = self.run_watched(|_, watch| {
-            Level::open(self.isa()).map(|level| sparse_join::choose(level, pairs, options, at_least, watch).0)
+            Level::open(self.level())
+                .map(|level| sparse_join::choose(level, pairs, options, at_least, watch).0)
         })?;
         Ok(run.value)
     }
@@ -180,7 +181,7 @@ impl Kernels {
         thresholds: &Thresholds,
     ) -> Result<Run<Vec<ConflictPair>>, KernelError> {
         self.run_watched(|backend, watch| {
-            let filtered = Level::open(self.isa()).and_then(|level| match &input.0 {
+            let filtered = Level::open(self.level()).and_then(|level| match &input.0 {
                 AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, watch),
                 AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, watch),
             });

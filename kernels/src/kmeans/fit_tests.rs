@@ -6,7 +6,7 @@ use super::draws::Draws;
 use super::nearest::squared_distance;
 use super::*;
 use crate::api::Kernels;
-use crate::platform::isa::Isa;
+use crate::platform::cpu_level::CpuLevel;
 use crate::run::Threads;
 use crate::types::{Codebook, Control, DenseView, HalfView, KernelError, Metric, SparseBatch};
 
@@ -36,8 +36,8 @@ fn close(a: f64, b: f64) -> bool {
 /// The reference's result, after checking that every level, sparse rows and `kmeans_predict` agree with it.
 fn fitted(rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> KMeans {
     let expected = Kernels::scalar().unwrap().kmeans_fit(rows.into(), options).unwrap().value;
-    for (isa, threads) in Isa::available().into_iter().skip(1).zip([3, 1].into_iter().cycle()) {
-        let kernels = Kernels::new(isa, Threads::from_count(threads)).unwrap();
+    for (isa, threads) in CpuLevel::available().into_iter().skip(1).zip([3, 1].into_iter().cycle()) {
+        let kernels = Kernels::at_level(isa, Threads::from_count(threads)).unwrap();
         assert_eq!(kernels.kmeans_fit(rows.into(), options).unwrap().value, expected, "{isa}");
     }
     let (kernels, batch) = (Kernels::detect().unwrap(), sparse(rows));

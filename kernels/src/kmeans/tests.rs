@@ -3,17 +3,18 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::platform::isa::{Isa, Level};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
 use crate::types::{DenseView, KernelError, Metric};
 use crate::{scalar, simd};
 
 /// Runs `by_level` at every SIMD level of this machine on one thread and on two.
-fn at_every_level<T: Send>(by_level: impl Fn(Level) -> T + Sync) -> Vec<(Isa, usize, T)> {
+fn at_every_level<T: Send>(by_level: impl Fn(Level) -> T + Sync) -> Vec<(CpuLevel, usize, T)> {
     let mut results = Vec::new();
-    for level in Isa::available().into_iter().filter_map(Level::open) {
+    for level in Level::all() {
         for threads in [1, 2] {
             let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().unwrap();
-            results.push((level.isa(), threads, pool.install(|| by_level(level))));
+            results.push((level.cpu_level(), threads, pool.install(|| by_level(level))));
         }
     }
     results
@@ -25,9 +26,10 @@ fn kmeans(data: &[f32], dim: usize, options: KMeansOptions) -> KMeans {
     let oracle = scalar::kmeans::kmeans(&view, &options).unwrap();
     let bits =
         |result: &KMeans| -> Vec<u32> { result.codebook.centroids().iter().map(|c| c.to_bits()).collect() };
-    for (isa, threads, result) in
-        at_every_level(|level| simd::kmeans::kmeans(level, &view, &options).unwrap())
-    {
+    let mut results = at_every_level(|level| simd::kmeans::kmeans(level, &view, &options).unwrap());
+    let portable = simd::kmeans::portable::kmeans(&view, &options).unwrap();
+    results.push((CpuLevel::Portable, rayon::current_num_threads(), portable));
+    for (isa, threads, result) in results {
         assert_eq!(bits(&result), bits(&oracle), "{isa}, {threads} threads");
         assert_eq!(result.inertia.to_bits(), oracle.inertia.to_bits(), "{isa}, {threads} threads");
         assert_eq!(result, oracle, "{isa}, {threads} threads");
@@ -42,6 +44,7 @@ fn kmeans_codes(codes: &[i8], dim: u32, options: KMeansCodesOptions) -> KMeansCo
     {
         assert_eq!(result, oracle, "{isa}, {threads} threads");
     }
+    assert_eq!(simd::kmeans::portable::kmeans_codes(codes, dim, &options).unwrap(), oracle, "portable");
     oracle
 }
 

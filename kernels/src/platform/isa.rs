@@ -5,13 +5,16 @@
 
 use std::fmt;
 
+use crate::platform::cpu_level::CpuLevel;
 #[cfg(target_arch = "x86_64")]
-use crate::platform::tokens::{Amx, Vnni};
+use crate::platform::tokens::{Amx, AvxVnni, IceLake, Vnni};
+#[cfg(target_arch = "aarch64")]
+use crate::platform::tokens_arm::{Dot, I8mm};
 
 /// Name of the environment variable that forces a level.
 pub const ISA_ENV: &str = "TENSORCHAIN_ISA";
 
-/// An instruction-set level, slowest first.
+/// An instruction set, slowest first. [`CpuLevel`] makes finer distinctions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Isa {
     /// Plain loops, one element at a time: the reference backend.
@@ -36,7 +39,7 @@ impl Isa {
     /// The levels this machine has, slowest first; never empty.
     #[must_use]
     pub fn available() -> Vec<Self> {
-        Self::ALL.into_iter().filter(|&isa| isa == Self::Scalar || Level::open(isa).is_some()).collect()
+        Self::ALL.into_iter().filter(|&isa| CpuLevel::from(isa).is_available()).collect()
     }
 
     /// The fastest level this machine has.
@@ -65,61 +68,110 @@ impl fmt::Display for Isa {
     }
 }
 
-/// Proof that this machine has a SIMD level.
+/// Proof that this machine has a SIMD level above the portable one.
+///
+/// Levels that differ only in how they multiply bytes share their first token, and with it one copy of all generic code.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Level {
     #[cfg(target_arch = "x86_64")]
     Avx2(pulp::x86::V3),
     #[cfg(target_arch = "x86_64")]
+    AvxVnni(pulp::x86::V3, AvxVnni),
+    #[cfg(target_arch = "x86_64")]
     Avx512(pulp::x86::V4),
     #[cfg(target_arch = "x86_64")]
-    Avx512Vnni(pulp::x86::V4, Vnni),
+    CascadeLake(pulp::x86::V4, Vnni),
+    #[cfg(target_arch = "x86_64")]
+    Avx512Vnni(pulp::x86::V4, IceLake),
     #[cfg(target_arch = "x86_64")]
     Amx(pulp::x86::V4, Amx),
     #[cfg(target_arch = "aarch64")]
     Neon(pulp::aarch64::Neon),
+    #[cfg(target_arch = "aarch64")]
+    NeonDot(pulp::aarch64::Neon, Dot),
+    #[cfg(target_arch = "aarch64")]
+    NeonI8mm(pulp::aarch64::Neon, I8mm),
 }
 
 impl Level {
-    /// The proof value of a level, or `None` where the machine lacks it (and for `Scalar`, which needs none).
-    pub(crate) fn open(isa: Isa) -> Option<Self> {
-        match isa {
+    /// The proof value of a level, or `None` where the machine lacks it (and for `Scalar` and `Portable`, which need none).
+    pub(crate) fn open(level: impl Into<CpuLevel>) -> Option<Self> {
+        #[cfg(target_arch = "aarch64")]
+        use pulp::aarch64::Neon;
+        #[cfg(target_arch = "x86_64")]
+        use pulp::x86::{V3, V4};
+        Some(match level.into() {
             #[cfg(target_arch = "x86_64")]
-            Isa::Avx2 => pulp::x86::V3::try_new().map(Self::Avx2),
+            CpuLevel::Avx2 => Self::Avx2(V3::try_new()?),
             #[cfg(target_arch = "x86_64")]
-            Isa::Avx512 => pulp::x86::V4::try_new().map(Self::Avx512),
+            CpuLevel::AvxVnni => Self::AvxVnni(V3::try_new()?, AvxVnni::try_new()?),
             #[cfg(target_arch = "x86_64")]
-            Isa::Avx512Vnni => Some(Self::Avx512Vnni(pulp::x86::V4::try_new()?, Vnni::try_new()?)),
+            CpuLevel::Avx512 => Self::Avx512(V4::try_new()?),
             #[cfg(target_arch = "x86_64")]
-            Isa::Amx => Some(Self::Amx(pulp::x86::V4::try_new()?, Amx::try_new()?)),
+            CpuLevel::CascadeLake => Self::CascadeLake(V4::try_new()?, Vnni::try_new()?),
+            #[cfg(target_arch = "x86_64")]
+            CpuLevel::Avx512Vnni => Self::Avx512Vnni(V4::try_new()?, IceLake::try_new()?),
+            #[cfg(target_arch = "x86_64")]
+            CpuLevel::Amx => Self::Amx(V4::try_new()?, Amx::try_new()?),
             #[cfg(target_arch = "aarch64")]
-            Isa::Neon => pulp::aarch64::Neon::try_new().map(Self::Neon),
-            _ => None,
+            CpuLevel::Neon => Self::Neon(Neon::try_new()?),
+            #[cfg(target_arch = "aarch64")]
+            CpuLevel::NeonDot => Self::NeonDot(Neon::try_new()?, Dot::try_new()?),
+            #[cfg(target_arch = "aarch64")]
+            CpuLevel::NeonI8mm => Self::NeonI8mm(Neon::try_new()?, I8mm::try_new()?),
+            _ => return None,
+        })
+    }
+
+    /// Every level that this machine has, slowest first.
+    #[cfg(test)]
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        CpuLevel::ALL.iter().copied().filter_map(Self::open)
+    }
+
+    /// The level's public name.
+    pub(crate) const fn cpu_level(self) -> CpuLevel {
+        match self {
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx2(..) => CpuLevel::Avx2,
+            #[cfg(target_arch = "x86_64")]
+            Self::AvxVnni(..) => CpuLevel::AvxVnni,
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx512(..) => CpuLevel::Avx512,
+            #[cfg(target_arch = "x86_64")]
+            Self::CascadeLake(..) => CpuLevel::CascadeLake,
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx512Vnni(..) => CpuLevel::Avx512Vnni,
+            #[cfg(target_arch = "x86_64")]
+            Self::Amx(..) => CpuLevel::Amx,
+            #[cfg(target_arch = "aarch64")]
+            Self::Neon(..) => CpuLevel::Neon,
+            #[cfg(target_arch = "aarch64")]
+            Self::NeonDot(..) => CpuLevel::NeonDot,
+            #[cfg(target_arch = "aarch64")]
+            Self::NeonI8mm(..) => CpuLevel::NeonI8mm,
         }
     }
 
-    /// The level's name.
+    /// The nearest instruction set.
     pub(crate) const fn isa(self) -> Isa {
-        match self {
-            #[cfg(target_arch = "x86_64")]
-            Self::Avx2(_) => Isa::Avx2,
-            #[cfg(target_arch = "x86_64")]
-            Self::Avx512(_) => Isa::Avx512,
-            #[cfg(target_arch = "x86_64")]
-            Self::Avx512Vnni(..) => Isa::Avx512Vnni,
-            #[cfg(target_arch = "x86_64")]
-            Self::Amx(..) => Isa::Amx,
-            #[cfg(target_arch = "aarch64")]
-            Self::Neon(_) => Isa::Neon,
-        }
+        self.cpu_level().isa()
+    }
+
+    /// Whether bytes are multiplied by x86-64's instructions from before VNNI, which are faster for codes of seven bits.
+    pub(crate) const fn lacks_vnni(self) -> bool {
+        matches!(self.cpu_level(), CpuLevel::Avx2 | CpuLevel::Avx512)
     }
 
     /// The proof value of AVX-512, where the level has it.
     #[cfg(target_arch = "x86_64")]
     pub(crate) const fn avx512(self) -> Option<pulp::x86::V4> {
         match self {
-            Self::Avx2(_) => None,
-            Self::Avx512(token) | Self::Avx512Vnni(token, _) | Self::Amx(token, _) => Some(token),
+            Self::Avx2(_) | Self::AvxVnni(..) => None,
+            Self::Avx512(token)
+            | Self::CascadeLake(token, _)
+            | Self::Avx512Vnni(token, _)
+            | Self::Amx(token, _) => Some(token),
         }
     }
 
@@ -128,13 +180,16 @@ impl Level {
     pub(crate) fn dispatch<Op: pulp::WithSimd>(self, op: Op) -> Op::Output {
         match self {
             #[cfg(target_arch = "x86_64")]
-            Self::Avx2(token) => pulp::Simd::vectorize(token, op),
+            Self::Avx2(token) | Self::AvxVnni(token, _) => pulp::Simd::vectorize(token, op),
             #[cfg(target_arch = "x86_64")]
-            Self::Avx512(token) | Self::Avx512Vnni(token, _) | Self::Amx(token, _) => {
+            Self::Avx512(token)
+            | Self::CascadeLake(token, _)
+            | Self::Avx512Vnni(token, _)
+            | Self::Amx(token, _) => pulp::Simd::vectorize(token, op),
+            #[cfg(target_arch = "aarch64")]
+            Self::Neon(token) | Self::NeonDot(token, _) | Self::NeonI8mm(token, _) => {
                 pulp::Simd::vectorize(token, op)
             }
-            #[cfg(target_arch = "aarch64")]
-            Self::Neon(token) => pulp::Simd::vectorize(token, op),
         }
     }
 }

@@ -1,7 +1,10 @@
 //! What the machine provides: instruction-set levels and their tokens, aligned memory, the thread pool.
 
 pub(crate) mod aligned;
+pub(crate) mod cpu_level;
 pub(crate) mod isa;
 pub(crate) mod pool;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod tokens;
+#[cfg(target_arch = "aarch64")]
+pub(crate) mod tokens_arm;

@@ -1,10 +1,18 @@
-//! Tokens that prove that this machine has AVX-512 VNNI or AMX, and their detection.
+//! Tokens that prove that this machine has VNNI or AMX, and their detection.
 
 use std::sync::OnceLock;
 
 pulp::simd_type! {
-    /// Proof of the AVX-512 sets that came with Ice Lake and Zen 4.
+    /// Proof of AVX-512 VNNI, which came with Cascade Lake.
     pub(crate) struct Vnni {
+        pub(crate) avx512f: "avx512f",
+        pub(crate) avx512bw: "avx512bw",
+        pub(crate) avx512vl: "avx512vl",
+        pub(crate) avx512vnni: "avx512vnni",
+    }
+
+    /// Proof of the AVX-512 sets that came with Ice Lake and Zen 4.
+    pub(crate) struct IceLake {
         pub(crate) avx512f: "avx512f",
         pub(crate) avx512bw: "avx512bw",
         pub(crate) avx512vl: "avx512vl",
@@ -16,21 +24,41 @@ pulp::simd_type! {
     }
 }
 
-/// Proof that the processor has AMX-INT8 beside [`Vnni`] and that the system lets this process use it.
+impl IceLake {
+    /// The part that multiplies bytes.
+    #[inline(always)]
+    pub(crate) fn vnni(self) -> Vnni {
+        let Self { avx512f, avx512bw, avx512vl, avx512vnni, .. } = self;
+        Vnni { avx512f, avx512bw, avx512vl, avx512vnni }
+    }
+}
+
+/// Proof of AVX2 and AVX-VNNI, for which pulp has no token.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Amx(Vnni);
+pub(crate) struct AvxVnni(());
+
+impl AvxVnni {
+    /// The proof value, or `None`.
+    pub(crate) fn try_new() -> Option<Self> {
+        (is_x86_feature_detected!("avx2") && is_x86_feature_detected!("avxvnni")).then_some(Self(()))
+    }
+}
+
+/// Proof that the processor has AMX-INT8 beside [`IceLake`] and that the system lets this process use it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Amx(IceLake);
 
 impl Amx {
     /// The proof value, or `None`.
     pub(crate) fn try_new() -> Option<Self> {
         static AVAILABLE: OnceLock<bool> = OnceLock::new();
-        let vnni = Vnni::try_new()?;
-        AVAILABLE.get_or_init(|| processor_has_it() && system_allows_it()).then_some(Self(vnni))
+        let below = IceLake::try_new()?;
+        AVAILABLE.get_or_init(|| processor_has_it() && system_allows_it()).then_some(Self(below))
     }
 
     /// The level below.
     #[inline(always)]
-    pub(crate) fn vnni(self) -> Vnni {
+    pub(crate) fn ice_lake(self) -> IceLake {
         self.0
     }
 }

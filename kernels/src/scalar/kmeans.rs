@@ -15,7 +15,7 @@ pub(crate) fn kmeans(view: &DenseView<'_>, options: &KMeansOptions) -> Result<KM
 }
 
 pub(crate) struct Rows<'a> {
-    points: DensePoints<'a>,
+    pub(crate) points: DensePoints<'a>,
     watch: Watch,
 }
 
@@ -77,7 +77,7 @@ impl<'a> Rows<'a> {
     }
 
     /// D² in f32: one chain of fused multiply-adds of (x − c), in ascending dimension.
-    fn fused_squared_distance(&self, row: usize, candidate: usize) -> f32 {
+    pub(crate) fn fused_squared_distance(&self, row: usize, candidate: usize) -> f32 {
         self.points.row(row).iter().zip(self.points.row(candidate)).fold(0.0, |sum, (&x, &c)| {
             let difference = self.points.scaled(x) - self.points.scaled(c);
             difference.mul_add(difference, sum)

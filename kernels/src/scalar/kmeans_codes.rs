@@ -18,7 +18,7 @@ pub(crate) fn kmeans_codes(
     train_codes(&Rows(CodePoints::new(codes, dim, options)?), dim, options)
 }
 
-struct Rows<'a>(CodePoints<'a>);
+pub(crate) struct Rows<'a>(pub(crate) CodePoints<'a>);
 
 impl Points for Rows<'_> {
     type Value = i8;

@@ -136,10 +136,12 @@ fn fills_tiles(rows: CosineRows<'_>) -> bool {
 fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) -> WriteStrip<'a> {
     match level {
         #[cfg(target_arch = "x86_64")]
-        Level::Avx2(madd) => through(Units::new(madd, level, rows, thresholds), level, rows, thresholds),
+        Level::Avx2(madd) | Level::AvxVnni(madd, _) if level.lacks_vnni() || is_short(rows) => {
+            through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
+        }
         #[cfg(target_arch = "x86_64")]
-        Level::Avx512(madd) | Level::Avx512Vnni(madd, _)
-            if level.isa() == crate::platform::isa::Isa::Avx512 || is_short(rows) =>
+        Level::Avx512(madd) | Level::CascadeLake(madd, _) | Level::Avx512Vnni(madd, _)
+            if level.lacks_vnni() || is_short(rows) =>
         {
             through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
         }

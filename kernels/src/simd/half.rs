@@ -177,7 +177,6 @@ mod avx512;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::platform::isa::Isa;
 
     /// Every f16 and every bf16 there is.
     fn all_finite(kind: HalfKind) -> Vec<u16> {
@@ -186,7 +185,7 @@ mod tests {
     }
 
     fn levels() -> impl Iterator<Item = Level> {
-        Isa::available().into_iter().filter_map(Level::open)
+        Level::all()
     }
 
     #[test]
@@ -200,9 +199,9 @@ mod tests {
                 let mut values = vec![0.0; bits.len()];
                 widen(level, view, &mut values);
                 let same = values.iter().zip(&expected).all(|(a, b)| a.to_bits() == b.to_bits());
-                assert!(same, "{kind} on {}", level.isa());
+                assert!(same, "{kind} on {}", level.cpu_level());
                 let rows = DenseView::new(&values, 1, bits.len()).unwrap();
-                assert_eq!(narrow(level, rows, kind).unwrap().view().bits(), bits, "{}", level.isa());
+                assert_eq!(narrow(level, rows, kind).unwrap().view().bits(), bits, "{}", level.cpu_level());
             }
         }
     }
@@ -227,7 +226,12 @@ mod tests {
                 let rows = DenseView::new(&inputs[..length], 1, length).unwrap();
                 let expected = crate::scalar::half::narrow(rows, kind).unwrap();
                 for level in levels() {
-                    assert_eq!(narrow(level, rows, kind).unwrap(), expected, "{kind} on {}", level.isa());
+                    assert_eq!(
+                        narrow(level, rows, kind).unwrap(),
+                        expected,
+                        "{kind} on {}",
+                        level.cpu_level()
+                    );
                 }
             }
         }

@@ -7,6 +7,7 @@
 
 mod assign;
 mod float;
+pub(crate) mod portable;
 mod seeds;
 
 use pulp::{Simd, WithSimd};
@@ -167,16 +168,16 @@ impl WithSimd for Mean<'_> {
 mod tests {
     use super::*;
     use crate::kmeans::{BLOCK, nearest};
-    use crate::platform::isa::Isa;
+    use crate::platform::cpu_level::CpuLevel;
     use crate::types::Metric;
     use proptest::prelude::*;
 
     /// Calls `check` with `data` packed for every level of this machine.
-    fn packed(data: &[f32], dim: usize, check: impl Fn(Isa, &Rows<'_>)) {
-        for level in Isa::available().into_iter().filter_map(Level::open) {
+    fn packed(data: &[f32], dim: usize, check: impl Fn(CpuLevel, &Rows<'_>)) {
+        for level in Level::all() {
             let view = DenseView::new(data, data.len() / dim, dim).unwrap();
             check(
-                level.isa(),
+                level.cpu_level(),
                 &Rows::pack(level, DensePoints::new(view, Metric::L2).unwrap(), Watch::default()),
             );
         }

@@ -65,13 +65,14 @@ impl<'a> Parts<'a> {
 pub(super) fn transposed(level: Level, rows: Part<'_>) -> Lanes {
     match level {
         #[cfg(target_arch = "x86_64")]
-        Level::Avx512(simd) | Level::Avx512Vnni(simd, _) | Level::Amx(simd, _) => {
-            x86::transposed_v4(simd, rows)
-        }
+        Level::Avx512(simd)
+        | Level::CascadeLake(simd, _)
+        | Level::Avx512Vnni(simd, _)
+        | Level::Amx(simd, _) => x86::transposed_v4(simd, rows),
         #[cfg(target_arch = "x86_64")]
-        Level::Avx2(simd) => x86::transposed_v3(simd, rows),
+        Level::Avx2(simd) | Level::AvxVnni(simd, _) => x86::transposed_v3(simd, rows),
         #[cfg(target_arch = "aarch64")]
-        Level::Neon(_) => plain(rows),
+        Level::Neon(_) | Level::NeonDot(..) | Level::NeonI8mm(..) => plain(rows),
     }
 }
 
@@ -157,7 +158,6 @@ mod x86 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::platform::isa::Isa;
 
     struct Transpose<'a>(Level, Part<'a>);
 
@@ -174,9 +174,9 @@ mod tests {
     fn every_level_transposes() {
         let rows: [[f32; DEPTH]; ROWS] =
             std::array::from_fn(|row| std::array::from_fn(|i| (row * DEPTH + i) as f32));
-        for level in Isa::available().into_iter().filter_map(Level::open) {
+        for level in Level::all() {
             let got = level.dispatch(Transpose(level, rows.each_ref()));
-            assert_eq!(got, plain(rows.each_ref()), "{}", level.isa());
+            assert_eq!(got, plain(rows.each_ref()), "{}", level.cpu_level());
         }
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod kmeans_codes;
 mod lanes;
 mod nearest;
 pub(crate) mod pairs;
+mod portable;
 pub(crate) mod prepared_pair;
 pub(crate) mod quantize;
 pub(crate) mod roofs;

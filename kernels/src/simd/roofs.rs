@@ -6,6 +6,7 @@
 
 use pulp::{Simd, WithSimd};
 
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::{Isa, Level};
 pub use copy::copy;
 
@@ -35,7 +36,7 @@ pub enum Unit {
 /// (a multiply-add counts two), or `None` where the level has no such unit.
 #[must_use]
 pub fn arithmetic(isa: Isa, unit: Unit, rounds: u64) -> Option<u64> {
-    let level = Level::open(isa)?;
+    let level = Level::open(CpuLevel::serving(isa))?;
     match unit {
         Unit::F32 => Some(level.dispatch(MultiplyAdd { rounds })),
         #[cfg(target_arch = "x86_64")]
@@ -61,9 +62,9 @@ pub fn read(isa: Isa, words: &[u32]) -> Option<u32> {
 pub fn common_bits(isa: Isa, left: &[u64], right: &[u64]) -> Option<u64> {
     match Level::open(isa)? {
         #[cfg(target_arch = "x86_64")]
-        Level::Avx512Vnni(_, vnni) => Some(vnni.vectorize(CommonBits { left, right })),
+        Level::Avx512Vnni(_, token) => Some(token.vectorize(CommonBits { left, right })),
         #[cfg(target_arch = "x86_64")]
-        Level::Amx(_, amx) => Some(amx.vnni().vectorize(CommonBits { left, right })),
+        Level::Amx(_, amx) => Some(amx.ice_lake().vectorize(CommonBits { left, right })),
         level => Some(level.dispatch(CommonBits { left, right })),
     }
 }
@@ -142,7 +143,8 @@ mod tests {
         for isa in Isa::available() {
             assert_eq!(arithmetic(isa, Unit::F32, 10).is_some(), isa != Isa::Scalar);
             assert_eq!(arithmetic(isa, Unit::Int8Tile, 10).is_some(), isa == Isa::Amx);
-            assert_eq!(arithmetic(isa, Unit::Int8, 10).is_some(), isa >= Isa::Avx512Vnni);
+            let has_vnni = CpuLevel::serving(isa) >= CpuLevel::CascadeLake;
+            assert_eq!(arithmetic(isa, Unit::Int8, 10).is_some(), has_vnni);
             assert!(arithmetic(isa, Unit::Bf16, 10).is_none() || isa >= Isa::Avx512Vnni);
             let (one, two) = (arithmetic(isa, Unit::F32, 1), arithmetic(isa, Unit::F32, 2));
             assert_eq!(one.map(|ops| 2 * ops), two);

@@ -53,7 +53,6 @@ mod tests {
 
     use super::*;
     use crate::exact::Refiner;
-    use crate::platform::isa::Isa;
     use crate::types::{DenseView, Wanted};
 
     struct Scores<'a>(Level, Metric, &'a Pairs<'a>);
@@ -88,9 +87,9 @@ mod tests {
                     let refiner = Refiner::new(metric, DenseView::new(row, 1, dim).unwrap().into(), query);
                     refiner.nearest(vec![refiner.candidate(0, &mut [])], Wanted::Top(1))[0].score.to_bits()
                 });
-                for level in Isa::available().into_iter().filter_map(Level::open) {
+                for level in Level::all() {
                     let got = level.dispatch(Scores(level, metric, &pairs)).map(f64::to_bits);
-                    prop_assert_eq!(got, expected, "{} {}", level.isa(), metric);
+                    prop_assert_eq!(got, expected, "{} {}", level.cpu_level(), metric);
                 }
             }
         }

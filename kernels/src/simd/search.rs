@@ -14,6 +14,7 @@ mod fetch;
 mod float;
 mod frame;
 pub(crate) mod join;
+pub(crate) mod portable;
 mod queries;
 mod refine;
 mod scan;
@@ -31,7 +32,8 @@ use rayon::prelude::*;
 use self::coded::CodedPanels;
 use self::scan::Scan;
 use self::shortlist::Shortlist;
-use crate::platform::isa::{Isa, Level};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 use crate::types::{Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats, Watch};
 
@@ -208,8 +210,8 @@ impl<'a> Search<'a> {
 
     /// Whether the int8 scan is expected to be faster than the f32 scan.
     fn int8_pays(&self, queries: usize) -> bool {
-        // On x86-64 bytes are multiplied faster than f32 even without VNNI; NEON has only a plain loop for them.
-        let multiplies_bytes = self.level.isa() != Isa::Neon;
+        // On x86-64 bytes are multiplied faster than f32 even without VNNI. NEON without `sdot` has only a plain loop.
+        let multiplies_bytes = self.level.cpu_level() != CpuLevel::Neon;
         match (self.coded, self.rows) {
             _ if self.rows.dim() >= DIM_LIMIT => false,
             (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,

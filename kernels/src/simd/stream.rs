@@ -104,6 +104,7 @@ pub(super) fn finish() {
 /// Asks for the line `ahead` bytes behind `at`, while there is something else to do than to wait for it.
 #[inline(always)]
 #[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "the prefetch is an intrinsic on a pointer"))]
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
 pub(super) fn prefetch<T>(at: &T, ahead: usize) {
     #[cfg(target_arch = "x86_64")]
     {

@@ -1,6 +1,7 @@
 //! Errors for invalid input. Every public constructor validates once; kernels then work on validated views and cannot
 //! fail. Each variant carries the actual and the expected value.
 
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::types::{Decimal, Metric};
 
@@ -191,8 +192,16 @@ pub enum KernelError {
         /// Levels this machine has.
         available: Vec<Isa>,
     },
+    /// The same for a level that is no [`Isa`].
+    #[error("instruction set {wanted} is not available on this machine (available: {})", list(available))]
+    LevelUnavailable {
+        /// The level asked for.
+        wanted: CpuLevel,
+        /// Levels this machine has.
+        available: Vec<CpuLevel>,
+    },
     /// An instruction set name that does not exist.
-    #[error("unknown instruction set {got:?}: expected one of scalar, neon, avx2, avx512, avx512vnni, amx")]
+    #[error("unknown instruction set {got:?}: expected one of {}", list(CpuLevel::ALL))]
     UnknownIsa {
         /// The text as given.
         got: String,
@@ -210,6 +219,6 @@ pub enum KernelError {
     },
 }
 
-fn list(levels: &[Isa]) -> String {
+fn list(levels: &[impl ToString]) -> String {
     levels.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tensor_chain::{ChainConfig, ChainError, Changeset, Parameters, TensorChain, TensorStore, Transaction};
 use tensor_client::wire::parse_vector;
-use tensor_kernels::{Isa, Kernels};
+use tensor_kernels::{CpuLevel, Kernels};
 
 use super::{MANY, check};
 use crate::error::BenchError;
@@ -25,7 +25,8 @@ const EACH: usize = 4;
 const PER_ROUND: usize = COMMITTERS * EACH;
 
 pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
-    let handles = bench.kernels_and_gpu(&[Isa::Scalar, Isa::from_env()?.unwrap_or_else(Isa::best)])?;
+    let handles =
+        bench.kernels_and_gpu(&[CpuLevel::Scalar, CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best)])?;
     let budget =
         if bench.options.quick { Budget { runs: 1, time: Duration::ZERO } } else { bench.options.budget() };
     for mix in DeltaMix::all() {
@@ -60,7 +61,7 @@ fn measure(mix: DeltaMix, deltas: &Deltas, kernels: &Kernels, budget: Budget) ->
     }
     let rejected = 1.0 - committed as f64 / (wall_s.len() * PER_ROUND) as f64;
     let device =
-        if kernels.accelerator().is_some() { gpu::NAME.to_owned() } else { kernels.isa().to_string() };
+        if kernels.accelerator().is_some() { gpu::NAME.to_owned() } else { kernels.level().to_string() };
     let case = Case::new(WORKLOAD, CHAIN, &mix.to_string()).on(device, kernels.threads());
     let mut case = case.timed((wall_s, cpu_s), PER_ROUND as f64, "transactions");
     case.params.insert("rejected".to_owned(), rejected);

@@ -39,9 +39,9 @@ fn both_ways(bench: &mut Bench, work: &Work, batch: &SparseBatch<'_>) -> Result<
         let list = handle.conflict_matrix(deltas.into(), None, &thresholds)?.value;
         let same = handle.cosine_conflicts(dense, &thresholds).value == expected;
         if !same || !begins_like_the_oracle(deltas, list.pairs())? {
-            return Err(wrong(work, KERNELS, handle.isa().name(), handle.threads()));
+            return Err(wrong(work, KERNELS, handle.level().name(), handle.threads()));
         }
-        let case = |name: &str| work.case(name).on(handle.isa(), handle.threads());
+        let case = |name: &str| work.case(name).on(handle.level(), handle.threads());
         let (sparse, dense_rows) =
             (case(&format!("{KERNELS}, sparse deltas")), case(&format!("{KERNELS}, dense rows")));
         let thresholds = &thresholds;

@@ -76,7 +76,7 @@ fn cluster(
     let kernels = bench.kernels()?;
     for handle in &kernels {
         if handle.kmeans(few, options)?.value != oracle {
-            return Err(wrong(work, KERNELS, handle.isa().name(), handle.threads()));
+            return Err(wrong(work, KERNELS, handle.level().name(), handle.threads()));
         }
     }
     let before = bench.record.cases.len();

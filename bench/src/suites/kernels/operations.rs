@@ -1,7 +1,7 @@
 //! Measures every operation at every instruction set and checks its whole result against the scalar oracle.
 
 use tensor_kernels::{
-    ByteView, ConsensusCodebook, Decimal, DeltaVector, DensePairs, HalfKind, Int8Mode, Isa,
+    ByteView, ConsensusCodebook, CpuLevel, Decimal, DeltaVector, DensePairs, HalfKind, Int8Mode,
     KMeansCodesOptions, KMeansOptions, KMeansStream, KernelError, Kernels, Measure, Metric, Pairs, Point,
     PreparedSparse, RecentEntries, Region, Similarity, SparseJoinOptions, SparseVec, StreamRate, Thresholds,
     Wanted, independent_set,
@@ -67,7 +67,7 @@ fn sparse(bench: &mut Bench, rows: usize, dim: u32, density: f64) -> Result<(), 
         let all = Pairs::of(&batch);
         let mut expected = vec![0.0; all.count() as usize];
         Kernels::scalar()?.all_pairs_scores_into(&all, Similarity::Jaccard, &mut expected)?;
-        let (kernels, out) = (bench.kernels_and_gpu(&Isa::available())?, vec![0.0; expected.len()]);
+        let (kernels, out) = (bench.kernels_and_gpu(&levels(&scores))?, vec![0.0; expected.len()]);
         bench.ours_into(
             &scores,
             None,
@@ -183,7 +183,7 @@ fn codebook_checks(bench: &mut Bench, codes: &[i8], dim: usize) -> Result<(), Be
     let checks: Vec<_> = vectors.iter().map(|vector| (Point::at(vector), near)).collect();
     let check = |kernels: &Kernels| Ok(kernels.check_regions(&checks, &mut RecentEntries::default())?.value);
     // One function for every level, so it is measured once, and beside a GPU.
-    let (expected, kernels) = (check(&Kernels::scalar()?)?, bench.kernels_and_gpu(&[Isa::Scalar])?);
+    let (expected, kernels) = (check(&Kernels::scalar()?)?, bench.kernels_and_gpu(&[CpuLevel::Scalar])?);
     bench.ours(&work, None, &kernels, |answer| Ok(*answer == expected), check).map(drop)
 }
 
@@ -210,6 +210,13 @@ fn beside_the_oracle<T: PartialEq>(
         return Ok(());
     }
     let oracle = operation(&Kernels::scalar()?)?;
-    let kernels = bench.kernels_and_gpu(&Isa::available())?;
+    let kernels = bench.kernels_and_gpu(&levels(work))?;
     bench.ours(work, None, &kernels, |answer| Ok(*answer == oracle), operation).map(drop)
+}
+
+/// The levels to compare. The portable one is left out where it would only repeat the oracle.
+fn levels(work: &Work) -> Vec<CpuLevel> {
+    let mut levels = CpuLevel::available();
+    levels.retain(|level| *level == CpuLevel::Scalar || level.vectorizes(&work.workload));
+    levels
 }

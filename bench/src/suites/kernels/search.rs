@@ -1,7 +1,7 @@
 //! `w1`, `w2` and `w2i`: exact top-10 search, checked against the oracle for eight queries.
 
 use tensor_kernels::{
-    ByteView, DenseView, Int8Mode, Int8Rows, Isa, KernelError, Kernels, Metric, Neighbor, SearchOptions,
+    ByteView, CpuLevel, DenseView, Int8Mode, Int8Rows, KernelError, Kernels, Metric, Neighbor, SearchOptions,
     SearchRows, Wanted,
 };
 
@@ -119,8 +119,8 @@ fn in_packed(
 }
 
 /// The level that the environment forces, or the fastest.
-fn best() -> Result<Isa, KernelError> {
-    Ok(Isa::from_env()?.unwrap_or_else(Isa::best))
+fn best() -> Result<CpuLevel, KernelError> {
+    Ok(CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best))
 }
 
 /// A single query reads the corpus once; many reuse what is in the caches and are bound by arithmetic.

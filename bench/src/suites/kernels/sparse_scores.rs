@@ -40,9 +40,9 @@ pub(super) fn scores(
         let worst = error.fold(0.0, |worst, error| if error <= worst { worst } else { error });
         let sound = scores.iter().all(|score| score.is_finite());
         if !sound || worst > bound(batch, similarity) {
-            return Err(wrong(work, KERNELS, handle.isa().name(), handle.threads()));
+            return Err(wrong(work, KERNELS, handle.level().name(), handle.threads()));
         }
-        let mut case = work.case(KERNELS).on(handle.isa(), handle.threads());
+        let mut case = work.case(KERNELS).on(handle.level(), handle.threads());
         (case.max_error, case.exact) = (worst, worst == 0.0);
         let (out, pairs) = (&out, &pairs);
         let run = move || {

@@ -48,7 +48,7 @@ fn one_after_another(
         for (left, right) in two().take(SAMPLE) {
             let scores = handle.prepared_pair(left, right)?;
             if (scores.cosine, scores.jaccard) != by_hand(left.vector(), right.vector()) {
-                return Err(wrong(work, KERNELS, handle.isa().name(), 1));
+                return Err(wrong(work, KERNELS, handle.level().name(), 1));
             }
         }
         let run = move || {
@@ -56,7 +56,7 @@ fn one_after_another(
                 let _ = std::hint::black_box(handle.prepared_pair(left, right));
             }
         };
-        contenders.push(Contender { case: work.case(KERNELS).on(handle.isa(), 1), run: Box::new(run) });
+        contenders.push(Contender { case: work.case(KERNELS).on(handle.level(), 1), run: Box::new(run) });
     }
     bench.contest(work, None, contenders)
 }

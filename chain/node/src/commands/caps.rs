@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 #[cfg(feature = "gpu")]
 use tensor_kernels::{Accelerator, Calibration};
-use tensor_kernels::{Agreement, BackendKind, Class, Isa, Kernels, OPERATIONS, Selector, Work};
+use tensor_kernels::{Agreement, BackendKind, Class, CpuLevel, Isa, Kernels, OPERATIONS, Selector, Work};
 
 use crate::config::Config;
 use crate::device;
@@ -18,6 +18,8 @@ use crate::output;
 struct Caps {
     version: &'static str,
     isa: Levels,
+    /// Finer than `isa`, and what `TENSORCHAIN_ISA` can force.
+    level: Levels,
     threads: usize,
     gpu: Gpu,
     operations: Vec<Operation>,
@@ -96,6 +98,9 @@ impl fmt::Display for Caps {
             let mark = if *name == self.isa.in_use { " (in use)" } else { "" };
             write!(f, "{}{name}{mark}  ", if *available { "" } else { "no " })?;
         }
+        let available = self.level.levels.iter().filter(|level| level.available).map(|level| level.name);
+        let available = available.collect::<Vec<_>>().join(", ");
+        write!(f, "\nlevel      {} (available: {available})", self.level.in_use)?;
         writeln!(f, "\nthreads    {}\ngpu        {}", self.threads, self.gpu.reason)?;
         for Adapter { device, name, kind, interface, driver, tier, reason, .. } in &self.gpu.adapters {
             writeln!(f, "           {device} {name} ({kind}, {interface}, {driver}, tier {tier}): {reason}")?;
@@ -131,9 +136,12 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
     let available = Isa::available();
     let levels =
         Isa::ALL.iter().map(|isa| Level { name: isa.name(), available: available.contains(isa) }).collect();
+    let finer =
+        CpuLevel::ALL.iter().map(|level| Level { name: level.name(), available: level.is_available() });
     let caps = Caps {
         version: env!("CARGO_PKG_VERSION"),
         isa: Levels { in_use: kernels.isa().name(), levels },
+        level: Levels { in_use: kernels.level().name(), levels: finer.collect() },
         threads: kernels.threads(),
         gpu: gpu(config, &kernels),
         operations: OPERATIONS.iter().map(|one| operation(&kernels, one, measured.is_ok())).collect(),
@@ -144,7 +152,8 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
 
 fn operation(kernels: &Kernels, operation: &tensor_kernels::Operation, has_gpu: bool) -> Operation {
     let has = |kind| operation.backends.contains(&kind);
-    let cpu = if has(kernels.kind()) { kernels.kind() } else { BackendKind::Scalar };
+    let is_vectorized = has(kernels.kind()) && kernels.level().vectorizes(operation.name);
+    let cpu = if is_vectorized { kernels.kind() } else { BackendKind::Scalar };
     let runs_on = match kernels.accelerator() {
         Some(_) if has_gpu && has(BackendKind::Gpu) && kernels.selector().is_some() => {
             format!("{cpu} or gpu")

@@ -48,6 +48,25 @@ fn every_level_and_number_of_threads_reproduces_the_facts() {
     assert!(report.contains(TIP_HASH) && report.matches("<svg").count() == 5);
 }
 
+#[test]
+fn caps_show_the_finer_level_beside_the_instruction_set() {
+    let dir = tempfile::tempdir().unwrap();
+    let args = ["caps", "--device", "simd", "--output", "json"];
+    let caps: Value = serde_json::from_str(&stdout(dir.path(), "portable", &args)).unwrap();
+    assert_eq!(caps["level"]["in_use"], "portable");
+    assert_eq!(caps["isa"]["in_use"], "scalar");
+    let operations = caps["operations"].as_array().unwrap();
+    let runs_on = |name: &str| &operations.iter().find(|one| one["name"] == name).unwrap()["runs_on"];
+    assert_eq!([runs_on("search"), runs_on("kmeans"), runs_on("all_pairs")], ["simd", "simd", "scalar"]);
+    let text = stdout(dir.path(), "portable", &args[..3]);
+    assert!(text.contains("\nlevel      portable (available: scalar, portable"), "{text}");
+
+    let absent = if cfg!(target_arch = "aarch64") { "avxvnni" } else { "neondot" };
+    let refused = tensorchain(dir.path(), absent, &args);
+    assert_eq!(refused.status.code(), Some(6));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains(&format!("{absent} is not available")));
+}
+
 fn assert_facts(demo: &Value) {
     let data = &demo["data"];
     assert_eq!((data["days"].as_u64(), data["currencies"].as_u64()), (Some(7_126), Some(41)));

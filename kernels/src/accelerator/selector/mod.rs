@@ -28,7 +28,7 @@ pub(crate) use measure::Both;
 pub use work::Work;
 
 use crate::accelerator::Opened;
-use crate::platform::isa::Isa;
+use crate::platform::cpu_level::CpuLevel;
 use crate::platform::pool::install;
 use crate::run::{Choice, Class, Fallback};
 
@@ -103,7 +103,7 @@ impl Selector {
     }
 
     /// Drops figures of another CPU, number of threads or version: figures decide whether to open the device.
-    pub(crate) fn drop_foreign_figures(&self, isa: Isa, threads: usize) {
+    pub(crate) fn drop_foreign_figures(&self, isa: CpuLevel, threads: usize) {
         let mut state = self.state();
         if let Some(Key { adapter, driver, kernels, .. }) =
             state.figures.as_ref().map(|earlier| earlier.key.clone())
@@ -223,7 +223,7 @@ impl Selector {
             return;
         };
         let Opened { adapter, driver, kernels, link } = opened;
-        let (isa, threads) = (both.backend.isa().to_string(), both.pool.current_num_threads());
+        let (isa, threads) = (both.backend.level().to_string(), both.pool.current_num_threads());
         let (cpu, version, open_s) = (self.cpu.clone(), VERSION.to_owned(), start.elapsed().as_secs_f64());
         let key = Key { adapter, driver, kernels, cpu, isa, threads, version };
         state.device = Device::Open;

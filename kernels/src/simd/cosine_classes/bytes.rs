@@ -7,7 +7,8 @@ use std::ops::Range;
 
 use super::digits::{Digits, Precision, Products};
 use super::strip::{Filter, OPEN, OPPOSITE, ORTHOGONAL, OTHERWISE, SAME, Strip, Tile};
-use crate::platform::isa::{Isa, Level};
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
 use crate::simd::tile::SIDE;
 use crate::types::{CosineRows, Thresholds};
 
@@ -38,10 +39,10 @@ impl Bytes {
             conflict: thresholds.conflict.to_f64() as f32,
         };
         // Three tile products against one dot product in f64, both proportional to the dimension.
-        let many = match level.isa() {
-            Isa::Amx => 4,
-            Isa::Avx512Vnni => 16,
-            _ => 96,
+        let many = match level.cpu_level() {
+            CpuLevel::Amx => 4,
+            CpuLevel::Neon | CpuLevel::Avx2 | CpuLevel::Avx512 => 96,
+            _ => 16,
         };
         Self { level, digits: Digits::new(level, rows), cuts, many }
     }

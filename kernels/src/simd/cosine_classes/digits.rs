@@ -342,21 +342,20 @@ fn encode_delta(rows: &DeltaBatch, row: usize, high: &mut [i8], low: &mut [i8]) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::platform::isa::Isa;
     use crate::types::DenseView;
 
     #[test]
     fn two_digits_hold_every_code() {
         // The greatest is a code of its own, so one unit is 1.
         let values: Vec<f32> = (-32_639..=32_639i16).map(f32::from).collect();
-        for level in Isa::available().into_iter().filter_map(Level::open) {
+        for level in Level::all() {
             let (left, _, scales) = pack_both_sides(1, values.len(), 2, |block, codes, depth| {
                 let rows = CosineRows::F32(DenseView::from_checked(&values, 1, values.len()));
                 let mut scales = [Scales::default(); SIDE];
                 level.dispatch(Encode { rows, block, codes, depth, scales: &mut scales });
                 let (high, low) = codes.split_at(SIDE * depth);
                 for ((&high, &low), &value) in high.iter().zip(low).zip(&values) {
-                    assert_eq!(256.0 * f32::from(high) + f32::from(low), value, "{}", level.isa());
+                    assert_eq!(256.0 * f32::from(high) + f32::from(low), value, "{}", level.cpu_level());
                 }
                 scales[0]
             });

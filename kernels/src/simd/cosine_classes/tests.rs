@@ -3,7 +3,6 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::platform::isa::Isa;
 use crate::scalar;
 use crate::types::{DenseView, ThresholdsBuilder};
 
@@ -11,7 +10,7 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
     let rows = CosineRows::F32(DenseView::new(values, values.len() / dim, dim).unwrap());
     let mut expected = ClassMatrix::of(rows.rows());
     scalar::cosine_classes::cosine_classes(rows, thresholds, &mut expected);
-    for level in Isa::available().into_iter().filter_map(Level::open) {
+    for level in Level::all() {
         let filters = [
             ("chosen", filtered(level, rows, thresholds)),
             ("bytes", through(Bytes::new(level, rows, thresholds), level, rows, thresholds)),
@@ -24,7 +23,7 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
         for (name, write_strip) in filters {
             let mut matrix = ClassMatrix::of(rows.rows());
             write_strip(0..matrix.shape().blocks(), matrix.rules_mut(), &Default::default());
-            assert!(matrix == expected, "{name} at {}", level.isa());
+            assert!(matrix == expected, "{name} at {}", level.cpu_level());
         }
     }
 }

@@ -3,14 +3,14 @@
 use proptest::prelude::*;
 
 use super::{dequantize, quantize};
-use crate::platform::isa::{Isa, Level};
+use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{DenseView, Int8Mode, Int8Rows, Int8Scale};
 
 const MODES: [Int8Mode; 2] = [Int8Mode::Symmetric, Int8Mode::MinMax];
 
 fn levels() -> impl Iterator<Item = Level> {
-    Isa::available().into_iter().filter_map(Level::open)
+    Level::all()
 }
 
 fn bits(values: &[f32]) -> Vec<u32> {
@@ -24,7 +24,7 @@ fn agreed(view: DenseView<'_>, mode: Int8Mode) -> Int8Rows {
     for level in levels() {
         let mut got = Int8Rows::zeroed_like(mode, view.rows(), view.dim());
         quantize(level, view, &mut got);
-        assert_eq!(got, expected, "{mode:?} on {}", level.isa());
+        assert_eq!(got, expected, "{mode:?} on {}", level.cpu_level());
     }
     assert_values_agree(&expected);
     expected
@@ -36,7 +36,7 @@ fn assert_values_agree(rows: &Int8Rows) {
     for level in levels() {
         let mut got = vec![f32::NAN; rows.codes().len()];
         dequantize(level, rows, &mut got);
-        assert_eq!(bits(&got), bits(&expected), "{:?} on {}", rows.mode(), level.isa());
+        assert_eq!(bits(&got), bits(&expected), "{:?} on {}", rows.mode(), level.cpu_level());
     }
 }
 

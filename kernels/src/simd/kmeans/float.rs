@@ -191,13 +191,13 @@ impl NearestTwo {
 /// (those of a centroid of norm 1 may exceed all of its rows', √dim-fold at most), so |D' − D| ≤ n ·
 /// 2^-89. Together a = n · 2^-80 is ample, and beside components of 2^40 it is nothing. γ₍ₙ₊₄₎ leaves room
 /// for the f64 roundings of the comparison.
-struct Bound {
+pub(super) struct Bound {
     relative: f64,
     absolute: f64,
 }
 
 impl Bound {
-    fn new(dim: usize) -> Self {
+    pub(super) fn new(dim: usize) -> Self {
         let mu = (dim as f64 + 4.0) * f64::from(f32::EPSILON / 2.0);
         // From 2^23 dimensions on nothing is ever sure.
         let relative = if mu < 0.5 { mu / (1.0 - mu) } else { 1.0 };
@@ -207,7 +207,7 @@ impl Bound {
     /// Whether the real distance behind `a` is less than the one behind `b`: D_a ≤ (a + abs) / (1 − γ) and
     /// (b − abs) / (1 + γ) ≤ D_b.
     #[inline(always)]
-    fn surely_less(&self, a: f32, b: f32) -> bool {
+    pub(super) fn surely_less(&self, a: f32, b: f32) -> bool {
         (f64::from(a) + self.absolute) * (1.0 + self.relative)
             < (f64::from(b) - self.absolute) * (1.0 - self.relative)
     }

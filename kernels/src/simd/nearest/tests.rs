@@ -4,10 +4,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::exact::Dyadic;
-use crate::platform::isa::Isa;
 
 fn levels() -> impl Iterator<Item = Level> {
-    Isa::available().into_iter().filter_map(Level::open)
+    Level::all()
 }
 
 fn squared_distance(x: &[f32], c: &[f32]) -> Dyadic {
@@ -51,7 +50,7 @@ fn check_candidates(rows: &[f32], centroids: &[f32], dim: usize, most: f64) {
                         assert!(
                             ids.contains(&id) || key(c) < best,
                             "{}: {id} lost, {euclidean}",
-                            level.isa()
+                            level.cpu_level()
                         );
                     }
                     // Where one is left the row is decided; of a single centroid nothing need be known for that.
@@ -64,7 +63,7 @@ fn check_candidates(rows: &[f32], centroids: &[f32], dim: usize, most: f64) {
                     left += ids.len();
                 }
             }
-            assert!(left as f64 <= most * n as f64, "{}: {left} left of {n} rows", level.isa());
+            assert!(left as f64 <= most * n as f64, "{}: {left} left of {n} rows", level.cpu_level());
         }
     }
 }
@@ -101,7 +100,7 @@ fn a_distant_centroid_does_not_loosen_the_bounds_of_the_others() {
         let points = BytePoints::round(level, &frame, 0..SIDE, |row| &rows[row * dim..][..dim]);
         let mut filter = Filter::new(level, &bytes);
         let found = filter.candidates(&points, 0);
-        assert!((0..SIDE).all(|row| found.of(row) == Found::Decided(row as u32)), "{}", level.isa());
+        assert!((0..SIDE).all(|row| found.of(row) == Found::Decided(row as u32)), "{}", level.cpu_level());
     }
 }
 
@@ -153,7 +152,7 @@ proptest! {
                 for c in candidates.clone() {
                     // An f32 sum of so few terms is off by less than 2^-17.
                     let nearer = distance(x, c) * (1.0 - 1.0 / f64::from(1 << 17)) < f64::from(square);
-                    prop_assert!(!nearer || near.contains(&(x as u32, c as u32)), "{}", level.isa());
+                    prop_assert!(!nearer || near.contains(&(x as u32, c as u32)), "{}", level.cpu_level());
                 }
             }
         }

@@ -52,7 +52,7 @@ pub(super) fn count_masks(level: Level, masks: &[&[u64]], block: &Block, first: 
         #[cfg(target_arch = "x86_64")]
         Level::Avx512Vnni(_, token) => token.vectorize(count),
         #[cfg(target_arch = "x86_64")]
-        Level::Amx(_, token) => token.vnni().vectorize(count),
+        Level::Amx(_, token) => token.ice_lake().vectorize(count),
         _ => level.dispatch(count),
     }
 }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::{quantize, quantize_deltas};
-use crate::platform::isa::{Isa, Level};
+use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
     Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, Neighbor, SearchOptions,
@@ -17,7 +17,7 @@ fn bits(found: &[Option<Neighbor>]) -> Vec<Option<(u32, u64)>> {
 }
 
 fn levels() -> impl Iterator<Item = Level> {
-    Isa::available().into_iter().filter_map(Level::open)
+    Level::all()
 }
 
 /// Nearest entries of deltas, once all levels agree with the oracle.
@@ -25,7 +25,7 @@ fn agreed(book: &ConsensusCodebook, deltas: &DeltaBatch, metric: Metric) -> Vec<
     let expected = scalar::quantize::quantize_deltas(book, deltas, metric);
     for level in levels() {
         let got = quantize_deltas(level, book, deltas, metric);
-        assert_eq!(bits(&got), bits(&expected), "{metric} on {}", level.isa());
+        assert_eq!(bits(&got), bits(&expected), "{metric} on {}", level.cpu_level());
     }
     expected
 }

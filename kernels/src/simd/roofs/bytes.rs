@@ -8,12 +8,14 @@ use std::arch::x86_64::__m512i;
 use super::SUMS;
 use crate::platform::isa::Level;
 use crate::platform::tokens::{Amx, Vnni};
+use crate::simd::tile::vnni::Dpbusd;
 
-/// Keeps the dot-product unit busy; `None` below `Avx512Vnni`.
+/// Keeps the dot-product unit busy; `None` below `CascadeLake`.
 pub(super) fn dots(level: Level, rounds: u64) -> Option<u64> {
     let token = match level {
-        Level::Avx512Vnni(_, token) => token,
-        Level::Amx(_, amx) => amx.vnni(),
+        Level::CascadeLake(_, token) => token,
+        Level::Avx512Vnni(_, token) => token.vnni(),
+        Level::Amx(_, amx) => amx.ice_lake().vnni(),
         _ => return None,
     };
     token.vectorize(Dots { token, rounds });

@@ -1,7 +1,5 @@
 //! Peak write bandwidth: a copy that does not read its destination.
 
-#![expect(unsafe_code, reason = "streaming stores take a pointer")]
-
 /// Copies the common length of both slices, with non-temporal stores if the processor has them.
 pub fn copy(from: &[u32], to: &mut [u32]) {
     let words = from.len().min(to.len());
@@ -14,6 +12,7 @@ pub fn copy(from: &[u32], to: &mut [u32]) {
 
 /// Both slices have one length.
 #[cfg(target_arch = "x86_64")]
+#[expect(unsafe_code, reason = "streaming stores take a pointer")]
 fn stream(from: &[u32], to: &mut [u32]) {
     use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_sfence, _mm_stream_si128};
     // SAFETY: any bits are four words.

@@ -54,6 +54,14 @@ impl RowTerms {
         let error = self.slack.mul_add(query_norm, self.fixed);
         (key - error, key + error)
     }
+
+    /// The same without fused operations. The key is equal, since `scale` is 1 or `offset` is 0, and ε has room for one
+    /// more rounding of the error.
+    #[inline(always)]
+    pub(super) fn unfused_bounds(self, dot: f32, query_norm: f32) -> (f32, f32) {
+        let (key, error) = (dot * self.scale + self.offset, self.slack * query_norm + self.fixed);
+        (key - error, key + error)
+    }
 }
 
 /// ε for rows of `dim` components whose sums have this depth.

@@ -16,7 +16,7 @@ use std::ops::Range;
 use self::filter::{Basis, Coded};
 use self::space::{Space, sample};
 use super::{CorpusView, Search, fetch, wide};
-use crate::platform::isa::{Isa, Level};
+use crate::platform::isa::Level;
 use crate::scalar::dense_join::in_row_order;
 use crate::simd::tile::SIDE;
 use crate::types::{DensePairs, Metric, ScoredPair, SearchSpec, Threshold, Watch};
@@ -57,7 +57,7 @@ impl<'a> Join<'a> {
     ) -> Self {
         let (space, dim) = (Space::new(level, pairs.right, metric, threshold, watch), pairs.right.dim());
         // These levels multiply whole cache lines of codes, whatever the depth.
-        let step = if matches!(level.isa(), Isa::Avx2 | Isa::Avx512) { 16 } else { 64 };
+        let step = if level.lacks_vnni() { 16 } else { 64 };
         let depths = DEPTHS.into_iter().filter(|&depth| depth <= dim / 2 && depth % step == 0);
         // Finding and trying the directions costs about as much as rotating a few thousand rows.
         let rotations = (pairs.left.rows() + pairs.right.rows() + 8_192) as u64;
@@ -172,11 +172,11 @@ mod tests {
             let threshold = threshold.parse().unwrap();
             let expected = scalar::dense_join::pairs_of(pairs, 0..ROWS, metric, threshold, &watch);
             assert!(!expected.is_empty(), "{metric}");
-            for level in Isa::available().into_iter().filter_map(Level::open) {
+            for level in Level::all() {
                 let space = Space::new(level, pairs.right, metric, threshold, &watch);
                 let directions = principal::directions(&space, pairs.right, 12);
                 let join = Join::with_basis(&space, pairs, Basis::Directions(12, &directions));
-                assert_eq!(join.pairs_of(0..ROWS), expected, "{metric}, {}", level.isa());
+                assert_eq!(join.pairs_of(0..ROWS), expected, "{metric}, {}", level.cpu_level());
                 let candidates = join.candidates(0..ROWS).concat().len();
                 assert!(candidates < expected.len() + 200, "{metric}: {candidates} of {}", pairs.count());
             }
@@ -187,7 +187,7 @@ mod tests {
     fn a_trial_chooses_enough_directions_and_no_more() {
         let (values, watch) = (rows(), Watch::default());
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
-        for level in Isa::available().into_iter().filter_map(Level::open) {
+        for level in Level::all() {
             let space = Space::new(level, pairs.right, Metric::Cosine, "0.99".parse().unwrap(), &watch);
             let directions = principal::directions(&space, pairs.right, 32);
             assert_eq!(cheapest_basis(&space, pairs, &directions, [1, 20, 32].into_iter()).depth(), 20);

@@ -8,7 +8,6 @@ use super::coded::{Coded, Encoder, Steps};
 use super::frame::{Frame, Head, MAX_DIRECTIONS};
 use super::shortlist::enclose;
 use super::terms::{Basis, Lanes};
-use crate::platform::isa::Isa;
 use crate::simd::tile::{ByteRows, SEVEN_BITS, SIDE};
 use crate::types::Metric;
 
@@ -105,7 +104,7 @@ impl WithSimd for Prepare<'_> {
     fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
         let Self { search, frame, queries } = self;
         let dim = search.rows.dim();
-        let seven_bits_pay = matches!(search.level.isa(), Isa::Avx2 | Isa::Avx512)
+        let seven_bits_pay = search.level.lacks_vnni()
             && queries.len() > 1
             && dim <= SEVEN_BIT_MAX_DIM
             && search.spec.goal.k.unwrap_or(1) <= search.rows.rows() / SEVEN_BIT_ROWS_PER_RESULT;

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::{SIDE, Search, fetch, search};
 use crate::corpus::Corpus;
-use crate::platform::isa::{Isa, Level};
+use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{Decimal, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 
@@ -25,7 +25,7 @@ fn view(rows: &Rows, dim: usize) -> DenseView<'_> {
 }
 
 fn levels() -> impl Iterator<Item = Level> {
-    Isa::available().into_iter().filter_map(Level::open)
+    Level::all()
 }
 
 /// The oracle's answer, once every level has given the same bytes.
@@ -54,6 +54,8 @@ fn agreed_in(
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
     let expected = scalar::search::search(corpus, queries, options);
+    let (portable, _) = super::portable::search_with_stats(corpus, queries, options.into());
+    assert_eq!(bits(&portable), bits(&expected), "{options:?} on portable");
     for level in levels() {
         let (lying, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus));
         let mut got = vec![
@@ -70,7 +72,7 @@ fn agreed_in(
             }
         }
         for (way, got) in got.iter().enumerate() {
-            assert_eq!(bits(got), bits(&expected), "{options:?} on {}, way {way}", level.isa());
+            assert_eq!(bits(got), bits(&expected), "{options:?} on {}, way {way}", level.cpu_level());
         }
     }
     expected

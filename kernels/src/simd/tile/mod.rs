@@ -8,6 +8,8 @@
 
 #[cfg(target_arch = "x86_64")]
 mod amx;
+#[cfg(target_arch = "aarch64")]
+mod dot;
 #[cfg(target_arch = "x86_64")]
 pub(super) mod madd;
 #[cfg(target_arch = "x86_64")]
@@ -18,12 +20,14 @@ mod plain;
 #[cfg(target_arch = "x86_64")]
 mod seven_bit;
 #[cfg(target_arch = "x86_64")]
-mod vnni;
+pub(super) mod vnni;
 
 use std::ops::Range;
 
 use pulp::{Simd, WithSimd};
 
+#[cfg(target_arch = "x86_64")]
+use self::vnni::Dpbusd;
 use crate::platform::isa::Level;
 use crate::simd::stream::prefetch;
 pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
@@ -175,15 +179,23 @@ impl Block<'_> {
             #[cfg(target_arch = "x86_64")]
             Level::Amx(_, amx) if self.rows > FEW => amx.times(self, panel, next, dots),
             #[cfg(target_arch = "x86_64")]
-            Level::Amx(_, amx) => amx.vnni().times(self, panel, dots),
+            Level::Amx(_, amx) => amx.ice_lake().vnni().times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx512Vnni(_, vnni) => vnni.times(self, panel, dots),
+            Level::Avx512Vnni(_, token) => token.vnni().times(self, panel, dots),
+            #[cfg(target_arch = "x86_64")]
+            Level::CascadeLake(_, token) => token.times(self, panel, dots),
+            #[cfg(target_arch = "x86_64")]
+            Level::AvxVnni(_, token) => token.times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
             Level::Avx512(token) => narrow::times(token, self, panel, dots),
             #[cfg(target_arch = "x86_64")]
             Level::Avx2(token) => narrow::times(token, self, panel, dots),
             #[cfg(target_arch = "aarch64")]
             Level::Neon(_) => plain::times(self, panel, dots),
+            #[cfg(target_arch = "aarch64")]
+            Level::NeonDot(_, token) => token.times(self, panel, dots),
+            #[cfg(target_arch = "aarch64")]
+            Level::NeonI8mm(_, token) => token.times(self, panel, dots),
         }
     }
 
@@ -204,7 +216,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::platform::isa::Isa;
 
     /// Collects every product that counts.
     struct Collect {
@@ -239,8 +250,8 @@ mod tests {
         let expected = naive(rows, corpus, dim);
         let halved: Vec<i8> = rows.iter().map(|code| code / 2 + code % 2).collect();
         let expected_halved = naive(&halved, corpus, dim);
-        for isa in Isa::available() {
-            let Some(level) = Level::open(isa) else { continue };
+        for level in Level::all() {
+            let isa = level.cpu_level();
             let (left, right) = (ByteRows::pack(rows, dim), panels(corpus, dim));
             let mut sink = Collect { rows: n, corpus: m, all: vec![0; n * m] };
             products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
@@ -251,10 +262,23 @@ mod tests {
         }
         #[cfg(target_arch = "x86_64")]
         if n > 0 && m > 0 {
-            let (left, right, mut dots) = (ByteRows::pack(rows, dim), panels(corpus, dim), Dots::default());
-            narrow::times(madd::Emulated, left.block(0), right.panel(0), &mut dots);
-            for (dots, expected) in dots.iter().zip(expected.chunks(m)) {
-                assert_eq!(dots[..m.min(SIDE)], expected[..m.min(SIDE)], "emulated, {n} × {m} × {dim}");
+            let (left, right) = (ByteRows::pack(rows, dim), panels(corpus, dim));
+            type Tile = fn(Block<'_>, &[u8], &mut Dots);
+            let models: [(&str, Tile); 3] = [
+                ("AVX-512", |left, panel, dots| narrow::times(madd::Emulated, left, panel, dots)),
+                ("AVX-512 VNNI", |left, panel, dots| vnni::Model::<16>.times(left, panel, dots)),
+                ("AVX-VNNI", |left, panel, dots| vnni::Model::<8>.times(left, panel, dots)),
+            ];
+            for (name, times) in models {
+                let mut dots = Dots::default();
+                times(left.block(0), right.panel(0), &mut dots);
+                for (dots, expected) in dots.iter().zip(expected.chunks(m)) {
+                    assert_eq!(
+                        dots[..m.min(SIDE)],
+                        expected[..m.min(SIDE)],
+                        "model of {name}, {n} × {m} × {dim}"
+                    );
+                }
             }
         }
     }
@@ -272,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_thread_may_prepare_twice() {
-        for level in Isa::available().into_iter().filter_map(Level::open) {
+        for level in Level::all() {
             let outer = prepare(level);
             check(&[1, 2, 3], &[4, 5, 6], 3); // prepares and releases
             let (left, right) = (ByteRows::pack(&[3; 320], 10), panels(&[2; 320], 10));
@@ -292,7 +316,7 @@ mod tests {
             for next in [Next::SamePanel, Next::OtherPanel] {
                 *self.3 = [[0; SIDE]; SIDE];
                 self.1.times(self.0, self.2, next, self.3);
-                assert_eq!(*self.3, [[60; SIDE]; SIDE], "{}", self.0.isa());
+                assert_eq!(*self.3, [[60; SIDE]; SIDE], "{}", self.0.cpu_level());
             }
         }
     }

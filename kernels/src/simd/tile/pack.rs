@@ -90,7 +90,7 @@ impl ByteRows {
 }
 
 /// The corpus of a product: panels of 32 rows, `[panel][dimension / 4][row][dimension % 4]`, each byte
-/// `code + 128`, because VNNI multiplies unsigned by signed bytes.
+/// `code + 128`, because VNNI and `usdot` multiply unsigned by signed bytes.
 #[derive(Debug)]
 pub(crate) struct BytePanels {
     rows: usize,

@@ -1,43 +1,58 @@
-//! The int8 tile product on AVX-512 VNNI.
+//! The int8 tile product on `vpdpbusd`: AVX-512 VNNI in 512 bits, AVX-VNNI in 256.
 
-#![expect(
-    unsafe_code,
-    reason = "pulp has the token but no methods for VNNI: its one instruction is called here"
-)]
+#![expect(unsafe_code, reason = "pulp has no methods for VNNI: its one instruction is called here")]
 
-use std::arch::x86_64::{__m512i, _mm512_dpbusd_epi32, _mm512_set1_epi32};
+use std::arch::x86_64::{
+    __m256i, __m512i, _mm256_dpbusd_avx_epi32, _mm256_set1_epi32, _mm512_dpbusd_epi32, _mm512_set1_epi32,
+};
+
+use bytemuck::Pod;
 
 use super::{AHEAD, Block, Dots, SIDE};
-use crate::platform::tokens::Vnni;
+use crate::platform::tokens::{AvxVnni, Vnni};
 use crate::simd::stream::prefetch;
 
-impl Vnni {
-    /// The products of a block with one panel.
-    #[inline(always)]
-    pub(super) fn times(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
-        let mut first = 0;
-        while first < left.rows {
-            // Twelve rows fill the registers: 24 sums, two vectors of the panel, one broadcast.
-            let step = match left.rows - first {
-                12.. => self.rows::<12>(left, panel, first, dots),
-                8..12 => self.rows::<8>(left, panel, first, dots),
-                4..8 => self.rows::<4>(left, panel, first, dots),
-                _ => self.rows::<1>(left, panel, first, dots),
-            };
-            first += step;
-        }
-    }
-
-    /// The products of `R` rows from row `first` on; returns `R`.
-    #[inline(always)]
-    fn rows<const R: usize>(self, left: Block<'_>, panel: &[u8], first: usize, dots: &mut Dots) -> usize {
-        self.vectorize(Rows::<R> { token: self, left, panel, first, dots });
-        R
-    }
+/// A level that has `vpdpbusd`.
+pub(in crate::simd) trait Dpbusd: Copy {
+    type Words: Pod;
+    const LANES: usize = size_of::<Self::Words>() / size_of::<i32>();
 
     /// sum + Σ of four products of unsigned by signed bytes, in each 32-bit lane, modulo 2³².
+    fn dot4(self, sum: Self::Words, unsigned: Self::Words, signed: Self::Words) -> Self::Words;
+    fn splat(self, value: i32) -> Self::Words;
+    /// Runs `code` compiled for the level.
+    fn run(self, code: impl pulp::NullaryFnOnce<Output = ()>);
+
+    /// The products of a block with one panel.
+    fn times(self, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
+        let mut first = 0;
+        while first < left.rows {
+            // The most rows fill the registers with their sums, two vectors of the panel and one broadcast. AVX-512 has
+            // 32 registers, AVX has 16.
+            let rows = left.rows - first;
+            first += if const { Self::LANES == 16 } {
+                match rows {
+                    12.. => multiply::<Self, 12, 2>(self, left, panel, first, dots),
+                    8..12 => multiply::<Self, 8, 2>(self, left, panel, first, dots),
+                    4..8 => multiply::<Self, 4, 2>(self, left, panel, first, dots),
+                    _ => multiply::<Self, 1, 2>(self, left, panel, first, dots),
+                }
+            } else {
+                match rows {
+                    6 | 7 | 10.. => multiply::<Self, 6, 2>(self, left, panel, first, dots),
+                    4.. => multiply::<Self, 4, 2>(self, left, panel, first, dots),
+                    _ => multiply::<Self, 1, 4>(self, left, panel, first, dots),
+                }
+            };
+        }
+    }
+}
+
+impl Dpbusd for Vnni {
+    type Words = __m512i;
+
     #[inline(always)]
-    pub(in crate::simd) fn dot4(self, sum: __m512i, unsigned: __m512i, signed: __m512i) -> __m512i {
+    fn dot4(self, sum: __m512i, unsigned: __m512i, signed: __m512i) -> __m512i {
         // SAFETY: `self` proves that the processor has AVX-512 F and VNNI.
         unsafe { _mm512_dpbusd_epi32(sum, unsigned, signed) }
     }
@@ -47,42 +62,120 @@ impl Vnni {
         // SAFETY: as in `dot4`.
         unsafe { _mm512_set1_epi32(value) }
     }
+
+    #[inline(always)]
+    fn run(self, code: impl pulp::NullaryFnOnce<Output = ()>) {
+        self.vectorize(code);
+    }
 }
 
-struct Rows<'a, const R: usize> {
-    token: Vnni,
+impl Dpbusd for AvxVnni {
+    type Words = __m256i;
+
+    #[inline(always)]
+    fn dot4(self, sum: __m256i, unsigned: __m256i, signed: __m256i) -> __m256i {
+        // SAFETY: `self` proves that the processor has AVX2 and AVX-VNNI.
+        unsafe { _mm256_dpbusd_avx_epi32(sum, unsigned, signed) }
+    }
+
+    #[inline(always)]
+    fn splat(self, value: i32) -> __m256i {
+        // SAFETY: as in `dot4`.
+        unsafe { _mm256_set1_epi32(value) }
+    }
+
+    #[inline(always)]
+    fn run(self, code: impl pulp::NullaryFnOnce<Output = ()>) {
+        #[target_feature(enable = "avx2,avxvnni")]
+        fn compiled(code: impl pulp::NullaryFnOnce<Output = ()>) {
+            code.call();
+        }
+        // SAFETY: as in `dot4`.
+        unsafe { compiled(code) }
+    }
+}
+
+/// The products of `R` rows from row `first` on, with `V` vectors of the panel at a time; returns `R`.
+#[inline(always)]
+fn multiply<S: Dpbusd, const R: usize, const V: usize>(
+    simd: S,
+    left: Block<'_>,
+    panel: &[u8],
+    first: usize,
+    dots: &mut Dots,
+) -> usize {
+    simd.run(Rows::<S, R, V> { simd, left, panel, first, dots });
+    R
+}
+
+struct Rows<'a, S, const R: usize, const V: usize> {
+    simd: S,
     left: Block<'a>,
     panel: &'a [u8],
     first: usize,
     dots: &'a mut Dots,
 }
 
-impl<const R: usize> pulp::NullaryFnOnce for Rows<'_, R> {
+impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_, S, R, V> {
     type Output = ();
 
     #[inline(always)]
+    #[expect(clippy::needless_range_loop, reason = "indices of registers")]
     fn call(self) {
-        let Self { token, left, panel, first, dots } = self;
-        let quads: &[[__m512i; 2]] = bytemuck::cast_slice(panel);
-        let mut sums = [[token.splat(0); 2]; R];
-        for (r, sums) in sums.iter_mut().enumerate() {
-            *sums = [token.splat(left.starts[first + r][0]); 2];
-        }
+        let Self { simd, left, panel, first, dots } = self;
+        let quads: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
         let rows = left.words::<R>(first, quads.len());
-        for (q, quad) in quads.iter().enumerate() {
-            if R == 1 {
-                // One row leaves the processor waiting for memory.
-                prefetch(&quad[0], AHEAD);
-                prefetch(&quad[1], AHEAD);
-            }
+        for part in 0..SIDE / (V * S::LANES) {
+            let mut sums = [[simd.splat(0); V]; R];
             for r in 0..R {
-                let four = token.splat(rows[r][q]);
-                sums[r][0] = token.dot4(sums[r][0], quad[0], four);
-                sums[r][1] = token.dot4(sums[r][1], quad[1], four);
+                sums[r] = [simd.splat(left.starts[first + r][0]); V];
+            }
+            for (q, quad) in quads.iter().enumerate() {
+                let mut vectors = [simd.splat(0); V];
+                for v in 0..V {
+                    let words = &quad[(part * V + v) * S::LANES..][..S::LANES];
+                    vectors[v] = bytemuck::pod_read_unaligned(bytemuck::cast_slice(words));
+                }
+                if R == 1 {
+                    // One row leaves the processor waiting for memory.
+                    prefetch(&quad[0], AHEAD);
+                    prefetch(&quad[SIDE / 2], AHEAD);
+                }
+                for r in 0..R {
+                    let four = simd.splat(rows[r][q]);
+                    for v in 0..V {
+                        sums[r][v] = simd.dot4(sums[r][v], vectors[v], four);
+                    }
+                }
+            }
+            for (dots, sums) in dots[first..].iter_mut().zip(sums) {
+                dots[part * V * S::LANES..][..V * S::LANES].copy_from_slice(bytemuck::cast_slice(&sums));
             }
         }
-        for (dots, sums) in dots[first..SIDE].iter_mut().zip(sums) {
-            *dots = bytemuck::cast(sums);
-        }
+    }
+}
+
+/// `vpdpbusd` on `N` lanes in plain loops, so that the tiles of both widths are tested on any machine.
+#[cfg(test)]
+#[derive(Clone, Copy)]
+pub(super) struct Model<const N: usize>;
+
+#[cfg(test)]
+impl<const N: usize> Dpbusd for Model<N> {
+    type Words = [i32; N];
+
+    fn dot4(self, sum: [i32; N], unsigned: [i32; N], signed: [i32; N]) -> [i32; N] {
+        std::array::from_fn(|lane| {
+            let bytes = unsigned[lane].to_le_bytes().into_iter().zip(signed[lane].to_le_bytes());
+            sum[lane].wrapping_add(bytes.map(|(a, b)| i32::from(a) * i32::from(b.cast_signed())).sum())
+        })
+    }
+
+    fn splat(self, value: i32) -> [i32; N] {
+        [value; N]
+    }
+
+    fn run(self, code: impl pulp::NullaryFnOnce<Output = ()>) {
+        code.call();
     }
 }

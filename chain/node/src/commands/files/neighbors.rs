@@ -194,7 +194,7 @@ impl Search<'_> {
             threshold: self.threshold.map(|threshold| threshold.to_f64()),
             queries: self.queries.unwrap_or(self.corpus).rows(),
             corpus_rows: self.corpus.rows(),
-            device: format!("{} ({}, {threads})", backends.join(" and "), kernels.isa()),
+            device: format!("{} ({}, {threads})", backends.join(" and "), kernels.level()),
             seconds: began.elapsed().as_secs_f64(),
         }
     }
