@@ -60,7 +60,9 @@ impl Clock {
     /// A stamp later than all that this clock has issued or observed.
     pub fn now(&self, wall_ms: u64) -> Stamp {
         let advance = |last| Stamp(last).next().max(Stamp::from_millis(wall_ms));
-        advance(self.last.update(Relaxed, Relaxed, |last| advance(last).0))
+        // Not `update`, which Rust 1.94 lacks: `.ci/cross` builds with that.
+        let (Ok(last) | Err(last)) = self.last.fetch_update(Relaxed, Relaxed, |last| Some(advance(last).0));
+        advance(last)
     }
 
     /// Moves the clock past a received stamp.
