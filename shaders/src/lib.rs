@@ -5,13 +5,19 @@
 //! so a broken shader fails even on a machine without a GPU.
 //!
 //! Everything here is integer arithmetic, which WGSL defines to the bit; a shader with a float in it fails the tests.
+//!
+//! Shaders are compiled without loop bounding and without zeroing of workgroup memory. So every loop must end whatever
+//! the storage buffers hold, and a shader must write workgroup memory before it reads it.
 #![forbid(unsafe_code)]
 
 pub mod all_pairs;
 pub mod conflict_matrix;
+pub mod int8;
 pub mod kmeans;
 pub mod kmeans_seeding;
+pub mod nearest;
 pub mod search;
+pub mod sparse_join;
 pub mod tile;
 
 /// One kernel, or several that work on the same buffers.
@@ -71,7 +77,10 @@ pub const SHADERS: &[&Shader] = &[
     &search::SHADER,
     &kmeans::SHADER,
     &kmeans_seeding::SHADER,
+    &nearest::SHADER,
+    &int8::SHADER,
     &all_pairs::SHADER,
+    &sparse_join::SHADER,
 ];
 
 /// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.

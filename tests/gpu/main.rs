@@ -5,14 +5,18 @@
 
 mod agreement;
 mod all_pairs;
+mod check_regions;
 mod faults;
 mod golden;
+mod int8;
 mod kmeans;
 mod large;
 mod opening;
+mod quantize;
 mod rows;
 mod search;
 mod selection;
+mod sparse_join;
 mod together;
 mod wrong_answers;
 

@@ -107,9 +107,48 @@ fn a_gpu_is_measured_where_the_build_and_the_command_have_one() {
         assert!(by_gpu.len() < record.cases.len(), "nothing beside it");
         by_gpu.iter().map(|case| case.workload.clone()).collect::<BTreeSet<_>>()
     };
-    let operations = ["all_pairs", "conflict_matrix", "cosine_classes", "kmeans", "search"];
+    let operations = [
+        "all_pairs",
+        "check_regions",
+        "conflict_matrix",
+        "cosine_classes",
+        "int8",
+        "kmeans",
+        "quantize",
+        "search",
+        "sparse_join",
+    ];
     assert!(run("kernels").iter().eq(operations.iter()));
     assert!(run("search").iter().eq(["search"].iter()));
+}
+
+#[test]
+fn gpu_check_writes_one_report_whether_it_passes_or_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let report = |name: &str| -> serde_json::Value {
+        serde_json::from_slice(&std::fs::read(folder.path().join(name)).unwrap()).unwrap()
+    };
+    let output = bench(folder.path(), &["gpu-check", "--device", "gpu:99", "--out", "new/absent.json"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("the report is in new/absent.json"), "{}", stderr(&output));
+    let absent = report("new/absent.json");
+    assert_eq!(absent["passed"], false);
+    assert!(absent["error"].as_str().unwrap().contains("no adapter"));
+    if absent["adapters"][0].is_null() && std::env::var_os("REQUIRE_GPU").is_none() {
+        return skipped();
+    }
+
+    let output = bench(folder.path(), &["gpu-check", "--quick", "--gpu-memory-mib", "100"]);
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{printed}{}", stderr(&output));
+    let report = report("gpu-check.json");
+    assert_eq!(report["gpu_check_format"], 1);
+    assert_eq!(report["passed"], true);
+    assert_eq!(report["device"]["memory_bytes"], 100 << 20);
+    let checks = report["checks"].as_array().unwrap();
+    assert!(checks.iter().all(|check| check["outcome"] == "passed"), "{printed}");
+    let timed = checks.iter().filter(|check| check["cpu_s"][0].is_f64() && check["gpu_s"][0].is_f64());
+    assert_eq!((timed.count(), checks.len()), (14, 28));
 }
 
 #[test]

@@ -1,17 +1,23 @@
 //! The trait for a device beside the CPU, and the selector that chooses between the two.
 
+mod join;
 pub(crate) mod selector;
+mod task;
 
 use std::fmt::Debug;
 use std::time::Duration;
 
+pub use self::join::JoinChunks;
+pub(crate) use self::join::{FOLDED_COLUMNS, is_folded};
+pub use self::task::Task;
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
-use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
+use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
+    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
 };
 
 /// A device that computes some operations with the same bytes as every [`Backend`](crate::Backend), or reports why it
@@ -26,6 +32,15 @@ pub trait Accelerator: Send + Sync + Debug {
     /// # Errors
     /// Why the CPU has to compute this.
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback>;
+
+    /// [`accepts`](Self::accepts) for a [`Task`].
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
+        let _ = task;
+        Err(Fallback::NoVersion)
+    }
 
     /// Opens the device if it is not open yet, and measures its latency and bandwidth.
     ///
@@ -87,6 +102,48 @@ pub trait Accelerator: Send + Sync + Debug {
         Err(Fallback::NoVersion)
     }
 
+    /// As [`Kernels::kmeans_fit`](crate::Kernels::kmeans_fit). The options are valid, weights are positive, and for
+    /// the cosine no row is zero.
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this or report the invalid input.
+    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
+        let _ = (rows, options);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::quantize`](crate::Kernels::quantize).
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let _ = (book, rows);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::quantize_deltas`](crate::Kernels::quantize_deltas).
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn quantize_deltas(
+        &self,
+        book: &ConsensusCodebook,
+        deltas: &DeltaBatch,
+        metric: Metric,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let _ = (book, deltas, metric);
+        Err(Fallback::NoVersion)
+    }
+
+    /// As [`Kernels::int8_quantize`](crate::Kernels::int8_quantize).
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this.
+    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
+        let _ = (rows, mode);
+        Err(Fallback::NoVersion)
+    }
+
     /// As [`Kernels::all_pairs`](crate::Kernels::all_pairs).
     ///
     /// # Errors
@@ -98,6 +155,31 @@ pub trait Accelerator: Send + Sync + Debug {
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
         let _ = (pairs, similarity, at_least);
+        Err(Fallback::NoVersion)
+    }
+
+    /// The pairs of [`all_pairs`](Self::all_pairs) in chunks, without those of two empty rows if `skip_empty_rows`.
+    ///
+    /// # Errors
+    /// Why the CPU has to compute this. After a chunk that is an error, the CPU computes the remaining rows.
+    fn sparse_join<'a>(
+        &'a self,
+        pairs: &Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        skip_empty_rows: bool,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        let _ = (pairs, similarity, at_least, skip_empty_rows);
+        Err(Fallback::NoVersion)
+    }
+
+    /// For each check of [`Kernels::check_regions`](crate::Kernels::check_regions), the codebook entries that the CPU
+    /// should try first. A list that lacks an entry which passes only costs time.
+    ///
+    /// # Errors
+    /// Why the CPU has to search the codebooks.
+    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
+        let _ = checks;
         Err(Fallback::NoVersion)
     }
 }

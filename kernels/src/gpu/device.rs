@@ -7,22 +7,26 @@ use std::time::Duration;
 
 use tensor_shaders::tile::SIDE;
 
-use super::accepts::accepts;
-use super::adapters::{Adapter, AdapterKind, found, instance};
+use super::accepts::{accepts, accepts_task};
+use super::adapters::{Adapter, found, instance};
 use super::fault::Fault;
 use super::first_use::{self, FirstUse};
 use super::memory::Memory;
 use super::pipelines::Pipelines;
-use super::{all_pairs, conflict_matrix, cosine_classes, kmeans, known_answers, link, search};
-use crate::accelerator::{Accelerator, Opened, Request};
+use super::{
+    all_pairs, check_regions, conflict_matrix, cosine_classes, int8, kmeans, known_answers, link, nearest,
+    quantize, rate, search, sparse_join,
+};
+use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
-use crate::kmeans::{CodePoints, KMeansCodes, KMeansCodesOptions};
+use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::platform::isa::{Isa, Level};
 use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
+    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds, Watch,
 };
 
 /// A GPU that has passed its self-tests. Share one among all threads.
@@ -38,6 +42,8 @@ pub struct Gpu {
     uncaptured: Arc<Mutex<Option<String>>>,
     fault: OnceLock<Fault>,
     first_use: FirstUse,
+    /// Products of 16 bytes a second, as measured on opening; 0 until then.
+    rate: f64,
 }
 
 /// Resource limits and the fault callback of a device.
@@ -53,8 +59,8 @@ pub struct Options {
     pub least_pairs: u64,
     /// Maximum pairs that one tile may list before it is split; at least 1,024. Default: 2²².
     pub list_entries: usize,
-    /// Maximum 16-byte products in one submission. Default: 2³¹, or 2²⁵ in software. That takes tens of milliseconds,
-    /// far below the timeout at which an operating system resets a device.
+    /// Maximum 16-byte products in one submission. Default: what the device does in 30 ms at the rate measured when it
+    /// is opened, from 2²⁵ to 2³⁴. That is far below the timeout at which an operating system resets a device.
     pub work: Option<u64>,
     /// Called once, with a one-line message, when a fault disables the device.
     pub on_fault: Option<Arc<OnFault>>,
@@ -150,8 +156,8 @@ impl Gpu {
         let (device, queue) = pollster::block_on(adapter.request_device(&descriptor))
             .map_err(|error| OpenError::Refused { adapter: described.clone(), reason: error.to_string() })?;
         let gpu = Self::new(described, device, queue, options);
-        match known_answers::check(&gpu) {
-            Ok(()) => Ok(gpu),
+        match known_answers::check(&gpu).and_then(|()| rate::measure(&gpu)) {
+            Ok(rate) => Ok(Self { rate, ..gpu }),
             Err(fault) => Err(OpenError::Failed { adapter: gpu.adapter, fault }),
         }
     }
@@ -179,6 +185,7 @@ impl Gpu {
             uncaptured,
             fault,
             first_use: FirstUse::default(),
+            rate: 0.0,
         }
     }
 
@@ -204,6 +211,24 @@ impl Gpu {
     #[must_use]
     pub fn kept_bytes(&self) -> u64 {
         self.memory.kept_bytes()
+    }
+
+    /// The limit on device memory: that of the options, or less after the driver has run out.
+    #[must_use]
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory.allowed()
+    }
+
+    /// Multiply-adds of bytes per second, as measured roughly on opening. Submissions are sized by it.
+    #[must_use]
+    pub const fn rate(&self) -> f64 {
+        16.0 * self.rate
+    }
+
+    /// Makes the next requests for a buffer fail as if the driver had no memory, for tests.
+    #[doc(hidden)]
+    pub fn fail_allocations(&self, requests: usize) {
+        self.memory.fail(requests);
     }
 
     /// Sets the timeout of later submissions.
@@ -259,8 +284,7 @@ impl Gpu {
 
     /// Products of 16 bytes that one submission may make.
     pub(super) fn work(&self) -> u64 {
-        let software = self.adapter.kind == AdapterKind::Software;
-        self.options.work.unwrap_or(if software { 1 << 25 } else { 1 << 31 })
+        self.options.work.unwrap_or_else(|| rate::work(self.rate))
     }
 
     /// Tiles of rows of so many bytes that may meet `others` such rows in one submission.
@@ -315,7 +339,9 @@ impl Gpu {
         }
         compute(self).map_err(|fault| {
             let reason = fault.fallback();
-            if fault.is_final() {
+            // Other programs share the device's memory, so one shortage is no reason to give it up.
+            let has_recovered = matches!(fault, Fault::OutOfMemory(_)) && self.memory.shrink();
+            if fault.is_final() && !has_recovered {
                 let line = format!("{}: {fault}; the CPU computes from now on", self.adapter);
                 if self.fault.set(fault).is_ok()
                     && let Some(on_fault) = &self.options.on_fault
@@ -335,6 +361,10 @@ impl Accelerator for Gpu {
 
     fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback> {
         accepts(self.options.least_pairs, request)
+    }
+
+    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
+        accepts_task(self.options.least_pairs, task)
     }
 
     fn open(&self) -> Result<Opened, Fallback> {
@@ -392,16 +422,83 @@ impl Accelerator for Gpu {
         })
     }
 
+    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
+        let watch = Watch::claim();
+        nearest::is_for_gpu(self.options.least_pairs, rows.rows(), options.k.min(rows.rows()), rows.dim())?;
+        let level = level()?;
+        let trained = self.answer(|gpu| {
+            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
+            kmeans::dense::kmeans(gpu, level, rows, options, watch)
+        })?;
+        // Invalid input is for the CPU to report.
+        trained.map_err(|_| Fallback::NoVersion)
+    }
+
+    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        let watch = Watch::claim();
+        self.accepts_task(&Task::Quantize(book, rows))?;
+        let level = level()?;
+        self.answer(|gpu| {
+            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
+            quantize::quantize(gpu, level, book, rows, &watch)
+        })
+    }
+
+    fn quantize_deltas(
+        &self,
+        book: &ConsensusCodebook,
+        deltas: &DeltaBatch,
+        metric: Metric,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.accepts_task(&Task::QuantizeDeltas(book, deltas))?;
+        let level = level()?;
+        self.answer(|gpu| {
+            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
+            quantize::quantize_deltas(gpu, book, deltas, metric)
+        })
+    }
+
+    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
+        self.accepts_task(&Task::Int8Quantize(rows))?;
+        self.answer(|gpu| {
+            gpu.first_use.int8.pass(|| first_use::int8(gpu))?;
+            int8::quantize(gpu, rows, mode)
+        })
+    }
+
     fn all_pairs(
         &self,
         pairs: &Pairs<'_>,
         similarity: Similarity,
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
-        all_pairs::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
+        sparse_join::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
         self.answer(|gpu| {
-            gpu.first_use.all_pairs.pass(|| first_use::all_pairs(gpu))?;
-            all_pairs::all_pairs(gpu, pairs, at_least)
+            gpu.first_use.pair_lists(gpu, similarity)?;
+            all_pairs::all_pairs(gpu, pairs, similarity, at_least)
+        })
+    }
+
+    fn sparse_join<'a>(
+        &'a self,
+        pairs: &Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        skip_empty_rows: bool,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        sparse_join::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
+        let mut join = self.answer(|gpu| {
+            gpu.first_use.pair_lists(gpu, similarity)?;
+            sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
+        })?;
+        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk()).transpose())))
+    }
+
+    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
+        let searches = check_regions::for_gpu(checks)?;
+        self.answer(|gpu| {
+            gpu.first_use.pair_lists(gpu, Similarity::Cosine)?;
+            check_regions::candidates(gpu, &searches, checks.len())
         })
     }
 }

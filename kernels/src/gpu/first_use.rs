@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Release};
 
 use super::device::Gpu;
 use super::fault::Fault;
-use super::{all_pairs, kmeans, search};
+use super::{all_pairs, int8, kmeans, quantize, search};
 use crate::corpus::Corpus;
 use crate::kmeans::{CodePoints, KMeansCodesOptions};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    ByteView, Decimal, KernelError, Metric, Pairs, SearchOptions, SearchRows, Similarity, SparseBatch, Wanted,
+    ByteView, Codebook, Decimal, DenseView, Int8Mode, Int8Rows, KernelError, Metric, Pairs, SearchOptions,
+    SearchRows, Similarity, SparseBatch, Wanted, Watch,
 };
 
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
@@ -23,7 +24,20 @@ const SHAPES: [(usize, usize); 3] = [(3, 1), (65, 67), (200, 1_100)];
 pub(super) struct FirstUse {
     pub(super) search: Once,
     pub(super) kmeans: Once,
-    pub(super) all_pairs: Once,
+    pub(super) nearest: Once,
+    pub(super) int8: Once,
+    jaccard_pairs: Once,
+    cosine_pairs: Once,
+}
+
+impl FirstUse {
+    /// Tests the shader that lists pairs by this measure, unless it has passed before.
+    pub(super) fn pair_lists(&self, gpu: &Gpu, similarity: Similarity) -> Result<(), Fault> {
+        match similarity {
+            Similarity::Jaccard => self.jaccard_pairs.pass(|| jaccard_pairs(gpu)),
+            Similarity::Cosine => self.cosine_pairs.pass(|| cosine_pairs(gpu)),
+        }
+    }
 }
 
 /// Whether one operation has passed.
@@ -41,17 +55,22 @@ impl Once {
     }
 }
 
-/// Searches bytes, where integers alone decide, and their cosines.
+/// Searches bytes, where integers alone decide, their cosines, and floats with a common mean, which have heads.
 pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
         let codes = codes(rows, dim, -128);
         let view = SearchRows::Bytes(ByteView::new(&codes, rows, dim).map_err(refused)?);
-        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
-            for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
-                let options = SearchOptions::new(metric, wanted);
-                let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
-                if found != scalar::search::search(view, view, &options) {
-                    return Ok(false);
+        let floats: Vec<f32> = codes.iter().map(|&code| f32::from(code) + 300.0).collect();
+        let floats = SearchRows::F32(DenseView::new(&floats, rows, dim).map_err(refused)?);
+        // The largest shape is there for its sums, which only bytes reach.
+        for view in [view, floats].into_iter().take(if dim < 1_000 { 2 } else { 1 }) {
+            for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+                for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
+                    let options = SearchOptions::new(metric, wanted);
+                    let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
+                    if found != scalar::search::search(view, view, &options) {
+                        return Ok(false);
+                    }
                 }
             }
         }
@@ -74,8 +93,48 @@ pub(super) fn kmeans_codes(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
     Ok(true)
 }
 
+/// Looks up nearest entries by every metric, which tests the filter of deltas and of f32 k-means too.
+pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
+    for (rows, entries, dim) in [(3, 2, 1), (65, 70, 19), (5, 4, 1_100)] {
+        let values: Vec<f32> = codes(rows + entries, dim, -127).into_iter().map(f32::from).collect();
+        let (book, asked) = values.split_at(entries * dim);
+        // Rows both longer and shorter than the entries.
+        let asked: Vec<f32> = (0..).zip(asked).map(|(at, x)| x * [0.3, 1.0, 2.5][at / dim % 3]).collect();
+        let asked = DenseView::new(&asked, rows, dim).map_err(refused)?;
+        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+            let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
+            let found = quantize::quantize(gpu, level, &book, asked, &Watch::default())?;
+            if found != scalar::quantize::quantize(&book, asked) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Rounds rows of every magnitude: denormal, with ties, far from zero, and near the greatest f32.
+pub(super) fn int8(gpu: &Gpu) -> Result<bool, Fault> {
+    let (rows, dim) = (35, 67);
+    let maps =
+        [(1e-44, 0.0), (1e-20, 0.0), (0.5, 0.25), (1.0, 1.0), (1e-3, -900.0), (0.37, 3.0), (2e36, 0.0)];
+    let value = |(at, code): (usize, i8)| {
+        let (step, offset) = maps[at / dim % maps.len()];
+        f32::from(code) * step + offset
+    };
+    let values: Vec<f32> = codes(rows, dim, -127).into_iter().enumerate().map(value).collect();
+    let view = DenseView::new(&values, rows, dim).map_err(refused)?;
+    for mode in [Int8Mode::Symmetric, Int8Mode::MinMax] {
+        let mut expected = Int8Rows::zeroed_like(mode, rows, dim);
+        scalar::int8::quantize(view, &mut expected);
+        if int8::quantize(gpu, view, mode)? != expected {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// Compares supports, among them empty and full ones.
-pub(super) fn all_pairs(gpu: &Gpu) -> Result<bool, Fault> {
+fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
     for (rows, dim) in SHAPES {
         let (mut indptr, mut indices) = (vec![0], Vec::new());
         for row in 0..rows {
@@ -89,8 +148,29 @@ pub(super) fn all_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
         let at_least = Decimal::from_ten_thousandths(7_000);
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
-            let found = all_pairs::all_pairs(gpu, &pairs, at_least)?;
+            let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
             if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Compares directions: equal, opposite and unrelated ones, with the least scale and the greatest.
+fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
+    for (rows, dim) in [(7, 1), (65, 67), (12, 1_100)] {
+        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
+        for row in codes(rows, dim, -127).chunks_exact(dim) {
+            let entries = (0u32..).zip(row).filter(|&(_, &code)| code != 0);
+            indices.extend(entries.clone().map(|(at, _)| at));
+            values.extend(entries.map(|(_, &code)| f32::from(code)));
+            indptr.push(indices.len());
+        }
+        let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
+        for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
+            let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
+            if found != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least) {
                 return Ok(false);
             }
         }

@@ -3,17 +3,18 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use super::accepts::accepts;
+use super::accepts::{accepts, accepts_task};
 use super::adapters::{AdapterKind, adapters};
 use super::device::{Gpu, OpenError, Options};
-use crate::accelerator::{Accelerator, Opened, Request};
+use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
 use crate::exact::ConflictInput;
-use crate::kmeans::{KMeansCodes, KMeansCodesOptions};
+use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
 use crate::run::Fallback;
+use crate::shared::check_regions::{Point, Region};
 use crate::types::{
-    ConflictList, CosineRows, Decimal, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity,
-    Thresholds,
+    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
+    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds,
 };
 
 /// Name of the environment variable that, set to `1`, lets [`LazyGpu`] open an adapter that computes on the CPU.
@@ -67,6 +68,10 @@ impl Accelerator for LazyGpu {
         accepts(self.options.least_pairs, request)
     }
 
+    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
+        accepts_task(self.options.least_pairs, task)
+    }
+
     fn open(&self) -> Result<Opened, Fallback> {
         // No `get_or_init`: opening uses the pool's threads, which meanwhile may run another request up to here.
         if self.gpu.get().is_none() {
@@ -110,6 +115,27 @@ impl Accelerator for LazyGpu {
         self.gpu()?.kmeans_codes(codes, dim, options)
     }
 
+    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
+        self.gpu()?.kmeans(rows, options)
+    }
+
+    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.gpu()?.quantize(book, rows)
+    }
+
+    fn quantize_deltas(
+        &self,
+        book: &ConsensusCodebook,
+        deltas: &DeltaBatch,
+        metric: Metric,
+    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
+        self.gpu()?.quantize_deltas(book, deltas, metric)
+    }
+
+    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
+        self.gpu()?.int8_quantize(rows, mode)
+    }
+
     fn all_pairs(
         &self,
         pairs: &Pairs<'_>,
@@ -117,6 +143,20 @@ impl Accelerator for LazyGpu {
         at_least: Decimal,
     ) -> Result<Vec<ScoredPair>, Fallback> {
         self.gpu()?.all_pairs(pairs, similarity, at_least)
+    }
+
+    fn sparse_join<'a>(
+        &'a self,
+        pairs: &Pairs<'a>,
+        similarity: Similarity,
+        at_least: Decimal,
+        skip_empty_rows: bool,
+    ) -> Result<JoinChunks<'a>, Fallback> {
+        self.gpu()?.sparse_join(pairs, similarity, at_least, skip_empty_rows)
+    }
+
+    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
+        self.gpu()?.candidate_entries(checks)
     }
 }
 

@@ -1,11 +1,12 @@
 //! Kernels on a graphics processor, through wgpu.
 //!
 //! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
-//! every backend uses. The one exception is k-means on codes, where the GPU's initial centroids and assignments are
-//! used after checksums and a sample of 16 rows per iteration. Three checks guard against missing candidates:
+//! every backend uses. The exceptions are int8 codes that are clear of a tie, and the initial centroids and assignments
+//! of k-means on codes: they are used after checksums and a sample of 16 rows. Three checks guard against missing candidates:
 //! known-answer tests (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run
-//! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded,
-//! the CPU computes, and the [`Gpu`] is disabled permanently. A program opens one and shares it.
+//! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded
+//! and the CPU computes. The [`Gpu`] is then disabled permanently, unless it ran out of memory for the first time. A
+//! program opens one and shares it.
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -34,17 +35,21 @@
 //! |---|---|
 //! | `adapters.rs` | which adapters there are |
 //! | `device.rs`, `lazy.rs` | an open device with its limits and faults; opening on demand |
-//! | `accepts.rs`, `link.rs` | supported requests; latency and bandwidth |
-//! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, one submission and one wait |
+//! | `accepts.rs`, `link.rs`, `rate.rs` | supported requests; latency and bandwidth; the size of a submission |
+//! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, submissions |
 //! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
 //! | `candidates.rs`, `regions.rs`, `checksum.rs` | candidate pairs by region, and the checksum of each row |
 //! | `tile_rows.rs` | rows of bytes and of bits, and checksums of whole runs |
+//! | `pair_lists.rs`, `unit_rows.rs` | lists of the pairs above a threshold; directions as rows of bytes |
+//! | `sparse_join.rs`, `check_regions.rs` | the operations on those lists |
 //! | `conflict_matrix.rs`, `cosine_classes.rs`, `search.rs`, `kmeans.rs`, `all_pairs.rs` | the operations |
+//! | `int8.rs`, `quantize.rs`, `nearest.rs` | int8 codes; codebook lookup, and the filter that it shares with f32 k-means |
 
 mod accepts;
 mod adapters;
 mod all_pairs;
 mod candidates;
+mod check_regions;
 mod checksum;
 mod coded_rows;
 mod conflict_matrix;
@@ -52,17 +57,24 @@ mod cosine_classes;
 mod device;
 mod fault;
 mod first_use;
+mod int8;
 mod kmeans;
 mod known_answers;
 mod lazy;
 mod link;
 mod memory;
+mod nearest;
+mod pair_lists;
 mod pipelines;
+mod quantize;
+mod rate;
 mod regions;
 mod resident_rows;
 mod search;
+mod sparse_join;
 mod submit;
 mod tile_rows;
+mod unit_rows;
 
 pub use adapters::{Adapter, AdapterKind, adapters};
 pub use device::{Gpu, OpenError, Options};
