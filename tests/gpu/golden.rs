@@ -35,6 +35,7 @@ fn the_device_reproduces_them() {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn eight_threads_ask_one_device_for_everything() {
     let Some(gpu) = shared() else { return };
     let (kernels, oracle) = (kernels(gpu), Kernels::scalar().unwrap());
@@ -82,16 +83,19 @@ fn falls_back(break_it: impl Fn(&Gpu), reason: Fallback, then: Fallback) {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn every_operation_outlives_the_device() {
     falls_back(Gpu::destroy, Fallback::Lost, Fallback::Quarantined);
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn no_operation_waits_for_ever() {
     falls_back(|gpu| gpu.set_timeout(Duration::ZERO), Fallback::Timeout, Fallback::Quarantined);
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn no_operation_takes_more_memory_than_is_allowed() {
     falls_back(|gpu| gpu.set_memory(0), Fallback::OutOfMemory, Fallback::OutOfMemory);
 }

@@ -61,6 +61,7 @@ fn the_greatest_distances_fit() {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn rows_in_many_parts() {
     // A tile a submission, or one a buffer, which is less than a span.
     for options in [Options { work: Some(1), ..options() }, Options { buffer_bytes: 1, ..options() }] {

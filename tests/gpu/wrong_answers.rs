@@ -55,6 +55,7 @@ fn check_searches(spoils: &'static [Spoil], options: &SearchOptions<'_>) {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn searches() {
     check_searches(
         // Two checksums, five counts, five lists.
@@ -73,6 +74,7 @@ fn searches() {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn searches_among_some_rows() {
     let even = RowMask::from_fn(300, |row| row % 2 == 0);
     check_searches(
@@ -104,6 +106,7 @@ fn of_sample(readings: &mut Vec<Vec<u32>>, spoil: Spoil) {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn clusters() {
     let mut draw = scattered(2);
     let codes: Vec<i8> = (0..200 * 5).map(|_| draw().to_le_bytes()[1].cast_signed().max(-127)).collect();
@@ -159,6 +162,7 @@ fn wrong_choices(readings: &mut [Vec<u32>]) {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn nearest_entries() {
     let (book, values) = (Codebook::new(Metric::L2, 20, 5, floats(20 * 5, 1)).unwrap(), floats(100 * 5, 2));
     check(
@@ -220,6 +224,7 @@ fn codebook_checks() {
 }
 
 #[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
 fn pairs() {
     let mut draw = scattered(3);
     let (mut indptr, mut indices) = (vec![0], Vec::new());
