@@ -19,7 +19,7 @@ pub(crate) const MAX_NESTING: usize = 64;
 const MAX_TOKENS: usize = 250_000;
 /// Most tokens in a row without a comma. A chain of operators becomes a tree as deep as it is long.
 const MAX_CHAIN: usize = 4_096;
-/// Most joins of a statement. sqlparser recurses without a limit for each one that has no `ON`.
+/// Most joins of a statement, which only catalogue queries have.
 const MAX_JOINS: usize = 16;
 /// Enough for [`MAX_NESTING`] statements within each other, in a debug build too.
 const STATEMENT_STACK_BYTES: usize = 32 << 20;
@@ -286,6 +286,8 @@ fn check_chains(tokens: &[TokenWithSpan]) -> Result<()> {
         inner: usize,
         /// The greatest depth of any item so far.
         depth: usize,
+        /// Whether the last `JOIN` has no condition yet. sqlparser would nest the next in it, without a check of the stack.
+        is_join_open: bool,
     }
     if tokens.iter().filter(|TokenWithSpan { token, .. }| is_word(token, "join")).count() > MAX_JOINS {
         return Err(Error::unsupported("a statement with so many joins", SUPPORTED));
@@ -303,7 +305,16 @@ fn check_chains(tokens: &[TokenWithSpan]) -> Result<()> {
             _ if ["union", "intersect", "except", "minus"].iter().any(|word| is_word(token, word)) => {
                 set_operations += 1
             }
-            _ => level.chain += 1,
+            _ if is_word(token, "join") => {
+                if std::mem::replace(&mut level.is_join_open, true) {
+                    return Err(Error::unsupported("a join without ON", SUPPORTED));
+                }
+                level.chain += 1;
+            }
+            _ => {
+                level.is_join_open &= !is_word(token, "on") && !is_word(token, "using");
+                level.chain += 1;
+            }
         }
         level.depth = level.depth.max(level.chain + level.inner);
         if outer.len() > MAX_NESTING || set_operations > MAX_NESTING {
