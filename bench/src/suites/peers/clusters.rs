@@ -75,7 +75,7 @@ impl Workload for KMeansWork {
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let (rows, options) = (self.rows.view()?, options(self.k));
         let train = move || kernels.kmeans(rows, &options);
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), train, |trained| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), train, |trained| {
             let centroids = trained.as_ref().map(|run| run.value.codebook.centroids()).unwrap_or_default();
             centroids.iter().map(|&x| f64::from(x)).collect()
         }))))
@@ -135,7 +135,7 @@ impl Workload for NearestWork {
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let rows = self.rows.view()?;
         let assign = move || kernels.quantize(&self.book, rows);
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), assign, |found| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), assign, |found| {
             let found = found.as_ref().map(|run| run.value.as_slice()).unwrap_or_default();
             found.iter().flatten().map(|neighbor| f64::from(neighbor.row)).collect()
         }))))

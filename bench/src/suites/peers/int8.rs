@@ -81,7 +81,7 @@ impl Workload for Int8Work {
 
     /// Into memory that is kept, as every peer's output is.
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
-        let (isa, rows) = (kernels.isa().name(), self.rows.view()?);
+        let (isa, rows) = (kernels.level().name(), self.rows.view()?);
         Ok(Some(match self.direction {
             Direction::Quantize => {
                 let codes = Int8Rows::zeroed(Int8Mode::Symmetric, rows.rows(), rows.dim())?;

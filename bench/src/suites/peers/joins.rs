@@ -179,7 +179,7 @@ impl Workload for JoinWork {
 
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
         let join = move || self.task.run(kernels);
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), join, |found| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), join, |found| {
             let flat = |&(left, right, score): &Scored| [left as f64, right as f64, score];
             found.as_ref().map_or_else(|_| vec![f64::NAN], |found| found.iter().flat_map(flat).collect())
         }))))

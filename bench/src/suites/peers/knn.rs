@@ -193,7 +193,7 @@ impl Workload for KnnWork {
         let (corpus, queries) = (kernels.corpus(self.corpus.view()?).value, self.queries.view()?);
         let options = SearchOptions::new(self.metric, Wanted::Top(self.k));
         let search = move || kernels.search_corpus(&corpus, queries, &options);
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), search, |found| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), search, |found| {
             let found = found.as_ref().map(|run| run.value.as_slice()).unwrap_or_default();
             found.iter().flatten().map(|neighbor| f64::from(neighbor.row)).collect()
         }))))

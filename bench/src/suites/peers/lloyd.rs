@@ -71,7 +71,7 @@ impl Workload for LloydWork {
         let (rows, mut options) = (self.rows.view()?, KMeansFitOptions::new(self.first.rows()));
         (options.init, options.max_iterations) = (KMeansInit::Given(self.first.view()?), ROUNDS);
         let train = move || kernels.kmeans_fit(rows.into(), &options);
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), train, |trained| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), train, |trained| {
             let centroids = trained.as_ref().map(|run| run.value.codebook.centroids()).unwrap_or_default();
             centroids.iter().map(|&x| f64::from(x)).collect()
         }))))

@@ -29,7 +29,7 @@ mod workload;
 
 use std::path::PathBuf;
 
-use tensor_kernels::{Isa, Kernels, Metric};
+use tensor_kernels::{CpuLevel, Kernels, Metric};
 
 use crate::error::BenchError;
 pub use crate::error::PeerError;
@@ -219,7 +219,10 @@ impl Comparison<'_> {
     ) -> Result<(), BenchError> {
         let baseline = workload.baseline(&race.cases());
         let mut outcomes = race.finish()?;
-        let vnni = matches!(kernels.isa(), Isa::Avx512Vnni | Isa::Amx);
+        let vnni = matches!(
+            kernels.level(),
+            CpuLevel::AvxVnni | CpuLevel::CascadeLake | CpuLevel::Avx512Vnni | CpuLevel::Amx
+        );
         let mut targets = Target::of(id, vnni);
         if let Some(baseline) = baseline {
             let cases = outcomes.iter_mut().filter_map(|outcome| outcome.case.as_mut());

@@ -107,7 +107,7 @@ impl Workload for PairsWork {
         let kept = Rc::clone(&classes);
         let classify =
             move || kernels.cosine_classes_into(rows, &Thresholds::default(), &mut kept.borrow_mut()).is_ok();
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), classify, move |&done: &bool| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), classify, move |&done: &bool| {
             if !done {
                 return Vec::new();
             }

@@ -61,7 +61,7 @@ impl<'a> Race<'a> {
         if let Some(ours) = &mut ours {
             let verdict = workload.check(&ours.answer()?);
             if verdict.max_error > workload.tolerance() {
-                return Err(wrong(&work, KERNELS, kernels.isa().name(), threads));
+                return Err(wrong(&work, KERNELS, kernels.level().name(), threads));
             }
             our_verdict = Some(verdict);
         }

@@ -97,7 +97,7 @@ impl Workload for SearchWork {
         let corpus = kernels.corpus(corpus).value;
         let options = SearchOptions::new(Metric::Dot, Wanted::Top(K));
         let search = move || kernels.search_corpus(&corpus, queries, &options);
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), search, |found| {
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), search, |found| {
             let found = found.as_ref().map(|run| run.value.as_slice()).unwrap_or_default();
             found.iter().flatten().map(|neighbor| f64::from(neighbor.row)).collect()
         }))))

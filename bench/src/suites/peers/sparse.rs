@@ -129,7 +129,7 @@ impl Workload for SparseWork {
             };
             self.sampled_scores(|row| (0..self.rows.rows()).map(|at| score(row, at)).collect())
         };
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), run, answer))))
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), run, answer))))
     }
 
     #[cfg(feature = "peers")]

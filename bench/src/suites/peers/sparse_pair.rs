@@ -53,7 +53,7 @@ impl Workload for SparsePairWork {
             }
             scores
         };
-        Ok(Some(Box::new(Resident::new(kernels.isa().name(), run, |scores: &Vec<f64>| scores.clone()))))
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), run, |scores: &Vec<f64>| scores.clone()))))
     }
 
     #[cfg(feature = "peers")]

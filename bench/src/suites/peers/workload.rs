@@ -30,7 +30,7 @@ pub struct Baseline {
     pub library: &'static str,
     /// The target without int8 dot-product instructions.
     pub target: f64,
-    /// The target with AVX-512 VNNI or AMX.
+    /// The target with VNNI or AMX.
     pub target_with_vnni: f64,
 }
 
