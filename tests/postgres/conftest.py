@@ -54,13 +54,14 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     """Its vectors have four dimensions."""
     program, folder = request.config.getoption("--program").resolve(), tmp_path_factory.mktemp("cluster")
     ca, admin = folder / "certs/ca.pem", secrets.token_hex(16)
-    env = os.environ | {"TENSORCHAIN_ADMIN_TOKEN": admin, "TENSORCHAIN_TOKEN": admin}
+    # The long timeouts keep a busy machine from causing elections.
+    env = os.environ | {"TENSORCHAIN_ADMIN_TOKEN": admin, "TENSORCHAIN_TOKEN": admin, "TENSORCHAIN_TIMING": "wan"}
     run(program, "cert", "127.0.0.1", cwd=folder)
 
     def start(name: str, *flags: str) -> dict[str, str]:
         listen = [f"--listen-{port}=127.0.0.1:0" for port in ("peer", "http", "pg")]
         tls = ["--tls-cert=certs/127.0.0.1.pem", "--tls-key=certs/127.0.0.1.key", f"--ca-file={ca}"]
-        command = [program, "node", "-q", "--output=json", f"--data-dir={name}", *listen, *tls, *flags]
+        command = [program, "node", "--device=simd", "--output=json", f"--data-dir={name}", *listen, *tls, *flags]
         node = stack.enter_context(subprocess.Popen(command, cwd=folder, env=env, stdout=subprocess.PIPE, text=True))
         stack.callback(node.terminate)
         text = ""
