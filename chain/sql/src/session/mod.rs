@@ -198,7 +198,7 @@ impl Session {
         std::mem::take(&mut self.notices)
     }
 
-    fn warn(&mut self, state: SqlState, message: &str) {
+    pub(crate) fn warn(&mut self, state: SqlState, message: &str) {
         self.notices.push(Notice { is_warning: true, state, message: message.to_owned() });
     }
 

@@ -21,6 +21,8 @@ const MAX_TOKENS: usize = 250_000;
 const MAX_CHAIN: usize = 4_096;
 /// Most joins of a statement, which only catalogue queries have.
 const MAX_JOINS: usize = 16;
+/// So few tokens cannot nest deeply, and need no thread.
+const SHALLOW_TOKENS: usize = 12;
 /// Enough for [`MAX_NESTING`] statements within each other, in a debug build too.
 const STATEMENT_STACK_BYTES: usize = 32 << 20;
 
@@ -222,6 +224,9 @@ impl<'s> Reader<'s> {
 /// expressions but not for nested statements, as in `EXPLAIN EXPLAIN ...`, so it gets a thread with a large one.
 fn check_syntax(sql: &str) -> Option<Result<(), ParserError>> {
     let parse = || Some(Reader::new(sql).ok()?.parser.parse_statements().map(drop));
+    if split::items(sql).count() <= SHALLOW_TOKENS {
+        return parse();
+    }
     thread::scope(|scope| {
         thread::Builder::new()
             .stack_size(STATEMENT_STACK_BYTES)

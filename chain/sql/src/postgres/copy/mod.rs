@@ -12,7 +12,7 @@ use self::read::Decoder;
 use super::connection::Connection;
 use super::socket::{Failure, MAX_MESSAGE, Outcome, violation};
 use super::types::{Encoding, Field, column_count};
-use crate::{CopyIn, Error, Prepared, SqlState, Table};
+use crate::{CopyIn, Error, Prepared, SqlState, Table, Type, Value};
 
 /// The start of the binary format: its signature, no flags and no header extension.
 const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
@@ -80,6 +80,7 @@ impl Connection {
         ))?;
         // Clients expect one row in each message, and the binary header with the first.
         let (mut data, mut count) = (BytesMut::new(), 0);
+        let (value, mut has_bytes) = (fields.iter().position(|field| field.name == "value"), false);
         format.write_header(&fields, &mut data);
         if format.has_header {
             self.socket.send(&CopyData::new(data.split().freeze()))?;
@@ -89,6 +90,7 @@ impl Connection {
                 format.write_row(&fields, row, &mut data)?;
                 self.socket.send(&CopyData::new(data.split().freeze()))?;
                 self.socket.flush_if_full().await?;
+                has_bytes |= value.and_then(|column| row.get(column)).is_some_and(stands_for_bytes);
                 count += 1;
             }
         }
@@ -97,6 +99,11 @@ impl Connection {
             self.socket.send(&CopyData::new(data.freeze()))?;
         }
         self.socket.send(&CopyDone::new())?;
+        if has_bytes {
+            let message = "values that are not text were written as \\x and hex digits, and COPY FROM would store those \
+                characters; to move them, select value::bytea and INSERT it as a bytea";
+            self.session.warn(SqlState("01000"), message);
+        }
         Ok(count)
     }
 
@@ -132,6 +139,13 @@ impl Connection {
     }
 }
 
+/// Whether this is how [`Value::text_of`] shows bytes that are not text.
+fn stands_for_bytes(value: &Value) -> bool {
+    let Value::Text(text) = value else { return false };
+    text.starts_with("\\x")
+        && matches!(Value::parse(text, Type::Bytea), Ok(Value::Bytes(bytes)) if Value::text_of(bytes.clone()) == *value)
+}
+
 /// Says what a failed `COPY` leaves behind.
 fn after(committed: u64, mut failure: Failure) -> Failure {
     if let (1.., Failure::Error(error) | Failure::Fatal(error)) = (committed, &mut failure) {
@@ -140,4 +154,16 @@ fn after(committed: u64, mut failure: Failure) -> Failure {
             Some(format!("{before}The first {committed} rows were committed in earlier batches, and stay."));
     }
     failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_values_that_are_not_text_get_the_warning() {
+        let warns = |stored: &[u8]| stands_for_bytes(&Value::text_of(stored.to_vec()));
+        assert!(warns(b"\xff") && warns(b"a\0"));
+        assert!(!warns(b"text") && !warns(br"\x41") && !warns(br"\xyz"));
+    }
 }
