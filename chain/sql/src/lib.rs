@@ -10,6 +10,7 @@ pub mod database;
 pub mod local;
 pub mod postgres;
 
+mod blocking;
 mod chain;
 mod embedded;
 mod error;

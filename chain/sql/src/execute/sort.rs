@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use crate::blocking::compute;
 use crate::error::{Error, Result, SqlState};
 use crate::expr::{Expr, compare, project};
 use crate::plan::SortKey;
@@ -9,6 +10,8 @@ use crate::value::{Row, Value, size_of_rows};
 
 /// Most bytes of rows that a statement holds.
 const MAX_BYTES: usize = 256 << 20;
+/// From this many rows on, a sort takes milliseconds.
+const LONG_SORT_ROWS: usize = 10_000;
 
 /// Collects output rows in the order of some keys. Equal rows stay in the order of their arrival.
 pub(super) struct Sorter {
@@ -55,14 +58,15 @@ impl Sorter {
     }
 
     fn sort(&mut self) {
-        self.rows.sort_by(|left, right| {
+        let order = |left: &Row, right: &Row| {
             let mut orders = self
                 .order
                 .iter()
                 .zip(left.iter().zip(right))
                 .map(|(key, (left, right))| key.compare(left, right));
             orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
-        });
+        };
+        compute(self.rows.len() > LONG_SORT_ROWS, || self.rows.sort_by(order));
         self.rows.truncate(self.wanted);
         self.bytes = size_of_rows(&self.rows);
     }

@@ -17,11 +17,15 @@ pub use self::interrupt::Canceller;
 pub use self::rows::Rows;
 pub use self::statement::Prepared;
 use self::transaction::Transaction;
+use crate::blocking::compute;
 use crate::database::Database;
 use crate::error::{Error, Result, SqlState};
 use crate::plan::Statement;
 use crate::syntax::split;
 use crate::value::{Row, Type, Value};
+
+/// From this size on, parsing takes milliseconds.
+const LONG_STATEMENT_BYTES: usize = 16 << 10;
 
 /// What a session may use. A timeout of zero is no limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -139,8 +143,9 @@ impl Session {
                 Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).with_hint("Load many rows with COPY.")
             );
         }
-        match split(sql).as_slice() {
-            [only] => Statement::parse(only.text, declared)
+        let is_long = sql.len() > LONG_STATEMENT_BYTES;
+        match compute(is_long, || split(sql)).as_slice() {
+            [only] => compute(is_long, || Statement::parse(only.text, declared))
                 .map(Prepared::new)
                 .map_err(|error| error.shifted(only.offset)),
             [] => Err(Error::new(SqlState::SYNTAX_ERROR, "the statement is empty")),
