@@ -12,6 +12,7 @@ const QUICK: usize = 60;
 const DEADLINE: Duration = Duration::from_secs(150);
 
 #[test]
+#[ignore = "waits half a minute; run it with .ci/full faults"]
 fn a_leader_whose_disk_becomes_slow_hands_over_and_what_was_acknowledged_stays() {
     if !can_trace() {
         return;
