@@ -1,6 +1,8 @@
 //! Measures the read bandwidth of each cache level and the read and copy bandwidth of main memory.
 
-use memmap2::{Advice, MmapMut};
+#[cfg(target_os = "linux")]
+use memmap2::Advice;
+use memmap2::MmapMut;
 use tensor_kernels::Isa;
 use tensor_kernels::roofs;
 
@@ -91,6 +93,7 @@ fn main_buffer(here: &Environment, quick: bool) -> usize {
 }
 
 /// Memory of its own, written once so that it is there.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux takes the advice"))]
 fn buffer(bytes: usize, huge_pages: bool) -> Result<MmapMut, BenchError> {
     let mut map = MmapMut::map_anon(bytes.max(1))?;
     // Where the advice is refused the figures of both kinds of pages are the same, and say so.
