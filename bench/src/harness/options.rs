@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use tensor_kernels::{CpuLevel, Kernels, Threads};
+use tensor_kernels::{CpuLevel, Isa, Kernels, Threads};
 
 use crate::error::BenchError;
 use crate::record::timing::Budget;
@@ -97,7 +97,7 @@ pub enum Output {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
     /// This one.
-    One(CpuLevel),
+    One(Isa),
     /// Every one.
     All,
 }
@@ -165,11 +165,16 @@ impl Options {
     ///
     /// # Errors
     /// A level this machine lacks, threads that cannot be started, nothing left to measure.
-    pub fn kernels(&self, default: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
+    pub fn kernels(&self, default: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
+        self.kernels_at(&default.iter().copied().map(CpuLevel::from).collect::<Vec<_>>())
+    }
+
+    /// As [`kernels`](Self::kernels), with the finer levels.
+    pub(crate) fn kernels_at(&self, default: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
         let mut levels: Vec<CpuLevel> = if self.isa.is_empty() { default.to_vec() } else { Vec::new() };
         for chosen in &self.isa {
             match chosen {
-                Level::One(isa) => levels.push(*isa),
+                Level::One(isa) => levels.push((*isa).into()),
                 Level::All => levels.extend(CpuLevel::available()),
             }
         }

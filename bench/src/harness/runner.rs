@@ -144,15 +144,20 @@ impl Bench {
     /// # Errors
     /// A level this machine lacks, threads that cannot be started.
     pub fn kernels(&self) -> Result<Vec<Kernels>, BenchError> {
-        self.options.kernels(&[CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best)])
+        self.options.kernels_at(&[CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best)])
     }
 
     /// Our handles at these levels, unless others were chosen, and the GPU where that was.
     ///
     /// # Errors
     /// As [`kernels`](Self::kernels).
-    pub fn kernels_and_gpu(&self, levels: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
-        let mut kernels = self.options.kernels(levels)?;
+    pub fn kernels_and_gpu(&self, levels: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
+        self.levels_and_gpu(&levels.iter().copied().map(CpuLevel::from).collect::<Vec<_>>())
+    }
+
+    /// As [`kernels_and_gpu`](Self::kernels_and_gpu), with the finer levels.
+    pub(crate) fn levels_and_gpu(&self, levels: &[CpuLevel]) -> Result<Vec<Kernels>, BenchError> {
+        let mut kernels = self.options.kernels_at(levels)?;
         kernels.extend(self.gpu.clone());
         Ok(kernels)
     }

@@ -26,7 +26,7 @@ const PER_ROUND: usize = COMMITTERS * EACH;
 
 pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
     let handles =
-        bench.kernels_and_gpu(&[CpuLevel::Scalar, CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best)])?;
+        bench.levels_and_gpu(&[CpuLevel::Scalar, CpuLevel::from_env()?.unwrap_or_else(CpuLevel::best)])?;
     let budget =
         if bench.options.quick { Budget { runs: 1, time: Duration::ZERO } } else { bench.options.budget() };
     for mix in DeltaMix::all() {

@@ -67,7 +67,7 @@ fn sparse(bench: &mut Bench, rows: usize, dim: u32, density: f64) -> Result<(), 
         let all = Pairs::of(&batch);
         let mut expected = vec![0.0; all.count() as usize];
         Kernels::scalar()?.all_pairs_scores_into(&all, Similarity::Jaccard, &mut expected)?;
-        let (kernels, out) = (bench.kernels_and_gpu(&levels(&scores))?, vec![0.0; expected.len()]);
+        let (kernels, out) = (bench.levels_and_gpu(&levels(&scores))?, vec![0.0; expected.len()]);
         bench.ours_into(
             &scores,
             None,
@@ -183,7 +183,7 @@ fn codebook_checks(bench: &mut Bench, codes: &[i8], dim: usize) -> Result<(), Be
     let checks: Vec<_> = vectors.iter().map(|vector| (Point::at(vector), near)).collect();
     let check = |kernels: &Kernels| Ok(kernels.check_regions(&checks, &mut RecentEntries::default())?.value);
     // One function for every level, so it is measured once, and beside a GPU.
-    let (expected, kernels) = (check(&Kernels::scalar()?)?, bench.kernels_and_gpu(&[CpuLevel::Scalar])?);
+    let (expected, kernels) = (check(&Kernels::scalar()?)?, bench.levels_and_gpu(&[CpuLevel::Scalar])?);
     bench.ours(&work, None, &kernels, |answer| Ok(*answer == expected), check).map(drop)
 }
 
@@ -210,7 +210,7 @@ fn beside_the_oracle<T: PartialEq>(
         return Ok(());
     }
     let oracle = operation(&Kernels::scalar()?)?;
-    let kernels = bench.kernels_and_gpu(&levels(work))?;
+    let kernels = bench.levels_and_gpu(&levels(work))?;
     bench.ours(work, None, &kernels, |answer| Ok(*answer == oracle), operation).map(drop)
 }
 

@@ -87,7 +87,7 @@ fn search(
     in_packed(bench, work, corpus.into(), queries.into())?;
     let name = format!("{KERNELS}, not packed");
     let check = |answer: &Vec<_>| like_the_oracle(corpus.into(), queries.into(), answer);
-    let kernels = bench.kernels_and_gpu(&[best()?])?;
+    let kernels = bench.levels_and_gpu(&[best()?])?;
     let before = bench.record.cases.len();
     bench.ours_as(&name, work, Some(limit(count)), &kernels, check, |kernels| {
         Ok(kernels.search(corpus, queries, OPTIONS.metric, OPTIONS.wanted)?.value)
@@ -109,7 +109,7 @@ fn in_packed(
     if packed.packed_bytes() > 0 {
         work.bytes = Some(packed.packed_bytes() as f64);
     }
-    let kernels = bench.kernels_and_gpu(&[best()?])?;
+    let kernels = bench.levels_and_gpu(&[best()?])?;
     let before = bench.record.cases.len();
     bench.ours(&work, Some(limit(queries.rows())), &kernels, check, |kernels| {
         Ok(kernels.search_corpus(&packed, queries, &OPTIONS)?.value)
