@@ -30,7 +30,7 @@ pub struct Job {
     pub shift: u32,
 }
 
-/// The uniform of a dispatch: its [`Job`], and where the heads of the rows are.
+/// The uniform of [`COALESCED`]: a [`Job`], and where the heads of the rows are.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 pub struct Pass {
@@ -73,13 +73,26 @@ pub const LIST: Entry = Entry { name: "list", workgroup: [64, 1, 1] };
 /// Words of `found` before the counts: the checksums.
 pub const FOUND_HEAD: usize = 2;
 
-/// The shader.
+/// The shader for rows stored [by four](tile). Its uniform is a [`Job`].
 pub const SHADER: Shader = Shader {
     name: "search",
-    source: compose!("bytes", "rows", "tile", "sum", "search"),
+    source: compose!("bytes", "rows", "rows_by_four", "tile", "sum", "search_job", "search"),
     entries: &[SCAN, CHOOSE, LIST],
-    bindings: &[
-        Binding::uniform::<Pass>("job"),
+    bindings: &bindings(Binding::uniform::<Job>("job")),
+};
+
+/// The shader for rows with heads, stored [by tile](tile). Its uniform is a [`Pass`]. Unlike [`SHADER`], it may stop
+/// counting the rows of a query once they exceed the capacity.
+pub const COALESCED: Shader = Shader {
+    name: "search_coalesced",
+    source: compose!("bytes", "rows", "rows_by_tile", "tile", "sum", "search_pass", "search"),
+    bindings: &bindings(Binding::uniform::<Pass>("job")),
+    ..SHADER
+};
+
+const fn bindings(uniform: Binding) -> [Binding; 8] {
+    [
+        uniform,
         Binding::read::<[u32; 4]>("left_rows"),
         Binding::read::<[u32; 4]>("right_rows"),
         Binding::read::<tile::Row>("rows"),
@@ -87,5 +100,5 @@ pub const SHADER: Shader = Shader {
         Binding::write::<i32>("strips"),
         Binding::write::<Query>("queries"),
         Binding::write::<u32>("found"),
-    ],
-};
+    ]
+}

@@ -3,6 +3,8 @@
 #![forbid(unsafe_code)]
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
+use std::sync::LazyLock;
+
 use naga::back::{glsl, hlsl, msl, spv};
 use naga::proc::BoundsCheckPolicies;
 use naga::valid::{Capabilities, ModuleInfo, ValidationFlags, Validator};
@@ -10,7 +12,8 @@ use naga::{
     AddressSpace, Block, Expression, Handle, Module, ShaderStage, Statement, StorageAccess, TypeInner,
 };
 use tensor_shaders::{
-    Access, Binding, Entry, MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES, SHADERS, Shader,
+    Access, Binding, COALESCED_SHADERS, Entry, MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES, SHADERS,
+    Shader,
 };
 
 /// A source as naga reads it, valid without any capability beyond the baseline.
@@ -23,11 +26,14 @@ fn parse(name: &str, source: &str) -> (Module, ModuleInfo) {
     (module, info)
 }
 
-fn parsed() -> impl Iterator<Item = (&'static Shader, Module, ModuleInfo)> {
-    SHADERS.iter().map(|shader| {
-        let (module, info) = parse(shader.name, shader.source);
-        (*shader, module, info)
-    })
+fn shaders() -> impl Iterator<Item = &'static Shader> {
+    SHADERS.iter().chain(COALESCED_SHADERS).copied()
+}
+
+fn parsed() -> impl Iterator<Item = (&'static Shader, &'static Module, &'static ModuleInfo)> {
+    static PARSED: LazyLock<Vec<(Module, ModuleInfo)>> =
+        LazyLock::new(|| shaders().map(|shader| parse(shader.name, shader.source)).collect());
+    shaders().zip(&*PARSED).map(|(shader, (module, info))| (shader, module, info))
 }
 
 /// The bindings of group 0 as the source has them, by number.
@@ -64,17 +70,34 @@ fn a_shader_is_what_its_declaration_says() {
             (number, binding.name.to_owned(), binding.access, binding.bytes)
         };
         let declared: Vec<_> = (0..).zip(shader.bindings).map(declared).collect();
-        assert_eq!(bindings(&module), declared, "{}", shader.name);
+        assert_eq!(bindings(module), declared, "{}", shader.name);
     }
 }
 
 #[test]
 fn names_are_those_of_files_and_told_apart() {
-    for shader in SHADERS {
-        let own = format!("{}/wgsl/{}.wgsl", env!("CARGO_MANIFEST_DIR"), shader.name);
+    for shader in shaders() {
+        let name = shader.name.trim_end_matches("_coalesced");
+        let own = format!("{}/wgsl/{name}.wgsl", env!("CARGO_MANIFEST_DIR"));
         let own = std::fs::read_to_string(&own).unwrap_or_else(|error| panic!("{own}: {error}"));
         assert!(shader.source.ends_with(&own), "{} ends with the file of its name", shader.name);
-        assert_eq!(SHADERS.iter().filter(|other| other.name == shader.name).count(), 1, "{}", shader.name);
+        assert_eq!(shaders().filter(|other| other.name == shader.name).count(), 1, "{}", shader.name);
+    }
+}
+
+#[test]
+fn released_shaders_keep_their_order_names_and_binding_sizes() {
+    let released: [(&str, &[usize]); 5] = [
+        ("conflict_matrix", &[64, 16, 16, 20, 20, 4, 4]),
+        ("search", &[36, 16, 16, 12, 4, 4, 16, 4]),
+        ("kmeans", &[12, 16, 16, 12, 12, 4, 4]),
+        ("kmeans_seeding", &[28, 16, 12, 4, 4, 16, 288, 32]),
+        ("all_pairs", &[32, 16, 16, 12, 12, 4]),
+    ];
+    assert_eq!(SHADERS.len(), released.len());
+    for (shader, (name, bytes)) in SHADERS.iter().zip(released) {
+        let declared: Vec<_> = shader.bindings.iter().map(|binding| binding.bytes).collect();
+        assert_eq!((shader.name, &declared[..]), (name, bytes));
     }
 }
 
@@ -116,7 +139,7 @@ fn has_floats(words: &[u32]) -> bool {
 #[test]
 fn no_shader_computes_with_floats() {
     for (shader, module, info) in parsed() {
-        assert!(!has_floats(&spirv(&module, &info)), "{} has a float in it", shader.name);
+        assert!(!has_floats(&spirv(module, info)), "{} has a float in it", shader.name);
     }
 }
 
@@ -179,21 +202,20 @@ fn no_shader_assigns_a_vector_component_through_a_variable_index() {
         parse("refused", "fn f() { var v = vec4(0u); for (var i = 0u; i < 4u; i++) { v[i] = i; } }");
     assert!(assigns_variable_component(&module, &info));
     for (shader, module, info) in parsed() {
-        assert!(!assigns_variable_component(&module, &info), "{}", shader.name);
+        assert!(!assigns_variable_component(module, info), "{}", shader.name);
     }
 }
 
 #[test]
 fn every_shader_becomes_spirv_msl_hlsl_and_glsl() {
     for (shader, module, info) in parsed() {
-        assert!(!spirv(&module, &info).is_empty());
+        assert!(!spirv(module, info).is_empty());
         let options = msl::Options { lang_version: (2, 1), ..msl::Options::default() };
-        let (text, _) =
-            msl::write_string(&module, &info, &options, &msl::PipelineOptions::default()).unwrap();
+        let (text, _) = msl::write_string(module, info, &options, &msl::PipelineOptions::default()).unwrap();
         assert!(shader.entries.iter().all(|entry| text.contains(entry.name)), "{}", shader.name);
 
         let (mut text, options, pipeline) = (String::new(), Default::default(), Default::default());
-        hlsl::Writer::new(&mut text, &options, &pipeline).write(&module, &info, None).unwrap();
+        hlsl::Writer::new(&mut text, &options, &pipeline).write(module, info, None).unwrap();
         assert!(shader.entries.iter().all(|entry| text.contains(entry.name)), "{}", shader.name);
 
         for entry in shader.entries {
@@ -205,7 +227,7 @@ fn every_shader_becomes_spirv_msl_hlsl_and_glsl() {
             let (mut text, options) = (String::new(), Default::default());
             let policies = BoundsCheckPolicies::default();
             let mut writer =
-                glsl::Writer::new(&mut text, &module, &info, &options, &pipeline, policies).unwrap();
+                glsl::Writer::new(&mut text, module, info, &options, &pipeline, policies).unwrap();
             writer.write().unwrap_or_else(|error| panic!("{}: {}: {error}", shader.name, entry.name));
             assert!(text.contains("void main()"));
         }

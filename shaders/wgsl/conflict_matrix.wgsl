@@ -6,13 +6,15 @@
 // shared positions lies below its threshold, both compared in integers that nothing rounds.
 //
 // Each invocation has 4 x 4 pairs in registers, 8 rows and 8 columns apart; a workgroup 32 x 32.
+//
+// A layout declares INTERLEAVED, the number of rows whose chunks alternate in memory.
 
 struct Job {
     left_first: u32,
     left_rows: u32,
     right_first: u32,
     right_rows: u32,
-    row_chunks: u32,       // chunks of 16 bytes in a row
+    row_chunks: u32,       // chunks of 16 bytes that a row takes up
     planes: u32,           // 1 where codes are multiples of 256, which have no low plane
     code_chunks: u32,      // chunks of one plane
     bit_chunks: u32,       // chunks of presence bits, behind the planes
@@ -118,11 +120,11 @@ fn row_of_pairs(
     return mask;
 }
 
-// The first chunk of a row. Eight rows are interleaved, so the next chunk is STEP further and neighbours' loads are coalesced.
+// The first chunk of a row. Its next chunk is INTERLEAVED further.
 fn chunk_of(first: u32, row: u32, rows: u32) -> u32 {
     // Lanes behind the last row repeat it; their pairs are never counted.
     let at = first + min(row, rows - 1u);
-    return at / STEP * STEP * job.row_chunks + at % STEP;
+    return at / INTERLEAVED * INTERLEAVED * job.row_chunks + at % INTERLEAVED;
 }
 
 @compute @workgroup_size(8, 8)
@@ -163,7 +165,7 @@ fn conflict_matrix(
     var middle0 = vec4(0i); var middle1 = vec4(0i); var middle2 = vec4(0i); var middle3 = vec4(0i);
     var low0 = vec4(0i); var low1 = vec4(0i); var low2 = vec4(0i); var low3 = vec4(0i);
     for (var chunk = 0u; chunk < job.code_chunks; chunk++) {
-        let c = chunk * STEP;
+        let c = chunk * INTERLEAVED;
         let rh = array(right_codes[r0 + c], right_codes[r1 + c], right_codes[r2 + c], right_codes[r3 + c]);
         let lh0 = left_codes[l0 + c];
         let lh1 = left_codes[l1 + c];
@@ -174,7 +176,7 @@ fn conflict_matrix(
         high2 += dots(lh2, rh);
         high3 += dots(lh3, rh);
         if (job.planes == 2u) {
-            let b = job.code_chunks * STEP + c;
+            let b = job.code_chunks * INTERLEAVED + c;
             let rl = array(right_codes[r0 + b], right_codes[r1 + b], right_codes[r2 + b], right_codes[r3 + b]);
             let ll0 = left_codes[l0 + b];
             let ll1 = left_codes[l1 + b];
@@ -193,7 +195,7 @@ fn conflict_matrix(
     var common0 = vec4(0u); var common1 = vec4(0u); var common2 = vec4(0u); var common3 = vec4(0u);
     let bits = job.code_chunks * job.planes;
     for (var chunk = 0u; chunk < job.bit_chunks; chunk++) {
-        let c = (bits + chunk) * STEP;
+        let c = (bits + chunk) * INTERLEAVED;
         let rb = array(right_codes[r0 + c], right_codes[r1 + c], right_codes[r2 + c], right_codes[r3 + c]);
         common0 += commons(left_codes[l0 + c], rb);
         common1 += commons(left_codes[l1 + c], rb);

@@ -181,7 +181,7 @@ fn measure(
         var products = vec4(0i);
         for (var first = 0u; first < job.words; first += DEPTH) {
             workgroupBarrier();
-            row_words[index] = left_rows[word_at(tile * FOURS, first, job.words) + index];
+            row_words[load_to(local.xy)] = left_rows[load_from(tile * FOURS, first, job.words, local.xy)];
             trial_words[index] = state.words[first * TRIALS + index];
             workgroupBarrier();
             for (var word = 0u; word < DEPTH; word++) {

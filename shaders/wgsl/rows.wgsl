@@ -1,7 +1,8 @@
-// Prelude: rows in tiles of 64, each by word and then by row, so that neighbouring invocations read neighbouring memory. A vector
-// holds one word of four rows. The number of words is a multiple of 16, and rows of zeros fill up the last tile.
+// Prelude: rows of words. A vector holds one word of four rows. The number of words is a multiple of 16, and rows of zeros fill
+// up the last tile.
 //
-// A shader that uses it declares `meet`, what two words add to a sum.
+// A shader that uses it declares `meet`, what two words add to a sum, and has a layout: `rows_by_four.wgsl` or
+// `rows_by_tile.wgsl`.
 
 // What is known of a row besides its words.
 struct Row {
@@ -15,11 +16,6 @@ const SIDE = 64u;
 const FOURS = 16u;
 // Words of each row that are in shared memory at a time.
 const DEPTH = 16u;
-
-// The index of the vector with this word of rows 4 · four .. 4 · four + 3, if rows have so many words.
-fn word_at(four: u32, word: u32, words: u32) -> u32 {
-    return (four / FOURS * words + word) * FOURS + four % FOURS;
-}
 
 // The two weights of a row.
 fn weights_of(row: Row) -> vec2<u32> {

@@ -4,33 +4,8 @@
 // the greatest key of each strip of the corpus, `choose` from those a floor under the k-th greatest key (where floors are not
 // given), and `list` lists the rows whose key reaches the floor, once that is lowered by the query's reach. Only strips that
 // have such a row are read a second time, and no matrix of keys is kept.
-
-struct Job {
-    // Words of a row, a multiple of 16.
-    words: u32,
-    // Queries, without padding.
-    queries: u32,
-    // Tiles of 64 rows in a strip.
-    strip_tiles: u32,
-    // Strips of the whole corpus.
-    strips: u32,
-    // Where the part of the corpus that is bound begins.
-    first_strip: u32,
-    first_row: u32,
-    // How many nearest rows `choose` is to find a floor for.
-    wanted: u32,
-    // Places in the list of a query.
-    capacity: u32,
-    // Offsets are shifted right by so many bits, 0 to 31.
-    shift: u32,
-    // Coordinates of a head, at most 8.
-    directions: u32,
-    // Where the heads begin in `left_rows` and `right_rows`. They are laid out like rows with a word for each direction.
-    left_heads: u32,
-    right_heads: u32,
-    // The first query of `list`.
-    first_query: u32,
-}
+//
+// `search_job.wgsl` or `search_pass.wgsl` declares the uniform's type, and functions for what differs between the two.
 
 struct Query {
     // The floor: given, or chosen by `choose`.
@@ -81,11 +56,11 @@ fn joined(tails: vec4<i32>, heads: HeadProducts) -> vec4<i32> {
 }
 
 fn left_head(four: u32, direction: u32) -> vec4<u32> {
-    return left_rows[job.left_heads + word_at(four, direction, job.directions)];
+    return left_rows[left_heads() + word_at(four, direction, directions())];
 }
 
 fn right_head(four: u32, direction: u32) -> vec4<u32> {
-    return right_rows[job.right_heads + word_at(four, direction, job.directions)];
+    return right_rows[right_heads() + word_at(four, direction, directions())];
 }
 
 fn is_allowed(row: u32) -> bool {
@@ -111,7 +86,7 @@ fn scan(
         let first = (group.x * job.strip_tiles + i) * FOURS;
         let products = tile(group.y * FOURS, first, job.words, local.xy);
         var heads = array<HeadProducts, 4>();
-        for (var direction = 0u; direction < job.directions; direction++) {
+        for (var direction = 0u; direction < directions(); direction++) {
             let left = left_head(group.y * FOURS + local.y, direction);
             let right = right_head(first + local.x, direction);
             heads[0] = meet_heads(heads[0], left, right.x);
@@ -186,15 +161,14 @@ fn choose(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_ind
 // One strip (x) and one query (y).
 @compute @workgroup_size(64)
 fn list(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index) index: u32) {
-    let query = job.first_query + group.y;
+    let query = first_query() + group.y;
     let floor = bitcast<u32>(queries[query].floor);
     // The difference, or what is below every key where it leaves the range.
     let least = bitcast<i32>(floor - min(queries[query].reach, floor ^ 0x80000000u));
     if strips[query * job.strips + job.first_strip + group.x] < least {
         return;
     }
-    // The list has overflowed, so the host searches for this query itself.
-    if atomicLoad(&found[2u + query]) > job.capacity {
+    if is_abandoned(query) {
         return;
     }
     for (var i = index; i < job.strip_tiles * FOURS; i += 64u) {
@@ -205,7 +179,7 @@ fn list(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index
             products = meet_four(products, right_rows[word_at(four, word, job.words)], asked);
         }
         var heads = HeadProducts();
-        for (var direction = 0u; direction < job.directions; direction++) {
+        for (var direction = 0u; direction < directions(); direction++) {
             heads = meet_heads(heads, right_head(four, direction), left_head(query / 4u, direction)[query % 4u]);
         }
         let keys = joined(products, heads);

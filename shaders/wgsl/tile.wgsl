@@ -11,12 +11,11 @@ var<workgroup> right_words: array<vec4<u32>, 256>;
 // of its right four, number local.x. The tile begins at these fours of the two sides, which are multiples of 16.
 fn tile(left_four: u32, right_four: u32, words: u32, local: vec2<u32>) -> array<vec4<i32>, 4> {
     var sums = array<vec4<i32>, 4>();
-    // Sixteen words of a tile are 256 consecutive vectors: the loads are coalesced, and the stores have no bank conflicts.
-    let index = local.y * FOURS + local.x;
+    let to = load_to(local);
     for (var first = 0u; first < words; first += DEPTH) {
         workgroupBarrier();
-        left_words[index] = left_rows[word_at(left_four, first, words) + index];
-        right_words[index] = right_rows[word_at(right_four, first, words) + index];
+        left_words[to] = left_rows[load_from(left_four, first, words, local)];
+        right_words[to] = right_rows[load_from(right_four, first, words, local)];
         workgroupBarrier();
         for (var word = 0u; word < DEPTH; word++) {
             let left = left_words[word * FOURS + local.y];

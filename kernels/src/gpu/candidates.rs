@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use rayon::prelude::*;
-use tensor_shaders::conflict_matrix::{LIST, Row, SHADER};
+use tensor_shaders::conflict_matrix::{COALESCED, LIST, Row};
 
 use super::checksum::{Mix, draw_mix, of_rectangle, of_triangle};
 use super::coded_rows::{CodedRows, Layout};
@@ -137,7 +137,7 @@ impl<'a> Upload<'a> {
             mix[2] = 0;
         }
         let right = (!question.triangle).then(|| Side::new(gpu, question.right, question)).transpose()?;
-        let pipeline = gpu.pipelines().get(gpu, &SHADER, LIST)?;
+        let pipeline = gpu.pipelines().get(gpu, &COALESCED, LIST)?;
         Ok(Self { gpu, question, mix, pipeline, left: Side::new(gpu, question.left, question)?, right })
     }
 

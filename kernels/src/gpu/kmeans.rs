@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 use rayon::prelude::*;
-use tensor_shaders::kmeans::{ASSIGN, Job, SHADER};
+use tensor_shaders::kmeans::{ASSIGN, COALESCED, Job};
 use tensor_shaders::kmeans_seeding::TRIALS;
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
@@ -133,7 +133,7 @@ impl<'a> Rows<'a> {
         let infos = upload(bytemuck::cast_slice(&coded.infos), storage)?;
         let read = BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let checksums = gpu.memory().lease(gpu, 8, storage | read)?;
-        let pipeline = gpu.pipelines().get(gpu, &SHADER, ASSIGN)?;
+        let pipeline = gpu.pipelines().get(gpu, &COALESCED, ASSIGN)?;
         let most_tiles = gpu.most_tiles(coded.infos.len(), row_bytes(dim)).max(1);
         let mut nearest = Vec::with_capacity(self.cpu.rows());
         let tile_work = (SIDE * coded.infos.len() * row_bytes(dim) / 16) as u64;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use tensor_shaders::conflict_matrix::{HEADER, Job, LIST, Row, SHADER, SIDE, TALLIES};
+use tensor_shaders::conflict_matrix::{COALESCED, HEADER, Job, LIST, Row, SIDE, TALLIES};
 use wgpu::BufferUsages;
 
 use super::device::Gpu;
@@ -65,7 +65,7 @@ fn probe(gpu: &Gpu, rows: usize) -> Result<Duration, Fault> {
     let tallies = memory.lease(gpu, 4 * (HEADER + TALLIES * rows) as u64, storage)?;
     let groups = (rows / SIDE) as u32;
     let dispatch = Dispatch {
-        pipeline: &gpu.pipelines().get(gpu, &SHADER, LIST)?,
+        pipeline: &gpu.pipelines().get(gpu, &COALESCED, LIST)?,
         bindings: &[&job, &codes, &codes, &table, &table, &list, &tallies],
         workgroups: (groups, groups),
         cleared: &[],

@@ -8,7 +8,7 @@ mod resident;
 mod side;
 
 use tensor_shaders::Entry;
-use tensor_shaders::search::{CHOOSE, FOUND_HEAD, Job, LIST, Pass, SCAN, SHADER};
+use tensor_shaders::search::{CHOOSE, COALESCED, FOUND_HEAD, Job, LIST, Pass, SCAN};
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
 
@@ -162,7 +162,7 @@ impl SearchRequest<'_> {
 
         let steps = self.steps(asked.rows());
         let passes = steps.iter().map(|step| self.pass(&coded, step)).collect::<Result<Vec<_>, _>>()?;
-        let pipelines = steps.iter().map(|step| gpu.pipelines().get(gpu, &SHADER, step.entry));
+        let pipelines = steps.iter().map(|step| gpu.pipelines().get(gpu, &COALESCED, step.entry));
         let pipelines = pipelines.collect::<Result<Vec<_>, _>>()?;
         let bindings = |(i, step): (usize, &Step)| {
             let (part, allowed) = (&resident.parts[step.part], &self.mask(step.part).words);

@@ -59,7 +59,7 @@ impl<'a> Join<'a> {
         };
         let shader = match similarity {
             Similarity::Cosine => &tensor_shaders::sparse_join::SHADER,
-            Similarity::Jaccard => &tensor_shaders::all_pairs::SHADER,
+            Similarity::Jaccard => &tensor_shaders::all_pairs::COALESCED,
         };
         let left = upload(pairs.left())?;
         let right = (!pairs.is_triangle()).then(|| upload(pairs.right())).transpose()?;

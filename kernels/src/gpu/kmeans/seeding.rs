@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytemuck::Zeroable;
 use rayon::prelude::*;
 use tensor_shaders::kmeans_seeding::{
-    DRAW, Job, MEASURE, SHADER, SPAN_ROWS, SPAN_TILES, State, TAKE, TRIALS, Trial,
+    COALESCED, DRAW, Job, MEASURE, SPAN_ROWS, SPAN_TILES, State, TAKE, TRIALS, Trial,
 };
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
@@ -108,7 +108,7 @@ impl<'a> Search<'a> {
     /// All rounds; or, where every D² is 0 after one, that one and perhaps some more.
     fn run(&self) -> Result<Vec<Round>, Fault> {
         let gpu = self.rows.gpu;
-        let kernel = |entry| gpu.pipelines().get(gpu, &SHADER, entry);
+        let kernel = |entry| gpu.pipelines().get(gpu, &COALESCED, entry);
         let (draw, take, measure) = (kernel(DRAW)?, kernel(TAKE)?, kernel(MEASURE)?);
         let bindings: Vec<_> =
             self.rows.parts.iter().zip(&self.parts).map(|both| self.bindings(both)).collect();
