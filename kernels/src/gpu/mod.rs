@@ -73,6 +73,8 @@ mod resident_rows;
 mod search;
 mod sparse_join;
 mod submit;
+#[cfg(test)]
+mod tests;
 mod tile_rows;
 mod unit_rows;
 

@@ -1,25 +1,10 @@
 //! Tests on a device of what callers cannot see: the length of candidate lists, and damaged resident rows.
 
-use std::io::Write;
-use std::time::Duration;
-
 use super::resident::Part;
 use super::*;
-use crate::gpu::Options;
+use crate::gpu::tests::open;
 use crate::platform::isa::Isa;
 use crate::types::Metric;
-
-/// A device, or `None`, loudly, where there is none and none is required.
-fn open() -> Option<Gpu> {
-    // A processor that stands in for a device takes its time.
-    let options = Options { timeout: Duration::from_secs(60), ..Options::default() };
-    let skipped = |error: &_| {
-        assert!(std::env::var_os("REQUIRE_GPU").is_none(), "{error}");
-        // Not by a macro, whose words a test runner keeps to itself.
-        let _ = writeln!(std::io::stderr(), "SKIPPED: {error}; nothing was tested on a GPU");
-    };
-    Gpu::open(0, options).inspect_err(skipped).ok()
-}
 
 #[test]
 fn a_common_mean_and_large_columns_leave_few_candidates() {
