@@ -7,27 +7,13 @@ use std::time::Duration;
 
 use tensor_shaders::tile::SIDE;
 
-use super::accepts::{accepts, accepts_task};
 use super::adapters::{Adapter, found, instance};
 use super::fault::Fault;
-use super::first_use::{self, FirstUse};
+use super::first_use::FirstUse;
 use super::memory::Memory;
 use super::pipelines::Pipelines;
-use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, int8, kmeans, known_answers, link, nearest,
-    quantize, rate, search, sparse_join,
-};
-use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
-use crate::corpus::Corpus;
-use crate::exact::ConflictInput;
-use crate::kmeans::{CodePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions};
-use crate::platform::isa::{Isa, Level};
+use super::{known_answers, rate};
 use crate::run::Fallback;
-use crate::shared::check_regions::{Point, Region};
-use crate::types::{
-    Codebook, ConflictList, ConsensusCodebook, CosineRows, Decimal, DeltaBatch, DenseView, Int8Mode,
-    Int8Rows, Metric, Neighbor, Pairs, ScoredPair, SearchOptions, SearchRows, Similarity, Thresholds, Watch,
-};
 
 /// A GPU that has passed its self-tests. Share one among all threads.
 pub struct Gpu {
@@ -259,6 +245,10 @@ impl Gpu {
         &self.pipelines
     }
 
+    pub(super) const fn first_use(&self) -> &FirstUse {
+        &self.first_use
+    }
+
     pub(super) const fn queue(&self) -> &wgpu::Queue {
         &self.queue
     }
@@ -333,7 +323,7 @@ impl Gpu {
     }
 
     /// An answer of the device, unless it is out of use; the first final fault takes it out.
-    fn answer<T>(&self, compute: impl FnOnce(&Self) -> Result<T, Fault>) -> Result<T, Fallback> {
+    pub(super) fn answer<T>(&self, compute: impl FnOnce(&Self) -> Result<T, Fault>) -> Result<T, Fallback> {
         if self.fault.get().is_some() {
             return Err(Fallback::Quarantined);
         }
@@ -352,160 +342,6 @@ impl Gpu {
             reason
         })
     }
-}
-
-impl Accelerator for Gpu {
-    fn name(&self) -> String {
-        self.adapter.to_string()
-    }
-
-    fn accepts(&self, request: &Request<'_>) -> Result<(), Fallback> {
-        accepts(self.options.least_pairs, request)
-    }
-
-    fn accepts_task(&self, task: &Task<'_>) -> Result<(), Fallback> {
-        accepts_task(self.options.least_pairs, task)
-    }
-
-    fn open(&self) -> Result<Opened, Fallback> {
-        let link = self.answer(link::measure)?;
-        let Adapter { name, driver, .. } = &self.adapter;
-        let kernels = format!("{:016x}", tensor_shaders::fingerprint());
-        Ok(Opened { adapter: name.clone(), driver: driver.clone(), kernels, link })
-    }
-
-    fn conflict_matrices(
-        &self,
-        inputs: &[ConflictInput<'_>],
-        thresholds: &Thresholds,
-    ) -> Result<Vec<ConflictList>, Fallback> {
-        let jobs = conflict_matrix::for_gpu(self.options.least_pairs, inputs)?;
-        self.answer(|gpu| conflict_matrix::conflict_matrices(gpu, &jobs, thresholds))
-    }
-
-    fn cosine_conflicts(
-        &self,
-        rows: CosineRows<'_>,
-        thresholds: &Thresholds,
-    ) -> Result<ConflictList, Fallback> {
-        let coded = cosine_classes::for_gpu(self.options.least_pairs, rows)?;
-        self.answer(|gpu| cosine_classes::cosine_conflicts(gpu, coded, rows, thresholds))
-    }
-
-    fn search(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
-    ) -> Result<Vec<Vec<Neighbor>>, Fallback> {
-        search::is_for_gpu(self.options.least_pairs, corpus, queries, options.wanted)?;
-        let level = level()?;
-        self.answer(|gpu| {
-            gpu.first_use.search.pass(|| first_use::search(gpu, level))?;
-            search::search(gpu, level, corpus, queries, options)
-        })
-    }
-
-    fn kmeans_codes(
-        &self,
-        codes: &[i8],
-        dim: u32,
-        options: &KMeansCodesOptions,
-    ) -> Result<KMeansCodes, Fallback> {
-        // What is refused is for the CPU to refuse.
-        let points = CodePoints::new(codes, dim, options).map_err(|_| Fallback::NoVersion)?;
-        kmeans::is_for_gpu(self.options.least_pairs, points.rows(), options.k)?;
-        let level = level()?;
-        self.answer(|gpu| {
-            gpu.first_use.kmeans.pass(|| first_use::kmeans_codes(gpu, level))?;
-            kmeans::kmeans_codes(gpu, level, points, dim, options)
-        })
-    }
-
-    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansFitOptions<'_>) -> Result<KMeans, Fallback> {
-        let watch = Watch::claim();
-        nearest::is_for_gpu(self.options.least_pairs, rows.rows(), options.k.min(rows.rows()), rows.dim())?;
-        let level = level()?;
-        let trained = self.answer(|gpu| {
-            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
-            kmeans::dense::kmeans(gpu, level, rows, options, watch)
-        })?;
-        // Invalid input is for the CPU to report.
-        trained.map_err(|_| Fallback::NoVersion)
-    }
-
-    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        let watch = Watch::claim();
-        self.accepts_task(&Task::Quantize(book, rows))?;
-        let level = level()?;
-        self.answer(|gpu| {
-            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize(gpu, level, book, rows, &watch)
-        })
-    }
-
-    fn quantize_deltas(
-        &self,
-        book: &ConsensusCodebook,
-        deltas: &DeltaBatch,
-        metric: Metric,
-    ) -> Result<Vec<Option<Neighbor>>, Fallback> {
-        self.accepts_task(&Task::QuantizeDeltas(book, deltas))?;
-        let level = level()?;
-        self.answer(|gpu| {
-            gpu.first_use.nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize_deltas(gpu, book, deltas, metric)
-        })
-    }
-
-    fn int8_quantize(&self, rows: DenseView<'_>, mode: Int8Mode) -> Result<Int8Rows, Fallback> {
-        self.accepts_task(&Task::Int8Quantize(rows))?;
-        self.answer(|gpu| {
-            gpu.first_use.int8.pass(|| first_use::int8(gpu))?;
-            int8::quantize(gpu, rows, mode)
-        })
-    }
-
-    fn all_pairs(
-        &self,
-        pairs: &Pairs<'_>,
-        similarity: Similarity,
-        at_least: Decimal,
-    ) -> Result<Vec<ScoredPair>, Fallback> {
-        sparse_join::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
-        self.answer(|gpu| {
-            gpu.first_use.pair_lists(gpu, similarity)?;
-            all_pairs::all_pairs(gpu, pairs, similarity, at_least)
-        })
-    }
-
-    fn sparse_join<'a>(
-        &'a self,
-        pairs: &Pairs<'a>,
-        similarity: Similarity,
-        at_least: Decimal,
-        skip_empty_rows: bool,
-    ) -> Result<JoinChunks<'a>, Fallback> {
-        sparse_join::is_for_gpu(self.options.least_pairs, pairs, similarity, at_least)?;
-        let mut join = self.answer(|gpu| {
-            gpu.first_use.pair_lists(gpu, similarity)?;
-            sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
-        })?;
-        Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk()).transpose())))
-    }
-
-    fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
-        let searches = check_regions::for_gpu(checks)?;
-        self.answer(|gpu| {
-            gpu.first_use.pair_lists(gpu, Similarity::Cosine)?;
-            check_regions::candidates(gpu, &searches, checks.len())
-        })
-    }
-}
-
-/// What the CPU decides with; a machine without vector units has none.
-fn level() -> Result<Level, Fallback> {
-    Level::open(Isa::best()).ok_or(Fallback::NoVersion)
 }
 
 impl fmt::Debug for Gpu {

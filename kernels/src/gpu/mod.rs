@@ -35,6 +35,7 @@
 //! |---|---|
 //! | `adapters.rs` | which adapters there are |
 //! | `device.rs`, `lazy.rs` | an open device with its limits and faults; opening on demand |
+//! | `accelerator.rs` | the entry point of each operation |
 //! | `accepts.rs`, `link.rs`, `rate.rs` | supported requests; latency and bandwidth; the size of a submission |
 //! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, submissions |
 //! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
@@ -45,6 +46,7 @@
 //! | `conflict_matrix.rs`, `cosine_classes.rs`, `search.rs`, `kmeans.rs`, `all_pairs.rs` | the operations |
 //! | `int8.rs`, `quantize.rs`, `nearest.rs` | int8 codes; codebook lookup, and the filter that it shares with f32 k-means |
 
+mod accelerator;
 mod accepts;
 mod adapters;
 mod all_pairs;
