@@ -12,4 +12,5 @@ library=$(find "$folder" -name libvk_swiftshader.so)
 printf '{"file_format_version":"1.0.0","ICD":{"library_path":"%s","api_version":"1.0.5"}}' "$library" >"$folder/icd.json"
 # The loader wants a folder of its own, and must not find another driver.
 export VK_DRIVER_FILES="$folder/icd.json" XDG_RUNTIME_DIR="$folder" REQUIRE_GPU=1
-cargo test --locked -p tensor-tests --features gpu --test gpu
+# Most tests of injected faults are ignored by default. Only the two with millions of rows are left out.
+cargo test --locked -p tensor-tests --features gpu --test gpu -- --include-ignored --skip large::rows_in_several_buffers
