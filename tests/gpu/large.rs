@@ -1,7 +1,8 @@
-//! Rows that no single buffer and no single dimension of workgroups has room for.
+//! Rows that no single buffer and no single dimension of workgroups has room for, and rows of the greatest dimension.
 
-use tensor_kernels::{ByteView, KMeansCodesOptions, Kernels, Metric, SearchOptions, Wanted};
+use tensor_kernels::{ByteView, Codebook, KMeansCodesOptions, Kernels, Metric, SearchOptions, Wanted};
 
+use crate::rows::view;
 use crate::{by_gpu, kernels, shared};
 
 /// More tiles of 64 rows than a dispatch has workgroups in one dimension; padded to 64 bytes a row they are 256 MiB, two
@@ -38,4 +39,28 @@ fn rows_in_several_buffers_are_clustered() {
     let options = KMeansCodesOptions { k: 3, max_iterations: 1, seed: 1, exponent: 0, epoch: 0 };
     let train = |kernels: &Kernels| kernels.kmeans_codes(&codes, 1, &options).unwrap();
     assert_eq!(by_gpu(train(&kernels(gpu))), train(&Kernels::scalar().unwrap()).value);
+}
+
+#[test]
+#[ignore = "slow on a software adapter; run it with .ci/full gpu"]
+fn the_greatest_keys_of_lookup_and_search_fit() {
+    const DIM: usize = 1 << 16;
+    let Some(gpu) = shared() else { return };
+    let (gpu, oracle) = (kernels(gpu), Kernels::scalar().unwrap());
+    for magnitude in [f32::MAX, f32::from_bits(1)] {
+        // Equal, opposite and orthogonal rows in which every code is ±127, and a zero row.
+        let signs = [[1.0, 1.0], [-1.0, -1.0], [1.0, -1.0], [-1.0, 1.0], [0.0, 0.0]];
+        let values: Vec<f32> =
+            signs.iter().flat_map(|two| two.repeat(DIM / 2)).map(|x| x * magnitude).collect();
+        let rows = view(&values, DIM);
+        let corpus = gpu.corpus(rows).value;
+        for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+            let book = Codebook::new(metric, signs.len(), DIM, values.clone()).unwrap();
+            let look_up = |kernels: &Kernels| kernels.quantize(&book, rows).unwrap();
+            assert_eq!(by_gpu(look_up(&gpu)), look_up(&oracle).value, "{metric:?}, {magnitude:e}");
+            let options = SearchOptions::new(metric, Wanted::Top(1));
+            let search = |kernels: &Kernels| kernels.search_corpus(&corpus, rows, &options).unwrap();
+            assert_eq!(by_gpu(search(&gpu)), search(&oracle).value, "{metric:?}, {magnitude:e}");
+        }
+    }
 }
