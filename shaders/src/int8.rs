@@ -15,8 +15,6 @@ pub struct Job {
     pub row_fours: u32,
     /// Groups of four values in all rows.
     pub fours: u32,
-    /// The seeds of the two checksums' weights.
-    pub seeds: [u32; 2],
 }
 
 /// A row's scale. A value's position above code −128 is ([`fixed`] − `origin`) · `multiplier` / 2³², with 21
@@ -32,37 +30,6 @@ pub struct Terms {
     pub multiplier: u32,
 }
 
-/// What a workgroup writes besides codes.
-#[repr(C)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
-pub struct Tail {
-    /// The sums of [`Job::checksums`] over its fours.
-    pub checksums: [u32; 2],
-    /// A bit for each four with a position within 2⁻¹⁹ of a tie.
-    pub doubts: [u32; BLOCK / 32],
-}
-
-impl Job {
-    /// What four number `four` adds to the checksums, modulo 2³². All factors are odd, so any one wrong word changes both.
-    #[must_use]
-    pub fn checksums(
-        &self,
-        four: u32,
-        values: [u32; 4],
-        terms: Terms,
-        codes: u32,
-        in_doubt: bool,
-    ) -> [u32; 2] {
-        let row = terms.unit.cast_unsigned().wrapping_add(terms.origin).wrapping_add(terms.multiplier);
-        let words = values.into_iter().chain([codes, in_doubt.into()]).zip([1, 3, 5, 7, 9, 11]);
-        let sum = words.fold(row, |sum, (word, factor)| sum.wrapping_add(word.wrapping_mul(factor)));
-        self.seeds.map(|seed| {
-            let mixed = seed.wrapping_add(four).wrapping_mul(0x9e37_79b9);
-            ((mixed ^ (mixed >> 15)).wrapping_mul(0x85eb_ca6b) | 1).wrapping_mul(sum)
-        })
-    }
-}
-
 /// A value divided by 2^(`unit` − 150) and rounded towards zero, modulo 2³², as the shader computes it.
 #[must_use]
 pub fn fixed(value: f32, unit: i32) -> u32 {
@@ -74,7 +41,7 @@ pub fn fixed(value: f32, unit: i32) -> u32 {
     if value.is_sign_negative() { magnitude.wrapping_neg() } else { magnitude }
 }
 
-/// [`BLOCK`] fours (x): their codes and one [`Tail`].
+/// [`BLOCK`] fours (x): their codes, and a bit for each four with a position within 2⁻¹⁹ of a tie.
 pub const ENCODE: Entry = Entry { name: "encode", workgroup: [256, 1, 1] };
 
 /// The shader.
@@ -87,6 +54,6 @@ pub const SHADER: Shader = Shader {
         Binding::read::<[u32; 4]>("values"),
         Binding::read::<Terms>("rows"),
         Binding::write::<u32>("codes"),
-        Binding::write::<u32>("tails"),
+        Binding::write::<u32>("doubts"),
     ],
 };

@@ -4,8 +4,6 @@ struct Job {
     // Groups of four values in a row, and in all rows.
     row_fours: u32,
     fours: u32,
-    // The seeds of the two checksums' weights.
-    seeds: vec2<u32>,
 }
 
 // A value's position above code −128 is (fixed(value, unit) − origin) · multiplier / 2^32, with 21 fractional bits.
@@ -19,16 +17,15 @@ struct Terms {
 @group(0) @binding(1) var<storage, read> values: array<vec4<u32>>; // the bits of f32
 @group(0) @binding(2) var<storage, read> rows: array<Terms>;
 @group(0) @binding(3) var<storage, read_write> codes: array<u32>;
-// For each workgroup two checksums of all that it read and wrote, then a bit for each four that is in doubt.
-@group(0) @binding(4) var<storage, read_write> tails: array<u32>;
+@group(0) @binding(4) var<storage, read_write> doubts: array<u32>; // a bit for each four
 
 const BLOCK = 256u;
-const TAIL = 10u;
+const DOUBT_WORDS = BLOCK / 32u;
 const HALF = 0x100000u;
 // More than a position can be off by.
 const DOUBT = 4u;
 
-var<workgroup> tail: array<atomic<u32>, TAIL>;
+var<workgroup> marks: array<atomic<u32>, DOUBT_WORDS>;
 
 // The f32 with these bits, divided by 2^(unit − 150) and rounded towards zero, modulo 2^32.
 fn fixed(bits: u32, unit: i32) -> u32 {
@@ -48,8 +45,8 @@ fn position(bits: u32, terms: Terms) -> u32 {
 // 256 fours (x).
 @compute @workgroup_size(256)
 fn encode(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_index) index: u32) {
-    if index < TAIL {
-        atomicStore(&tail[index], 0u);
+    if index < DOUBT_WORDS {
+        atomicStore(&marks[index], 0u);
     }
     workgroupBarrier();
     let four = group.x * BLOCK + index;
@@ -58,21 +55,13 @@ fn encode(@builtin(workgroup_id) group: vec3<u32>, @builtin(local_invocation_ind
         let x = values[four];
         let raised = HALF + vec4(position(x.x, terms), position(x.y, terms), position(x.z, terms), position(x.w, terms));
         let bytes = ((raised >> vec4(21u)) & vec4(0xffu)) ^ vec4(0x80u);
-        let word = bytes.x | (bytes.y << 8u) | (bytes.z << 16u) | (bytes.w << 24u);
-        let in_doubt = u32(any(((raised + DOUBT) & vec4(2u * HALF - 1u)) <= vec4(2u * DOUBT)));
-        codes[four] = word;
-        if in_doubt == 1u {
-            atomicOr(&tail[2u + index / 32u], 1u << (index % 32u));
+        codes[four] = bytes.x | (bytes.y << 8u) | (bytes.z << 16u) | (bytes.w << 24u);
+        if any(((raised + DOUBT) & vec4(2u * HALF - 1u)) <= vec4(2u * DOUBT)) {
+            atomicOr(&marks[index / 32u], 1u << (index % 32u));
         }
-        let read = x.x + 3u * x.y + 5u * x.z + 7u * x.w + bitcast<u32>(terms.unit) + terms.origin + terms.multiplier;
-        let mixed = (job.seeds + four) * 0x9e3779b9u;
-        let weights = ((mixed ^ (mixed >> vec2(15u))) * 0x85ebca6bu) | vec2(1u);
-        let sums = weights * (read + 9u * word + 11u * in_doubt);
-        atomicAdd(&tail[0], sums.x);
-        atomicAdd(&tail[1], sums.y);
     }
     workgroupBarrier();
-    if index < TAIL {
-        tails[group.x * TAIL + index] = atomicLoad(&tail[index]);
+    if index < DOUBT_WORDS {
+        doubts[group.x * DOUBT_WORDS + index] = atomicLoad(&marks[index]);
     }
 }

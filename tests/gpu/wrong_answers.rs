@@ -150,15 +150,17 @@ fn clusters() {
     );
 }
 
-/// Replaces each row's candidates by one wrong entry, and keeps the sum of its list's words and so the checksums. A list is
-/// two checksums, a count and 13 entries.
+/// Replaces a row's candidates by one wrong entry, and keeps the sum of its list's words and so the checksums, as a device
+/// would that compares wrongly. A list is two checksums, a count and 13 entries.
+fn wrong_choice(list: &mut [u32]) {
+    let sum = list[2..].iter().sum::<u32>();
+    let wrong = (0..).find(|id| !list[3..].contains(id)).unwrap();
+    list[2..].fill(0);
+    (list[2], list[3], list[15]) = (1, wrong, sum.wrapping_sub(1 + wrong));
+}
+
 fn wrong_choices(readings: &mut [Vec<u32>]) {
-    for list in readings[0].chunks_exact_mut(16) {
-        let sum = list[2..].iter().sum::<u32>();
-        let wrong = (0..).find(|id| !list[3..].contains(id)).unwrap();
-        list[2..].fill(0);
-        (list[2], list[3], list[15]) = (1, wrong, sum.wrapping_sub(1 + wrong));
-    }
+    readings[0].chunks_exact_mut(16).for_each(wrong_choice);
 }
 
 #[test]
@@ -174,11 +176,6 @@ fn nearest_entries() {
         ],
         |kernels| kernels.quantize(&book, view(&values, 5)).unwrap(),
     );
-    let codes = floats(20 * 5, 3).iter().map(|x| (x * 127.0) as i8).collect();
-    let (book, delta) = (ConsensusCodebook::new(5, -7, codes, 1).unwrap(), deltas(1, 5, 100, 4));
-    check(&[|readings| wrong_choices(readings)], |kernels| {
-        kernels.quantize_deltas(&book, &delta, Metric::Cosine).unwrap()
-    });
     let options = KMeansOptions { k: 20, max_iterations: 3, seed: 1, metric: Metric::L2 };
     check(&[|readings| wrong_choices(readings)], |kernels| {
         kernels.kmeans(view(&values, 5), &options).unwrap()
@@ -186,15 +183,20 @@ fn nearest_entries() {
 }
 
 #[test]
-fn int8_codes() {
-    let values = floats(100 * 8, 1);
+fn one_wrong_code_among_many_deltas() {
+    let codes = floats(20 * 5, 3).iter().map(|x| (x * 127.0) as i8).collect();
+    let (book, deltas) = (ConsensusCodebook::new(5, -7, codes, 1).unwrap(), deltas(1_000, 5, 100, 4));
+    check(&[|readings| wrong_choice(&mut readings[0][16 * 777..][..16])], |kernels| {
+        kernels.quantize_deltas(&book, &deltas, Metric::Cosine).unwrap()
+    });
+}
+
+#[test]
+fn one_wrong_int8_code_among_many_rows() {
+    let values = floats(1_000 * 8, 1);
     check(
-        // The codes; then two checksums and the bits of the fours in doubt.
-        &[
-            |readings| readings[0][199] ^= 1 << 8,
-            // An even number of highest bits leaves the checksums as they are, so only the sample notices.
-            |readings| readings[0].iter_mut().for_each(|word| *word ^= 1 << 31),
-        ],
+        // The codes, four to a word; then the bits of the fours in doubt.
+        &[|readings| readings[0][1_554] ^= 1 << 8],
         |kernels| kernels.int8_quantize(view(&values, 8), Int8Mode::MinMax),
     );
 }

@@ -122,7 +122,8 @@ impl Kernels {
     /// A handle on the same threads whose long calls report their progress to `control`, and return
     /// [`KernelError::Cancelled`] soon after it is cancelled. An output buffer then holds unspecified values.
     ///
-    /// Calls that return no `Result` run to their end. So does work that an accelerator has started.
+    /// Calls that return no `Result` run to their end. So does work that an accelerator has started, except
+    /// `quantize`, `sparse_join` and k-means on f32 rows.
     #[must_use]
     pub fn with_control(&self, control: &Control) -> Self {
         Self { watch: Watch::of(control), ..self.clone() }

@@ -4,8 +4,8 @@ use super::accepts::{accepts, accepts_task};
 use super::adapters::Adapter;
 use super::device::Gpu;
 use super::{
-    all_pairs, check_regions, conflict_matrix, cosine_classes, first_use, int8, kmeans, link, nearest, quantize,
-    search, sparse_join,
+    all_pairs, check_regions, conflict_matrix, cosine_classes, first_use, int8, kmeans, link, nearest,
+    quantize, search, sparse_join,
 };
 use crate::accelerator::{Accelerator, JoinChunks, Opened, Request, Task};
 use crate::corpus::Corpus;
@@ -120,7 +120,7 @@ impl Accelerator for Gpu {
         let level = level()?;
         self.answer(|gpu| {
             gpu.first_use().nearest.pass(|| first_use::nearest(gpu, level))?;
-            quantize::quantize_deltas(gpu, book, deltas, metric)
+            quantize::quantize_deltas(gpu, level, book, deltas, metric)
         })
     }
 

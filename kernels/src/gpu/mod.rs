@@ -1,12 +1,12 @@
 //! Kernels on a graphics processor, through wgpu.
 //!
 //! The GPU only filters: it lists candidate pairs and rows, and the CPU decides each with the exact predicates that
-//! every backend uses. The exceptions are int8 codes that are clear of a tie, and the initial centroids and assignments
-//! of k-means on codes: they are used after checksums and a sample of 16 rows. Three checks guard against missing candidates:
-//! known-answer tests (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run
-//! (`checksum.rs`, `tile_rows.rs`), and counts of the work done and written. After any fault the result is discarded
-//! and the CPU computes. The [`Gpu`] is then disabled permanently, unless it ran out of memory for the first time. A
-//! program opens one and shares it.
+//! every backend uses. The exception is k-means on codes, whose initial centroids and assignments are used after
+//! checksums and a sample of 16 rows. Three checks guard against missing candidates: known-answer tests
+//! (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run (`checksum.rs`,
+//! `tile_rows.rs`), and counts of the work done and written. The CPU also computes every int8 code and the code of every
+//! delta itself. After any fault the result is discarded and the CPU computes. The [`Gpu`] is then disabled
+//! permanently, unless it ran out of memory for the first time. A program opens one and shares it.
 //!
 //! ```no_run
 //! use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! `nearest/coded.rs` proves that the nearest entry and its ties are in the list. A row with too many candidates gets no
 //! list, and the CPU compares it with all entries. The checksums (`tile_rows.rs`) cover the products, all that the device
-//! read, and the lists as it wrote them. Callers check its choice on a sample of rows.
+//! read, and the lists as it wrote them. They do not cover which entries it chose, so callers check that.
 
 mod coded;
 

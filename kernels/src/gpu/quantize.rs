@@ -1,13 +1,10 @@
 //! The nearest codebook entry of f32 rows and of deltas: the device lists candidates (`nearest.rs`), and the CPU decides.
 
-use rayon::prelude::*;
-
 use super::device::Gpu;
 use super::fault::Fault;
-use super::nearest::{Filter, Source};
+use super::nearest::{Filter, Shortlist, Source};
 use super::tile_rows::Secret;
 use crate::corpus::Corpus;
-use crate::exact::DeltaRow;
 use crate::platform::isa::Level;
 use crate::simd;
 use crate::types::{
@@ -60,34 +57,27 @@ pub(super) fn on_cpu(
 }
 
 /// The nearest entry of each delta: the answer of every backend.
+///
+/// A ledger's blocks hold these codes, and no checksum shows that a list has the nearest entry. So the CPU searches the
+/// codebook for every delta, and a list without its answer is a fault.
 pub(super) fn quantize_deltas(
     gpu: &Gpu,
+    level: Level,
     book: &ConsensusCodebook,
     deltas: &DeltaBatch,
     metric: Metric,
 ) -> Result<Vec<Option<Neighbor>>, Fault> {
-    let all: Vec<u32> = (0..).take(book.len()).collect();
-    let nearest = |row: usize, ids: &[u32]| {
-        let delta = DeltaRow::of(deltas, row);
-        delta.nearest(
-            book,
-            metric,
-            ids.iter().map(|&id| (id as usize, delta.dot(book.codes_of(id as usize)))),
-        )
-    };
     let filter = Filter::new(gpu, metric, Source::Codes(book));
     let entries = filter.entries(Source::Codes(book))?;
-    let mut found = Vec::with_capacity(deltas.rows());
+    let found = simd::quantize::quantize_deltas(level, book, deltas, metric);
+    let is_listed = |(list, nearest): (&Shortlist, &Option<Neighbor>)| {
+        list.ids().zip(*nearest).is_none_or(|(ids, nearest)| ids.contains(&nearest.row))
+    };
     for range in filter.parts(deltas.rows(), book.len()) {
         let lists = filter.shortlists(&filter.part(Source::Deltas(deltas), range.clone())?, &entries)?;
-        found.par_extend(
-            lists.par_iter().zip(range).map(|(list, row)| nearest(row, list.ids().unwrap_or(&all))),
-        );
+        if !lists.iter().zip(&found[range]).all(is_listed) {
+            return Err(Fault::Mismatch("a nearest entry"));
+        }
     }
-    let is_right = |row: usize| found[row] == nearest(row, &all);
-    if Secret::sample(deltas.rows()).into_iter().all(is_right) {
-        Ok(found)
-    } else {
-        Err(Fault::Mismatch("a nearest entry"))
-    }
+    Ok(found)
 }

@@ -72,13 +72,9 @@ impl Work {
     /// The size of a task, in the class whose arithmetic is most like its own; `None` if the CPU is always faster.
     pub(crate) fn of_task(task: &Task<'_>) -> Option<Self> {
         match *task {
-            // Sending and checking a value costs the CPU more than rounding it.
-            Task::Int8Quantize(_) => None,
+            // The CPU computes each of these codes anyway, to check the device's.
+            Task::Int8Quantize(_) | Task::QuantizeDeltas(..) => None,
             Task::Quantize(book, rows) => Some(Self::nearest(rows.rows(), book.len(), rows.dim(), 1)),
-            Task::QuantizeDeltas(book, deltas) => Some(Self {
-                cpu: deltas.indices().len() as f64 * book.len() as f64,
-                ..Self::nearest(deltas.rows(), book.len(), deltas.dim() as usize, 1)
-            }),
             Task::SparseJoin(pairs, similarity, _) => Some(Self::sparse_join(&pairs, similarity)),
             Task::CheckRegions { checks, hits, misses } => {
                 Self::codebook_checks(checks, (misses as f64 + 1.0) / (hits as f64 + misses as f64 + 1.0))
