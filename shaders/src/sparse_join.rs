@@ -1,7 +1,7 @@
 //! The pairs of rounded unit vectors whose cosine may reach a threshold: `wgsl/sparse_join.wgsl`.
 //!
 //! It has the entry point and the buffers of [`all_pairs::COALESCED`], but rows of signed bytes, each with its own
-//! threshold.
+//! threshold. In the checksums, a listed pair counts with its product plus 1.
 
 use crate::{Shader, all_pairs, compose};
 

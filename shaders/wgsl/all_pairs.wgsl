@@ -1,4 +1,5 @@
-// Lists pairs of rows. A shader that uses it declares `is_listed`, which decides by a pair's product and the values of its rows.
+// Lists pairs of rows. A shader that uses it declares `is_listed`, which decides by a pair's product and the values of its rows,
+// and `LISTED`, which a listed pair adds to its product in the checksums.
 
 struct Job {
     // Words of a row, a multiple of 16.
@@ -50,12 +51,14 @@ fn pairs(
         let column = right_four * 4u + j;
         for (var i = 0u; i < 4u; i++) {
             let row = left_four * 4u + i;
-            sums += bitcast<u32>(products[j][i]) * weights_of(left[row]) * weights_of(right[column]);
+            var checked = bitcast<u32>(products[j][i]);
             let is_pair = row < job.left_count && column < job.right_count
                 && (job.is_triangle == 0u || row < column);
             if is_pair && is_listed(products[j][i], left[row].value, right[column].value) {
                 mask |= 1u << (4u * j + i);
+                checked += LISTED;
             }
+            sums += checked * weights_of(left[row]) * weights_of(right[column]);
         }
     }
     let before = atomicAdd(&listed_pairs, countOneBits(mask));

@@ -6,6 +6,9 @@
 //
 // A row's value holds s in its upper 12 bits, then e in 6 bits, then the threshold in ten-thousandths.
 
+// The host discards pairs below the threshold, so only the checksums can show that one has replaced a wanted pair.
+const LISTED = 1u;
+
 fn scale_of(value: i32) -> i32 {
     return (value >> 20u) & 0xfff;
 }

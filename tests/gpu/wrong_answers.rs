@@ -208,8 +208,9 @@ fn cosine_joins() {
         SparseJoinOptions::new(Similarity::Cosine, Decimal::from_ten_thousandths(6_000)),
     );
     check(
-        // A checksum, and a count that drops the last pair. `pairs` spoils the rest of the same layout.
-        &[|readings| readings[0][1] ^= 1, |readings| readings[0][2] -= 1],
+        // A count that drops the last pair, and the first pair replaced by one that exists but is far below the
+        // threshold. `pairs` spoils the rest of the same layout.
+        &[|readings| readings[0][2] -= 1, |readings| readings[0][3..5].copy_from_slice(&[1, 70])],
         |kernels| kernels.sparse_join(&Pairs::of(&rows), &options).unwrap(),
     );
 }

@@ -4,7 +4,7 @@
 //! The CPU tests those first, and searches the whole codebook before it reports a point as outside. So a wrong list can
 //! cost time, but cannot change a verdict.
 
-use tensor_shaders::sparse_join::{MOST_COLUMNS, SHADER};
+use tensor_shaders::sparse_join::MOST_COLUMNS;
 
 use super::device::Gpu;
 use super::fault::Fault;
@@ -12,7 +12,7 @@ use super::pair_lists::{Chunk, PairLists};
 use super::unit_rows::{self, LEAST_COSINE};
 use crate::run::Fallback;
 use crate::shared::check_regions::{Point, Region, entry_cone};
-use crate::types::{ConsensusCodebook, Decimal};
+use crate::types::{ConsensusCodebook, Decimal, Similarity};
 
 /// Most entries that are proposed for one point. A filter that leaves more saves little.
 const MOST_CANDIDATES: usize = 256;
@@ -55,7 +55,7 @@ pub(super) fn candidates(gpu: &Gpu, searches: &[Search<'_>], checks: usize) -> R
             vector.iter_mut().zip(book.codes_of(id)).for_each(|(x, &code)| *x = f64::from(code));
             LEAST_COSINE
         })?;
-        let mut lists = PairLists::new(gpu, &SHADER, LEAST_COSINE, left, Some(right));
+        let mut lists = PairLists::new(gpu, Similarity::Cosine, LEAST_COSINE, left, Some(right));
         while let Some(Chunk { pairs, .. }) = lists.next_chunk()? {
             for of_point in pairs.chunk_by(|a, b| a.0 == b.0) {
                 let (check, ..) = points[of_point[0].0 as usize];

@@ -1,13 +1,12 @@
 //! Runs `all_pairs.wgsl` over two sets of rows and returns the pairs that it lists, a chunk of left rows at a time.
 //!
 //! Rows are kept in strips, and each submission compares tiles of two strips. A list that overflows is never cut
-//! short: its region is halved.
+//! short: its region is halved. The checksums of a cosine join cover its list as well as its products.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
 use rayon::prelude::*;
-use tensor_shaders::Shader;
 use tensor_shaders::all_pairs::{FOUND_HEAD, Job, PAIRS};
 use tensor_shaders::tile::SIDE;
 use wgpu::BufferUsages;
@@ -17,7 +16,7 @@ use super::fault::Fault;
 use super::memory::Lease;
 use super::submit::Dispatch;
 use super::tile_rows::{TileRows, WORD_BYTES, WeightedSums};
-use crate::types::Decimal;
+use crate::types::{Decimal, Similarity};
 
 /// Most tiles of a strip.
 const STRIP_TILES: usize = 64;
@@ -80,7 +79,7 @@ pub(super) struct Chunk {
 /// A comparison in progress.
 pub(super) struct PairLists<'a> {
     gpu: &'a Gpu,
-    shader: &'static Shader,
+    similarity: Similarity,
     at_least: Decimal,
     left: Vec<Strip>,
     /// `None` for the pairs i < j of the left rows.
@@ -90,16 +89,16 @@ pub(super) struct PairLists<'a> {
 }
 
 impl<'a> PairLists<'a> {
-    /// `at_least` is for a shader whose rows have no thresholds of their own.
+    /// `at_least` is for the Jaccard index. For the cosine, each left row has its own threshold.
     pub(super) fn new(
         gpu: &'a Gpu,
-        shader: &'static Shader,
+        similarity: Similarity,
         at_least: Decimal,
         left: Vec<Strip>,
         right: Option<Vec<Strip>>,
     ) -> Self {
         let pending = left.iter().map(Strip::tiles).enumerate().rev().collect();
-        Self { gpu, shader, at_least, left, right, pending }
+        Self { gpu, similarity, at_least, left, right, pending }
     }
 
     /// The next chunk, or `None` after the last left row.
@@ -155,19 +154,20 @@ impl<'a> PairLists<'a> {
         let usage = BufferUsages::STORAGE | BufferUsages::COPY_SRC | BufferUsages::COPY_DST;
         let found = gpu.memory().lease(gpu, (WORD_BYTES * words) as u64, usage)?;
         let job = gpu.memory().upload(gpu, bytemuck::bytes_of(&job), BufferUsages::UNIFORM)?;
+        let shader = match self.similarity {
+            Similarity::Cosine => &tensor_shaders::sparse_join::SHADER,
+            Similarity::Jaccard => &tensor_shaders::all_pairs::COALESCED,
+        };
         let dispatch = Dispatch {
-            pipeline: &gpu.pipelines().get(gpu, self.shader, PAIRS)?,
+            pipeline: &gpu.pipelines().get(gpu, shader, PAIRS)?,
             bindings: &[&job, &left.words, &right.words, &left.infos, &right.infos, &found],
             workgroups: (region.right.len() as u32, region.left.len() as u32),
             cleared: &[(&found, words)],
         };
         let checksums = || left.sums_of(&region.left).checksums(&right.sums_of(&region.right));
-        let (readings, checksums) = gpu.submit_while(&[dispatch], &[(&found, 0, words)], checksums)?;
+        let (readings, mut checksums) = gpu.submit_while(&[dispatch], &[(&found, 0, words)], checksums)?;
         let found = readings.first().filter(|found| found.len() == words);
         let (head, room) = found.ok_or(Fault::Mismatch("a truncated readback"))?.split_at(FOUND_HEAD);
-        if head[..2] != checksums {
-            return Err(Fault::Mismatch("the products of pairs"));
-        }
         let count = head[2] as usize;
         if count > region.left.len() * region.right.len() * SIDE * SIDE {
             return Err(Fault::Mismatch("more pairs than exist"));
@@ -181,10 +181,22 @@ impl<'a> PairLists<'a> {
             let [i, j] = pair.map(|row| row.wrapping_sub(1) as usize);
             let is_inside = region.left.contains(&(i / SIDE)) && region.right.contains(&(j / SIDE));
             let exists = i < left.rows.rows() && j < right.rows.rows() && (!is_triangle || i < j);
-            (is_inside && exists).then(|| ((left.first + i) as u32, (right.first + j) as u32))
+            (is_inside && exists).then_some((i, j))
         };
-        let pairs: Option<_> = listed.iter().map(place).collect();
-        pairs.map(Some).ok_or(Fault::Mismatch("a pair out of range"))
+        let pairs: Option<Vec<_>> = listed.iter().map(place).collect();
+        let pairs = pairs.ok_or(Fault::Mismatch("a pair out of range"))?;
+        if self.similarity == Similarity::Cosine {
+            for &(i, j) in &pairs {
+                let weights = left.rows.infos[i].weights.into_iter().zip(right.rows.infos[j].weights);
+                for (sum, (a, b)) in checksums.iter_mut().zip(weights) {
+                    *sum = sum.wrapping_add(a.wrapping_mul(b));
+                }
+            }
+        }
+        if head[..2] != checksums {
+            return Err(Fault::Mismatch("the checksums of pairs"));
+        }
+        Ok(Some(pairs.iter().map(|&(i, j)| ((left.first + i) as u32, (right.first + j) as u32)).collect()))
     }
 }
 

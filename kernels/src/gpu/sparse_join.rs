@@ -57,13 +57,9 @@ impl<'a> Join<'a> {
             Similarity::Cosine => upload_directions(gpu, batch, is_folded(pairs), at_least),
             Similarity::Jaccard => upload_positions(gpu, batch, skip_empty_rows),
         };
-        let shader = match similarity {
-            Similarity::Cosine => &tensor_shaders::sparse_join::SHADER,
-            Similarity::Jaccard => &tensor_shaders::all_pairs::COALESCED,
-        };
         let left = upload(pairs.left())?;
         let right = (!pairs.is_triangle()).then(|| upload(pairs.right())).transpose()?;
-        let lists = PairLists::new(gpu, shader, at_least, left, right);
+        let lists = PairLists::new(gpu, similarity, at_least, left, right);
         Ok(Self { lists, pairs: *pairs, similarity, at_least })
     }
 
