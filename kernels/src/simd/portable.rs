@@ -3,51 +3,44 @@
 //! Processors at this level may lack a fused multiply-add, which then costs a library call for each lane. The generic
 //! kernels rely on it, so this level has small filters of its own, and they multiply and add separately.
 
-use std::ops::Range;
+use std::ops::{Add, Range};
 
 use bytemuck::{Pod, Zeroable};
-use wide::{f32x4, i16x8, i32x4};
+use wide::{f32x4, i16x8, u32x4};
 
-/// Right rows that are multiplied together.
-const GROUP: usize = 4;
-/// Right rows to copy at a time: few enough to stay in the first-level cache while all left rows pass.
-const BLOCK: usize = 2 * GROUP;
+use super::stream::prefetch;
+
+/// Rows whose sums share a vector, one lane each.
+pub(super) const GROUP: usize = 4;
+/// Bytes between the end of a group and the memory that it prefetches.
+const AHEAD: usize = 1_024;
 
 /// What is summed over the dimensions of a pair. Two zeros add nothing.
 pub(super) trait Term {
     type Value: Pod;
+    /// The values of one vector, at any alignment.
     type Values: Pod;
-    type Sums: Pod;
-    type Sum;
+    type Sums: Pod + Add<Output = Self::Sums>;
 
-    fn add(sums: Self::Sums, a: Self::Values, b: Self::Values) -> Self::Sums;
-    fn total(sums: Self::Sums) -> Self::Sum;
+    fn of(a: Self::Values, b: Self::Values) -> Self::Sums;
+}
+
+/// The most roundings that an f32 product meets in its sum: its own, one for each further vector, and two to add the lanes.
+pub(super) const fn depth(dim: usize) -> usize {
+    dim.div_ceil(4) + 2
 }
 
 /// Σ aᵢbᵢ in f32.
 pub(super) struct Product;
 
-impl Product {
-    /// The most roundings that a product meets: its own, one for each vector, and three to add the lanes.
-    pub(super) const fn depth(dim: usize) -> usize {
-        dim.div_ceil(4) + 4
-    }
-}
-
 impl Term for Product {
     type Value = f32;
-    type Values = f32x4;
+    type Values = [f32; 4];
     type Sums = f32x4;
-    type Sum = f32;
 
     #[inline(always)]
-    fn add(sums: f32x4, a: f32x4, b: f32x4) -> f32x4 {
-        sums + a * b
-    }
-
-    #[inline(always)]
-    fn total(sums: f32x4) -> f32 {
-        sums.reduce_add()
+    fn of(a: [f32; 4], b: [f32; 4]) -> f32x4 {
+        f32x4::from(a) * f32x4::from(b)
     }
 }
 
@@ -56,19 +49,13 @@ pub(super) struct Distance;
 
 impl Term for Distance {
     type Value = f32;
-    type Values = f32x4;
+    type Values = [f32; 4];
     type Sums = f32x4;
-    type Sum = f32;
 
     #[inline(always)]
-    fn add(sums: f32x4, a: f32x4, b: f32x4) -> f32x4 {
-        let difference = a - b;
-        sums + difference * difference
-    }
-
-    #[inline(always)]
-    fn total(sums: f32x4) -> f32 {
-        sums.reduce_add()
+    fn of(a: [f32; 4], b: [f32; 4]) -> f32x4 {
+        let difference = f32x4::from(a) - f32x4::from(b);
+        difference * difference
     }
 }
 
@@ -77,19 +64,13 @@ pub(super) struct CodeDistance;
 
 impl Term for CodeDistance {
     type Value = i16;
-    type Values = i16x8;
-    type Sums = i32x4;
-    type Sum = u32;
+    type Values = [i16; 8];
+    type Sums = u32x4;
 
     #[inline(always)]
-    fn add(sums: i32x4, a: i16x8, b: i16x8) -> i32x4 {
-        let difference = a - b;
-        sums + difference.dot(difference)
-    }
-
-    #[inline(always)]
-    fn total(sums: i32x4) -> u32 {
-        sums.to_array().into_iter().fold(0, i32::wrapping_add).cast_unsigned()
+    fn of(a: [i16; 8], b: [i16; 8]) -> u32x4 {
+        let difference = i16x8::from(a) - i16x8::from(b);
+        difference.dot(difference).cast_unsigned()
     }
 }
 
@@ -106,29 +87,30 @@ impl<T: Term> Padded<T> {
     /// `rows` rows of `dim` values, each written by `fill`.
     pub(super) fn new(rows: usize, dim: usize, fill: impl FnMut(usize, &mut [T::Value])) -> Self {
         let width = (dim * size_of::<T::Value>()).div_ceil(size_of::<T::Values>());
-        let vectors = vec![T::Values::zeroed(); rows.next_multiple_of(GROUP) * width];
-        let mut padded = Self { dim, width, rows, vectors };
+        let mut padded = Self { dim, width, rows, vectors: vec![T::Values::zeroed(); rows * width] };
         padded.refill(0..rows, fill);
         padded
     }
 
-    /// Copies `rows` a block at a time, and hands each block to `take` with the number of its first row.
-    pub(super) fn in_blocks(
-        rows: Range<usize>,
-        dim: usize,
-        mut fill: impl FnMut(usize, &mut [T::Value]),
-        mut take: impl FnMut(usize, &Self),
-    ) {
-        let mut block = Self::new(BLOCK, dim, |_, _| ());
-        for first in rows.clone().step_by(BLOCK) {
-            block.refill(first..(first + BLOCK).min(rows.end), &mut fill);
-            take(first, &block);
-        }
+    /// Room for [`group`](Self::group).
+    pub(super) fn room(dim: usize) -> Self {
+        Self::new(GROUP, dim, |_, _| ())
     }
 
+    /// Copies the first [`GROUP`] of `rows` here. If there are fewer, the other lanes hold earlier rows or zeros.
+    #[inline(always)]
+    pub(super) fn group(
+        &mut self,
+        rows: Range<usize>,
+        fill: impl FnMut(usize, &mut [T::Value]),
+    ) -> Group<'_, T> {
+        self.refill(rows, fill);
+        Group([self.vectors(0), self.vectors(1), self.vectors(2), self.vectors(3)])
+    }
+
+    #[inline(always)]
     fn refill(&mut self, rows: Range<usize>, mut fill: impl FnMut(usize, &mut [T::Value])) {
-        self.rows = rows.len();
-        for (at, row) in rows.enumerate() {
+        for (at, row) in (0..self.rows).zip(rows) {
             let vectors = &mut self.vectors[at * self.width..][..self.width];
             fill(row, &mut bytemuck::cast_slice_mut(vectors)[..self.dim]);
         }
@@ -146,60 +128,75 @@ impl<T: Term> Padded<T> {
     fn vectors(&self, row: usize) -> &[T::Values] {
         &self.vectors[row * self.width..][..self.width]
     }
+}
 
-    /// Calls `take(row, sum)` with the sum of each row with itself.
-    pub(super) fn with_themselves(&self, mut take: impl FnMut(usize, T::Sum)) {
-        for first in (0..self.rows).step_by(GROUP) {
-            let rows = [0, 1, 2, 3].map(|row| self.vectors(first + row));
-            let mut sums = [T::Sums::zeroed(); GROUP];
-            for at in 0..self.width {
-                for (sums, row) in sums.iter_mut().zip(rows) {
-                    *sums = T::add(*sums, row[at], row[at]);
-                }
-            }
-            (first..self.rows).zip(sums).for_each(|(row, sums)| take(row, T::total(sums)));
-        }
-    }
+/// Rows of equally many whole vectors.
+pub(super) struct Group<'a, T: Term>(pub(super) [&'a [T::Values]; GROUP]);
 
-    /// Calls `take(left, right, sum)` for each of these rows and each of `right`. For one right row, left rows ascend.
+impl<T: Term> Group<'_, T> {
+    /// The sums of each row with itself and with the first of `others`, in the one pass that reads the rows from memory.
     #[inline(always)]
-    pub(super) fn with_all(&self, right: &Self, mut take: impl FnMut(usize, usize, T::Sum)) {
-        for left in (0..self.rows).step_by(2) {
-            for first in (0..right.rows).step_by(GROUP) {
-                let mut take = |left, sums: [T::Sums; GROUP]| {
-                    (first..right.rows).zip(sums).for_each(|(right, sums)| take(left, right, T::total(sums)));
-                };
-                if left + 1 < self.rows {
-                    let [upper, lower] = self.tile(left, right, first);
-                    take(left, upper);
-                    take(left + 1, lower);
-                } else {
-                    take(left, self.tile::<1>(left, right, first)[0]);
-                }
+    pub(super) fn with_itself_and_first(&self, others: &Padded<T>) -> [T::Sums; 2] {
+        let other = others.vectors(0);
+        let rows = self.cut(other.len());
+        let (mut own, mut sums) = ([T::Sums::zeroed(); GROUP], [T::Sums::zeroed(); GROUP]);
+        for at in 0..other.len() {
+            // Hardware prefetchers do not follow several short rows at once.
+            prefetch(&rows[GROUP - 1][0], (other.len() + at * GROUP) * size_of::<T::Values>() + AHEAD);
+            for r in 0..GROUP {
+                own[r] = own[r] + T::of(rows[r][at], rows[r][at]);
+                sums[r] = sums[r] + T::of(rows[r][at], other[at]);
             }
+        }
+        [totals(own), totals(sums)]
+    }
+
+    /// Calls `take(other, sums)` for each of `others` from `first` on, in ascending order.
+    #[inline(always)]
+    pub(super) fn with_each(
+        &self,
+        others: &Padded<T>,
+        mut first: usize,
+        mut take: impl FnMut(usize, T::Sums),
+    ) {
+        while first + 1 < others.rows {
+            let [upper, lower] = self.tile([others.vectors(first), others.vectors(first + 1)]);
+            take(first, upper);
+            take(first + 1, lower);
+            first += 2;
+        }
+        if first < others.rows {
+            take(first, self.tile([others.vectors(first)])[0]);
         }
     }
 
-    /// `L` rows from `left` on with a group of `right`. Two take 8 sums and 6 operands; SSE2 has 16 registers.
-    #[inline(never)]
-    #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-    fn tile<const L: usize>(&self, left: usize, right: &Self, first: usize) -> [[T::Sums; GROUP]; L] {
-        let mut lefts: [&[T::Values]; L] = [&[]; L];
-        let mut rights: [&[T::Values]; GROUP] = [&[]; GROUP];
-        for l in 0..L {
-            lefts[l] = self.vectors(left + l);
-        }
-        for r in 0..GROUP {
-            rights[r] = &right.vectors(first + r)[..self.width];
-        }
-        let mut sums = [[T::Sums::zeroed(); GROUP]; L];
-        for at in 0..self.width {
-            for l in 0..L {
-                for r in 0..GROUP {
-                    sums[l][r] = T::add(sums[l][r], rights[r][at], lefts[l][at]);
+    /// Two other rows take 8 sums and 6 operands; SSE2 has 16 registers.
+    #[inline(always)]
+    fn tile<const N: usize>(&self, others: [&[T::Values]; N]) -> [T::Sums; N] {
+        let width = others[0].len();
+        let rows = self.cut(width);
+        let mut sums = [[T::Sums::zeroed(); GROUP]; N];
+        for at in 0..width {
+            for r in 0..GROUP {
+                for n in 0..N {
+                    sums[n][r] = sums[n][r] + T::of(rows[r][at], others[n][at]);
                 }
             }
         }
-        sums
+        std::array::from_fn(|n| totals(sums[n]))
     }
+
+    /// Lengths that the compiler knows to be equal spare the loops their bounds checks.
+    #[inline(always)]
+    fn cut(&self, width: usize) -> [&[T::Values]; GROUP] {
+        let [a, b, c, d] = self.0;
+        [&a[..width], &b[..width], &c[..width], &d[..width]]
+    }
+}
+
+/// Lane `r` is the sum of the lanes of `sums[r]`.
+#[inline(always)]
+fn totals<S: Pod + Add<Output = S>>(sums: [S; GROUP]) -> S {
+    let [a, b, c, d]: [S; GROUP] = bytemuck::cast(u32x4::transpose(bytemuck::cast(sums)));
+    (a + b) + (c + d)
 }

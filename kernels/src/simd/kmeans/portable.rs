@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use rayon::prelude::*;
+use wide::{f32x4, f64x4, u32x4};
 
 use super::float::Bound;
 use crate::kmeans::{
@@ -13,7 +14,7 @@ use crate::kmeans::{
     TASK, Weight, fit, nearest, potentials, train_codes,
 };
 use crate::scalar;
-use crate::simd::portable::{CodeDistance, Distance, Padded};
+use crate::simd::portable::{CodeDistance, Distance, GROUP, Group, Padded, depth};
 use crate::types::{DenseView, KernelError, Watch};
 
 /// The result of the scalar `kmeans`.
@@ -45,20 +46,14 @@ impl<'a> Rows<'a> {
         Self(scalar::kmeans::Rows::new(points, watch))
     }
 
-    /// Calls `take(centroid, row, distance)` with the f32 distances of the scaled `centroids` from the scaled `rows`.
-    fn filter(
-        &self,
-        centroids: &Padded<Distance>,
-        rows: Range<usize>,
-        mut take: impl FnMut(usize, usize, f32),
-    ) {
+    /// Calls `take(first, group)` with the scaled `rows`, a group at a time.
+    #[inline(always)]
+    fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, Distance>)) {
         let (points, watch) = (&self.0.points, self.watch());
-        let fill = |row, out: &mut [f32]| self.scale(points.row(row), out);
-        Padded::in_blocks(rows, points.dim(), fill, |first, block| {
-            if !watch.is_cancelled() {
-                centroids.with_all(block, |id, row, distance| take(id, first + row, distance));
-            }
-        });
+        let mut room = Padded::room(points.dim());
+        for first in rows.clone().step_by(GROUP).take_while(|_| !watch.is_cancelled()) {
+            take(first, room.group(first..rows.end, |row, out| self.scale(points.row(row), out)));
+        }
     }
 
     fn scaled(&self, centroids: &[f32]) -> Padded<Distance> {
@@ -91,36 +86,43 @@ impl Points for Rows<'_> {
     fn distances(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
         let (seeds, bound) = (self.scaled(&self.gather(candidates)), Bound::new(self.0.points.dim()));
         in_tasks(self.rows(), candidates.len(), nearest, out, sums, |rows, out| {
-            self.filter(&seeds, rows, |trial, row, distance| {
-                // The fused sum obeys the same bound, so it would not be below `nearest` either.
-                out[slot(row, trial, candidates.len())] = if bound.surely_less(nearest[row], distance) {
-                    f32::INFINITY
-                } else {
-                    self.0.fused_squared_distance(row, candidates[trial])
-                };
+            self.in_groups(rows.clone(), |first, group| {
+                group.with_each(&seeds, 0, |trial, distances| {
+                    let out = &mut out[slot(first, trial, candidates.len())..];
+                    for ((row, distance), out) in (first..rows.end).zip(distances.to_array()).zip(out) {
+                        // The fused sum obeys the same bound, so it would not be below `nearest` either.
+                        *out = if bound.surely_less(nearest[row], distance) {
+                            f32::INFINITY
+                        } else {
+                            self.0.fused_squared_distance(row, candidates[trial])
+                        };
+                    }
+                });
             });
         });
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
-        let (points, scaled, watch) = (&self.0.points, self.scaled(centroids), self.watch());
-        let bound = Bound::new(points.dim());
+        let (points, scaled) = (&self.0.points, self.scaled(centroids));
+        // These sums round no more often than one chain of this length. The bound's absolute term has a margin of 2⁹.
+        let bound = Bound::new(depth(points.dim()));
         let mut ids = vec![0; self.rows()];
         ids.par_chunks_mut(TASK).enumerate().for_each(|(task, ids)| {
-            let (first, mut two) = (task * TASK, vec![(f32::INFINITY, f32::INFINITY); ids.len()]);
-            self.filter(&scaled, first..first + ids.len(), |id, row, distance| {
-                let (least, second) = &mut two[row - first];
-                if distance < *least {
-                    (*second, *least, ids[row - first]) = (*least, distance, id as u32);
-                } else if distance < *second {
-                    *second = distance;
+            self.in_groups(task * TASK..task * TASK + ids.len(), |first, group| {
+                let (mut least, mut second, mut best) = (f32x4::INFINITY, f32x4::INFINITY, u32x4::ZERO);
+                group.with_each(&scaled, 0, |id, distances| {
+                    best = distances.simd_lt(least).select(u32x4::splat(id as u32), best);
+                    second = second.fast_min(least.fast_max(distances));
+                    least = least.fast_min(distances);
+                });
+                for (lane, id) in ids[first % TASK..].iter_mut().take(GROUP).enumerate() {
+                    *id = if bound.surely_less(least.as_array()[lane], second.as_array()[lane]) {
+                        best.as_array()[lane]
+                    } else {
+                        nearest(points.row(first + lane), centroids, (0..).take(scaled.rows()))
+                    };
                 }
             });
-            for ((row, id), (least, second)) in (first..).zip(ids).zip(two) {
-                if !bound.surely_less(least, second) && !watch.is_cancelled() {
-                    *id = nearest(points.row(row), centroids, (0..).take(scaled.rows()));
-                }
-            }
         });
         ids
     }
@@ -130,26 +132,50 @@ impl Points for Rows<'_> {
     }
 
     fn deviations(&self, centroids: &[f32], assignments: &[u32]) -> Vec<f64> {
-        self.0.deviations(centroids, assignments)
+        let (points, dim) = (&self.0.points, self.0.points.dim());
+        let mut deviations = vec![0.0; assignments.len()];
+        deviations.par_chunks_mut(GROUP).enumerate().for_each(|(group, out)| {
+            let pairs = std::array::from_fn(|lane| {
+                let row = group * GROUP + lane.min(out.len() - 1);
+                (points.row(row), &centroids[assignments[row] as usize * dim..][..dim])
+            });
+            out.iter_mut().zip(squared_distances(pairs)).for_each(|(out, sum)| *out = sum);
+        });
+        deviations
     }
+}
+
+/// [`DensePoints::deviation`] of several pairs. Each sum has a fixed order, so only different sums can share a vector.
+fn squared_distances(pairs: [(&[f32], &[f32]); GROUP]) -> [f64; GROUP] {
+    let squares = |x: [f32; 4], c: [f32; 4]| {
+        let difference = f64x4::from(x.map(f64::from)) - f64x4::from(c.map(f64::from));
+        difference * difference
+    };
+    let (dim, mut sums) = (pairs[0].0.len(), f64x4::ZERO);
+    let vectors = pairs.map(|(x, c)| (&x.as_chunks().0[..dim / 4], &c.as_chunks().0[..dim / 4]));
+    for at in 0..dim / 4 {
+        for terms in f64x4::transpose(vectors.map(|(x, c)| squares(x[at], c[at]))) {
+            sums += terms;
+        }
+    }
+    for at in dim / 4 * 4..dim {
+        sums += squares(pairs.map(|(x, _)| x[at]), pairs.map(|(_, c)| c[at]));
+    }
+    sums.to_array()
 }
 
 /// Rows of codes.
 struct Codes<'a>(scalar::kmeans_codes::Rows<'a>);
 
 impl Codes<'_> {
-    /// Calls `take(centroid, row, distance)` for all `centroids` and `rows`.
-    fn measure(
-        &self,
-        centroids: &Padded<CodeDistance>,
-        rows: Range<usize>,
-        mut take: impl FnMut(usize, usize, u32),
-    ) {
+    /// Calls `take(first, group)` with the widened `rows`, a group at a time.
+    #[inline(always)]
+    fn in_groups(&self, rows: Range<usize>, mut take: impl FnMut(usize, Group<'_, CodeDistance>)) {
         let points = &self.0.0;
-        let fill = |row, out: &mut [i16]| widen(points.row(row), out);
-        Padded::in_blocks(rows, points.dim(), fill, |first, block| {
-            centroids.with_all(block, |id, row, distance| take(id, first + row, distance));
-        });
+        let mut room = Padded::room(points.dim());
+        for first in rows.clone().step_by(GROUP) {
+            take(first, room.group(first..rows.end, |row, out| widen(points.row(row), out)));
+        }
     }
 
     fn widened(&self, centroids: &[i8]) -> Padded<CodeDistance> {
@@ -174,18 +200,25 @@ impl Points for Codes<'_> {
     fn distances(&self, candidates: &[usize], nearest: &[u32], out: &mut [u32], sums: &mut [u64]) {
         let (seeds, trials) = (self.widened(&self.gather(candidates)), candidates.len());
         in_tasks(self.rows(), trials, nearest, out, sums, |rows, out| {
-            self.measure(&seeds, rows, |trial, row, distance| out[slot(row, trial, trials)] = distance);
+            self.in_groups(rows, |first, group| {
+                group.with_each(&seeds, 0, |trial, distances| {
+                    out[slot(first, trial, trials)..][..GROUP].copy_from_slice(distances.as_array());
+                });
+            });
         });
     }
 
     fn assign(&self, centroids: &[i8]) -> Vec<u32> {
         let (centroids, mut ids) = (self.widened(centroids), vec![0; self.rows()]);
         ids.par_chunks_mut(TASK).enumerate().for_each(|(task, ids)| {
-            let (first, mut least) = (task * TASK, vec![u32::MAX; ids.len()]);
-            self.measure(&centroids, first..first + ids.len(), |id, row, distance| {
-                if distance < least[row - first] {
-                    (least[row - first], ids[row - first]) = (distance, id as u32);
-                }
+            self.in_groups(task * TASK..task * TASK + ids.len(), |first, group| {
+                let (mut least, mut best) = (u32x4::MAX, u32x4::ZERO);
+                group.with_each(&centroids, 0, |id, distances| {
+                    let is_nearer = distances.simd_lt(least);
+                    best = is_nearer.select(u32x4::splat(id as u32), best);
+                    least = is_nearer.select(distances, least);
+                });
+                ids[first % TASK..].iter_mut().zip(best.to_array()).for_each(|(id, best)| *id = best);
             });
         });
         ids

@@ -4,12 +4,13 @@
 use std::ops::Range;
 
 use rayon::prelude::*;
+use wide::f32x4;
 
-use super::bounds::{epsilon, least_key, query_norm, row_terms};
+use super::bounds::{RowTerms, epsilon, least_key, query_norm, row_terms};
 use super::shortlist::Shortlist;
 use crate::exact::Refiner;
-use crate::simd::portable::{Padded, Product};
-use crate::types::{Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
+use crate::simd::portable::{GROUP, Group, Padded, Product, depth};
+use crate::types::{HalfKind, Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
 
 /// Queries that share one pass over the corpus.
 const BATCH: usize = 64;
@@ -35,7 +36,8 @@ pub(crate) fn search_with_stats(
     let parts = rayon::current_num_threads().div_ceil(batches.max(1));
     let answer = |batch: usize| {
         let first = batch * BATCH;
-        let queries = Padded::new(BATCH.min(queries.rows() - first), corpus.dim(), copier(queries, first));
+        let fill = |query, out: &mut [f32]| widen(queries, first + query, out);
+        let queries = Padded::new(BATCH.min(queries.rows() - first), corpus.dim(), fill);
         Batch { corpus, queries, spec, watch: &watch }.answer(parts)
     };
     let (answers, counts): (Vec<_>, Vec<_>) = (0..batches).into_par_iter().flat_map_iter(answer).unzip();
@@ -44,10 +46,35 @@ pub(crate) fn search_with_stats(
     (answers, stats)
 }
 
-/// Writes rows in f32, counted from `first`.
-fn copier(rows: SearchRows<'_>, first: usize) -> impl FnMut(usize, &mut [f32]) {
-    let mut room = rows.room();
-    move |row, out| out.copy_from_slice(rows.row(first + row, &mut room))
+/// Writes a row in f32, as [`SearchRows::row`] does, but in loops that compile to vectors.
+fn widen(rows: SearchRows<'_>, row: usize, out: &mut [f32]) {
+    match rows {
+        SearchRows::F32(rows) => out.copy_from_slice(rows.row(row)),
+        SearchRows::Half(half) if half.kind() == HalfKind::Bf16 => {
+            let values = out.iter_mut().zip(&half.bits()[row * rows.dim()..]);
+            values.for_each(|(out, &bits)| *out = f32::from_bits(u32::from(bits) << 16));
+        }
+        SearchRows::Bytes(bytes) if !bytes.has_scales() => {
+            out.iter_mut().zip(bytes.row(row)).for_each(|(out, &code)| *out = code.into());
+        }
+        SearchRows::Half(_) | SearchRows::Bytes(_) => _ = rows.row(row, out),
+    }
+}
+
+/// Offers the rows of a group from `first` on, except those without `terms`.
+#[inline(always)]
+fn offer(
+    list: &mut Shortlist,
+    first: usize,
+    terms: &[Option<RowTerms>; GROUP],
+    dots: f32x4,
+    query_norm: f32,
+) {
+    for (lane, (terms, dot)) in terms.iter().zip(dots.to_array()).enumerate() {
+        if let Some(terms) = terms {
+            list.offer((first + lane) as u32, terms.unfused_bounds(dot, query_norm));
+        }
+    }
 }
 
 struct Batch<'a> {
@@ -80,21 +107,23 @@ impl Batch<'_> {
             (query_norm(square), Shortlist::new(goal.k, floor))
         };
         let (norms, mut lists): (Vec<_>, Vec<_>) = (0..self.queries.rows()).map(begin).unzip();
-        let (epsilon, mut terms) = (epsilon(dim, Product::depth(dim)), Vec::new());
+        let (epsilon, mut room) = (epsilon(dim, depth(dim)), Padded::room(dim));
         for first in rows.clone().step_by(STRETCH).take_while(|_| !self.watch.is_cancelled()) {
             let stretch = first..(first + STRETCH).min(rows.end);
-            Padded::in_blocks(stretch.clone(), dim, copier(self.corpus, 0), |first, block| {
-                terms.clear();
-                block.with_themselves(|row, square| {
-                    let is_allowed = self.spec.allows(first + row);
-                    terms.push(is_allowed.then(|| row_terms(metric, epsilon, square, block.row(row))));
+            for first in stretch.clone().step_by(GROUP) {
+                let group = self.group(first..stretch.end, &mut room);
+                let [squares, dots] = group.with_itself_and_first(&self.queries);
+                let mut terms = [None; GROUP];
+                for (lane, _) in (0..GROUP).zip(first..stretch.end).filter(|&(_, row)| self.spec.allows(row))
+                {
+                    let (square, row) = (squares.as_array()[lane], group.0[lane].as_flattened());
+                    terms[lane] = Some(row_terms(metric, epsilon, square, row));
+                }
+                offer(&mut lists[0], first, &terms, dots, norms[0]);
+                group.with_each(&self.queries, 1, |query, dots| {
+                    offer(&mut lists[query], first, &terms, dots, norms[query]);
                 });
-                self.queries.with_all(block, |query, row, dot| {
-                    if let Some(terms) = terms[row] {
-                        lists[query].offer((first + row) as u32, terms.unfused_bounds(dot, norms[query]));
-                    }
-                });
-            });
+            }
             // Ties pass every filter. Ranking them now bounds the memory.
             for (query, list) in lists.iter_mut().enumerate().filter(|(_, list)| list.is_crowded()) {
                 list.settle(|rows| self.rank(query, rows).0.iter().map(|near| near.row).collect());
@@ -102,6 +131,17 @@ impl Batch<'_> {
             self.watch.advance((stretch.len() * self.queries.rows()) as u64);
         }
         lists
+    }
+
+    /// The first [`GROUP`] of `rows`: in place if they are whole vectors of f32, otherwise copied to `room`.
+    #[inline(always)]
+    fn group<'r>(&'r self, rows: Range<usize>, room: &'r mut Padded<Product>) -> Group<'r, Product> {
+        match self.corpus {
+            SearchRows::F32(view) if view.dim().is_multiple_of(4) && rows.len() >= GROUP => {
+                Group(std::array::from_fn(|lane| view.row(rows.start + lane).as_chunks().0))
+            }
+            corpus => room.group(rows, |row, out| widen(corpus, row, out)),
+        }
     }
 
     /// The wanted ones of `rows`, exactly.
@@ -113,5 +153,27 @@ impl Batch<'_> {
             refiner.nearest(asked.map(|&row| refiner.candidate(row, &mut room)).collect(), self.spec.goal);
         let (scored, exact) = (rows.len() as u64, refiner.exact_rows());
         (nearest, SearchStats { candidates: scored, scored, exact, f32_queries: 1, ..SearchStats::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::HalfView;
+
+    #[test]
+    fn every_finite_half_is_widened_as_the_reference_does() {
+        for kind in HalfKind::ALL {
+            let bits: Vec<u16> = (0..=u16::MAX).filter(|&bits| kind.is_finite(&[bits])).collect();
+            let rows = SearchRows::from(HalfView::from_bits(kind, &bits, 2, bits.len() / 2).unwrap());
+            let (mut out, mut room) = (rows.room(), rows.room());
+            for row in 0..2 {
+                widen(rows, row, &mut out);
+                assert!(
+                    out.iter().zip(rows.row(row, &mut room)).all(|(a, b)| a.to_bits() == b.to_bits()),
+                    "{kind}"
+                );
+            }
+        }
     }
 }
