@@ -133,7 +133,7 @@ const LEAST_NORMAL_F16: u32 = REBIAS + (1 << EXPONENT_AT);
 /// A normal number keeps its fraction and has its exponent moved. A denormal m · 2⁻²⁴ is put below the
 /// exponent of 2⁻¹⁴, where it denotes 2⁻¹⁴ + m · 2⁻²⁴; taking 2⁻¹⁴ away is exact and leaves it.
 #[inline(always)]
-fn widen_f16(bits: u16) -> f32 {
+pub(super) fn widen_f16(bits: u16) -> f32 {
     let bits = u32::from(bits);
     let magnitude = (bits & 0x7fff) << (EXPONENT_AT - F16_EXPONENT_AT);
     let normal = magnitude + REBIAS;

@@ -9,6 +9,7 @@ use wide::f32x4;
 use super::bounds::{RowTerms, epsilon, least_key, query_norm, row_terms};
 use super::shortlist::Shortlist;
 use crate::exact::Refiner;
+use crate::simd::half::widen_f16;
 use crate::simd::portable::{GROUP, Group, Padded, Product, depth};
 use crate::types::{HalfKind, Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
 
@@ -50,14 +51,19 @@ pub(crate) fn search_with_stats(
 fn widen(rows: SearchRows<'_>, row: usize, out: &mut [f32]) {
     match rows {
         SearchRows::F32(rows) => out.copy_from_slice(rows.row(row)),
-        SearchRows::Half(half) if half.kind() == HalfKind::Bf16 => {
+        SearchRows::Half(half) => {
             let values = out.iter_mut().zip(&half.bits()[row * rows.dim()..]);
-            values.for_each(|(out, &bits)| *out = f32::from_bits(u32::from(bits) << 16));
+            match half.kind() {
+                HalfKind::F16 => values.for_each(|(out, &bits)| *out = widen_f16(bits)),
+                HalfKind::Bf16 => {
+                    values.for_each(|(out, &bits)| *out = f32::from_bits(u32::from(bits) << 16));
+                }
+            }
         }
         SearchRows::Bytes(bytes) if !bytes.has_scales() => {
             out.iter_mut().zip(bytes.row(row)).for_each(|(out, &code)| *out = code.into());
         }
-        SearchRows::Half(_) | SearchRows::Bytes(_) => _ = rows.row(row, out),
+        SearchRows::Bytes(_) => _ = rows.row(row, out),
     }
 }
 
