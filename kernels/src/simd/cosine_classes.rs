@@ -136,12 +136,12 @@ fn fills_tiles(rows: CosineRows<'_>) -> bool {
 fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) -> WriteStrip<'a> {
     match level {
         #[cfg(target_arch = "x86_64")]
-        Level::Avx2(madd) | Level::AvxVnni(madd, _) if level.lacks_vnni() || is_short(rows) => {
+        Level::Avx2(madd) | Level::AvxVnni(madd, _) if needs_units(level, rows) => {
             through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
         }
         #[cfg(target_arch = "x86_64")]
         Level::Avx512(madd) | Level::CascadeLake(madd, _) | Level::Avx512Vnni(madd, _)
-            if level.lacks_vnni() || is_short(rows) =>
+            if needs_units(level, rows) =>
         {
             through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
         }
@@ -149,9 +149,10 @@ fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) 
     }
 }
 
-/// Whether rows have to be rounded, and are so short that their cosines scatter around the thresholds. Bytes then take
-/// three products a tile, and scaling them costs as much again.
+/// Whether one 16-bit product is faster than bytes. Rounded rows take up to three products of bytes a tile, and scaling
+/// them costs as much again. That pays only with VNNI, and only for long rows, whose cosines scatter less around the
+/// thresholds.
 #[cfg(target_arch = "x86_64")]
-fn is_short(rows: CosineRows<'_>) -> bool {
-    rows.dim() <= 256 && !matches!(rows, CosineRows::Bytes(_))
+fn needs_units(level: Level, rows: CosineRows<'_>) -> bool {
+    !matches!(rows, CosineRows::Bytes(_)) && (level.lacks_vnni() || rows.dim() <= 256)
 }

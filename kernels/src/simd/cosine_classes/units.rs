@@ -1,4 +1,4 @@
-//! The filter in 16 bits, for short rows and for levels that would widen bytes anyway: unit vectors in fixed point.
+//! The filter in 16 bits, for short rows and for levels without VNNI: unit vectors in fixed point.
 //!
 //! One product then *is* the cosine, to about four digits, whatever the dimension, and no pair has to be scaled.
 //!

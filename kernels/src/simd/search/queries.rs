@@ -11,9 +11,9 @@ use super::terms::{Basis, Lanes};
 use crate::simd::tile::{ByteRows, SEVEN_BITS, SIDE};
 use crate::types::Metric;
 
-/// Seven-bit queries make the products a third faster without VNNI, and the error half as large again. That pays while
-/// few rows are wanted, and while the error, which grows with √dim, stays below the spread of the scores.
-const SEVEN_BIT_ROWS_PER_RESULT: usize = 256;
+/// Seven-bit queries make the products up to a third faster without VNNI, and the error half as large again. That pays
+/// while few rows are wanted, and while the error, which grows with √dim, stays below the spread of the scores.
+const SEVEN_BIT_ROWS_PER_RESULT: usize = 1_024;
 const SEVEN_BIT_MAX_DIM: usize = 2_048;
 
 /// The terms of a block of queries, one lane each.
@@ -108,14 +108,14 @@ impl WithSimd for Prepare<'_> {
             && queries.len() > 1
             && dim <= SEVEN_BIT_MAX_DIM
             && search.spec.goal.k.unwrap_or(1) <= search.rows.rows() / SEVEN_BIT_ROWS_PER_RESULT;
-        let blank = ByteRows::zeroed(queries.len(), dim);
-        let (steps, mut packed) = if search.has_byte_queries && frame.len() == 0 {
-            (Steps::Integers, blank)
+        let steps = if search.has_byte_queries && frame.len() == 0 {
+            Steps::Integers
         } else if seven_bits_pay {
-            (Steps::UpTo(SEVEN_BITS.into()), blank.of_seven_bits())
+            Steps::UpTo(SEVEN_BITS.into())
         } else {
-            (Steps::UpTo(127.0), blank)
+            Steps::UpTo(127.0)
         };
+        let mut packed = ByteRows::zeroed(queries.len(), dim);
         let (basis, mut encoder) =
             (Basis::new(frame, dim, search.spec.metric), Encoder::new(frame, dim, steps));
         let (mut terms, mut codes) = (vec![QueryTerms::default(); packed.blocks()], vec![0; dim]);

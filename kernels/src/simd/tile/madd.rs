@@ -31,7 +31,8 @@ pub(in crate::simd) trait Madd: Copy + Sync {
     fn split_signed(self, bytes: Self::Words) -> [Self::Words; 2];
     /// sum + the dot product of each pair with one pair, modulo 2³².
     fn dot2(self, sum: Self::Words, pairs: Self::Words, pair: i32) -> Self::Words;
-    /// sum + the dot product of each four unsigned bytes with four signed ones in −64..=64, modulo 2³².
+    /// sum + the dot product of each four unsigned bytes with four signed ones, modulo 2³². Each pair of products must
+    /// fit 16 bits.
     fn dot4(self, sum: Self::Words, quads: Self::Words, quad: i32) -> Self::Words;
 }
 

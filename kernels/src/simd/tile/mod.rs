@@ -18,11 +18,13 @@ mod pack;
 #[cfg(not(target_arch = "x86_64"))]
 mod plain;
 #[cfg(target_arch = "x86_64")]
-mod seven_bit;
+mod split;
 #[cfg(target_arch = "x86_64")]
 pub(super) mod vnni;
 
 use std::ops::Range;
+#[cfg(target_arch = "x86_64")]
+use std::sync::OnceLock;
 
 use pulp::{Simd, WithSimd};
 
@@ -36,14 +38,14 @@ pub(crate) use pack::{BytePanels, ByteRows, pack_both_sides};
 pub(crate) const SIDE: usize = 32;
 /// The dimension from which on a dot product of signed bytes could leave 32 bits: 2¹⁷ · 128² = 2³¹.
 pub(crate) const DIM_LIMIT: usize = 1 << 17;
-/// The greatest magnitude of a code in [`ByteRows::of_seven_bits`].
+/// Rows whose codes have at most this magnitude are multiplied fastest without VNNI: no pair of them can saturate.
 pub(crate) const SEVEN_BITS: u8 = 64;
 
 /// Up to this many rows a 32 × 32 tile product costs more than one by rows: half-empty tiles take as long as
 /// full ones (one row against 100,000 × 768: 5.8 ms by tiles, 4.2 ms by rows).
 #[cfg(target_arch = "x86_64")]
 const FEW: usize = 4;
-/// Bytes ahead of a single row at which panels are asked for: it would leave the processor waiting for memory.
+/// Bytes ahead at which panels are prefetched: a few rows would leave the processor waiting for memory.
 #[cfg(target_arch = "x86_64")]
 pub(super) const AHEAD: usize = 4096;
 
@@ -112,26 +114,16 @@ impl<T: Sink> WithSimd for Products<'_, T> {
         let mut dots = Aligned::default();
         for block in self.blocks.clone() {
             let left = self.rows.block(block);
+            // Many blocks find the panels in the second-level cache; a single one has to fetch them. The loops for a single
+            // row, and those without VNNI, do so themselves.
+            let fetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.lacks_vnni();
             for panel in self.panels.clone() {
-                // Many blocks find the panels in the second-level cache; a single one has to fetch them (a single
-                // row does so itself).
-                if self.blocks.len() == 1 && left.rows > 1 && panel + 1 < self.panels.end {
+                if fetches && panel + 1 < self.panels.end {
                     for line in self.corpus.panel(panel + 1).as_chunks::<64>().0 {
                         prefetch(line, 0);
                     }
                 }
-                let codes = self.corpus.panel(panel);
-                match self.level {
-                    #[cfg(target_arch = "x86_64")]
-                    Level::Avx512(token) if self.rows.has_seven_bits => {
-                        seven_bit::times(token, left, codes, self.rows.dim(), &mut dots.0);
-                    }
-                    #[cfg(target_arch = "x86_64")]
-                    Level::Avx2(token) if self.rows.has_seven_bits => {
-                        seven_bit::times(token, left, codes, self.rows.dim(), &mut dots.0);
-                    }
-                    level => left.times(level, codes, Next::OtherPanel, &mut dots.0),
-                }
+                left.times(self.level, self.corpus.panel(panel), Next::OtherPanel, &mut dots.0);
                 self.sink.take(simd, block, panel, &dots.0);
             }
         }
@@ -164,6 +156,11 @@ pub(crate) struct Block<'a> {
     pub(super) starts: &'a [[i32; 16]; SIDE],
     /// Rows that count.
     pub(super) rows: usize,
+    #[cfg(target_arch = "x86_64")]
+    dim: usize,
+    /// Made by the first product at a level without VNNI.
+    #[cfg(target_arch = "x86_64")]
+    split: &'a OnceLock<Option<split::Split>>,
 }
 
 impl Block<'_> {
@@ -187,9 +184,9 @@ impl Block<'_> {
             #[cfg(target_arch = "x86_64")]
             Level::AvxVnni(_, token) => token.times(self, panel, dots),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx512(token) => narrow::times(token, self, panel, dots),
+            Level::Avx512(token) => token.vectorize(split::Times(token, self, panel, dots)),
             #[cfg(target_arch = "x86_64")]
-            Level::Avx2(token) => narrow::times(token, self, panel, dots),
+            Level::Avx2(token) => token.vectorize(split::Times(token, self, panel, dots)),
             #[cfg(target_arch = "aarch64")]
             Level::Neon(_) => plain::times(self, panel, dots),
             #[cfg(target_arch = "aarch64")]
@@ -248,24 +245,19 @@ mod tests {
     fn check(rows: &[i8], corpus: &[i8], dim: usize) {
         let (n, m) = (rows.len() / dim, corpus.len() / dim);
         let expected = naive(rows, corpus, dim);
-        let halved: Vec<i8> = rows.iter().map(|code| code / 2 + code % 2).collect();
-        let expected_halved = naive(&halved, corpus, dim);
         for level in Level::all() {
             let isa = level.cpu_level();
             let (left, right) = (ByteRows::pack(rows, dim), panels(corpus, dim));
             let mut sink = Collect { rows: n, corpus: m, all: vec![0; n * m] };
             products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
             assert_eq!(sink.all, expected, "{isa}, {n} × {m} × {dim}");
-            let left = ByteRows::pack(&halved, dim).of_seven_bits();
-            products(level, &left, 0..left.blocks(), &right, 0..right.panels(), &mut sink);
-            assert_eq!(sink.all, expected_halved, "{isa}, seven bits, {n} × {m} × {dim}");
         }
         #[cfg(target_arch = "x86_64")]
         if n > 0 && m > 0 {
             let (left, right) = (ByteRows::pack(rows, dim), panels(corpus, dim));
             type Tile = fn(Block<'_>, &[u8], &mut Dots);
             let models: [(&str, Tile); 3] = [
-                ("AVX-512", |left, panel, dots| narrow::times(madd::Emulated, left, panel, dots)),
+                ("AVX-512", |left, panel, dots| split::times(madd::Emulated, left, panel, dots)),
                 ("AVX-512 VNNI", |left, panel, dots| vnni::Model::<16>.times(left, panel, dots)),
                 ("AVX-VNNI", |left, panel, dots| vnni::Model::<8>.times(left, panel, dots)),
             ];
@@ -292,6 +284,30 @@ mod tests {
         }
         let dim = DIM_LIMIT - 1;
         check(&vec![-128; dim], &vec![-128; dim], dim);
+    }
+
+    #[test]
+    fn every_pair_of_codes_is_exact_among_small_ones() {
+        // One pair in eight words, so that the block is split and not widened.
+        let mut rows = vec![1; 256 * 32];
+        for a in i8::MIN..=i8::MAX {
+            for (words, b) in rows.chunks_exact_mut(32).zip(i8::MIN..=i8::MAX) {
+                words[2..4].copy_from_slice(&[a, b]);
+            }
+            check(&rows, &[[127; 128], [-128; 128]].concat(), 128);
+        }
+    }
+
+    #[test]
+    fn a_row_may_be_set_again_after_a_product() {
+        for level in Level::all() {
+            let (mut left, right) = (ByteRows::pack(&[1; 8], 4), panels(&[1; 4], 4));
+            let mut sink = Collect { rows: 2, corpus: 1, all: vec![0; 2] };
+            products(level, &left, 0..1, &right, 0..1, &mut sink);
+            left.set(1, &[2; 4]);
+            products(level, &left, 0..1, &right, 0..1, &mut sink);
+            assert_eq!(sink.all, [4, 8], "{}", level.cpu_level());
+        }
     }
 
     #[test]
@@ -336,6 +352,9 @@ mod tests {
             }),
         ) {
             check(&rows, &corpus, dim);
+            // Without VNNI, uniform codes are widened and bell-shaped ones are split.
+            let cubed: Vec<i8> = rows.iter().map(|&code| (i32::from(code).pow(3) >> 14) as i8).collect();
+            check(&cubed, &corpus, dim);
         }
     }
 }

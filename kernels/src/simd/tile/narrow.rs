@@ -1,4 +1,4 @@
-//! Tile products where there is no VNNI: bytes are widened to 16 bits and multiplied in pairs.
+//! Tile products without VNNI for rows that cannot be [split](super::split): bytes are widened to 16 bits.
 //!
 //! Even and odd bytes of each 32-bit word are taken apart, so two multiply-adds of 16-bit pairs make the
 //! sum of four products. |pair| ≤ 2 · 255 · 128 fits a signed 32-bit lane. A few rows at a time are taken apart beforehand,
@@ -76,9 +76,8 @@ fn add_products<S: Madd, const R: usize, const V: usize>(
         }
     }
     for (q, quad) in (0..STRETCH).zip(quads) {
-        if R == 1 {
-            prefetch(&quad[0], super::AHEAD);
-            prefetch(&quad[SIDE / 2], super::AHEAD);
+        for line in (first * S::LANES..(first + V) * S::LANES).step_by(16) {
+            prefetch(&quad[line], super::AHEAD);
         }
         let mut panel = [[S::Words::zeroed(); 2]; V];
         for v in 0..V {

@@ -1,10 +1,12 @@
 //! Packing of signed bytes for tile products.
 
 use std::ops::Range;
+#[cfg(target_arch = "x86_64")]
+use std::sync::OnceLock;
 
 use rayon::prelude::*;
 
-use super::{Block, DIM_LIMIT, SEVEN_BITS, SIDE};
+use super::{Block, DIM_LIMIT, SIDE};
 use crate::platform::aligned::AlignedBuf;
 
 /// Dimensions are padded with zeros to a multiple of this: the depth of one AMX tile, one cache line.
@@ -19,8 +21,9 @@ pub(crate) struct ByteRows {
     stride: usize,
     codes: AlignedBuf<i8>,
     starts: AlignedBuf<[i32; 16]>,
-    /// Whether no code exceeds [`SEVEN_BITS`] in magnitude.
-    pub(super) has_seven_bits: bool,
+    /// [`Block::split`] of each block.
+    #[cfg(target_arch = "x86_64")]
+    splits: Vec<OnceLock<Option<super::split::Split>>>,
 }
 
 impl ByteRows {
@@ -43,25 +46,18 @@ impl ByteRows {
             stride,
             codes: AlignedBuf::zeroed(padded * stride),
             starts: AlignedBuf::zeroed(padded),
-            has_seven_bits: false,
+            #[cfg(target_arch = "x86_64")]
+            splits: (0..padded / SIDE).map(|_| OnceLock::new()).collect(),
         }
-    }
-
-    /// The same rows, with the promise that no code exceeds [`SEVEN_BITS`] in magnitude. Without VNNI they are multiplied
-    /// faster.
-    pub(crate) fn of_seven_bits(self) -> Self {
-        Self { has_seven_bits: true, ..self }
     }
 
     /// Writes one row.
     pub(crate) fn set(&mut self, row: usize, codes: &[i8]) {
         assert!(row < self.rows && codes.len() == self.dim, "a row of the packed shape");
-        debug_assert!(
-            !self.has_seven_bits
-                || codes.iter().fold(0, |most, code| code.unsigned_abs().max(most)) <= SEVEN_BITS
-        );
         self.codes[row * self.stride..][..self.dim].copy_from_slice(codes);
         self.starts[row] = start_of(codes);
+        #[cfg(target_arch = "x86_64")]
+        self.splits[row / SIDE].take();
     }
 
     pub(crate) const fn rows(&self) -> usize {
@@ -85,6 +81,10 @@ impl ByteRows {
             stride: self.stride,
             starts: &starts[0],
             rows: (self.rows - first).min(SIDE),
+            #[cfg(target_arch = "x86_64")]
+            dim: self.dim,
+            #[cfg(target_arch = "x86_64")]
+            split: &self.splits[block],
         }
     }
 }

@@ -82,7 +82,7 @@ impl Coded {
             let picked = block.map(pick).collect();
             space.level.dispatch(Encode { space, basis, rows, picked, codes, stride })
         });
-        Self { count, blocks: blocks.of_seven_bits(), panels, terms }
+        Self { count, blocks, panels, terms }
     }
 
     pub(super) const fn panel_bytes(&self) -> usize {
