@@ -125,6 +125,17 @@ impl<'a> Refiner<'a> {
         Candidate { row, key: Interval { value, bound }, chord: Interval::UNKNOWN, measured: OnceCell::new() }
     }
 
+    /// What filters order rows by, greater for a nearer row: the dot product, −distance²/2, or the cosine minus 1.
+    pub(crate) fn nearness(&self, candidate: &Candidate) -> Interval {
+        let Interval { value, bound } = candidate.key;
+        match self.metric {
+            Metric::Dot => candidate.key,
+            Metric::L2 => Interval { value: -value / 2.0, bound: bound / 2.0 },
+            Metric::Cosine if candidate.chord.bound < bound => candidate.chord,
+            Metric::Cosine => Interval { value: value - 1.0, bound: bound + 2.0 * U },
+        }
+    }
+
     /// The wanted ones of `candidates`, nearest first, ties by the lower row.
     pub(crate) fn nearest(&self, mut candidates: Vec<Candidate>, goal: impl Into<Goal>) -> Vec<Neighbor> {
         let Goal { k, threshold } = goal.into();

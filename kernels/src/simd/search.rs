@@ -2,7 +2,7 @@
 //!
 //! 1. A scan of all rows gives each query a [`shortlist`]. It is either [`scan`], over int8 codes and a few directions
 //!    kept in f32 ([`frame`]), or [`float`], over the rows themselves in f32.
-//! 2. [`refine`] reads the rows of the shortlist in f64, most promising first, and drops more.
+//! 2. [`refine`] takes a floor from the most promising rows, reads the others in f64, and drops more.
 //! 3. [`score`] computes the scores of the rest, sixteen rows side by side, and `exact::Refiner` orders them.
 //!
 //! Shortlists may differ between instruction sets and thread counts; the result cannot.

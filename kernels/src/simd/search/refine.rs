@@ -4,7 +4,7 @@ use pulp::{Simd, WithSimd};
 
 use super::shortlist::{Entry, Shortlist, below, enclose};
 use super::{Search, count, fetch, wide};
-use crate::exact::Interval;
+use crate::exact::{Interval, Refiner};
 use crate::platform::aligned::AlignedBuf;
 use crate::types::{Metric, Neighbor};
 
@@ -43,7 +43,9 @@ impl Search<'_> {
     /// A crowded list made short, after `scanned` rows of the int8 scan; `None` if the f32 scan would be faster.
     pub(super) fn cut_back(&self, query: &[f32], mut list: Shortlist, scanned: usize) -> Option<Shortlist> {
         let (budget, before) = (self.budget(&list, scanned), list.len());
-        self.tighten(query, &mut list, budget)?;
+        let (best, others) = self.take_best(&mut list);
+        self.reread(query, &best, &mut list);
+        self.reread_within(query, others, &mut list, budget)?;
         if list.len() > before / 2 {
             list.settle(|rows| self.rank(query, rows).iter().map(|near| near.row).collect());
         }
@@ -60,29 +62,49 @@ impl Search<'_> {
     fn finish(&self, query: &[f32], mut list: Shortlist, budget: usize) -> Option<Vec<Neighbor>> {
         list.compact();
         // Scoring a row costs as much as filtering it, so the filter pays only if it can drop more than half.
-        if self.spec.goal.k.is_some_and(|k| list.len() / 2 > k + 4) {
-            self.tighten(query, &mut list, budget)?;
-        } else {
+        if self.spec.goal.k.is_none_or(|k| list.len() / 2 <= k + 4) {
             count(&self.counts.candidates, list.len());
+            return Some(self.rank(query, &list.into_rows()));
         }
-        Some(self.rank(query, &list.into_rows()))
+        // Nearly all of the best are wanted, so they skip the filter.
+        let (best, others) = self.take_best(&mut list);
+        let best: Vec<u32> = best.iter().map(|entry| entry.row).collect();
+        let refiner = Refiner::new(self.spec.metric, self.rows, query);
+        let mut scored = self.score(&refiner, query, &best);
+        count(&self.counts.candidates, best.len());
+        let keys = scored.iter().map(|candidate| refiner.nearness(candidate));
+        list.raise_floor(keys.map(|key| enclose(key.value, key.bound).0));
+        self.reread_within(query, others, &mut list, budget)?;
+        scored.extend(self.score(&refiner, query, &list.into_rows()));
+        Some(self.order(&refiner, scored))
     }
 
-    /// Gives the doubtful rows the bounds of f64. Fails, and spoils the list, if more than `budget` would have to be read.
-    fn tighten(&self, query: &[f32], list: &mut Shortlist, budget: usize) -> Option<()> {
+    /// Removes the doubtful rows from a list, and returns those with the best estimates and the others. The best set a
+    /// floor close to the final one, below which most of the others need not be read.
+    fn take_best(&self, list: &mut Shortlist) -> (Vec<Entry>, Vec<Entry>) {
         let mut doubtful = list.take_doubtful();
-        // The best estimates set a floor close to the final one, below which most of the others need not be read.
         let best = self.spec.goal.k.map_or(0, |k| k + k / 8 + 2).min(doubtful.len());
         if best > 0 {
             let estimate = |entry: &Entry| entry.lower + entry.upper;
             doubtful.select_nth_unstable_by(best - 1, |a, b| estimate(b).total_cmp(&estimate(a)));
         }
-        let mut others = doubtful.split_off(best);
-        self.reread(query, &doubtful, list);
-        others.retain(|entry| !below(entry.upper, list.floor()));
-        (others.len() <= budget).then(|| self.reread(query, &others, list))
+        let others = doubtful.split_off(best);
+        (doubtful, others)
     }
 
+    /// Reads the entries that reach the floor of the list, or fails if there are more than `budget`.
+    fn reread_within(
+        &self,
+        query: &[f32],
+        mut entries: Vec<Entry>,
+        list: &mut Shortlist,
+        budget: usize,
+    ) -> Option<()> {
+        entries.retain(|entry| !below(entry.upper, list.floor()));
+        (entries.len() <= budget).then(|| self.reread(query, &entries, list))
+    }
+
+    /// Offers the entries to the list with the bounds of f64.
     fn reread(&self, query: &[f32], entries: &[Entry], list: &mut Shortlist) {
         if !entries.is_empty() {
             self.level.dispatch(Reread { search: self, query, entries, list: &mut *list });

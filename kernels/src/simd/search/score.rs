@@ -26,15 +26,23 @@ impl Search<'_> {
             return Vec::new();
         }
         let refiner = Refiner::new(self.spec.metric, self.rows, query);
-        let score =
-            |rows: &[u32]| self.level.dispatch(Score { search: self, refiner: &refiner, query, rows });
-        let candidates = if rows.len() <= ROWS_PER_TASK {
-            score(rows)
-        } else {
-            rows.par_chunks(ROWS_PER_TASK).flat_map_iter(score).collect()
-        };
-        let nearest = refiner.nearest(candidates, self.spec.goal);
+        self.order(&refiner, self.score(&refiner, query, rows))
+    }
+
+    /// These rows with their final scores.
+    pub(super) fn score(&self, refiner: &Refiner<'_>, query: &[f32], rows: &[u32]) -> Vec<Candidate> {
         count(&self.counts.scored, rows.len());
+        let score = |rows: &[u32]| self.level.dispatch(Score { search: self, refiner, query, rows });
+        match rows.len() {
+            0 => Vec::new(),
+            1..=ROWS_PER_TASK => score(rows),
+            _ => rows.par_chunks(ROWS_PER_TASK).flat_map_iter(score).collect(),
+        }
+    }
+
+    /// The wanted ones of scored rows, nearest first.
+    pub(super) fn order(&self, refiner: &Refiner<'_>, candidates: Vec<Candidate>) -> Vec<Neighbor> {
+        let nearest = refiner.nearest(candidates, self.spec.goal);
         self.counts.exact.fetch_add(refiner.exact_rows(), Relaxed);
         nearest
     }

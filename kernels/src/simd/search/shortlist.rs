@@ -156,13 +156,17 @@ impl Shortlist {
         self.full = len.saturating_add(len / 2 + 16);
     }
 
-    /// `n` is from 1 to the number of entries.
+    /// Raises the floor, given lower bounds for the keys of rows that are kept outside the list.
+    pub(super) fn raise_floor(&mut self, lowers: impl ExactSizeIterator<Item = f32>) {
+        if let Some(k) = self.k.filter(|k| (1..=lowers.len()).contains(k)) {
+            // As in `offer`, a bound that overflowed says nothing.
+            let known = lowers.map(|lower| if lower.is_finite() { lower } else { f32::NEG_INFINITY });
+            self.floor = self.floor.max(nth_greatest(known, k));
+        }
+    }
+
     fn nth_greatest_lower(&self, n: usize) -> f32 {
-        // Selection is much faster among plain integers than among entries.
-        let mut lowers: Vec<i32> =
-            self.entries.iter().map(|e| ordered(e.lower.to_bits().cast_signed())).collect();
-        let nth = *lowers.select_nth_unstable(self.entries.len() - n).1;
-        f32::from_bits(ordered(nth).cast_unsigned())
+        nth_greatest(self.entries.iter().map(|entry| entry.lower), n)
     }
 
     /// Without a branch on each entry, which could not be predicted.
@@ -175,6 +179,14 @@ impl Shortlist {
         }
         self.entries.truncate(kept);
     }
+}
+
+/// `n` is from 1 to the number of values.
+fn nth_greatest(values: impl Iterator<Item = f32>, n: usize) -> f32 {
+    // Selection is much faster among plain integers than among entries.
+    let mut values: Vec<i32> = values.map(|value| ordered(value.to_bits().cast_signed())).collect();
+    let rank = values.len() - n;
+    f32::from_bits(ordered(*values.select_nth_unstable(rank).1).cast_unsigned())
 }
 
 /// Maps the bits of an f32 to an integer that sorts as the number does, and back.
