@@ -130,6 +130,11 @@ impl<'a> DensePoints<'a> {
         component * self.factors[0] * self.factors[1]
     }
 
+    /// What [`scaled`](Self::scaled) multiplies by, one after the other.
+    pub(crate) const fn factors(&self) -> [f32; 2] {
+        self.factors
+    }
+
     /// The exponent of the power of two that takes the greatest component of all rows into [1, 2).
     pub(crate) fn unit_exponent(&self) -> i32 {
         self.factors.into_iter().map(libm::ilogbf).sum::<i32>() - SCALED_EXPONENT

@@ -40,7 +40,8 @@ pub(crate) fn iterate<P: Points + ?Sized>(
     while !trained.converged && trained.iterations < max_iterations && !watch.is_cancelled() {
         let mut clusters = Clusters::group(&trained.assignments, k);
         let deviations = |assignments: &[u32]| points.deviations(&trained.centroids, assignments);
-        if fill_empty(&clusters, &mut trained.assignments, deviations) {
+        let refilled = fill_empty(&clusters, &mut trained.assignments, deviations);
+        if refilled {
             clusters = Clusters::group(&trained.assignments, k);
         }
         // The mean of the same rows is the same; late rounds move few rows.
@@ -49,7 +50,11 @@ pub(crate) fn iterate<P: Points + ?Sized>(
         previous.clone_from(&trained.centroids);
         points.update(&clusters, &changed, &mut trained.centroids);
         before = Some(clusters);
-        let assignments = points.assign(&trained.centroids);
+        let assignments = if refilled {
+            points.assign(&trained.centroids)
+        } else {
+            points.reassign(&trained.centroids, &changed, &trained.assignments)
+        };
         // Normalising rounds, so a centroid can miss its only row, lose it, and be refilled with it for ever. Centroids
         // determine the next iteration, so a repeat is such a cycle; Brent's checkpoints find those of any length.
         let repeats = trained.centroids == previous || trained.centroids == checkpoint;

@@ -80,6 +80,11 @@ pub(crate) trait Points {
     /// The nearest centroid of each row, exactly; ties to the lowest.
     fn assign(&self, centroids: &[Self::Value]) -> Vec<u32>;
 
+    /// The same, given the nearest centroid of each row before the `moved` ones did.
+    fn reassign(&self, centroids: &[Self::Value], _moved: &[bool], _old: &[u32]) -> Vec<u32> {
+        self.assign(centroids)
+    }
+
     /// Replaces the centroid of each `changed` cluster, which has members, by their mean.
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [Self::Value]);
 

@@ -3,11 +3,13 @@
 //! Rows are rounded to bytes once and meet the centroids of every round in tile products, which leave most
 //! of them one possible centroid (`assign`). What bytes cannot tell is left to f32 distances (`float`) and
 //! to the exact comparison, so the answer is that of the scalar loop. Seeding asks bytes which rows a
-//! candidate may come nearer to, and computes only their distances (`seeds`).
+//! candidate may come nearer to, and computes only their distances (`seeds`). Late rounds skip the centroids
+//! that have not moved (`reassign`).
 
 mod assign;
 mod float;
 pub(crate) mod portable;
+mod reassign;
 mod seeds;
 
 use pulp::{Simd, WithSimd};
@@ -102,8 +104,15 @@ impl Points for Rows<'_> {
         let assign = Assign::new(self.level, &self.points, &self.frame, centroids);
         let mut assignments = vec![0; self.rows()];
         let tasks = assignments.par_chunks_mut(TASK).enumerate().filter(|_| !self.watch.is_cancelled());
-        tasks.for_each(|(task, out)| assign.rows(task * TASK, self.bytes.get(task), out));
+        tasks.for_each(|(task, out)| {
+            let rows: Vec<usize> = (task * TASK..).take(out.len()).collect();
+            assign.rows(&rows, self.bytes.get(task), out);
+        });
         assignments
+    }
+
+    fn reassign(&self, centroids: &[f32], moved: &[bool], old: &[u32]) -> Vec<u32> {
+        reassign::reassign(self, centroids, moved, old).unwrap_or_else(|| self.assign(centroids))
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {
@@ -219,6 +228,23 @@ mod tests {
                         assert_eq!(got.to_bits(), expected.to_bits(), "{isa}: row {row}, candidate {candidate}");
                     }
                 }
+            });
+        }
+
+        #[test]
+        fn a_round_that_skips_unmoved_centroids_assigns_alike(
+            (dim, data) in (1usize..40).prop_flat_map(|dim| (Just(dim), rows(dim, 200))),
+            moves in proptest::collection::vec((0usize..60, 0usize..200), 0..6),
+        ) {
+            // A centroid may move onto another, so that the lower id must win the tie.
+            let (mut centroids, mut moved) = (data[..60 * dim].to_vec(), [false; 60]);
+            for &(id, row) in &moves {
+                centroids[id * dim..][..dim].copy_from_slice(&data[row * dim..][..dim]);
+                moved[id] = true;
+            }
+            packed(&data, dim, |isa, rows| {
+                let old = rows.assign(&data[..60 * dim]);
+                assert_eq!(rows.reassign(&centroids, &moved, &old), rows.assign(&centroids), "{isa}");
             });
         }
 

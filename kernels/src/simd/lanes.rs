@@ -32,7 +32,7 @@ impl<'a> Parts<'a> {
     pub(super) fn new(pairs: &'a Pairs<'a>) -> Self {
         let dim = pairs[0].0.len();
         let mut rests = [[[0.0; DEPTH]; ROWS]; 2];
-        for (row, (x, y)) in pairs.iter().enumerate() {
+        for (row, (x, y)) in pairs.iter().enumerate().filter(|_| !dim.is_multiple_of(DEPTH)) {
             for (rests, side) in rests.iter_mut().zip([x, y]) {
                 let (_, rest) = side[..dim].as_chunks::<DEPTH>();
                 rests[row][..rest.len()].copy_from_slice(rest);

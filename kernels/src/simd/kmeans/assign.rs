@@ -42,26 +42,39 @@ impl<'a> Assign<'a> {
         }
     }
 
-    /// Assigns the rows of one task, which begin with row `first`.
-    pub(super) fn rows(&self, first: usize, points: Option<&BytePoints>, out: &mut [u32]) {
+    pub(super) fn shortlist(&self) -> Shortlist<'_> {
+        Shortlist::new(self.points, &self.scaled)
+    }
+
+    /// Assigns some rows, whose bytes are `points`.
+    pub(super) fn rows(&self, rows: &[usize], points: Option<&BytePoints>, out: &mut [u32]) {
         let mut hard = Vec::new();
         if let (Some(points), Some(bytes)) = (points, &self.bytes) {
             let mut filter = Filter::new(self.level, bytes);
-            let shortlist = &mut Shortlist::new(self.points, &self.scaled);
+            let shortlist = &mut self.shortlist();
             for (panel, out) in out.chunks_mut(SIDE).enumerate() {
                 let found = filter.candidates(points, panel);
-                let first = first + panel * SIDE;
-                self.level.dispatch(Decide { assign: self, first, found, shortlist, hard: &mut hard, out });
+                let first = panel * SIDE;
+                self.level.dispatch(Decide {
+                    assign: self,
+                    rows,
+                    first,
+                    found,
+                    shortlist,
+                    hard: &mut hard,
+                    out,
+                });
             }
         } else {
-            hard.extend(first..first + out.len());
+            hard.extend(0..rows.len());
         }
         let mut panel = vec![[0.0; BLOCK]; self.points.dim()];
-        for rows in hard.chunks(BLOCK) {
+        for places in hard.chunks(BLOCK) {
+            let rows = &places.iter().map(|&place| rows[place]).collect::<Vec<_>>();
             let Self { points, centroids, ref tiles, .. } = *self;
             let ids = self.level.dispatch(AssignPanel { points, rows, panel: &mut panel, tiles, centroids });
-            for (&row, id) in rows.iter().zip(ids) {
-                out[row - first] = id;
+            for (&place, id) in places.iter().zip(ids) {
+                out[place] = id;
             }
         }
     }
@@ -70,6 +83,8 @@ impl<'a> Assign<'a> {
 /// Decides the rows of one panel but for the `hard` ones.
 struct Decide<'a, 's> {
     assign: &'a Assign<'a>,
+    rows: &'a [usize],
+    /// The place of the panel's first row in `rows`. `hard` gets places too.
     first: usize,
     found: &'a Candidates,
     shortlist: &'a mut Shortlist<'s>,
@@ -86,13 +101,13 @@ impl WithSimd for Decide<'_, '_> {
         let many = MANY.max(centroids.len() / points.dim() / 3);
         // The int8 filter has not read the f32 rows, so they are not in the cache.
         for lane in (0..self.out.len()).filter(|&lane| matches!(self.found.of(lane), Found::OneOf(_))) {
-            prefetch_lines(points.row(self.first + lane));
+            prefetch_lines(points.row(self.rows[self.first + lane]));
         }
         for (lane, out) in self.out.iter_mut().enumerate() {
-            let row = self.first + lane;
+            let row = self.rows[self.first + lane];
             match self.found.of(lane) {
                 Found::Decided(id) => *out = id,
-                Found::OneOf(count) if count as usize >= many => self.hard.push(row),
+                Found::OneOf(count) if count as usize >= many => self.hard.push(self.first + lane),
                 Found::OneOf(_) => {
                     *out = match self.shortlist.nearest(simd, row, self.found.ids(lane)) {
                         Some(id) => id,

@@ -111,9 +111,7 @@ impl<'a> Shortlist<'a> {
         row: usize,
         ids: impl Iterator<Item = u32>,
     ) -> Option<u32> {
-        for (out, &x) in self.row.iter_mut().zip(self.points.row(row)) {
-            *out = self.points.scaled(x);
-        }
+        self.load(row);
         let dim = self.row.len();
         let (mut least, mut second, mut nearest) = (f32::INFINITY, f32::INFINITY, 0);
         for id in ids {
@@ -123,6 +121,20 @@ impl<'a> Shortlist<'a> {
             least = least.min(distance);
         }
         self.bound.surely_less(least, second).then_some(nearest)
+    }
+
+    /// The squared distance of a scaled row from one centroid.
+    #[inline(always)]
+    pub(super) fn squared_distance<S: Simd>(&mut self, simd: S, row: usize, id: u32) -> f32 {
+        self.load(row);
+        squared_distance(simd, &self.row, &self.centroids[id as usize * self.row.len()..][..self.row.len()])
+    }
+
+    #[inline(always)]
+    fn load(&mut self, row: usize) {
+        for (out, &x) in self.row.iter_mut().zip(self.points.row(row)) {
+            *out = self.points.scaled(x);
+        }
     }
 }
 

@@ -68,7 +68,7 @@ impl WithSimd for Exact<'_> {
     type Output = ();
 
     #[inline(always)]
-    fn with_simd<S: Simd>(self, _: S) {
+    fn with_simd<S: Simd>(self, simd: S) {
         let Self { seeds, first, near, out } = self;
         let Seeds { rows, trials, .. } = *seeds;
         let dim = rows.points.dim();
@@ -90,7 +90,7 @@ impl WithSimd for Exact<'_> {
                 let pair = &group[lane.min(group.len() - 1)];
                 (row(pair), candidate(pair))
             });
-            for (pair, square) in group.iter().zip(squares(rows, &pairs)) {
+            for (pair, square) in group.iter().zip(squares(simd, rows, &pairs)) {
                 out[slot(pair)] = square;
             }
         }
@@ -100,15 +100,19 @@ impl WithSimd for Exact<'_> {
 /// D² of each pair of a row and a scaled candidate: one chain of fused multiply-adds of (x − c), in ascending
 /// dimension. Zeros leave it as it is.
 #[inline(always)]
-fn squares(rows: &Rows<'_>, pairs: &Pairs<'_>) -> [f32; ROWS] {
+fn squares<S: Simd>(simd: S, rows: &Rows<'_>, pairs: &Pairs<'_>) -> [f32; ROWS] {
     let mut sums = [0.0f32; ROWS];
-    let parts = Parts::new(pairs);
+    let (parts, factors) = (Parts::new(pairs), rows.points.factors());
+    let factors = [simd.splat_f32s(factors[0]), simd.splat_f32s(factors[1])];
     for part in 0..parts.len() {
         let [x, c] = parts.get(part);
         let mut differences = [[0.0; DEPTH]; ROWS];
         for row in 0..ROWS {
-            for i in 0..DEPTH {
-                differences[row][i] = rows.points.scaled(x[row][i]) - c[row][i];
+            // As a plain loop this is compiled to scalar code.
+            let out = S::as_mut_simd_f32s(&mut differences[row]).0;
+            let (x, c) = (S::as_simd_f32s(x[row]).0, S::as_simd_f32s(c[row]).0);
+            for v in 0..DEPTH / S::F32_LANES {
+                out[v] = simd.sub_f32s(simd.mul_f32s(simd.mul_f32s(x[v], factors[0]), factors[1]), c[v]);
             }
         }
         for differences in transposed(rows.level, differences.each_ref()) {

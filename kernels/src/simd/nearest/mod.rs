@@ -220,15 +220,17 @@ impl GreatestTwo {
         let known = known.zip(second.as_chunks_mut::<TOGETHER>().0).zip(ids.as_chunks_mut::<TOGETHER>().0);
         for (part, ((all_greatest, all_second), all_ids)) in known.enumerate() {
             let (mut greatest, mut second, mut ids) = (*all_greatest, *all_second, *all_ids);
-            for (id, keys) in (first..).zip(keys) {
-                let keys = S::as_simd_f32s(keys).0.as_chunks::<TOGETHER>().0[part];
-                let id = simd.splat_u32s(id);
-                for (at, key) in keys.into_iter().enumerate() {
+            let mut id = simd.splat_u32s(first);
+            for keys in keys {
+                let keys = &S::as_simd_f32s(keys).0.as_chunks::<TOGETHER>().0[part];
+                for at in 0..TOGETHER {
+                    let key = keys[at];
                     let greater = simd.less_than_f32s(greatest[at], key);
                     second[at] = simd.max_f32s(second[at], simd.min_f32s(greatest[at], key));
                     greatest[at] = simd.max_f32s(greatest[at], key);
                     ids[at] = simd.select_u32s(greater, id, ids[at]);
                 }
+                id = simd.add_u32s(id, simd.splat_u32s(1));
             }
             (*all_greatest, *all_second, *all_ids) = (greatest, second, ids);
         }

@@ -14,8 +14,8 @@ use crate::simd::search::{CorpusView, search};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
 use crate::types::{Codebook, DenseView, Metric, Neighbor, SearchOptions, Wanted, Watch};
 
-/// Rows of one task.
-const ROWS_PER_TASK: usize = 1024;
+/// Rows of one task: few enough that they are still in a near cache when they are scored.
+const ROWS_PER_TASK: usize = 256;
 /// From this many candidates on a row is cheaper to search for.
 const MANY: u32 = 16;
 
