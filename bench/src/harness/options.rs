@@ -234,10 +234,14 @@ fn device(text: &str) -> Result<Device, String> {
 }
 
 fn level(text: &str) -> Result<Level, String> {
-    match text {
-        "all" => Ok(Level::All),
-        name => name.parse().map(Level::One).map_err(|error: tensor_kernels::KernelError| error.to_string()),
+    if text == "all" {
+        return Ok(Level::All);
     }
+    let level: CpuLevel = text.parse().map_err(|error: tensor_kernels::KernelError| error.to_string())?;
+    if CpuLevel::from(level.isa()) != level {
+        return Err(format!("{level} is a finer level: use --isa all, or set TENSORCHAIN_ISA={level}"));
+    }
+    Ok(Level::One(level.isa()))
 }
 
 /// A name that is a plain file name.

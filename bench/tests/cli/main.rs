@@ -51,6 +51,7 @@ fn wrong_flags_are_refused_by_name() {
         ("--density", "NaN"),
         ("--threads", "0"),
         ("--isa", "sse9"),
+        ("--isa", "portable"),
         ("--seconds", "-1"),
         ("--seconds", "inf"),
         ("--save", "../elsewhere"),

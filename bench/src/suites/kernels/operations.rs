@@ -132,9 +132,13 @@ fn dense(bench: &mut Bench, rows: usize, dim: usize) -> Result<(), BenchError> {
     codebook_checks(bench, &bytes.codes()[..few * dim], dim)?;
     let nearest = Work::nearest("quantize", rows, dim, k);
     let learnt = Work::nearest("kmeans_stream", rows, dim, k).of("a batch of running means");
-    if bench.wants(&nearest) || bench.wants(&learnt) {
+    let predicted = Work::nearest("kmeans", rows, dim, k).of("predict");
+    if bench.wants(&nearest) || bench.wants(&learnt) || bench.wants(&predicted) {
         let book = Kernels::detect()?.kmeans(points, &options)?.value.codebook;
         beside_the_oracle(bench, &nearest, |kernels| Ok(kernels.quantize(&book, points)?.value))?;
+        beside_the_oracle(bench, &predicted, |kernels| {
+            Ok(kernels.kmeans_predict(&book, points.into())?.value)
+        })?;
         let stream = KMeansStream::new(book, StreamRate::Mean)?;
         beside_the_oracle(bench, &learnt, |kernels| {
             let mut stream = stream.clone();
@@ -157,9 +161,12 @@ fn dense(bench: &mut Bench, rows: usize, dim: usize) -> Result<(), BenchError> {
         let search = Work::search("search", queries, rows, dim);
         let (corpus, queries) = inputs::corpus_and_queries(rows, queries, dim)?;
         let (corpus, queries) = (corpus.view()?, queries.view()?);
-        beside_the_oracle(bench, &search, |kernels| {
-            Ok(kernels.search(corpus, queries, Metric::Dot, Wanted::Top(10))?.value)
-        })?;
+        let by_distance = Work { variant: search.variant.replace("dot", "l2"), ..search.clone() };
+        for (work, metric) in [(search, Metric::Dot), (by_distance, Metric::L2)] {
+            beside_the_oracle(bench, &work, |kernels| {
+                Ok(kernels.search(corpus, queries, metric, Wanted::Top(10))?.value)
+            })?;
+        }
     }
     Ok(())
 }
