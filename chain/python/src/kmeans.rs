@@ -15,7 +15,7 @@ use crate::rows::PyRows;
 pub(crate) struct Options<'py> {
     k: usize,
     metric: String,
-    random: bool,
+    init: String,
     centers: Option<PyRows<'py>>,
     weights: Option<PyReadonlyArray1<'py, f32>>,
     n_init: usize,
@@ -40,7 +40,8 @@ pub(crate) fn kmeans<'py>(
     fit.metric = options.metric.parse().map_err(Error::value)?;
     fit.init = match &options.centers {
         Some(centers) => KMeansInit::Given(centers.borrow()?.dense()?),
-        None if options.random => KMeansInit::Random,
+        None if options.init == "random" => KMeansInit::Random,
+        None if options.init == "sampled" => KMeansInit::Sampled,
         None => KMeansInit::PlusPlus,
     };
     fit.weights = options.weights.as_ref().map(PyReadonlyArray1::as_slice).transpose()?;

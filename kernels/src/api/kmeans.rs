@@ -1,12 +1,15 @@
 //! k-means with all its options, and the use of its centroids on other rows.
 
+use std::time::Instant;
+
 use rayon::prelude::*;
 
 use super::{Kernels, same_dim, same_len};
 use crate::accelerator::{Accelerator, Task};
+use crate::kmeans::draws::Draws;
 use crate::kmeans::{
-    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansPrediction, KMeansRows, SparsePoints, fit,
-    for_metric, quick_squared_distance,
+    DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows,
+    SparsePoints, fit, for_metric, quick_squared_distance, random_rows,
 };
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
@@ -18,6 +21,8 @@ use crate::{scalar, simd};
 const BATCH: usize = 1 << 16;
 /// The most values of the centroids of sparse rows: 2 GiB. A small sparse matrix can have any dimension.
 const MAX_CENTROID_VALUES: usize = 1 << 29;
+/// Rows of the sample of [`KMeansInit::Sampled`] for each centroid.
+const SAMPLE_PER_CENTROID: usize = 16;
 
 impl Kernels {
     /// [`kmeans`](Self::kmeans) with weights, restarts, a tolerance and a choice of first centroids, on f32, f16 or
@@ -48,6 +53,9 @@ impl Kernels {
         options: &KMeansFitOptions<'_>,
     ) -> Result<Run<KMeans>, KernelError> {
         options.check(rows.rows())?;
+        if matches!(options.init, KMeansInit::Sampled) && options.k > 0 {
+            return self.kmeans_from_samples(rows, options);
+        }
         let KMeansFitOptions { k, max_iterations, metric, .. } = *options;
         self.watched(|watch| {
             let job = || Job::new(self.level(), watch, rows, metric, options.init.centroids());
@@ -66,6 +74,31 @@ impl Kernels {
             )
         })?
         .transpose()
+    }
+
+    /// The best of the runs from [`KMeansInit::Sampled`].
+    fn kmeans_from_samples(
+        &self,
+        rows: KMeansRows<'_>,
+        options: &KMeansFitOptions<'_>,
+    ) -> Result<Run<KMeans>, KernelError> {
+        let (start, mut seeds) = (Instant::now(), Draws::new(options.seed));
+        let run = |seed| {
+            let options = KMeansFitOptions { seed, runs: 1, ..*options };
+            let job = |watch| Job::new(self.level(), watch, rows, options.metric, None);
+            let first = self.run_watched(|_, _| job(&self.watch)?.seed_on_sample(&options))?.value?;
+            let init = first.as_ref().map_or(KMeansInit::PlusPlus, |book| KMeansInit::Given(book.view()));
+            self.kmeans_fit(rows, &KMeansFitOptions { init, ..options })
+        };
+        let mut best = run(options.seed)?;
+        for _ in 1..options.runs {
+            let other = run(seeds.bits())?;
+            if other.value.inertia < best.value.inertia {
+                best = other;
+            }
+        }
+        best.info.elapsed = start.elapsed();
+        Ok(best)
     }
 
     /// The nearest centroid of each row. For the rows that trained the codebook, these are its assignments.
@@ -190,15 +223,10 @@ impl<'a> Job<'a> {
         options: &KMeansFitOptions<'_>,
         train: impl FnOnce(&Self, &[usize], &KMeansFitOptions<'_>) -> Result<KMeans, E>,
     ) -> Result<KMeans, E> {
-        let (all, dim) = (0..self.rows.rows(), self.rows.dim());
+        let all = 0..self.rows.rows();
         let weight = |row: usize| options.weights.map_or(1.0, |weights| weights[row]);
         let is_zero = self.rows.without_direction(self.metric);
-        let kept: Vec<usize> = all.clone().filter(|&row| weight(row) > 0.0 && !is_zero[row]).collect();
-        let got = options.k.min(kept.len()).saturating_mul(dim);
-        if matches!(self.rows, KMeansRows::Sparse(_)) && got > MAX_CENTROID_VALUES {
-            let what = "values in the centroids of sparse rows (k × dimension)";
-            return Err(KernelError::TooLarge { what, got, limit: MAX_CENTROID_VALUES }.into());
-        }
+        let kept = self.training_rows(options, &is_zero)?;
         // Equal weights give the clusters of no weights.
         let common = kept.first().map_or(1.0, |&row| weight(row));
         let differ = kept.iter().any(|&row| weight(row).to_bits() != common.to_bits());
@@ -214,6 +242,45 @@ impl<'a> Job<'a> {
             trained.assignments = Self { centroids, ..self }.predict()?.assignments;
         }
         Ok(trained)
+    }
+
+    /// The rows that have a weight and a direction, if their centroids are within the limit.
+    fn training_rows(
+        &self,
+        options: &KMeansFitOptions<'_>,
+        is_zero: &[bool],
+    ) -> Result<Vec<usize>, KernelError> {
+        let has_weight = |row: usize| options.weights.is_none_or(|weights| weights[row] > 0.0);
+        let kept: Vec<usize> =
+            (0..self.rows.rows()).filter(|&row| has_weight(row) && !is_zero[row]).collect();
+        let got = options.k.min(kept.len()).saturating_mul(self.rows.dim());
+        if matches!(self.rows, KMeansRows::Sparse(_)) && got > MAX_CENTROID_VALUES {
+            let what = "values in the centroids of sparse rows (k × dimension)";
+            return Err(KernelError::TooLarge { what, got, limit: MAX_CENTROID_VALUES });
+        }
+        Ok(kept)
+    }
+
+    /// The `k` first centroids by k-means++ on a sample; `None` if all rows must take part.
+    fn seed_on_sample(&self, options: &KMeansFitOptions<'_>) -> Result<Option<Codebook>, KernelError> {
+        let kept = self.training_rows(options, &self.rows.without_direction(self.metric))?;
+        let size = options.k.saturating_mul(SAMPLE_PER_CENTROID);
+        if size >= kept.len() {
+            return Ok(None);
+        }
+        let weights: Option<Vec<f32>> =
+            options.weights.map(|weights| kept.iter().map(|&row| weights[row]).collect());
+        let drawn = random_rows(kept.len(), weights.as_deref(), size, options.seed);
+        let mut sample: Vec<usize> = drawn.into_iter().map(|at| kept[at]).collect();
+        sample.sort_unstable();
+        let seeding = KMeansFitOptions {
+            init: KMeansInit::PlusPlus,
+            max_iterations: 0,
+            tolerance: 0.0,
+            weights: None,
+            ..*options
+        };
+        Ok(Some(self.train(&sample, &seeding)?.codebook).filter(|book| book.len() == options.k))
     }
 
     /// Clusters the rows `kept` on the CPU.

@@ -44,8 +44,11 @@ pub(crate) fn fit(
         let first = match (options.init, options.weights) {
             (KMeansInit::Given(_), _) => given.to_vec(),
             (KMeansInit::Random, weights) => points.gather(&random_rows(points.rows(), weights, k, seed)),
-            (KMeansInit::PlusPlus, None) => points.gather(&seed_rows(points, k, seed)),
-            (KMeansInit::PlusPlus, Some(weights)) => points.gather(&weighted_rows(points, weights, k, seed)),
+            // A sample is drawn before this is called, if one is of use.
+            (KMeansInit::PlusPlus | KMeansInit::Sampled, None) => points.gather(&seed_rows(points, k, seed)),
+            (KMeansInit::PlusPlus | KMeansInit::Sampled, Some(weights)) => {
+                points.gather(&weighted_rows(points, weights, k, seed))
+            }
         };
         let found = first.len() / dim;
         let mut trained = lloyd::iterate(points, first, found, options.max_iterations, is_settled);
@@ -97,7 +100,7 @@ fn drop_empty(trained: &mut Trained<f32>, dim: usize) {
 }
 
 /// `k` ≤ `rows` rows without replacement: those with the least exponential variates (Efraimidis and Spirakis 2006).
-fn random_rows(rows: usize, weights: Option<&[f32]>, k: usize, seed: u64) -> Vec<usize> {
+pub(crate) fn random_rows(rows: usize, weights: Option<&[f32]>, k: usize, seed: u64) -> Vec<usize> {
     let mut draws = Draws::new(seed);
     let mut keys: Vec<(f64, usize)> =
         (0..rows).map(|row| (-libm::log(1.0 - draws.unit()) / weight_of(weights, row), row)).collect();

@@ -198,3 +198,21 @@ fn training_reports_progress_and_can_be_cancelled() {
         assert_eq!(run.join().unwrap(), Err(KernelError::Cancelled));
     });
 }
+
+#[test]
+fn seeding_on_a_sample_agrees_and_finds_a_rare_row_when_it_must() {
+    let sampled =
+        |k| KMeansFitOptions { init: KMeansInit::Sampled, max_iterations: 0, ..KMeansFitOptions::new(k) };
+    let on_all = |k| KMeansFitOptions { init: KMeansInit::PlusPlus, ..sampled(k) };
+    let data = grid(600);
+    let rows = view(&data, DIM);
+    let first = fitted(rows, &sampled(8));
+    assert_eq!(first.codebook.len(), 8);
+    assert_ne!(first, fitted(rows, &on_all(8)));
+    assert_eq!(fitted(rows, &sampled(40)), fitted(rows, &on_all(40)), "the sample would be all rows");
+    assert!(fitted(rows, &KMeansFitOptions { runs: 6, ..sampled(8) }).inertia <= first.inertia);
+
+    let mut copies = vec![1.0; 5_000 * DIM];
+    copies[4_321 * DIM] = 9.0;
+    assert_eq!(fitted(view(&copies, DIM), &sampled(2)).codebook.len(), 2);
+}

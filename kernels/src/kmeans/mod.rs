@@ -22,7 +22,7 @@ pub(crate) use codes::{CodePoints, nearest as nearest_code, squared_distance, tr
 pub use codes::{KMeansCodes, KMeansCodesOptions};
 pub(crate) use dense::{DensePoints, for_metric, on_directions};
 pub use dense::{KMeans, KMeansOptions};
-pub(crate) use fit::fit;
+pub(crate) use fit::{fit, random_rows};
 pub(crate) use lloyd::Clusters;
 pub(crate) use nearest::{nearest, quick_squared_distance};
 pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
@@ -76,6 +76,18 @@ pub(crate) trait Points {
         out: &mut [Self::Weight],
         sums: &mut [<Self::Weight as Weight>::Sum],
     );
+
+    /// [`distances`](Self::distances) for a caller that keeps only the candidate with the least total of `sums`. One
+    /// that provably has a greater total may be given infinite distances.
+    fn distances_of_best(
+        &self,
+        candidates: &[usize],
+        nearest: &[Self::Weight],
+        out: &mut [Self::Weight],
+        sums: &mut [<Self::Weight as Weight>::Sum],
+    ) {
+        self.distances(candidates, nearest, out, sums);
+    }
 
     /// The nearest centroid of each row, exactly; ties to the lowest.
     fn assign(&self, centroids: &[Self::Value]) -> Vec<u32>;

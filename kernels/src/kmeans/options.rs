@@ -81,6 +81,9 @@ pub enum KMeansInit<'a> {
     Random,
     /// These `k` centroids. Each keeps its number, even if its cluster ends up empty.
     Given(DenseView<'a>),
+    /// Greedy k-means++ among 16 `k` rows, drawn as for `Random`. Its cost does not grow with the number of rows. All rows
+    /// take part where there are no more, or where the sample has fewer than `k` distinct ones.
+    Sampled,
 }
 
 impl<'a> KMeansInit<'a> {
@@ -88,7 +91,7 @@ impl<'a> KMeansInit<'a> {
     pub(crate) const fn centroids(self) -> Option<DenseView<'a>> {
         match self {
             Self::Given(centroids) => Some(centroids),
-            Self::PlusPlus | Self::Random => None,
+            Self::PlusPlus | Self::Random | Self::Sampled => None,
         }
     }
 }

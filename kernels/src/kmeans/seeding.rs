@@ -181,7 +181,7 @@ impl<'a, P: Points + ?Sized> Search<'a, P> {
         let trials = candidates.len();
         let distances = &mut self.distances[..self.nearest.len() * trials];
         let potentials = &mut self.potentials[..self.sums.len() * trials];
-        self.points.distances(candidates, &self.nearest, distances, potentials);
+        self.points.distances_of_best(candidates, &self.nearest, distances, potentials);
 
         let total = |trial: usize| {
             potentials.iter().skip(trial).step_by(trials).copied().fold(Default::default(), P::Weight::join)

@@ -100,6 +100,17 @@ impl Points for Rows<'_> {
         });
     }
 
+    fn distances_of_best(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
+        let trials = candidates.len();
+        if trials == 1 || !Seeds::new(self, candidates).distances_of_best(nearest, out) {
+            return self.distances(candidates, nearest, out, sums);
+        }
+        let tasks = nearest.par_chunks(TASK).zip(out.par_chunks(TASK * trials));
+        tasks.zip(sums.par_chunks_exact_mut(trials)).for_each(|((nearest, distances), sums)| {
+            self.level.dispatch(Potentials { nearest, distances, sums });
+        });
+    }
+
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {
         let assign = Assign::new(self.level, &self.points, &self.frame, centroids);
         let mut assignments = vec![0; self.rows()];
@@ -176,8 +187,10 @@ impl WithSimd for Mean<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kmeans::draws::Draws;
     use crate::kmeans::{BLOCK, nearest};
     use crate::platform::cpu_level::CpuLevel;
+    use crate::simd::nearest::{ByteCentroids, perhaps_gains};
     use crate::types::Metric;
     use proptest::prelude::*;
 
@@ -197,6 +210,63 @@ mod tests {
             prop_oneof![-1.0f32..1.0, (-9i8..9).prop_map(|n| 1.0 + f32::from(n) * 1e-4)],
             dim * rows,
         )
+    }
+
+    /// Rows that are their own codes, as each has ±127 and their mean is 0, so that the bounds have almost no slack.
+    fn whole_codes(dim: usize) -> Vec<f32> {
+        let mut draws = Draws::new(5);
+        let half: Vec<f32> = (0..700 * dim)
+            .map(|at| if at % dim == 0 { 127.0 } else { draws.below(255) as f32 - 127.0 })
+            .collect();
+        half.iter().copied().chain(half.iter().map(|x| -x)).collect()
+    }
+
+    #[test]
+    fn a_candidate_is_skipped_only_if_it_loses() {
+        packed(&whole_codes(9), 9, |isa, rows| {
+            let (padded, trials, mut skipped) = (rows.rows().next_multiple_of(BLOCK), 7, 0);
+            let (mut nearest, mut first) = (vec![f32::INFINITY; rows.rows()], vec![0.0; padded]);
+            nearest.resize(padded, 0.0);
+            rows.distances(&[0], &nearest, &mut first, &mut [0.0; 2]);
+            nearest.iter_mut().zip(first).for_each(|(nearest, first)| *nearest = nearest.min(first));
+            for round in 0..20 {
+                let candidates: Vec<usize> = (0..trials).map(|trial| 700 + round * trials + trial).collect();
+                let (mut out, mut all, mut some) = (vec![0.0; padded * trials], [0.0; 14], [0.0; 14]);
+                rows.distances(&candidates, &nearest, &mut out, &mut all);
+                rows.distances_of_best(&candidates, &nearest, &mut out, &mut some);
+                let totals =
+                    |sums: [f64; 14]| std::array::from_fn::<f64, 7, _>(|trial| sums[trial] + sums[7 + trial]);
+                let (all, some) = (totals(all), totals(some));
+                let least = all.into_iter().fold(f64::INFINITY, f64::min);
+                for (all, some) in all.into_iter().zip(some) {
+                    assert!(some == all || some > all && all > least, "{isa}, round {round}");
+                    skipped += usize::from(some > all);
+                }
+            }
+            assert!(skipped >= 100, "{isa}: only {skipped} of 120 losers");
+        });
+    }
+
+    #[test]
+    fn the_bound_on_a_gain_holds_and_is_nearly_reached() {
+        packed(&whole_codes(9), 9, |isa, rows| {
+            let (points, to_frame) = (&rows.points, DensePoints::unscaled_square());
+            let square = |row: usize, other: usize| {
+                let pairs = points.row(row).iter().zip(points.row(other));
+                let differences = pairs.map(|(&x, &c)| points.scaled(x) - points.scaled(c));
+                differences.fold(0.0f32, |sum, difference| difference.mul_add(difference, sum)) * to_frame
+            };
+            let squares: Vec<f32> = (0..TASK).map(|row| square(row, 0)).collect();
+            let candidates = ByteCentroids::round(&rows.frame, true, (700..720).map(|row| points.row(row)));
+            for (candidate, bound) in
+                (700..).zip(perhaps_gains(rows.level, &rows.bytes[0], &candidates, &squares))
+            {
+                let gain: f64 = (0..TASK)
+                    .map(|row| (f64::from(squares[row]) - f64::from(square(row, candidate))).max(0.0))
+                    .sum();
+                assert!((gain..gain * 1.01).contains(&bound.most), "{isa}: {gain}, {}", bound.most);
+            }
+        });
     }
 
     proptest! {

@@ -46,7 +46,8 @@ def kmeans(
         k: Clusters, at most as many as rows.
         metric: ``l2``, or ``cosine`` to cluster the rows' directions.
         weights: A weight of at least 0 for each row.
-        init: ``k-means++``, ``random``, or the `k` first centres.
+        init: ``k-means++``, ``sampled`` (k-means++ on 16 rows for each centre, which is faster), ``random``, or the
+            `k` first centres.
         n_init: Runs from different first centres. The one with the least inertia is returned.
         max_iter: The most iterations of each run.
         tol: A run ends once the centres' squared movement is at most this share of the columns' mean variance.
@@ -68,7 +69,7 @@ def kmeans(
     options = {
         "k": k,
         "metric": choice("metric", metric, ("l2", "cosine")),
-        "random": centers is None and choice("init", init, ("k-means++", "random")) == "random",
+        "init": choice("init", init, ("k-means++", "random", "sampled")) if centers is None else "",
         "centers": centers,
         "weights": None if weights is None else _weights(weights, rows.rows),
         "n_init": integer("n_init", n_init, 1),

@@ -4,17 +4,22 @@
 use std::ops::Range;
 
 use pulp::{Simd, WithSimd};
+use rayon::prelude::*;
 
 use super::Rows;
-use crate::kmeans::{BLOCK, DensePoints};
+use crate::kmeans::{BLOCK, DensePoints, TASK};
 use crate::simd::lanes::{DEPTH, Pairs, Parts, ROWS, transposed};
-use crate::simd::nearest::{ByteCentroids, BytePoints, perhaps_nearer};
+use crate::simd::nearest::{ByteCentroids, BytePoints, Gain, perhaps_gains, perhaps_nearer};
 use crate::simd::stream::prefetch;
 
 /// Lines of a row that are asked for; the processor sees by itself that more are wanted.
 const LINES: usize = 16;
 /// Values of a cache line.
 const LINE: usize = 16;
+
+/// The share of the sum of D² by which a candidate must be behind to lose. An f64 sum of at most 2³² terms that are not
+/// negative is off by less than 2⁻²¹ of itself, and four such sums are compared.
+const MARGIN: f64 = 1.0 / (1 << 19) as f64;
 
 /// The candidates of one seed.
 pub(super) struct Seeds<'a> {
@@ -32,6 +37,46 @@ impl<'a> Seeds<'a> {
         let bytes = (!rows.bytes.is_empty()).then(|| ByteCentroids::round(&rows.frame, true, centroids()));
         let scaled = centroids().flatten().map(|&c| rows.points.scaled(c)).collect();
         Self { rows, trials: candidates.len(), scaled, bytes }
+    }
+
+    /// Fills `out` for the candidates that may take the most off the sum of `nearest`, and leaves the others' distances
+    /// infinite. Returns `false`, and fills nothing, where the rows have no bytes.
+    ///
+    /// Candidates are computed in descending order of their bounds, until a bound is below a gain that is known.
+    pub(super) fn distances_of_best(&self, nearest: &[f32], out: &mut [f32]) -> bool {
+        let (Some(bytes), Rows { level, bytes: points, .. }) = (&self.bytes, self.rows) else { return false };
+        let (trials, to_frame) = (self.trials, DensePoints::unscaled_square());
+        let nearest = &nearest[..self.rows.points.rows()];
+        let bound = |((nearest, points), out): ((&[f32], &BytePoints), &mut [f32])| {
+            out.fill(f32::INFINITY);
+            let squares: Vec<f32> = nearest.iter().map(|&square| square * to_frame).collect();
+            (perhaps_gains(*level, points, bytes, &squares), sum(nearest))
+        };
+        let tasks = nearest.par_chunks(TASK).zip(points).zip(out.par_chunks_mut(TASK * trials));
+        let (gains, totals): (Vec<Vec<Gain>>, Vec<f64>) = tasks.map(bound).unzip();
+        let margin = MARGIN * totals.iter().sum::<f64>();
+        let most =
+            |trial: usize| gains.iter().map(|gains| gains[trial].most).sum::<f64>() / f64::from(to_frame);
+        let mut order: Vec<(usize, f64)> = (0..trials).map(|trial| (trial, most(trial))).collect();
+        order.sort_by(|a, b| b.1.total_cmp(&a.1));
+        let mut best = 0.0f64;
+        for (trial, most) in order {
+            // A bound that is no number rules nothing out.
+            if most + margin < best {
+                continue;
+            }
+            let gain = |(task, (out, gains)): (usize, (&mut [f32], &Vec<Gain>))| {
+                let near: Vec<_> = gains[trial].rows.iter().map(|&row| (row, trial as u32)).collect();
+                level.dispatch(Exact { seeds: self, first: task * TASK, near: &near, out: &mut *out });
+                let gain = |pair: &(u32, u32)| {
+                    let before = nearest[task * TASK + pair.0 as usize];
+                    (f64::from(before) - f64::from(out[slot(pair, trials)])).max(0.0)
+                };
+                near.iter().map(gain).sum::<f64>()
+            };
+            best = best.max(out.par_chunks_mut(TASK * trials).zip(&gains).enumerate().map(gain).sum());
+        }
+        true
     }
 
     /// Fills the blocks `out` of the rows `rows`, whose bytes are `points` and which have `nearest` so far.
@@ -56,6 +101,19 @@ impl<'a> Seeds<'a> {
     }
 }
 
+/// The sum in f64, in any order.
+fn sum(values: &[f32]) -> f64 {
+    let (blocks, rest) = values.as_chunks::<8>();
+    let add = |sums: [f64; 8], block: &[f32; 8]| std::array::from_fn(|i| sums[i] + f64::from(block[i]));
+    blocks.iter().fold([0.0; 8], add).into_iter().chain(rest.iter().copied().map(f64::from)).sum()
+}
+
+/// Where the distance of a row of a task from a candidate is written.
+#[inline(always)]
+const fn slot(&(row, trial): &(u32, u32), trials: usize) -> usize {
+    (row as usize / BLOCK * trials + trial as usize) * BLOCK + row as usize % BLOCK
+}
+
 /// Computes the distances of the pairs `near` of a row, counted from `first`, and a candidate.
 struct Exact<'a> {
     seeds: &'a Seeds<'a>,
@@ -74,10 +132,6 @@ impl WithSimd for Exact<'_> {
         let dim = rows.points.dim();
         let row = |&(row, _): &(u32, u32)| rows.points.row(first + row as usize);
         let candidate = |&(_, trial): &(u32, u32)| &seeds.scaled[trial as usize * dim..][..dim];
-        let slot = |&(row, trial): &(u32, u32)| {
-            let (row, trial) = (row as usize, trial as usize);
-            (row / BLOCK * trials + trial) * BLOCK + row % BLOCK
-        };
         for (group, next) in near.chunks(ROWS).zip(near.chunks(ROWS).skip(1).chain([&[][..]])) {
             // Rows lie far apart: the next ones are asked for in time.
             for pair in next {
@@ -91,7 +145,7 @@ impl WithSimd for Exact<'_> {
                 (row(pair), candidate(pair))
             });
             for (pair, square) in group.iter().zip(squares(simd, rows, &pairs)) {
-                out[slot(pair)] = square;
+                out[slot(pair, trials)] = square;
             }
         }
     }

@@ -31,7 +31,7 @@ use super::tile::{self, Dots, Next, SIDE};
 use crate::platform::isa::Level;
 pub(crate) use centroids::ByteCentroids;
 use centroids::{Centroid, RowTerms};
-pub(crate) use farther::perhaps_nearer;
+pub(crate) use farther::{Gain, perhaps_gains, perhaps_nearer};
 pub(crate) use points::{BytePoints, Frame, unit_exponent};
 
 /// Unit roundoff of f32.

@@ -15,6 +15,9 @@ use crate::simd::stream::prefetch;
 /// If more than one word in this many has a rest, widening is faster.
 const WORDS_PER_REST: usize = 5;
 
+/// Bytes of four columns of a panel.
+const QUAD_BYTES: usize = 4 * SIDE;
+
 /// A block as the sum of two, neither of which can saturate.
 #[derive(Debug)]
 pub(super) struct Split {
@@ -98,34 +101,68 @@ pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut 
     }
 }
 
-/// `R` rows, a divisor of 32, with two vectors of the panel at a time. Rows after the last are the block's padding.
+/// `R` rows at a time, a divisor of 32, and then the others: k-means tries about nine rows in each pass.
+#[inline(always)]
+fn in_steps<S: Madd, const R: usize>(simd: S, left: Block<'_>, vectors: &[[S::Words; 2]], dots: &mut Dots) {
+    let (steps, bytes) = (left.rows.div_ceil(R), size_of_val(vectors));
+    for (number, first) in (0..left.rows).step_by(R).enumerate() {
+        // With few rows memory sets the pace, so every step fetches its share of the next panel.
+        let ahead = if (2..=4).contains(&steps) {
+            Ahead { start: bytes + number * bytes / steps, pace: QUAD_BYTES / steps }
+        } else {
+            Ahead { start: AHEAD, pace: QUAD_BYTES }
+        };
+        match left.rows - first {
+            1 => step::<S, 1>(simd, left, first, vectors, ahead, dots),
+            2 => step::<S, 2>(simd, left, first, vectors, ahead, dots),
+            3 => step::<S, 3>(simd, left, first, vectors, ahead, dots),
+            _ => step::<S, R>(simd, left, first, vectors, ahead, dots),
+        }
+    }
+}
+
+/// What a step prefetches: `pace` bytes for each four columns, from `start` bytes after the beginning of the panel.
+#[derive(Clone, Copy)]
+struct Ahead {
+    start: usize,
+    pace: usize,
+}
+
+/// `R` rows from `first` on, with two vectors of the panel at a time. Rows after the last are the block's padding.
 #[inline(always)]
 #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-fn in_steps<S: Madd, const R: usize>(simd: S, left: Block<'_>, vectors: &[[S::Words; 2]], dots: &mut Dots) {
+fn step<S: Madd, const R: usize>(
+    simd: S,
+    left: Block<'_>,
+    first: usize,
+    vectors: &[[S::Words; 2]],
+    ahead: Ahead,
+    dots: &mut Dots,
+) {
     let parts = SIDE / (2 * S::LANES);
-    for (first, dots) in (0..left.rows).step_by(R).zip(dots.as_chunks_mut::<R>().0) {
-        let rows = left.words::<R>(first, vectors.len() / parts);
-        for part in 0..parts {
-            let mut sums = [[S::Words::zeroed(); 2]; R];
-            for r in 0..R {
-                sums[r] = [load::<S>(&left.starts[first + r], 0); 2];
+    let rows = left.words::<R>(first, vectors.len() / parts);
+    for part in 0..parts {
+        let mut sums = [[S::Words::zeroed(); 2]; R];
+        for r in 0..R {
+            sums[r] = [load::<S>(&left.starts[first + r], 0); 2];
+        }
+        let mut wanted = ahead.start + part * ahead.pace / 2;
+        for (q, quad) in vectors.chunks_exact(parts).enumerate() {
+            let panel = quad[part];
+            prefetch(&vectors[0], wanted);
+            if S::LANES == 16 {
+                prefetch(&vectors[0], wanted + ahead.pace / 2);
             }
-            for (q, quad) in vectors.chunks_exact(parts).enumerate() {
-                let panel = quad[part];
-                prefetch(&quad[part][0], AHEAD);
-                if S::LANES == 16 {
-                    prefetch(&quad[part][1], AHEAD);
-                }
-                for r in 0..R {
-                    for v in 0..2 {
-                        sums[r][v] = simd.dot4(sums[r][v], panel[v], rows[r][q]);
-                    }
-                }
-            }
+            wanted += ahead.pace;
             for r in 0..R {
                 for v in 0..2 {
-                    store::<S>(&mut dots[r], 2 * part + v, sums[r][v]);
+                    sums[r][v] = simd.dot4(sums[r][v], panel[v], rows[r][q]);
                 }
+            }
+        }
+        for r in 0..R {
+            for v in 0..2 {
+                store::<S>(&mut dots[first + r], 2 * part + v, sums[r][v]);
             }
         }
     }

@@ -87,6 +87,8 @@ enum Init {
     PlusPlus,
     /// Random rows.
     Random,
+    /// k-means++ on 16 random rows for each centroid: faster on many rows.
+    Sampled,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum, Serialize)]
@@ -256,6 +258,7 @@ fn train(
         (Some(given), _) => KMeansInit::Given(given.view()),
         (None, Init::PlusPlus) => KMeansInit::PlusPlus,
         (None, Init::Random) => KMeansInit::Random,
+        (None, Init::Sampled) => KMeansInit::Sampled,
     };
     let control = Control::new();
     let progress = Progress::of_kernel(config, "k-means", &control);

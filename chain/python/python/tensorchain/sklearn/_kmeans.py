@@ -29,7 +29,7 @@ class KMeans(ClassNamePrefixFeaturesOutMixin, TransformerMixin, ClusterMixin, Ba
     A `random_state` gives the same clusters on every machine, though not those that scikit-learn finds with it.
 
     Args:
-        init: ``k-means++``, ``random`` or an array of `n_clusters` centroids.
+        init: ``k-means++``, ``sampled``, ``random`` or an array of `n_clusters` centroids.
         n_init: Runs, of which the best is kept. ``auto`` is 10 for ``random`` and otherwise 1.
         threads: As in `tensorchain.search`.
         device: As in `tensorchain.search`.
