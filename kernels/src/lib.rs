@@ -78,5 +78,5 @@ pub use types::{
     RowMask, Rule, ScoredPair, SearchOptions, SearchRows, SearchStats, Similarity, SparseBatch, SparseVec,
     Threshold, Thresholds, ThresholdsBuilder, Vectors, Wanted,
 };
-pub use types::{Control, Progress, SparseMetric};
+pub use types::{Control, FloatSlice, Progress, SparseMetric};
 pub use types::{PrefixFilterEstimate, SparseJoinExplanation, SparseJoinMethod, SparseJoinOptions};

@@ -46,6 +46,10 @@ fn check(index: &Index, model: &Model, queries: DenseView<'_>, wanted: Wanted) {
                 _ => index.search_filtered(kernels(), queries, metric, wanted, |id| id % every == 0),
             };
             let (found, expected) = (found.unwrap().value, expected.unwrap().value);
+            if let Wanted::Top(k) = wanted {
+                let listed = index.search_among(kernels(), queries, metric, Some(k), None, Some(&ids));
+                assert_eq!(listed.unwrap().value, found);
+            }
             assert_eq!(found.len(), expected.len());
             for (found, expected) in found.iter().zip(expected) {
                 let found: Vec<_> = found.iter().map(|hit| (hit.id, hit.score)).collect();

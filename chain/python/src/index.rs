@@ -1,18 +1,19 @@
 //! A dense or sparse index that Python threads can share.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::{PoisonError, RwLock};
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
-use tensor_kernels::{IndexError, Kernels, Run, SparseBatch, SparseIndex, Wanted};
+use tensor_kernels::{IndexError, Kernels, Run, SparseBatch, SparseIndex};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::memory::check_bytes;
 use crate::rows::{PyRows, Rows};
-use crate::search::{Lists, PyLists, in_batches, nearest};
+use crate::search::{Lists, PyLists, in_batches};
 
 /// Ids are returned as int64, with -1 for none.
 const MAX_ID: u64 = i64::MAX as u64;
@@ -46,47 +47,35 @@ impl Kind {
         only: Option<&[u64]>,
     ) -> Result<Run<Lists>> {
         let most = either!(self, index => index.len()).min(k.unwrap_or(usize::MAX));
-        let mut sorted = only.unwrap_or_default().to_vec();
-        sorted.sort_unstable();
-        let allows = |id| sorted.binary_search(&id).is_ok();
         match self {
             Self::Dense(index) => {
-                let Ok(wanted) =
-                    threshold.map_or(Ok(Wanted::Top(most)), |text| text.parse().map(Wanted::Within))
-                else {
-                    // The index takes only four decimal places, so other thresholds search a copy of its rows.
-                    let mut ids = self.ids();
-                    ids.retain(|&id| only.is_none() || allows(id));
-                    ids.sort_unstable();
-                    check_bytes(ids.len() * index.dim() * size_of::<f32>(), "the rows")?;
-                    let values = ids.iter().filter_map(|&id| index.get(id)).collect::<Vec<_>>().concat();
-                    let rows = Rows::from_dense("index", &values, index.dim());
-                    let threshold = threshold.map(str::parse).transpose()?;
-                    let mut run = nearest(kernels, rows, queries, metric, None, threshold)?;
-                    run.value.rename(&ids);
-                    return Ok(run);
-                };
-                let metric = metric.parse().map_err(Error::value)?;
+                let (metric, threshold) =
+                    (metric.parse().map_err(Error::value)?, threshold.map(str::parse).transpose()?);
                 in_batches(queries.count, most, |range| {
-                    let batch = queries.searchable_part(range)?;
-                    Ok(match only {
-                        None => index.search(kernels, batch, metric, wanted)?,
-                        Some(_) => index.search_filtered(kernels, batch, metric, wanted, allows)?,
-                    })
+                    Ok(index.search_among(
+                        kernels,
+                        queries.searchable_part(range)?,
+                        metric,
+                        k,
+                        threshold,
+                        only,
+                    )?)
                 })
             }
             Self::Sparse(index) => {
                 let (metric, all) = (metric.parse().map_err(Error::value)?, queries.sparse()?);
                 let threshold = threshold.map(str::parse).transpose()?;
+                let only: Option<HashSet<u64>> = only.map(|ids| ids.iter().copied().collect());
                 in_batches(queries.count, most, |range| {
                     let indptr = &all.indptr()[range.start..=range.end];
                     let span = indptr[0]..indptr[range.len()];
                     let indptr: Vec<usize> = indptr.iter().map(|end| end - span.start).collect();
                     let (indices, values) = (&all.indices()[span.clone()], &all.values()[span]);
                     let batch = SparseBatch::view(all.dim(), &indptr, indices, values)?;
-                    Ok(match only {
+                    Ok(match &only {
                         None => index.search(kernels, &batch, metric, k, threshold)?,
-                        Some(_) => index.search_filtered(kernels, &batch, metric, k, threshold, allows)?,
+                        Some(ids) => index
+                            .search_filtered(kernels, &batch, metric, k, threshold, |id| ids.contains(&id))?,
                     })
                 })
             }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use numpy::{PyReadonlyArray1, PyReadonlyArray2};
 use pyo3::prelude::*;
-use tensor_kernels::{ByteView, DenseView, HalfView, KernelError, SearchRows, SparseBatch, f16};
+use tensor_kernels::{ByteView, DenseView, FloatSlice, HalfView, KernelError, SearchRows, SparseBatch, f16};
 
 use crate::error::{Error, Result};
 
@@ -52,10 +52,6 @@ enum Values<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub(crate) const fn from_dense(name: &'a str, values: &'a [f32], dim: usize) -> Self {
-        Self { name, count: values.len() / dim, dim, values: Values::F32(values) }
-    }
-
     pub(crate) const fn is_sparse(&self) -> bool {
         matches!(self.values, Values::Csr(..))
     }
@@ -75,6 +71,15 @@ impl<'a> Rows<'a> {
     pub(crate) fn dense(&self) -> Result<DenseView<'a>> {
         let Values::F32(values) = self.values else { return Err(self.expected("dense float32")) };
         DenseView::new(values, self.count, self.dim).map_err(|error| self.locate(error, 0))
+    }
+
+    /// The values of dense floating-point rows, unchecked.
+    pub(crate) const fn floats(&self) -> Option<FloatSlice<'a>> {
+        match self.values {
+            Values::F32(values) => Some(FloatSlice::F32(values)),
+            Values::F16(values) => Some(FloatSlice::F16(values)),
+            Values::I8(_) | Values::Csr(..) => None,
+        }
     }
 
     /// Dense rows in the type that they are stored in.
@@ -107,7 +112,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Names the argument, and the row and column of a bad value. The error counts positions from `offset`.
-    fn locate(&self, error: KernelError, offset: usize) -> Error {
+    pub(crate) fn locate(&self, error: KernelError, offset: usize) -> Error {
         let KernelError::NonFinite { position } = error else {
             return Error::value(format!("{}: {error}", self.name));
         };

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use numpy::{IntoPyArray, PyArray1};
 use pyo3::prelude::*;
-use tensor_kernels::{Corpus, Hit, Kernels, Neighbor, Run, RunInfo, Threshold};
+use tensor_kernels::{Corpus, Hit, KernelError, Kernels, Neighbor, Run, RunInfo, Threshold};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -35,13 +35,6 @@ impl Lists {
         self.ids.extend(list.clone().map(|(id, _)| id.cast_signed()));
         self.scores.extend(list.map(|(_, score)| score));
         self.offsets.push((self.ids.len() as u64).cast_signed());
-    }
-
-    /// Replaces each row number by its id.
-    pub(crate) fn rename(&mut self, ids: &[u64]) {
-        for row in &mut self.ids {
-            *row = ids[row.cast_unsigned() as usize].cast_signed();
-        }
     }
 
     pub(crate) fn into_arrays(self, py: Python<'_>) -> PyLists<'_> {
@@ -114,7 +107,7 @@ pub(crate) fn search<'py>(
         .into_arrays(py))
 }
 
-pub(crate) fn nearest(
+fn nearest(
     kernels: &Kernels,
     corpus: Rows<'_>,
     queries: Rows<'_>,
@@ -131,8 +124,18 @@ pub(crate) fn nearest(
             Ok(kernels.search_sparse(&corpus, &batch, range, metric, k, threshold)?)
         });
     }
-    let (metric, rows) = (metric.parse().map_err(Error::value)?, corpus.searchable()?);
+    let metric = metric.parse().map_err(Error::value)?;
     let one_batch = queries.count <= first_batch(most);
+    if let Some(values) = corpus.floats().filter(|_| one_batch) {
+        return in_batches(queries.count, most, |range| {
+            let (shape, batch) = ((corpus.count, corpus.dim), queries.searchable_part(range)?);
+            kernels.search_slice(values, shape, batch, metric, k, threshold).map_err(|error| match error {
+                KernelError::NonFinite { .. } | KernelError::ZeroDimension => corpus.locate(error, 0),
+                other => other.into(),
+            })
+        });
+    }
+    let rows = corpus.searchable()?;
     let corpus = if one_batch { Corpus::unpacked(rows) } else { kernels.try_corpus(rows)?.value };
     in_batches(queries.count, most, |range| {
         Ok(kernels.search_with_stats(&corpus, queries.searchable_part(range)?, metric, k, threshold)?.0)

@@ -12,6 +12,8 @@ mod isa_setting;
 mod kmeans;
 mod pairs;
 mod search;
+#[cfg(test)]
+mod search_tests;
 mod sparse_join;
 mod sparse_search;
 

@@ -4,10 +4,17 @@ use super::{Kernels, same_dim};
 use crate::accelerator::{Accelerator, Request};
 use crate::corpus::Corpus;
 use crate::corpus::batching::BatchKey;
+use crate::platform::cpu_level::CpuLevel;
+use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::types::{
-    Goal, KernelError, Metric, Neighbor, SearchOptions, SearchRows, SearchStats, Threshold, Wanted,
+    FloatSlice, Goal, KernelError, Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats,
+    Threshold, Wanted,
 };
+use crate::{scalar, simd};
+
+/// For more queries, checking the values first is a small part of a search.
+const FEW_QUERIES: usize = 32;
 
 /// For each query its neighbours.
 type Answers = Vec<Vec<Neighbor>>;
@@ -80,8 +87,88 @@ impl Kernels {
             Some(mask) if mask.rows() != rows.rows() => {
                 Err(KernelError::LengthMismatch { what: "row mask", got: mask.rows(), expected: rows.rows() })
             }
-            _ => self.watched(|_| self.search_together(corpus, queries.for_metric(options.metric), options)),
+            _ => self.watched(|_| {
+                let mut run = self.search_together(corpus, queries.for_metric(options.metric), options);
+                options.metric.clamp_lists(&mut run.value);
+                run
+            }),
         }
+    }
+
+    /// [`search_with_stats`](Self::search_with_stats) in `rows × dim` values that are not checked yet, and are searched
+    /// only once.
+    ///
+    /// Making a view reads all values, which takes as long as searching them for a few queries. This checks them during
+    /// the search.
+    ///
+    /// ```
+    /// use tensor_kernels::{DenseView, FloatSlice, KernelError, Kernels, Metric};
+    /// let (kernels, query) = (Kernels::detect()?, DenseView::new(&[0.0, 2.0], 1, 2)?);
+    /// let nearest = |values| kernels.search_slice(FloatSlice::F32(values), (2, 2), query, Metric::L2, Some(1), None);
+    /// assert_eq!(nearest(&[1.0, 0.0, 0.0, 1.0])?.value[0][0].row, 1);
+    /// assert_eq!(nearest(&[1.0, 0.0, f32::NAN, 1.0]), Err(KernelError::NonFinite { position: 2 }));
+    /// # Ok::<(), KernelError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`DenseView::new`](crate::DenseView::new) and [`search`](Self::search).
+    pub fn search_slice<'a>(
+        &self,
+        values: FloatSlice<'_>,
+        (rows, dim): (usize, usize),
+        queries: impl Into<SearchRows<'a>>,
+        metric: Metric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+    ) -> Result<Run<Answers>, KernelError> {
+        let queries = queries.into();
+        let is_one_pass = (1..=FEW_QUERIES).contains(&queries.rows()) && queries.dim() == dim && k != Some(0);
+        if let (Some(level), Some(rows)) = (Level::open(self.level()), values.shaped(rows, dim))
+            && is_one_pass
+            && !self.may_accelerate()
+            && (metric == Metric::L2 || !has_zero_row(queries))
+        {
+            let spec = SearchSpec::new(metric, k, threshold);
+            let search = || simd::search::search_unchecked(level, rows, queries, spec);
+            if let Run { value: Some(mut value), info } = self.run_watched(|_, watch| watch.lend(search))? {
+                metric.clamp_lists(&mut value);
+                return Ok(Run { value, info });
+            }
+        }
+        let corpus = Corpus::unpacked(values.checked(rows, dim)?);
+        Ok(self.search_with_stats(&corpus, queries, metric, k, threshold)?.0)
+    }
+
+    /// [`search_corpus`](Self::search_corpus) for any goal. The caller has checked the shapes.
+    pub(crate) fn search_to_spec(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: SearchRows<'_>,
+        spec: SearchSpec<'_>,
+    ) -> Result<Run<Answers>, KernelError> {
+        if let Some(wanted) =
+            spec.goal.to_wanted().filter(|_| spec.limits.is_empty() || self.may_accelerate())
+        {
+            return self.search_corpus(
+                corpus,
+                queries,
+                &SearchOptions { metric: spec.metric, wanted, only: spec.only },
+            );
+        }
+        let search = || match Level::open(self.level()) {
+            Some(level) => simd::search::search_with_stats(level, corpus.view(), queries, spec),
+            None if self.level() == CpuLevel::Portable => {
+                simd::search::portable::search_with_stats(corpus.rows(), queries, spec)
+            }
+            None => scalar::search::search_with_stats(corpus.rows(), queries, spec),
+        };
+        let mut run = self.run_watched(|_, watch| watch.lend(search).0)?;
+        spec.metric.clamp_lists(&mut run.value);
+        Ok(run)
+    }
+
+    fn may_accelerate(&self) -> bool {
+        self.accelerated.as_ref().is_some_and(|accelerated| accelerated.may_be_asked())
     }
 
     /// For each query, every row at least as near as `threshold`: a dot product or cosine of at least that, or a
@@ -132,7 +219,7 @@ impl Kernels {
                 self.watch.lend(|| backend.search_with_stats(corpus, queries, metric, k, threshold))
             })
         };
-        let Run { value: (value, stats), info } =
+        let Run { value: (mut value, stats), info } =
             self.watched(|_| match (Goal { k, threshold }).to_wanted() {
                 None => on_cpu(),
                 Some(wanted) => {
@@ -145,6 +232,7 @@ impl Kernels {
                     self.run_accelerated(&Request::Search(corpus, queries, &options), on_device, on_cpu)
                 }
             })?;
+        metric.clamp_lists(&mut value);
         Ok((Run { value, info }, stats))
     }
 
@@ -179,6 +267,12 @@ impl Kernels {
             _ => search(queries),
         }
     }
+}
+
+/// By dot product and cosine, all rows tie for such a query, and no scan could drop any.
+fn has_zero_row(queries: SearchRows<'_>) -> bool {
+    let mut room = queries.room();
+    (0..queries.rows()).any(|query| queries.row(query, &mut room).iter().all(|&x| x == 0.0))
 }
 
 /// An empty corpus, or no queries, may have any dimension.

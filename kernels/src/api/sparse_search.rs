@@ -55,7 +55,10 @@ impl Kernels {
         if corpus.rows().rows() > 0 && !range.is_empty() {
             same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
         }
-        self.run_watched(|_, watch| search(corpus, queries, range, Goal::new(metric, k, threshold), watch))?
-            .transpose()
+        let goal = Goal::new(metric, k, threshold);
+        let mut run =
+            self.run_watched(|_, watch| search(corpus, queries, range, goal, watch))?.transpose()?;
+        metric.order().clamp_lists(&mut run.value);
+        Ok(run)
     }
 }

@@ -6,6 +6,7 @@ use self::batching::SearchBatcher;
 use crate::platform::isa::Level;
 use crate::simd::search::CorpusView;
 use crate::simd::search::coded::CodedPanels;
+use crate::simd::search::picks::Picks;
 use crate::simd::tile::DIM_LIMIT;
 #[cfg(feature = "gpu")]
 use crate::types::Residence;
@@ -42,7 +43,8 @@ impl<'a> Corpus<'a> {
     pub(crate) fn pack(level: Level, rows: SearchRows<'a>) -> Self {
         let watch = Watch::claim();
         watch.begin(rows.rows() as u64);
-        let packed = (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, 0..rows.rows(), &watch));
+        let packed =
+            (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, Picks::all(rows.rows()), &watch));
         Self::new(rows, packed)
     }
 

@@ -7,7 +7,7 @@ use crate::api::Kernels;
 use crate::corpus::Corpus;
 use crate::platform::aligned::AlignedBuf;
 use crate::run::Run;
-use crate::types::{DenseView, KernelError, MappedRows, Neighbor, SearchOptions, SearchRows};
+use crate::types::{DenseView, KernelError, MappedRows, Neighbor, SearchRows, SearchSpec};
 
 /// Smaller segments are searched unpacked: they fit in cache and are soon merged.
 const MIN_PACKED_ROWS: usize = 1_024;
@@ -26,14 +26,19 @@ impl Storage {
     }
 }
 
-type LazyCorpus<'a> = OnceLock<Corpus<'a>>;
+/// What searches compute from the rows, once.
+#[derive(Default)]
+struct Derived<'a> {
+    corpus: OnceLock<Corpus<'a>>,
+    greatest_magnitude: OnceLock<f32>,
+}
 
 self_cell::self_cell!(
     /// Rows together with the corpus that borrows them.
     pub(super) struct Dense {
         owner: Storage,
         #[not_covariant]
-        dependent: LazyCorpus,
+        dependent: Derived,
     }
 );
 
@@ -45,7 +50,7 @@ impl Rows for Dense {
         for (target, row) in values.chunks_exact_mut(dim).zip(rows) {
             target.copy_from_slice(row);
         }
-        Self::new(Storage::Memory { values, dim }, |_| OnceLock::new())
+        Self::new(Storage::Memory { values, dim }, |_| Derived::default())
     }
 
     fn row(&self, row: usize) -> &[f32] {
@@ -60,24 +65,34 @@ impl Rows for Dense {
 impl Dense {
     /// Uses the rows of a file in place.
     pub(super) fn mapped(rows: MappedRows) -> Self {
-        Self::new(Storage::Mapped(rows), |_| OnceLock::new())
+        Self::new(Storage::Mapped(rows), |_| Derived::default())
+    }
+
+    /// The greatest magnitude of any component.
+    pub(super) fn greatest_magnitude(&self) -> f32 {
+        self.with_dependent(|storage, derived| {
+            // Magnitudes order as their bits do; integers compare faster.
+            let of_row = |row: &[f32]| row.iter().fold(0, |greatest, x| x.abs().to_bits().max(greatest));
+            let greatest = || f32::from_bits(storage.view().iter().map(of_row).max().unwrap_or(0));
+            *derived.greatest_magnitude.get_or_init(greatest)
+        })
     }
 
     pub(super) fn search(
         &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
+        spec: SearchSpec<'_>,
     ) -> Result<Run<Vec<Vec<Neighbor>>>, KernelError> {
-        self.with_dependent(|storage, slot| match slot.get() {
-            Some(corpus) => kernels.search_corpus(corpus, queries, options),
+        self.with_dependent(|storage, Derived { corpus: slot, .. }| match slot.get() {
+            Some(corpus) => kernels.search_to_spec(corpus, queries, spec),
             None if storage.view().rows() < MIN_PACKED_ROWS => {
-                kernels.search_corpus(&Corpus::unpacked(storage.view()), queries, options)
+                kernels.search_to_spec(&Corpus::unpacked(storage.view()), queries, spec)
             }
             None => {
                 // Packed outside the lock: a pool thread that waits for packing may run another search of this segment.
                 let packed = kernels.try_corpus(storage.view())?.value;
-                kernels.search_corpus(slot.get_or_init(|| packed), queries, options)
+                kernels.search_to_spec(slot.get_or_init(|| packed), queries, spec)
             }
         })
     }

@@ -3,6 +3,7 @@
 mod dense_rows;
 mod error;
 mod file;
+mod merge;
 mod search;
 mod segment;
 mod segments;

@@ -1,16 +1,19 @@
 //! Searches every segment of an index and merges the results in exact order.
 
+use std::borrow::Cow;
 use std::time::Instant;
 
 use rayon::prelude::*;
 
 use super::Index;
-use super::segment::{Filter, Rows};
+use super::dense_rows::Dense;
+use super::merge::Merge;
+use super::segment::Segment;
 use crate::api::Kernels;
-use crate::backend::{Backend, ScalarBackend};
-use crate::corpus::Corpus;
 use crate::run::{Run, RunInfo};
-use crate::types::{DenseView, KernelError, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
+use crate::types::{
+    KernelError, Metric, Neighbor, RowMask, SearchOptions, SearchRows, SearchSpec, Threshold, Wanted,
+};
 
 /// One row found in an [`Index`]. Results are ordered nearest first, ties by the lower id.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -37,7 +40,8 @@ impl Index {
         metric: Metric,
         wanted: Wanted,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries.into(), SearchOptions::new(metric, wanted), None)
+        let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
+        self.search_masked(kernels, queries.into(), spec, |segment| segment.mask(&mut None))
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row.
@@ -64,79 +68,90 @@ impl Index {
         wanted: Wanted,
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        let options = SearchOptions::new(metric, wanted);
-        self.search_masked(kernels, queries.into(), options, Some(&mut filter))
+        let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
+        self.search_masked(kernels, queries.into(), spec, |segment| segment.mask(&mut Some(&mut filter)))
     }
 
-    fn search_masked(
+    /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be absent.
+    ///
+    /// The threshold may have any size and precision. Ids that the index does not hold are ignored.
+    ///
+    /// ```
+    /// use tensor_kernels::{DenseView, Index, Kernels, Metric};
+    /// let mut index = Index::new(1)?;
+    /// index.add(&[1, 2, 3], DenseView::new(&[1e-6, 2e-6, 3e-6], 3, 1)?)?;
+    /// let (kernels, query) = (Kernels::detect()?, DenseView::new(&[0.0], 1, 1)?);
+    /// let hits = index.search_among(&kernels, query, Metric::L2, None, Some("2.5e-6".parse()?), Some(&[2, 3]))?.value;
+    /// assert_eq!(hits[0].iter().map(|hit| hit.id).collect::<Vec<_>>(), [2]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// The queries have another dimension than the index.
+    pub fn search_among<'a>(
         &self,
         kernels: &Kernels,
+        queries: impl Into<SearchRows<'a>>,
+        metric: Metric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+        only: Option<&[u64]>,
+    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+        self.search_masked(kernels, queries.into(), SearchSpec::new(metric, k, threshold), |segment| {
+            match only {
+                Some(ids) => Some(Cow::Owned(segment.mask_of(ids))),
+                None => segment.mask(&mut None),
+            }
+        })
+    }
+
+    /// Searches the largest segment first. Each further one is asked only for rows that can join the results so far.
+    fn search_masked<'s>(
+        &'s self,
+        kernels: &Kernels,
         queries: SearchRows<'_>,
-        options: SearchOptions<'_>,
-        mut filter: Filter<'_>,
+        spec: SearchSpec<'_>,
+        mut mask: impl FnMut(&'s Segment<Dense>) -> Option<Cow<'s, RowMask>>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let start = Instant::now();
         if queries.rows() > 0 {
             self.segments.check_dim(queries.dim())?;
         }
         // The merge must rank by the same values as the segments do.
-        let queries = queries.for_metric(options.metric);
-        let mut runs = Vec::with_capacity(self.segments.list.len());
+        let queries = queries.for_metric(spec.metric);
+        let values =
+            if self.segments.list.len() > 1 { queries.gather(0..queries.rows()) } else { Vec::new() };
+        let merges: Vec<_> =
+            values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
+        let (mut known, mut info) = (vec![Vec::new(); queries.rows()], None);
         for segment in &self.segments.list {
-            let mask = segment.mask(&mut filter);
-            runs.push(segment.rows.search(
+            let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
+            let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
+            let only = mask(segment);
+            let run = segment.rows.search(
                 kernels,
                 queries,
-                &SearchOptions { only: mask.as_deref(), ..options },
-            )?);
+                SearchSpec { only: only.as_deref(), limits, ..spec },
+            )?;
+            info = info.or(Some(run.info));
+            let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
+                let hit = |near: Neighbor| Hit { id: segment.id(near.row as usize), score: near.score };
+                let found: Vec<Hit> = found.into_iter().map(hit).collect();
+                if known.is_empty() {
+                    *known = found;
+                } else if !found.is_empty() {
+                    *known = merges[query].join(known, &found);
+                }
+            };
+            kernels.run_watched(|_, watch| {
+                let lists = known.par_iter_mut().zip(run.value).enumerate();
+                lists.filter(|_| !watch.is_cancelled()).for_each(add);
+            })?;
         }
-        merge_runs(kernels, &runs, queries.rows(), start, |query, found| {
-            self.merge_results(found, &queries.gather(query..query + 1), options)
-        })
-    }
-
-    /// Merges one query's results, one list for each segment.
-    ///
-    /// Rounded scores cannot order rows that nearly tie, so the rows found are ranked again by the reference backend.
-    fn merge_results(&self, found: &[&[Neighbor]], query: &[f32], options: SearchOptions<'_>) -> Vec<Hit> {
-        let mut hits: Vec<(Hit, &[f32])> = Vec::new();
-        for (segment, neighbors) in self.segments.list.iter().zip(found) {
-            hits.extend(neighbors.iter().map(|near| {
-                let row = near.row as usize;
-                (Hit { id: segment.id(row), score: near.score }, segment.rows.row(row))
-            }));
-        }
-        if found.iter().filter(|neighbors| !neighbors.is_empty()).count() <= 1 {
-            return hits.into_iter().map(|(hit, _)| hit).collect();
-        }
-        hits.sort_unstable_by_key(|(hit, _)| hit.id);
-        let values = hits.iter().map(|&(_, row)| row).collect::<Vec<_>>().concat();
-        let corpus = Corpus::unpacked(DenseView::from_checked(&values, hits.len(), self.dim()));
-        let query = DenseView::from_checked(query, 1, self.dim());
-        let ranked = ScalarBackend.search(&corpus, query.into(), &options);
-        ranked.iter().flatten().map(|near| hits[near.row as usize].0).collect()
-    }
-}
-
-/// One run for a search that began at `start`, from those of the segments. `merge` is given a query and its list from
-/// each segment.
-pub(super) fn merge_runs(
-    kernels: &Kernels,
-    runs: &[Run<Vec<Vec<Neighbor>>>],
-    queries: usize,
-    start: Instant,
-    merge: impl Fn(usize, &[&[Neighbor]]) -> Vec<Hit> + Sync,
-) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-    let merged = kernels.run_watched(|_, watch| {
-        watch.begin(queries as u64);
-        let hits = |query: usize| {
-            watch.check()?;
-            watch.advance(1);
-            Ok(merge(query, &runs.iter().map(|run| &run.value[query][..]).collect::<Vec<_>>()))
+        let info = match info {
+            Some(info) => info,
+            None => kernels.run_watched(|_, _| ())?.info,
         };
-        (0..queries).into_par_iter().map(hits).collect::<Result<Vec<_>, KernelError>>()
-    });
-    let Run { value, info } = merged?.transpose()?;
-    let info = runs.first().map_or(info, |largest| largest.info);
-    Ok(Run { value, info: RunInfo { elapsed: start.elapsed(), ..info } })
+        Ok(Run { value: known, info: RunInfo { elapsed: start.elapsed(), ..info } })
+    }
 }

@@ -75,6 +75,14 @@ impl<R: Rows> Segment<R> {
         live.map(move |row| (self.ids[row], self.rows.row(row)))
     }
 
+    /// The live rows that have one of these ids.
+    pub(super) fn mask_of(&self, ids: &[u64]) -> RowMask {
+        let mut mask = RowMask::none(self.ids.len());
+        // The rows exist.
+        ids.iter().filter_map(|&id| self.find(id)).for_each(|row| _ = mask.allow(row));
+        mask
+    }
+
     /// The rows that a search may return: the live ones that pass the filter. `None` for all stored rows.
     pub(super) fn mask(&self, filter: &mut Filter<'_>) -> Option<Cow<'_, RowMask>> {
         let Some(passes) = filter else {

@@ -14,6 +14,7 @@ mod fetch;
 mod float;
 mod frame;
 pub(crate) mod join;
+pub(crate) mod picks;
 pub(crate) mod portable;
 mod queries;
 mod refine;
@@ -25,25 +26,30 @@ pub(crate) mod splitter;
 mod terms;
 mod wide;
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use rayon::prelude::*;
 
 use self::coded::CodedPanels;
+use self::picks::Picks;
 use self::scan::Scan;
 use self::shortlist::Shortlist;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::simd::tile::{DIM_LIMIT, SIDE};
-use crate::types::{Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats, Watch};
+use crate::types::{
+    Metric, Neighbor, RowMask, SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Watch,
+};
 
 /// From this many queries on, rows that are scanned only once are worth packing: coding a row takes about as long as
 /// this many f32 dot products.
 const MANY_QUERIES: usize = 64;
 /// Up to this many queries a scan is limited by memory, so reading a quarter of the bytes beats the fastest products.
 const FEW_QUERIES: usize = 8;
-/// Fewer rows than this fit a cache, and the f32 scan ends before packing would.
-const MANY_ROWS: usize = 4_096;
+/// With fewer pairs of a query and a row, or fewer rows, the f32 scan ends before packing and coding the queries would.
+const MANY_PAIRS: usize = 1 << 18;
+const MANY_ROWS: usize = 512;
 /// Bytes of codes that are packed at a time from a corpus that is not kept.
 const PIECE_BYTES: usize = 64 << 20;
 /// What the shortlists of one batch of queries should take, in all threads together.
@@ -81,13 +87,13 @@ pub(crate) fn search_with_stats(
     let is_negative_radius =
         spec.metric == Metric::L2 && spec.goal.threshold.is_some_and(|t| t.to_f64() < 0.0);
     // An empty corpus may have any dimension.
-    if spec.goal.k == Some(0) || is_negative_radius || corpus.rows.rows() == 0 {
+    if spec.goal.k == Some(0) || is_negative_radius || search.picks().len() == 0 {
         answers.resize(queries.rows(), Vec::new());
     } else {
         let (batch, mut room) = (search.batch(), Vec::new());
         for first in (0..queries.rows()).step_by(batch).take_while(|_| !search.watch.is_cancelled()) {
             let range = first..(first + batch).min(queries.rows());
-            answers.extend(search.answer(&fetch::rows(level, queries, range, &mut room)));
+            answers.extend(search.answer(&search.queries(queries, range, &mut room)));
         }
     }
     let Counts { candidates, scored, exact, f32_queries } = search.counts;
@@ -99,6 +105,20 @@ pub(crate) fn search_with_stats(
         ..SearchStats::of(corpus.rows.rows(), &answers)
     };
     (answers, stats)
+}
+
+/// The same for a few queries in rows whose values nobody has checked; `None` if one is not finite. The f32 scan sees
+/// that in its sums, so the rows are read once.
+pub(crate) fn search_unchecked(
+    level: Level,
+    rows: SearchRows<'_>,
+    queries: SearchRows<'_>,
+    spec: SearchSpec<'_>,
+) -> Option<Vec<Vec<Neighbor>>> {
+    let search = Search::new(level, CorpusView { rows, coded: None }, queries, spec);
+    let (queries, mut room) = (queries.for_metric(spec.metric), Vec::new());
+    let answers = float::search(&search, &search.queries(queries, 0..queries.rows(), &mut room));
+    (!search.met_non_finite.into_inner()).then_some(answers)
 }
 
 /// The result, given for each query all rows that may be wanted. A query without such a list is searched for here.
@@ -113,10 +133,19 @@ pub(crate) fn among(
     let queries = queries.for_metric(options.metric);
     let search = Search::new(level, corpus, queries, options.into());
     let mut room = Vec::new();
-    let queries = fetch::rows(level, queries, 0..queries.rows(), &mut room);
-    let nearest = |(query, rows): (&&[f32], Option<Vec<u32>>)| Some(search.nearest_among(query, &rows?));
+    let queries = search.queries(queries, 0..queries.rows(), &mut room);
+    let nearest =
+        |(query, rows): (&Query<'_>, Option<Vec<u32>>)| Some(search.nearest_among(query.values, &rows?));
     let answers = queries.par_iter().zip(candidates).map(nearest).collect();
     complete(answers, &queries, |open| search.answer(open))
+}
+
+/// One query of a batch.
+#[derive(Clone, Copy)]
+struct Query<'a> {
+    values: &'a [f32],
+    /// A score that every wanted row reaches.
+    limit: Option<f64>,
 }
 
 /// One search call: what all its stages share.
@@ -124,11 +153,15 @@ struct Search<'a> {
     level: Level,
     rows: SearchRows<'a>,
     coded: Option<&'a CodedPanels>,
+    /// The rows that the mask allows, if the scans visit only those. `coded` is then `None`.
+    listed: Option<Vec<u32>>,
     /// Its `k`, if any, is below the number of rows.
     spec: SearchSpec<'a>,
     /// Whether every component of the queries is an integer that fits a signed byte.
     has_byte_queries: bool,
     counts: Counts,
+    /// Set by the f32 scan, which then skips rows.
+    met_non_finite: AtomicBool,
     /// Progress counts pairs of a query and a row.
     watch: Watch,
 }
@@ -149,7 +182,32 @@ impl<'a> Search<'a> {
         watch.begin(queries.rows() as u64 * rows.rows() as u64);
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
         let has_byte_queries = queries.are_integers();
-        Self { level, rows, coded: corpus.coded, spec, has_byte_queries, counts: Counts::default(), watch }
+        let listed = spec.only.filter(|mask| corpus.coded.is_none() || listing_pays(mask, queries.rows()));
+        let (coded, listed) = (corpus.coded.filter(|_| listed.is_none()), listed.map(RowMask::to_rows));
+        let (counts, met_non_finite) = Default::default();
+        Self { level, rows, coded, listed, spec, has_byte_queries, counts, met_non_finite, watch }
+    }
+
+    /// The rows that the scans visit.
+    #[inline(always)]
+    fn picks(&self) -> Picks<'_> {
+        self.listed.as_deref().map_or(Picks::all(self.rows.rows()), Picks::Listed)
+    }
+
+    fn threshold(&self) -> Option<f64> {
+        self.spec.goal.threshold.map(Threshold::clamped)
+    }
+
+    /// Some of all queries. Those that are not stored as f32 are written to `room`.
+    fn queries<'q>(
+        &self,
+        all: SearchRows<'q>,
+        range: Range<usize>,
+        room: &'q mut Vec<f32>,
+    ) -> Vec<Query<'q>> {
+        let (values, threshold) = (fetch::rows(self.level, all, range.clone(), room), self.threshold());
+        let limit = |query: usize| self.spec.limits.get(query).copied().flatten().or(threshold);
+        range.zip(values).map(|(query, values)| Query { values, limit: limit(query) }).collect()
     }
 
     /// Queries that share one pass over the corpus: enough to pay for the pass, which costs more if it has to pack.
@@ -160,17 +218,20 @@ impl<'a> Search<'a> {
     }
 
     /// The result for one batch of queries.
-    fn answer(&self, queries: &[&[f32]]) -> Vec<Vec<Neighbor>> {
-        let answers = queries.iter().map(|query| self.answer_zero(query)).collect();
-        complete(answers, queries, |queries| {
-            if self.int8_pays(queries.len()) {
-                // Codes are padded to blocks of 64, and a row's terms take up to another block.
-                let row_bytes = self.rows.dim().next_multiple_of(64) + 64;
-                self.by_int8(queries, (PIECE_BYTES / row_bytes).next_multiple_of(SIDE))
-            } else {
-                float::search(self, queries)
-            }
-        })
+    fn answer(&self, queries: &[Query<'_>]) -> Vec<Vec<Neighbor>> {
+        let answers = queries.iter().map(|query| self.answer_zero(query.values)).collect();
+        complete(answers, queries, |queries| self.scan(queries, true))
+    }
+
+    /// The result by the faster of the two scans.
+    fn scan(&self, queries: &[Query<'_>], may_guess: bool) -> Vec<Vec<Neighbor>> {
+        if self.int8_pays(queries.len()) {
+            // Codes are padded to blocks of 64, and a row's terms take up to another block.
+            let row_bytes = self.rows.dim().next_multiple_of(64) + 64;
+            self.by_int8(queries, (PIECE_BYTES / row_bytes).next_multiple_of(SIDE), may_guess)
+        } else {
+            float::search(self, queries)
+        }
     }
 
     /// The result for a query of zeros, such as padding. By dot product and cosine all rows tie, so no scan could drop
@@ -183,28 +244,34 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// The int8 scan, and the f32 scan for queries that it gives up or guesses wrongly. A corpus that is not packed is
-    /// packed `piece` rows at a time, a multiple of 32.
-    fn by_int8(&self, queries: &[&[f32]], piece: usize) -> Vec<Vec<Neighbor>> {
-        let rows = self.rows.rows();
-        let mut known: Vec<_> = queries.iter().map(|_| Some(self.shortlist())).collect();
+    /// The int8 scan. Queries whose floor it guessed wrongly are scanned again, and those that it gives up go to the f32
+    /// scan. Rows that are not packed are packed `piece` at a time, a multiple of 32.
+    fn by_int8(&self, queries: &[Query<'_>], piece: usize, may_guess: bool) -> Vec<Vec<Neighbor>> {
+        let (picks, values) = (self.picks(), queries.iter().map(|query| query.values).collect::<Vec<_>>());
+        let mut known: Vec<_> = queries.iter().map(|query| Some(self.shortlist(query.limit))).collect();
         if let Some(packed) = self.coded {
-            known = Scan::new(self, queries, packed, 0).run(known);
+            known = Scan::new(self, &values, packed, picks).run(known, may_guess);
         } else {
-            for first in (0..rows).step_by(piece) {
-                let packed =
-                    CodedPanels::pack(self.level, self.rows, first..(first + piece).min(rows), &self.watch);
+            for first in (0..picks.len()).step_by(piece) {
+                let picks = picks.part(first..first + piece);
+                let packed = CodedPanels::pack(self.level, self.rows, picks, &self.watch);
                 if self.watch.is_cancelled() {
                     return Vec::new();
                 }
-                known = Scan::new(self, queries, &packed, first).run(known);
+                known = Scan::new(self, &values, &packed, picks).run(known, may_guess && first == 0);
             }
         }
+        let is_wrong: Vec<bool> =
+            known.iter_mut().map(|list| list.take_if(|list| !list.confirms_guesses()).is_some()).collect();
         let nearest = |(query, list): (&&[f32], Option<Shortlist>)| {
-            let mut list = list.filter(|_| !self.watch.is_cancelled())?;
-            list.confirms_guesses().then(|| self.nearest(query, list))?
+            self.nearest(query, list.filter(|_| !self.watch.is_cancelled())?)
         };
-        let answers = queries.par_iter().zip(known).map(nearest).collect();
+        let mut answers: Vec<_> = values.par_iter().zip(known).map(nearest).collect();
+        let wrong = || (0..queries.len()).filter(|&query| is_wrong[query]);
+        let again: Vec<_> = wrong().map(|query| queries[query]).collect();
+        if !again.is_empty() {
+            wrong().zip(self.scan(&again, false)).for_each(|(query, answer)| answers[query] = Some(answer));
+        }
         complete(answers, queries, |open| float::search(self, open))
     }
 
@@ -215,22 +282,33 @@ impl<'a> Search<'a> {
         match (self.coded, self.rows) {
             _ if self.rows.dim() >= DIM_LIMIT => false,
             (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,
-            (None, SearchRows::F32(rows)) => {
-                multiplies_bytes && queries >= MANY_QUERIES && rows.rows() >= MANY_ROWS
+            (None, SearchRows::F32(_) | SearchRows::Half(_)) => {
+                let rows = self.picks().len();
+                let are_many = queries >= MANY_QUERIES && rows >= MANY_ROWS && queries * rows >= MANY_PAIRS;
+                multiplies_bytes && are_many
             }
-            (_, SearchRows::Half(_) | SearchRows::Bytes(_)) => true,
+            (Some(_), SearchRows::Half(_)) | (_, SearchRows::Bytes(_)) => true,
         }
     }
+}
+
+/// Whether reading only the rows of a mask is faster than scanning every packed panel that has one of them.
+///
+/// The unit of cost is one int8 product of two rows. Fetching a packed row takes about 8 and an f32 row about 32; a product
+/// in f32 takes 3, and packing a row 100.
+fn listing_pays(mask: &RowMask, queries: usize) -> bool {
+    let ((rows, panels), queries) = (mask.counts(), queries.min(1_024));
+    rows * (32 + 3 * queries).min(100 + queries) < panels * SIDE * queries.max(8)
 }
 
 /// Fills the missing answers with what `search` returns for their queries.
 fn complete(
     answers: Vec<Option<Vec<Neighbor>>>,
-    queries: &[&[f32]],
-    search: impl FnOnce(&[&[f32]]) -> Vec<Vec<Neighbor>>,
+    queries: &[Query<'_>],
+    search: impl FnOnce(&[Query<'_>]) -> Vec<Vec<Neighbor>>,
 ) -> Vec<Vec<Neighbor>> {
     let open = queries.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
-    let open: Vec<&[f32]> = open.map(|(&query, _)| query).collect();
+    let open: Vec<_> = open.map(|(&query, _)| query).collect();
     let mut found = if open.is_empty() { Vec::new() } else { search(&open) }.into_iter();
     answers.into_iter().map(|answer| answer.or_else(|| found.next()).unwrap_or_default()).collect()
 }

@@ -107,6 +107,11 @@ impl<'a> HalfView<'a> {
         }
     }
 
+    /// Bits whose length the caller has checked.
+    pub(super) const fn from_checked(kind: HalfKind, bits: &'a [u16], rows: usize, dim: usize) -> Self {
+        Self { kind, bits, rows, dim }
+    }
+
     /// The format.
     #[must_use]
     pub const fn kind(&self) -> HalfKind {

@@ -21,6 +21,7 @@ mod dense_view;
 #[cfg(feature = "gpu")]
 mod device_cache;
 mod error;
+mod float_slice;
 mod half_view;
 mod int8_rows;
 mod key_sets;
@@ -65,6 +66,7 @@ pub(crate) use dense_view::check_dense;
 #[cfg(feature = "gpu")]
 pub(crate) use device_cache::Residence;
 pub use error::KernelError;
+pub use float_slice::FloatSlice;
 pub use half_view::{HalfKind, HalfRows, HalfView};
 pub use int8_rows::{Int8Mode, Int8Rows, Int8Scale};
 pub(crate) use int8_rows::{Mapping, scale_of};

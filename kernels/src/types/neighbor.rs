@@ -17,6 +17,34 @@ pub enum Metric {
     L2,
 }
 
+impl Metric {
+    /// Whether score `a` is that of a nearer row than score `b`.
+    #[inline]
+    pub(crate) fn is_nearer(self, a: f64, b: f64) -> bool {
+        if self == Self::L2 { a < b } else { a > b }
+    }
+
+    /// Replaces each score of a ranked list that is better than the one before it by that one.
+    ///
+    /// The order is exact and the scores are rounded, so they can disagree in their last digits. Clamping parts of a list
+    /// first does not change what clamping all of it gives.
+    pub(crate) fn clamp_scores<'a>(self, scores: impl Iterator<Item = &'a mut f64>) {
+        scores.reduce(|before, score| {
+            if self.is_nearer(*score, *before) {
+                *score = *before;
+            }
+            score
+        });
+    }
+
+    /// [`clamp_scores`](Self::clamp_scores) for each list.
+    pub(crate) fn clamp_lists(self, lists: &mut [Vec<Neighbor>]) {
+        for list in lists {
+            self.clamp_scores(list.iter_mut().map(|near| &mut near.score));
+        }
+    }
+}
+
 impl fmt::Display for Metric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
@@ -57,6 +85,7 @@ pub struct Neighbor {
     pub row: u32,
     /// Dot product, cosine or distance: sums in f64 in ascending dimension, the same on every backend. Equal
     /// rows that are not zero have a cosine of exactly 1. A score that rounding would put on the wrong side of the
-    /// search's threshold is replaced by the threshold.
+    /// search's threshold is replaced by the threshold, and one that it would make better than the score before it in its
+    /// list by that score.
     pub score: f64,
 }

@@ -31,8 +31,9 @@ impl RowMask {
     #[must_use]
     pub fn from_fn(rows: usize, mut allows: impl FnMut(usize) -> bool) -> Self {
         let mut mask = Self::none(rows);
-        for row in (0..rows).filter(|&row| allows(row)) {
-            mask.words[row / WORD] |= 1 << (row % WORD);
+        for (word, first) in mask.words.iter_mut().zip((0..rows).step_by(WORD)) {
+            *word =
+                (0..WORD.min(rows - first)).fold(0, |word, bit| word | u32::from(allows(first + bit)) << bit);
         }
         mask
     }
@@ -64,6 +65,25 @@ impl RowMask {
     #[must_use]
     pub fn allows(&self, row: usize) -> bool {
         self.words.get(row / WORD).is_some_and(|word| word >> (row % WORD) & 1 == 1)
+    }
+
+    /// Number of rows in the set, and of [words](Self::word) that have any.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        let add =
+            |(rows, words), &word: &u32| (rows + word.count_ones() as usize, words + usize::from(word != 0));
+        self.words.iter().fold((0, 0), add)
+    }
+
+    /// The rows in the set, in ascending order.
+    pub(crate) fn to_rows(&self) -> Vec<u32> {
+        let mut rows = Vec::new();
+        for (index, mut word) in self.words.iter().copied().enumerate() {
+            while word != 0 {
+                rows.push((index * WORD) as u32 + word.trailing_zeros());
+                word &= word - 1;
+            }
+        }
+        rows
     }
 
     /// The bits of rows 32 `word`, 32 `word` + 1, …

@@ -66,18 +66,20 @@ pub(crate) struct SearchSpec<'a> {
     pub(crate) metric: Metric,
     pub(crate) goal: Goal,
     pub(crate) only: Option<&'a RowMask>,
+    /// By query, or empty: a score that a row must reach to be of use to the caller. A search may leave out the others.
+    pub(crate) limits: &'a [Option<f64>],
 }
 
 impl<'a> From<&SearchOptions<'a>> for SearchSpec<'a> {
     fn from(options: &SearchOptions<'a>) -> Self {
-        Self { metric: options.metric, goal: options.wanted.into(), only: options.only }
+        Self { metric: options.metric, goal: options.wanted.into(), only: options.only, limits: &[] }
     }
 }
 
 impl SearchSpec<'_> {
     /// A search among all rows.
     pub(crate) const fn new(metric: Metric, k: Option<usize>, threshold: Option<Threshold>) -> Self {
-        Self { metric, goal: Goal { k, threshold }, only: None }
+        Self { metric, goal: Goal { k, threshold }, only: None, limits: &[] }
     }
 
     /// Whether the row may be found.

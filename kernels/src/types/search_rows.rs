@@ -90,6 +90,15 @@ impl<'a> SearchRows<'a> {
         }
     }
 
+    /// Whether a row is finite. Only those of a [`FloatSlice`](super::FloatSlice) may not be.
+    pub(crate) fn is_finite(&self, row: usize) -> bool {
+        match self {
+            Self::F32(rows) => rows.row(row).iter().all(|x| x.is_finite()),
+            Self::Half(rows) => rows.kind().is_finite(bytemuck::cast_slice(self.stored(row))),
+            Self::Bytes(_) => true,
+        }
+    }
+
     /// Whether two rows are stored with the same bits.
     pub(crate) fn are_identical(&self, a: usize, b: usize) -> bool {
         self.stored(a) == self.stored(b)

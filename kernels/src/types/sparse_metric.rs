@@ -30,6 +30,13 @@ impl From<Metric> for SparseMetric {
     }
 }
 
+impl SparseMetric {
+    /// A dense metric whose scores grow in the same direction.
+    pub(crate) fn order(self) -> Metric {
+        if self == Self::L2 { Metric::L2 } else { Metric::Dot }
+    }
+}
+
 impl fmt::Display for SparseMetric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {

@@ -2,13 +2,14 @@
 
 use std::time::Instant;
 
+use rayon::prelude::*;
+
 use super::SparseIndex;
 use crate::api::Kernels;
 use crate::exact::SparseRefiner;
 use crate::index::Hit;
-use crate::index::search::merge_runs;
 use crate::index::segment::{Filter, Rows};
-use crate::run::Run;
+use crate::run::{Run, RunInfo};
 use crate::shared::sparse_search::Goal;
 use crate::types::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
@@ -65,7 +66,9 @@ impl SparseIndex {
             runs.push(segment.rows.search(kernels, queries, Goal { only: mask.as_deref(), ..goal })?);
         }
         merge_runs(kernels, &runs, queries.rows(), start, |query, found| {
-            self.merge_results(found, queries.row(query), goal)
+            let mut hits = self.merge_results(found, queries.row(query), goal);
+            goal.metric.order().clamp_scores(hits.iter_mut().map(|hit| &mut hit.score));
+            hits
         })
     }
 
@@ -88,4 +91,27 @@ impl SparseIndex {
         let ranked = SparseRefiner::new(goal.metric, &rows, query).nearest(&all, goal.k, None);
         ranked.iter().map(|near| hits[near.row as usize].0).collect()
     }
+}
+
+/// One run for a search that began at `start`, from those of the segments. `merge` is given a query and its list from
+/// each segment.
+fn merge_runs(
+    kernels: &Kernels,
+    runs: &[Run<Vec<Vec<Neighbor>>>],
+    queries: usize,
+    start: Instant,
+    merge: impl Fn(usize, &[&[Neighbor]]) -> Vec<Hit> + Sync,
+) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+    let merged = kernels.run_watched(|_, watch| {
+        watch.begin(queries as u64);
+        let hits = |query: usize| {
+            watch.check()?;
+            watch.advance(1);
+            Ok(merge(query, &runs.iter().map(|run| &run.value[query][..]).collect::<Vec<_>>()))
+        };
+        (0..queries).into_par_iter().map(hits).collect::<Result<Vec<_>, KernelError>>()
+    });
+    let Run { value, info } = merged?.transpose()?;
+    let info = runs.first().map_or(info, |largest| largest.info);
+    Ok(Run { value, info: RunInfo { elapsed: start.elapsed(), ..info } })
 }

@@ -53,7 +53,8 @@ proptest! {
         for metric in [SparseMetric::Cosine, SparseMetric::Dot, SparseMetric::L2, SparseMetric::Jaccard] {
             for (every, threshold) in [(1, None), (2, None), (1, Some("0.5".parse().unwrap()))] {
                 let all: Vec<u32> = (0..ids.len() as u32).filter(|&row| ids[row as usize] % every == 0).collect();
-                let ranked = SparseRefiner::new(metric, &rows, queries.row(0)).nearest(&all, k, threshold);
+                let mut ranked = SparseRefiner::new(metric, &rows, queries.row(0)).nearest(&all, k, threshold);
+                metric.order().clamp_scores(ranked.iter_mut().map(|near| &mut near.score));
                 let expected: Vec<_> = ranked.iter().map(|near| (ids[near.row as usize], near.score)).collect();
                 let run = match every {
                     1 => index.search(&kernels, &queries, metric, Some(k), threshold),

@@ -27,7 +27,7 @@
 //! Rows and queries that are not ordinary, and all rows where η could pass 1/100, get an infinite error:
 //! they always go on to the next stage. So does a NaN, which ∞ times a zero norm gives.
 
-use crate::types::{Metric, Threshold};
+use crate::types::Metric;
 
 /// Unit roundoff of f32.
 const U: f64 = f32::EPSILON as f64 / 2.0;
@@ -107,13 +107,12 @@ pub(super) fn query_norm(squared_norm: f64) -> f32 {
     }
 }
 
-/// A key that no row as near as the threshold stays below; `squared_norm` is the query's.
+/// A key that no row with a score as near as `t` stays below; `square` is the query's squared norm.
 ///
 /// f64 sums of fewer than 2^32 terms and the few operations here are off by less than 2^-20 of the
 /// magnitudes involved.
 #[expect(clippy::cast_possible_truncation, reason = "the neighbour below the nearest f32 is no greater")]
-pub(super) fn least_key(metric: Metric, threshold: Threshold, squared_norm: f64) -> f32 {
-    let (t, square) = (threshold.clamped(), squared_norm);
+pub(super) fn least_key(metric: Metric, t: f64, square: f64) -> f32 {
     let (key, magnitude) = match metric {
         Metric::Dot => (t, t.abs()),
         Metric::Cosine => (t * square.sqrt(), t.abs() * square.sqrt()),

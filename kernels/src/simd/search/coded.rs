@@ -3,13 +3,13 @@
 //! A tail t (see [`frame`](super::frame)) is `scale · (codes + rest)`. The length of the rest is measured and rounded
 //! up; it tells the scan how far an integer product can be from the true one.
 
-use std::ops::Range;
 use std::sync::OnceLock;
 
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use super::frame::{Frame, Head};
+use super::picks::Picks;
 use super::terms::{Basis, PanelTerms};
 use super::{bounds, fetch, wide};
 use crate::platform::aligned::AlignedBuf;
@@ -45,16 +45,15 @@ pub(crate) struct CodedPanels {
 }
 
 impl CodedPanels {
-    /// Packs the rows of `range`; they become rows 0, 1, … Progress counts rows, which is little beside a search.
-    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, range: Range<usize>, watch: &Watch) -> Self {
-        let frame = Frame::find(level, rows, range.clone());
-        let (panels, coded) = BytePanels::pack_panels(range.len(), rows.dim(), |panel, codes, depth| {
+    /// Packs the picked rows; they become rows 0, 1, … Progress counts rows, which is little beside a search.
+    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, picks: Picks<'_>, watch: &Watch) -> Self {
+        let frame = Frame::find(level, rows, picks);
+        let (panels, coded) = BytePanels::pack_panels(picks.len(), rows.dim(), |panel, codes, depth| {
             if watch.is_cancelled() {
                 return [Coded::UNKNOWN; SIDE];
             }
             watch.advance(panel.len() as u64);
-            let range = range.start + panel.start..range.start + panel.end;
-            level.dispatch(EncodePanel { level, frame: &frame, rows, range, codes, depth })
+            level.dispatch(EncodePanel { level, frame: &frame, rows, picks: picks.part(panel), codes, depth })
         });
         Self { frame, panels, coded, terms: Default::default() }
     }
@@ -66,12 +65,12 @@ impl CodedPanels {
         self.panels.panels() * (self.panels.panel_bytes() + size_of::<[Coded; SIDE]>() + terms)
     }
 
-    /// What each panel adds to every pair. The packed rows are those of `rows` from `first` on.
+    /// What each panel adds to every pair. The packed rows are the `picks` of `rows`.
     pub(super) fn terms(
         &self,
         level: Level,
         rows: SearchRows<'_>,
-        first: usize,
+        picks: Picks<'_>,
         metric: Metric,
     ) -> &[PanelTerms] {
         let slot = match metric {
@@ -82,11 +81,11 @@ impl CodedPanels {
         if let Some(known) = slot.get() {
             return known;
         }
-        let (basis, range) = (Basis::new(&self.frame, rows.dim(), metric), first..first + self.panels.rows());
+        let basis = Basis::new(&self.frame, rows.dim(), metric);
         let terms = |(panel, coded): (usize, &[Coded; SIDE])| {
-            let range = fetch::panel_rows(&range, panel);
-            let heads = level.dispatch(Heads { level, frame: &self.frame, rows, range: range.clone() });
-            PanelTerms::new(&basis, &heads[..range.len()], coded)
+            let picks = picks.part(panel * SIDE..(panel + 1) * SIDE);
+            let heads = level.dispatch(Heads { level, frame: &self.frame, rows, picks });
+            PanelTerms::new(&basis, &heads[..picks.len()], coded)
         };
         // Not under the lock: a thread that waits for its part of the work may take up another search of this corpus.
         let computed = self.coded.par_iter().enumerate().map(terms).collect();
@@ -100,7 +99,7 @@ struct Heads<'a> {
     level: Level,
     frame: &'a Frame,
     rows: SearchRows<'a>,
-    range: Range<usize>,
+    picks: Picks<'a>,
 }
 
 impl WithSimd for Heads<'_> {
@@ -108,11 +107,11 @@ impl WithSimd for Heads<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
-        let Self { level, frame, rows, range } = self;
+        let Self { level, frame, rows, picks } = self;
         let mut heads = [Head::default(); SIDE];
         if frame.len() > 0 {
             let (mut room, mut vector) = (rows.room(), wide::vector(rows.dim()));
-            for (row, head) in range.zip(&mut heads) {
+            for (row, head) in picks.iter().zip(&mut heads) {
                 wide::widen(fetch::row(level, rows, row, &mut room), &mut vector);
                 *head = frame.head(simd, &vector);
             }
@@ -126,7 +125,7 @@ struct EncodePanel<'a> {
     level: Level,
     frame: &'a Frame,
     rows: SearchRows<'a>,
-    range: Range<usize>,
+    picks: Picks<'a>,
     codes: &'a mut [i8],
     depth: usize,
 }
@@ -136,10 +135,14 @@ impl WithSimd for EncodePanel<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
-        let Self { level, frame, rows, range, codes, depth } = self;
+        let Self { level, frame, rows, picks, codes, depth } = self;
         let (mut room, mut encoder) = (rows.room(), Encoder::new(frame, rows.dim(), Steps::UpTo(127.0)));
         let mut all = [Coded::default(); SIDE];
-        for ((row, codes), coded) in range.zip(codes.chunks_exact_mut(depth)).zip(&mut all) {
+        for (at, (codes, coded)) in codes.chunks_exact_mut(depth).zip(&mut all).enumerate() {
+            if matches!(picks, Picks::Listed(_)) && at + 1 < picks.len() {
+                fetch::prefetch_row(rows, picks.row(at + 1));
+            }
+            let row = picks.row(at);
             let codes = &mut codes[..rows.dim()];
             *coded = match rows {
                 SearchRows::Bytes(bytes) => copy_codes(bytes, row, codes),

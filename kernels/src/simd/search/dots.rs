@@ -5,6 +5,9 @@
 
 use pulp::Simd;
 
+use crate::simd::rounding::AHEAD;
+use crate::simd::stream::prefetch;
+
 /// Queries of a bundle. Their components lie side by side, so one component of a row meets all of them.
 pub(super) const BUNDLE: usize = 32;
 /// Dimensions that a bundle sums before it adds to the total: bounds the depth, and a bundle's slice stays in L1.
@@ -37,6 +40,37 @@ pub(super) fn squared_norm<S: Simd>(simd: S, row: &[f32]) -> f32 {
     }
     let [a, b, c, d] = sums;
     simd.reduce_sum_f32s(simd.add_f32s(simd.add_f32s(a, b), simd.add_f32s(c, d)))
+}
+
+/// Σ xᵢ² of a row that comes from memory, and its dot product with a query of its length, in one pass.
+#[inline(always)]
+pub(super) fn square_and_dot<S: Simd>(simd: S, row: &[f32], query: &[f32]) -> (f32, f32) {
+    let ((vectors, tail), (query, query_tail)) = (S::as_simd_f32s(row), S::as_simd_f32s(query));
+    let (mut squares, mut dots) = ([simd.splat_f32s(0.0); 2], [simd.splat_f32s(0.0); 2]);
+    if !tail.is_empty() {
+        let tail = simd.partial_load_f32s(tail);
+        squares[0] = simd.mul_f32s(tail, tail);
+        dots[0] = simd.mul_f32s(tail, simd.partial_load_f32s(query_tail));
+    }
+    let ((twos, rest), (query_twos, query_rest)) = (vectors.as_chunks::<2>(), query.as_chunks::<2>());
+    for (x, q) in twos.iter().zip(query_twos) {
+        prefetch(x, AHEAD);
+        if S::F32_LANES == 16 {
+            prefetch(&x[1], AHEAD);
+        }
+        for i in 0..2 {
+            squares[i] = simd.mul_add_f32s(x[i], x[i], squares[i]);
+            dots[i] = simd.mul_add_f32s(x[i], q[i], dots[i]);
+        }
+    }
+    for (&x, &q) in rest.iter().zip(query_rest) {
+        squares[0] = simd.mul_add_f32s(x, x, squares[0]);
+        dots[0] = simd.mul_add_f32s(x, q, dots[0]);
+    }
+    (
+        simd.reduce_sum_f32s(simd.add_f32s(squares[0], squares[1])),
+        simd.reduce_sum_f32s(simd.add_f32s(dots[0], dots[1])),
+    )
 }
 
 /// Dot products of one query with `R` rows of its length.

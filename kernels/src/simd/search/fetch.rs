@@ -1,11 +1,9 @@
 //! Reads rows of any element type as f32.
 
-use std::ops::Range;
-
 use crate::platform::isa::Level;
 use crate::simd::half::widen_block;
-use crate::simd::stream::prefetch_lines;
-use crate::simd::tile::SIDE;
+use crate::simd::rounding::AHEAD;
+use crate::simd::stream::{prefetch, prefetch_lines};
 use crate::types::SearchRows;
 
 /// [`SearchRows::row`], with 16-bit floats widened in SIMD.
@@ -33,13 +31,12 @@ pub(super) fn rows<'a>(
     }
     room.resize(indices.len() * rows.dim(), 0.0);
     let rooms = room.chunks_exact_mut(rows.dim().max(1));
-    indices.zip(rooms).map(|(index, room)| row(level, rows, index, room)).collect()
-}
-
-/// The rows of panel `panel` of the rows in `range`.
-pub(super) fn panel_rows(range: &Range<usize>, panel: usize) -> Range<usize> {
-    let first = range.start + panel * SIDE;
-    first..(first + SIDE).min(range.end)
+    let widen = |(index, room)| {
+        // Consecutive rows are the usual case.
+        rows.stored(index).iter().step_by(64).for_each(|line| prefetch(line, AHEAD));
+        row(level, rows, index, room)
+    };
+    indices.zip(rooms).map(widen).collect()
 }
 
 /// Starts loading a row that will be read next.

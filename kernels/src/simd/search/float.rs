@@ -5,15 +5,17 @@
 //! component at a time; a few queries are taken one by one along the row.
 
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
 
 use pulp::Simd;
 use rayon::prelude::*;
 
 use super::bounds::{self, RowTerms};
 use super::dots::{self, BUNDLE};
+use super::picks::spread;
 use super::shortlist::{self, Shortlist};
-use super::{Search, count, fetch};
-use crate::types::Neighbor;
+use super::{Query, Search, count, fetch};
+use crate::types::{Neighbor, SearchRows};
 
 /// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to
 /// stay in cache.
@@ -28,7 +30,7 @@ const BLOCK_ROWS: usize = 2_048;
 const ROWS_AT_ONCE: usize = 8;
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
-pub(super) fn search(search: &Search<'_>, queries: &[&[f32]]) -> Vec<Vec<Neighbor>> {
+pub(super) fn search(search: &Search<'_>, queries: &[Query<'_>]) -> Vec<Vec<Neighbor>> {
     if search.watch.is_cancelled() {
         return Vec::new();
     }
@@ -39,7 +41,7 @@ pub(super) fn search(search: &Search<'_>, queries: &[&[f32]]) -> Vec<Vec<Neighbo
 /// Queries that share one pass over the corpus.
 struct Group<'a> {
     search: &'a Search<'a>,
-    queries: &'a [&'a [f32]],
+    queries: &'a [Query<'a>],
     /// For each query its norm and its first floor; padded with zeros to whole bundles.
     norms: Vec<f32>,
     floors: Vec<f32>,
@@ -56,18 +58,23 @@ struct Progress {
     floors: Vec<f32>,
     /// Terms of the current block's rows.
     terms: Vec<RowTerms>,
+    /// Their dot products with the last query, if that is in no bundle.
+    last_dots: Vec<f32>,
+    /// Their values, unless they are stored as f32.
+    room: Vec<f32>,
 }
 
 impl<'a> Group<'a> {
-    fn new(search: &'a Search<'a>, queries: &'a [&'a [f32]]) -> Self {
-        let square = |query: &&[f32]| query.iter().map(|&x| f64::from(x) * f64::from(x)).sum();
+    fn new(search: &'a Search<'a>, queries: &'a [Query<'a>]) -> Self {
+        let square = |query: &Query<'_>| query.values.iter().map(|&x| f64::from(x) * f64::from(x)).sum();
         let squares: Vec<f64> = queries.iter().map(square).collect();
         let mut norms: Vec<f32> = squares.iter().map(|&square| bounds::query_norm(square)).collect();
-        let floor = |&square: &f64| match search.spec.goal.threshold {
-            None => f32::NEG_INFINITY,
-            Some(threshold) => bounds::least_key(search.spec.metric, threshold, square),
+        let floor = |(query, &square): (&Query<'_>, &f64)| {
+            query
+                .limit
+                .map_or(f32::NEG_INFINITY, |limit| bounds::least_key(search.spec.metric, limit, square))
         };
-        let mut floors: Vec<f32> = squares.iter().map(floor).collect();
+        let mut floors: Vec<f32> = queries.iter().zip(&squares).map(floor).collect();
         let alone = queries.len() % BUNDLE;
         let in_bundles = if alone < LEAST_BUNDLE { queries.len() - alone } else { queries.len() };
         let padded = queries.len().next_multiple_of(BUNDLE);
@@ -76,7 +83,7 @@ impl<'a> Group<'a> {
         let bundles = queries[..in_bundles].chunks(BUNDLE).flat_map(|bundle| {
             let component = |query: &[f32], k: usize| query.get(k).copied().unwrap_or(0.0);
             (0..search.rows.dim()).map(move |k| {
-                std::array::from_fn(|lane| bundle.get(lane).map_or(0.0, |query| component(query, k)))
+                std::array::from_fn(|lane| bundle.get(lane).map_or(0.0, |query| component(query.values, k)))
             })
         });
         Self { search, norms, floors, in_bundles, bundles: bundles.collect(), queries }
@@ -84,9 +91,11 @@ impl<'a> Group<'a> {
 
     fn search(&self) -> Vec<Vec<Neighbor>> {
         let Search { level, rows: corpus, ref watch, .. } = *self.search;
-        let rows = corpus.rows();
+        let picks = self.search.picks();
+        let rows = picks.len();
         let block = (BLOCK_BYTES / (4 * corpus.dim().max(1))).clamp(1, BLOCK_ROWS).next_multiple_of(24);
-        let progress = (0..rows.div_ceil(block))
+        let order: Vec<usize> = spread(rows.div_ceil(block), 1).collect();
+        let progress = (0..order.len())
             .into_par_iter()
             .fold(
                 || self.start(),
@@ -94,22 +103,24 @@ impl<'a> Group<'a> {
                     if watch.is_cancelled() {
                         return progress;
                     }
+                    let index = order[index];
                     let rows = index * block..((index + 1) * block).min(rows);
-                    let mut room = Vec::new();
-                    let values = fetch::rows(level, corpus, rows.clone(), &mut room);
+                    let mut room = std::mem::take(&mut progress.room);
+                    let values = fetch::rows(level, corpus, picks.part(rows.clone()).iter(), &mut room);
                     level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });
                     self.cut_back(&mut progress);
                     watch.advance((self.queries.len() * values.len()) as u64);
+                    progress.room = room;
                     progress
                 },
             )
             .reduce(|| self.start(), Progress::merge);
         let answers = self.queries.par_iter().zip(progress.shortlists);
-        let nearest = |(query, list): (&&[f32], Shortlist)| {
+        let nearest = |(query, list): (&Query<'_>, Shortlist)| {
             if watch.is_cancelled() {
                 Vec::new()
             } else {
-                self.search.nearest_among(query, &list.into_rows())
+                self.search.nearest_among(query.values, &list.into_rows())
             }
         };
         answers.map(nearest).collect()
@@ -120,7 +131,7 @@ impl<'a> Group<'a> {
         for (query, list) in self.queries.iter().zip(&mut progress.shortlists) {
             if list.is_crowded() {
                 list.settle(|rows| {
-                    self.search.nearest_among(query, rows).iter().map(|near| near.row).collect()
+                    self.search.nearest_among(query.values, rows).iter().map(|near| near.row).collect()
                 });
             }
         }
@@ -129,7 +140,13 @@ impl<'a> Group<'a> {
     fn start(&self) -> Progress {
         let shortlist = |floor: &f32| Shortlist::new(self.search.spec.goal.k, *floor);
         let shortlists = self.floors[..self.queries.len()].iter().map(shortlist).collect();
-        Progress { shortlists, floors: self.floors.clone(), terms: Vec::new() }
+        Progress {
+            shortlists,
+            floors: self.floors.clone(),
+            terms: Vec::new(),
+            last_dots: Vec::new(),
+            room: Vec::new(),
+        }
     }
 }
 
@@ -145,6 +162,7 @@ impl Progress {
 /// Offers the rows of one block to every query.
 struct ScanBlock<'a> {
     group: &'a Group<'a>,
+    /// Positions among the picked rows.
     rows: Range<usize>,
     values: &'a [&'a [f32]],
     progress: &'a mut Progress,
@@ -158,13 +176,31 @@ impl pulp::WithSimd for ScanBlock<'_> {
         let Search { rows: corpus, spec, .. } = *self.group.search;
         let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
         self.progress.terms.clear();
+        self.progress.last_dots.clear();
+        let Group { search, queries, in_bundles, .. } = *self.group;
+        // The pass that fetches the rows from memory has time to spare for one query.
+        let last = queries[in_bundles..].last();
+        // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
+        let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
         // Plain loops: lane code inside a closure may be compiled without the level.
-        for row in self.values {
-            let terms = bounds::row_terms(spec.metric, epsilon, dots::squared_norm(simd, row), row);
-            self.progress.terms.push(terms);
+        for (position, row) in self.rows.clone().zip(self.values) {
+            let square = if let Some(query) = last {
+                let (square, dot) = dots::square_and_dot(simd, row, query.values);
+                self.progress.last_dots.push(dot);
+                square
+            } else {
+                dots::squared_norm(simd, row)
+            };
+            if !shortlist::below(square, suspect) && !corpus.is_finite(search.picks().row(position)) {
+                return search.met_non_finite.store(true, Relaxed);
+            }
+            self.progress.terms.push(bounds::row_terms(spec.metric, epsilon, square, row));
         }
 
-        for query in self.group.in_bundles..self.group.queries.len() {
+        for at in 0..self.progress.last_dots.len() {
+            self.compare(queries.len() - 1, self.rows.start + at, self.progress.last_dots[at]);
+        }
+        for query in in_bundles..queries.len() - 1 {
             self.one(simd, query);
         }
         // The registers hold the sums of R rows by one bundle of V vectors, with a few to spare.
@@ -177,10 +213,21 @@ impl pulp::WithSimd for ScanBlock<'_> {
 }
 
 impl ScanBlock<'_> {
-    /// Offers a row to the shortlist of one query.
-    fn offer(&mut self, query: usize, row: usize, dot: f32) {
+    /// Offers the row at a position to one query, unless it is below the floor.
+    #[inline(always)]
+    fn compare(&mut self, query: usize, position: usize, dot: f32) {
+        let terms = self.progress.terms[position - self.rows.start];
+        if !shortlist::below(terms.bounds(dot, self.group.norms[query]).1, self.progress.floors[query]) {
+            self.offer(query, position, dot);
+        }
+    }
+
+    /// Offers the row at a position to the shortlist of one query.
+    #[inline(always)] // without the level, the fused operations of the bounds would be calls
+    fn offer(&mut self, query: usize, position: usize, dot: f32) {
+        let row = self.group.search.picks().row(position);
         if self.group.search.spec.allows(row) {
-            let terms = self.progress.terms[row - self.rows.start];
+            let terms = self.progress.terms[position - self.rows.start];
             let shortlist = &mut self.progress.shortlists[query];
             #[expect(clippy::cast_possible_truncation, reason = "views have at most u32::MAX rows")]
             shortlist.offer(row as u32, terms.bounds(dot, self.group.norms[query]));
@@ -197,15 +244,11 @@ impl ScanBlock<'_> {
     /// One query along the rows.
     #[inline(always)]
     fn one<S: Simd>(&mut self, simd: S, query: usize) {
-        let norm = self.group.norms[query];
         for start in self.rows.clone().step_by(ROWS_AT_ONCE) {
             let dots: [f32; ROWS_AT_ONCE] =
-                dots::dots_of_rows(simd, self.tile(start), self.group.queries[query]);
+                dots::dots_of_rows(simd, self.tile(start), self.group.queries[query].values);
             for (row, dot) in (start..self.rows.end).zip(dots) {
-                let terms = self.progress.terms[row - self.rows.start];
-                if !shortlist::below(terms.bounds(dot, norm).1, self.progress.floors[query]) {
-                    self.offer(query, row, dot);
-                }
+                self.compare(query, row, dot);
             }
         }
     }

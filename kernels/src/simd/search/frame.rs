@@ -14,10 +14,9 @@
 //! (16 + √8)γ‖x‖ of Qx, and the computed tail within (19 + 16 + 1)γ‖x‖ of x − QᵀQx. A tail shorter than 16γ‖x‖ is
 //! dropped. In all, the split is within 64γ‖x‖ of the exact one, before the tail is rounded to f32.
 
-use std::ops::Range;
-
 use pulp::{Simd, WithSimd};
 
+use super::picks::Picks;
 use super::{fetch, wide};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -48,19 +47,19 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    /// The frame of the rows in `range`. Rows of bytes are their own codes, and have no directions.
-    pub(super) fn find(level: Level, rows: SearchRows<'_>, range: Range<usize>) -> Self {
+    /// The frame of the picked rows. Rows of bytes are their own codes, and have no directions.
+    pub(super) fn find(level: Level, rows: SearchRows<'_>, picks: Picks<'_>) -> Self {
         let dim = rows.dim();
         // Each direction costs four bytes a row, which adds up in a long corpus of short rows.
         let most = match rows {
             SearchRows::Bytes(_) => 0,
-            _ if range.is_empty() => 0,
-            _ if (128..192).contains(&dim) && range.len() > 1 << 20 => 4,
+            _ if picks.len() == 0 => 0,
+            _ if (128..192).contains(&dim) && picks.len() > 1 << 20 => 4,
             _ => MAX_DIRECTIONS.min(dim),
         };
         let directions = AlignedBuf::zeroed(most * wide::padded(dim));
         let frame = Self { dim, len: 0, directions, centres: Default::default() };
-        if most == 0 { frame } else { level.dispatch(Find { level, rows, range, most, frame }) }
+        if most == 0 { frame } else { level.dispatch(Find { level, rows, picks, most, frame }) }
     }
 
     /// Number of directions.
@@ -134,7 +133,7 @@ pub(super) fn squared_length(head: &Head) -> f64 {
 struct Find<'a> {
     level: Level,
     rows: SearchRows<'a>,
-    range: Range<usize>,
+    picks: Picks<'a>,
     most: usize,
     frame: Frame,
 }
@@ -144,16 +143,16 @@ impl WithSimd for Find<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Frame {
-        let Self { level, rows, range, most, mut frame } = self;
+        let Self { level, rows, picks, most, mut frame } = self;
         let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
-        let count = (range.len() / 8).clamp(8, SAMPLE_ROWS).min(SAMPLE_VALUES / stride).min(range.len());
+        let count = (picks.len() / 8).clamp(8, SAMPLE_ROWS).min(SAMPLE_VALUES / stride).min(picks.len());
         // Unit vectors, so that a few long rows do not choose the directions.
         let mut sample = AlignedBuf::<f64>::zeroed(count * stride);
         let (mut room, mut lengths) = (rows.room(), Vec::with_capacity(count));
         for (index, vector) in sample.chunks_exact_mut(stride).enumerate() {
             // Steps of the golden ratio do not fall in with a period of the data.
             let fraction = u64::from((index as u32).wrapping_mul(0x9e37_79b9));
-            let row = range.start + ((fraction * range.len() as u64) >> 32) as usize;
+            let row = picks.row(((fraction * picks.len() as u64) >> 32) as usize);
             wide::widen(fetch::row(level, rows, row, &mut room), vector);
             lengths.push(wide::normalise(simd, vector));
         }

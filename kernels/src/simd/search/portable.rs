@@ -109,7 +109,7 @@ impl Batch<'_> {
         let (SearchSpec { metric, goal, .. }, dim) = (self.spec, self.corpus.dim());
         let begin = |query| {
             let square = self.queries.row(query).iter().map(|&x| f64::from(x) * f64::from(x)).sum();
-            let floor = goal.threshold.map_or(f32::NEG_INFINITY, |t| least_key(metric, t, square));
+            let floor = goal.threshold.map_or(f32::NEG_INFINITY, |t| least_key(metric, t.clamped(), square));
             (query_norm(square), Shortlist::new(goal.k, floor))
         };
         let (norms, mut lists): (Vec<_>, Vec<_>) = (0..self.queries.rows()).map(begin).unzip();

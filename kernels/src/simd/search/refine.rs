@@ -6,43 +6,41 @@ use super::shortlist::{Entry, Shortlist, below, enclose};
 use super::{Search, count, fetch, wide};
 use crate::exact::{Interval, Refiner};
 use crate::platform::aligned::AlignedBuf;
+use crate::simd::lanes::ROWS;
 use crate::types::{Metric, Neighbor};
 
 /// Reading one row again costs about as much as the f32 scan of this many.
 const REREAD_COST: usize = 8;
 
 impl Search<'_> {
-    /// An empty shortlist whose floor is the key of the threshold, rounded down.
-    pub(super) fn shortlist(&self) -> Shortlist {
-        let floor = self.spec.goal.threshold.map_or(f32::NEG_INFINITY, |threshold| {
-            let t = threshold.clamped();
-            match self.spec.metric {
-                Metric::Dot => enclose(t, 0.0).0,
-                Metric::Cosine => enclose(t - 1.0, f64::EPSILON).0,
-                Metric::L2 => enclose(-t * t / 2.0, 0.0).0,
-            }
+    /// An empty shortlist whose floor is the key of the score `limit`, rounded down.
+    pub(super) fn shortlist(&self, limit: Option<f64>) -> Shortlist {
+        let floor = limit.map_or(f32::NEG_INFINITY, |t| match self.spec.metric {
+            Metric::Dot => enclose(t, 0.0).0,
+            Metric::Cosine => enclose(t - 1.0, f64::EPSILON).0,
+            Metric::L2 => enclose(-t * t / 2.0, 0.0).0,
         });
         Shortlist::new(self.spec.goal.k, floor)
     }
 
     /// The result for a query after the int8 scan, or `None` if that left so many rows that the f32 scan is faster.
     pub(super) fn nearest(&self, query: &[f32], list: Shortlist) -> Option<Vec<Neighbor>> {
-        let budget = self.budget(&list, self.rows.rows());
+        let budget = self.budget(&list);
         self.finish(query, list, budget)
     }
 
     /// The result for a query, given all rows that may be wanted.
     pub(super) fn nearest_among(&self, query: &[f32], rows: &[u32]) -> Vec<Neighbor> {
-        let mut list = self.shortlist();
+        let mut list = self.shortlist(self.threshold());
         for &row in rows {
             list.offer(row, (f32::NEG_INFINITY, f32::INFINITY));
         }
         self.finish(query, list, usize::MAX).unwrap_or_default()
     }
 
-    /// A crowded list made short, after `scanned` rows of the int8 scan; `None` if the f32 scan would be faster.
-    pub(super) fn cut_back(&self, query: &[f32], mut list: Shortlist, scanned: usize) -> Option<Shortlist> {
-        let (budget, before) = (self.budget(&list, scanned), list.len());
+    /// A crowded list made short during the int8 scan; `None` if the f32 scan would be faster.
+    pub(super) fn cut_back(&self, query: &[f32], mut list: Shortlist) -> Option<Shortlist> {
+        let (budget, before) = (self.budget(&list), list.len());
         let (best, others) = self.take_best(&mut list);
         self.reread(query, &best, &mut list);
         self.reread_within(query, others, &mut list, budget)?;
@@ -54,28 +52,35 @@ impl Search<'_> {
 
     /// Rows that may still be read again for a list. The rows scanned so far are the sample that shows whether the int8
     /// scan pays for this query.
-    fn budget(&self, list: &Shortlist, scanned: usize) -> usize {
+    fn budget(&self, list: &Shortlist) -> usize {
         let usual = self.spec.goal.k.unwrap_or(0).saturating_mul(8).saturating_add(128);
-        usual.saturating_add(scanned / REREAD_COST).saturating_sub(list.reread)
+        usual.saturating_add(list.seen / REREAD_COST).saturating_sub(list.reread)
     }
 
     fn finish(&self, query: &[f32], mut list: Shortlist, budget: usize) -> Option<Vec<Neighbor>> {
         list.compact();
-        // Scoring a row costs as much as filtering it, so the filter pays only if it can drop more than half.
-        if self.spec.goal.k.is_none_or(|k| list.len() / 2 <= k + 4) {
+        if self.spec.goal.k.is_none_or(|k| list.len() <= k.next_multiple_of(ROWS)) {
             count(&self.counts.candidates, list.len());
             return Some(self.rank(query, &list.into_rows()));
         }
         // Nearly all of the best are wanted, so they skip the filter.
-        let (best, others) = self.take_best(&mut list);
+        let (best, mut others) = self.take_best(&mut list);
         let best: Vec<u32> = best.iter().map(|entry| entry.row).collect();
         let refiner = Refiner::new(self.spec.metric, self.rows, query);
         let mut scored = self.score(&refiner, query, &best);
         count(&self.counts.candidates, best.len());
         let keys = scored.iter().map(|candidate| refiner.nearness(candidate));
         list.raise_floor(keys.map(|key| enclose(key.value, key.bound).0));
-        self.reread_within(query, others, &mut list, budget)?;
-        scored.extend(self.score(&refiner, query, &list.into_rows()));
+        others.retain(|entry| !below(entry.upper, list.floor()));
+        let rest = if others.len() <= best.len() {
+            // Scoring a row costs about as much as filtering it, so the filter pays only if it drops most.
+            count(&self.counts.candidates, others.len());
+            others.iter().map(|entry| entry.row).collect()
+        } else {
+            self.reread_within(query, others, &mut list, budget)?;
+            list.into_rows()
+        };
+        scored.extend(self.score(&refiner, query, &rest));
         Some(self.order(&refiner, scored))
     }
 
@@ -83,7 +88,8 @@ impl Search<'_> {
     /// floor close to the final one, below which most of the others need not be read.
     fn take_best(&self, list: &mut Shortlist) -> (Vec<Entry>, Vec<Entry>) {
         let mut doubtful = list.take_doubtful();
-        let best = self.spec.goal.k.map_or(0, |k| k + k / 8 + 2).min(doubtful.len());
+        let best =
+            self.spec.goal.k.map_or(0, |k| (k + k / 16 + 1).next_multiple_of(ROWS)).min(doubtful.len());
         if best > 0 {
             let estimate = |entry: &Entry| entry.lower + entry.upper;
             doubtful.select_nth_unstable_by(best - 1, |a, b| estimate(b).total_cmp(&estimate(a)));

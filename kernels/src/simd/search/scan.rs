@@ -9,17 +9,23 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 use pulp::Simd;
 use rayon::prelude::*;
 
-use super::Search;
 use super::coded::CodedPanels;
+use super::picks::{Picks, spread};
 use super::queries::{self, QueryTerms};
 use super::shortlist::{Shortlist, below};
 use super::terms::{Lanes, PanelTerms};
+use super::{FEW_QUERIES, Search};
 use crate::simd::tile::{ByteRows, Dots, SIDE, Sink, products};
 
 /// Bytes of the panels that stay in the L2 cache while all queries pass.
 const GROUP_BYTES: usize = 512 << 10;
 /// The most panels of a group: shortlists are cut back only between groups.
 const GROUP_PANELS: usize = 64;
+/// Bytes of consecutive panels that are visited together: at least a few pages, and more where memory sets the pace.
+const RUN_BYTES: usize = 12 << 10;
+const RUN_BYTES_FOR_FEW: usize = 128 << 10;
+/// Fewer runs than this are no fair sample.
+const RUNS_BEFORE_GUESS: usize = 16;
 
 /// For each query the rows that may be wanted, or `None` once the int8 scan has given it up.
 pub(super) type Shortlists = Vec<Option<Shortlist>>;
@@ -32,30 +38,35 @@ pub(super) struct Scan<'a> {
     /// By block.
     query_terms: Vec<QueryTerms>,
     corpus: &'a CodedPanels,
-    first: usize,
+    picks: Picks<'a>,
     panel_terms: &'a [PanelTerms],
 }
 
 impl<'a> Scan<'a> {
-    /// The rows of `corpus` are rows `first`, `first` + 1, … of the search; `first` is a multiple of 32.
+    /// The rows of `corpus` are the `picks`.
     pub(super) fn new(
         search: &'a Search<'a>,
         queries: &'a [&'a [f32]],
         corpus: &'a CodedPanels,
-        first: usize,
+        picks: Picks<'a>,
     ) -> Self {
         let (codes, query_terms) = queries::prepare(search, &corpus.frame, queries);
-        let panel_terms = corpus.terms(search.level, search.rows, first, search.spec.metric);
-        Self { search, queries, codes, query_terms, corpus, first, panel_terms }
+        let panel_terms = corpus.terms(search.level, search.rows, picks, search.spec.metric);
+        Self { search, queries, codes, query_terms, corpus, picks, panel_terms }
     }
 
-    /// Adds the rows of the corpus to the shortlists.
-    pub(super) fn run(&self, mut known: Shortlists) -> Shortlists {
+    /// Adds the rows of the corpus to the shortlists. Floors may be guessed only if these are their first rows.
+    pub(super) fn run(&self, mut known: Shortlists, may_guess: bool) -> Shortlists {
         for (query, list) in known.iter_mut().enumerate() {
             list.take_if(|_| !self.query_terms[query / SIDE].is_bounded[query % SIDE]);
         }
-        let panels = self.corpus.panels.panels();
-        let group = (GROUP_BYTES / self.corpus.panels.panel_bytes().max(1)).clamp(1, GROUP_PANELS);
+        let panel_bytes = self.corpus.panels.panel_bytes().max(1);
+        let run_bytes = if self.queries.len() <= FEW_QUERIES { RUN_BYTES_FOR_FEW } else { RUN_BYTES };
+        let run = run_bytes.div_ceil(panel_bytes);
+        let order: Vec<usize> =
+            spread(self.corpus.panels.panels(), run).filter(|&panel| self.allowed(panel) != 0).collect();
+        let (panels, group) = (order.len(), (GROUP_BYTES / panel_bytes).clamp(1, GROUP_PANELS));
+        let guess_from = if may_guess { RUNS_BEFORE_GUESS * run * SIDE } else { usize::MAX };
         let next = AtomicUsize::new(0);
         let shared: Vec<_> = known.iter().map(|_| AtomicU32::new(f32::NEG_INFINITY.to_bits())).collect();
         // Each worker takes the next free group. Which one it gets decides how early it can drop rows, not the result.
@@ -73,12 +84,20 @@ impl<'a> Scan<'a> {
                 {
                     return sink.worker.shortlists;
                 }
-                let (blocks, end) = (0..self.query_terms.len(), (start + group).min(panels));
+                let (blocks, visited) =
+                    (0..self.query_terms.len(), &order[start..(start + group).min(panels)]);
                 sink.worker.exchange(&shared);
-                products(self.search.level, &self.codes, blocks, &self.corpus.panels, start..end, &mut sink);
-                sink.worker.guess_floors((end - start) * SIDE);
-                sink.worker.cut_back(self.first + end * SIDE);
-                self.search.watch.advance((self.queries.len() * (end - start) * SIDE) as u64);
+                products(
+                    self.search.level,
+                    &self.codes,
+                    blocks,
+                    &self.corpus.panels,
+                    visited.iter().copied(),
+                    &mut sink,
+                );
+                sink.worker.pass(visited.len() * SIDE, panels * SIDE, guess_from);
+                sink.worker.cut_back();
+                self.search.watch.advance((self.queries.len() * visited.len() * SIDE) as u64);
             }
         };
         shares.into_par_iter().with_max_len(1).map(work).reduce(Vec::new, merge)
@@ -87,7 +106,11 @@ impl<'a> Scan<'a> {
     /// Bit i: row i of the panel exists and may be found.
     fn allowed(&self, panel: usize) -> u32 {
         let there = u32::MAX >> (SIDE - (self.corpus.panels.rows() - panel * SIDE).min(SIDE));
-        self.search.spec.only.map_or(there, |mask| mask.word(self.first / SIDE + panel) & there)
+        match (self.picks, self.search.spec.only) {
+            // A span starts at a multiple of 32, and a list has only rows that may be found.
+            (Picks::Span { first, .. }, Some(mask)) => mask.word(first / SIDE + panel) & there,
+            _ => there,
+        }
     }
 }
 
@@ -144,15 +167,16 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Raises the floors to what the lists will probably reach, after `rows` more rows.
-    fn guess_floors(&mut self, rows: usize) {
-        let Scan { search, query_terms, .. } = self.scan;
-        // A mask may leave the rows that are still to come with any share of the nearest.
-        if search.spec.only.is_some() {
-            return;
-        }
+    /// Counts `rows` more of `total` rows. From `guess_from` rows on, raises the floors to what the lists will probably
+    /// reach.
+    fn pass(&mut self, rows: usize, total: usize, guess_from: usize) {
+        let query_terms = &self.scan.query_terms;
         for (query, list) in self.shortlists.iter_mut().enumerate() {
-            if let Some(guess) = list.as_mut().and_then(|list| list.guess_floor(rows, search.rows.rows())) {
+            let Some(list) = list else { continue };
+            list.seen += rows;
+            if list.seen >= guess_from
+                && let Some(guess) = list.guess_floor(rows, total)
+            {
                 let (block, lane) = (query / SIDE, query % SIDE);
                 let least = query_terms[block].least_estimate(lane, guess);
                 self.floors[block][lane] = self.floors[block][lane].max(least);
@@ -160,12 +184,12 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Shortens the lists that have grown long after `scanned` rows, or gives their queries up.
-    fn cut_back(&mut self, scanned: usize) {
+    /// Shortens the lists that have grown long, or gives their queries up.
+    fn cut_back(&mut self) {
         let Scan { search, queries, .. } = *self.scan;
         for (index, query) in queries.iter().enumerate() {
             if let Some(list) = self.shortlists[index].take_if(|list| list.is_crowded()) {
-                self.shortlists[index] = search.cut_back(query, list, scanned);
+                self.shortlists[index] = search.cut_back(query, list);
                 self.raise_floor(index);
             }
         }
@@ -183,7 +207,7 @@ impl<'a> Worker<'a> {
             open &= open - 1;
             let (scale, coded) = (rows.scale.0[row], coded[row]);
             let error = terms.error(lane, scale * coded.rest, scale * coded.length, rows.radius.0[row]);
-            list.offer((scan.first + panel * SIDE + row) as u32, terms.bounds(lane, estimates[row], error));
+            list.offer(scan.picks.row(panel * SIDE + row) as u32, terms.bounds(lane, estimates[row], error));
         }
         if list.floor() > floor {
             self.raise_floor(query);
@@ -231,9 +255,6 @@ impl Sink for Compare<'_> {
     fn take<S: Simd>(&mut self, simd: S, block: usize, panel: usize, dots: &Dots) {
         let scan = self.worker.scan;
         let allowed = scan.allowed(panel);
-        if allowed == 0 {
-            return;
-        }
         let (terms, rows) = (&scan.query_terms[block], &scan.panel_terms[panel]);
         let floors = &self.worker.floors[block];
         let (mut bounds, mut least) = ([0f32; SIDE], [0f32; SIDE]);

@@ -30,7 +30,7 @@ pub(super) struct Shortlist {
     /// Rows that the f64 filter has read for this list.
     pub(super) reread: usize,
     /// Rows that the scan has passed for this list.
-    seen: usize,
+    pub(super) seen: usize,
     /// The greatest floor that was [guessed](Self::guess_floor).
     guessed: f32,
 }
@@ -91,15 +91,14 @@ impl Shortlist {
         self.compact();
     }
 
-    /// Notes that the scan has passed `rows` more of `total` rows. Each time their number has doubled, returns a floor
-    /// that the list will probably reach. A scan that uses it must ask [`confirms_guesses`](Self::confirms_guesses).
+    /// A floor that the list will probably reach, if the rows seen are a fair sample of `total` rows and the last `rows`
+    /// took their number past a power of two. A scan that uses it must ask [`confirms_guesses`](Self::confirms_guesses).
     ///
     /// For a large `k` the certain floor rises slowly, and most rows that pass it are dropped later. The guess allows
     /// the rows seen so far twice their share of the `k` nearest, plus four standard deviations.
     pub(super) fn guess_floor(&mut self, rows: usize, total: usize) -> Option<f32> {
         let k = self.k.filter(|&k| k >= GUESS_FROM_K)?;
-        let before = self.seen;
-        self.seen += rows;
+        let before = self.seen - rows;
         let share = k as f64 * self.seen as f64 / total as f64;
         let rank = (2.0 * share + 4.0 * share.sqrt()) as usize + 8;
         (before.leading_zeros() > self.seen.leading_zeros() && rank < k.min(self.entries.len())).then(|| {

@@ -3,6 +3,7 @@
 use pulp::{Simd, WithSimd};
 
 use super::frame::{Frame, MAX_DIRECTIONS};
+use super::picks::Picks;
 use super::wide;
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -26,7 +27,7 @@ impl Splitter {
     pub(crate) const MAX_DIRECTIONS: usize = MAX_DIRECTIONS;
 
     pub(crate) fn find(level: Level, rows: SearchRows<'_>) -> Self {
-        Self { level, frame: Frame::find(level, rows, 0..rows.rows()) }
+        Self { level, frame: Frame::find(level, rows, Picks::all(rows.rows())) }
     }
 
     pub(crate) const fn directions(&self) -> usize {

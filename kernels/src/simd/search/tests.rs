@@ -6,13 +6,14 @@ use std::cmp::Ordering;
 use num_bigint::{BigInt, Sign};
 use proptest::prelude::*;
 
-use super::{SIDE, Search, fetch, search};
+use super::{SIDE, Search, search};
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{Decimal, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
 
 mod hard;
+mod order;
 mod ordinary;
 
 const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
@@ -64,11 +65,13 @@ fn agreed_in(
         ];
         if options.wanted != Wanted::Top(0) && queries.rows() > 0 {
             let (queries, mut room) = (queries.for_metric(options.metric), Vec::new());
-            let asked = fetch::rows(level, queries, 0..queries.rows(), &mut room);
             for corpus in [&packed, &lying] {
-                got.push(
-                    Search::new(level, corpus.view(), queries, options.into()).by_int8(&asked, 2 * SIDE),
-                );
+                let search = Search::new(level, corpus.view(), queries, options.into());
+                got.push(search.by_int8(
+                    &search.queries(queries, 0..queries.rows(), &mut room),
+                    2 * SIDE,
+                    true,
+                ));
             }
         }
         for (way, got) in got.iter().enumerate() {

@@ -60,8 +60,8 @@ pub(crate) trait Sink {
     fn take<S: Simd>(&mut self, simd: S, block: usize, panel: usize, dots: &Dots);
 }
 
-/// Hands the products of every block of `blocks` with every panel of `panels` to `sink`, panels ascending
-/// within ascending blocks. Both sides must have the same dimension.
+/// Hands the products of every block of `blocks` with every panel of `panels` to `sink`, all panels
+/// for one block after the other. Both sides must have the same dimension.
 ///
 /// A caller with many blocks chooses `panels` so that they stay in the second-level cache meanwhile.
 pub(crate) fn products(
@@ -69,7 +69,7 @@ pub(crate) fn products(
     rows: &ByteRows,
     blocks: Range<usize>,
     corpus: &BytePanels,
-    panels: Range<usize>,
+    panels: impl Iterator<Item = usize> + Clone,
     sink: &mut impl Sink,
 ) {
     assert_eq!(rows.dim(), corpus.dim(), "both sides of a product have one dimension");
@@ -97,16 +97,16 @@ pub(super) fn prepare(level: Level) -> Prepared {
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) fn prepare(_: Level) -> Prepared {}
 
-struct Products<'a, T> {
+struct Products<'a, P, T> {
     level: Level,
     rows: &'a ByteRows,
     blocks: Range<usize>,
     corpus: &'a BytePanels,
-    panels: Range<usize>,
+    panels: P,
     sink: &'a mut T,
 }
 
-impl<T: Sink> WithSimd for Products<'_, T> {
+impl<P: Iterator<Item = usize> + Clone, T: Sink> WithSimd for Products<'_, P, T> {
     type Output = ();
 
     #[inline(always)]
@@ -117,9 +117,10 @@ impl<T: Sink> WithSimd for Products<'_, T> {
             // Many blocks find the panels in the second-level cache; a single one has to fetch them. The loops for a single
             // row, and those without VNNI, do so themselves.
             let fetches = self.blocks.len() == 1 && left.rows > 1 && !self.level.lacks_vnni();
+            let mut following = self.panels.clone().skip(1);
             for panel in self.panels.clone() {
-                if fetches && panel + 1 < self.panels.end {
-                    for line in self.corpus.panel(panel + 1).as_chunks::<64>().0 {
+                if fetches && let Some(next) = following.next() {
+                    for line in self.corpus.panel(next).as_chunks::<64>().0 {
                         prefetch(line, 0);
                     }
                 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::{ChainError, Height, TensorChain, VectorError};
-use tensor_client::wire::{InShard, Problem};
+use tensor_client::wire::{self, InShard, Problem};
 use tensor_kernels::{DenseView, Metric, Wanted};
 use tensor_shards::cut::Cut;
 use tensor_shards::map::ShardId;
@@ -91,6 +91,31 @@ pub(super) struct Ranking {
     query: Vec<f32>,
     norm: f64,
     metric: Metric,
+    /// The greatest norm of the results so far. A score may have been clamped to that of any of them.
+    longest: f64,
+}
+
+/// A result that has a score.
+pub(in crate::http) trait Scored {
+    fn score(&mut self) -> &mut f64;
+}
+
+impl Scored for wire::NearKey {
+    fn score(&mut self) -> &mut f64 {
+        &mut self.score
+    }
+}
+
+impl Scored for wire::Near {
+    fn score(&mut self) -> &mut f64 {
+        &mut self.cosine
+    }
+}
+
+impl Scored for wire::NearTransaction {
+    fn score(&mut self) -> &mut f64 {
+        &mut self.score
+    }
 }
 
 fn norm(values: &[f32]) -> f64 {
@@ -99,12 +124,12 @@ fn norm(values: &[f32]) -> f64 {
 
 impl Ranking {
     pub(super) fn new(query: Vec<f32>, metric: Metric) -> Self {
-        Self { norm: norm(&query), query, metric }
+        Self { norm: norm(&query), query, metric, longest: 0.0 }
     }
 
-    /// Bounds the score of a result of `chain` at a height.
+    /// Bounds the score of the next result of `chain` at a height.
     pub(super) fn candidate<T>(
-        &self,
+        &mut self,
         (chain, at): (&TensorChain, Height),
         row: Row,
         score: f64,
@@ -112,7 +137,10 @@ impl Ranking {
     ) -> Result<Candidate<T>, VectorError> {
         let (nearness, scale) = match self.metric {
             Metric::Cosine => (score, 1.0),
-            Metric::Dot => (score, self.norm * norm(&row.values(chain, at)?)),
+            Metric::Dot => {
+                self.longest = self.longest.max(norm(&row.values(chain, at)?));
+                (score, self.norm * self.longest)
+            }
             // The row's norm is at most the query's plus the distance.
             Metric::L2 => (-score * score, (2.0 * self.norm + score).powi(2)),
         };
@@ -120,7 +148,7 @@ impl Ranking {
     }
 
     /// The `k` nearest of the candidates of all shards, which were searched at `cut`.
-    pub(super) async fn merge<T>(
+    pub(super) async fn merge<T: Scored>(
         &self,
         (service, sharding): (&Service, &Sharding),
         cut: &Cut,
@@ -162,7 +190,17 @@ impl Ranking {
         }
         let mut found: Vec<_> = found.into_iter().map(Some).collect();
         let results = order.into_iter().filter_map(|place| found[place].take());
-        Ok(results.map(|(shard, one)| InShard::new(one.item, Some(shard))).collect())
+        let mut results: Vec<_> = results.map(|(shard, one)| InShard::new(one.item, Some(shard))).collect();
+        // As in one chain, no rounded score is better than the one before it.
+        for at in 1..results.len() {
+            let before = *results[at - 1].item.score();
+            let score = results[at].item.score();
+            let is_better = if self.metric == Metric::L2 { *score < before } else { *score > before };
+            if is_better {
+                *score = before;
+            }
+        }
+        Ok(results)
     }
 
     /// The exact `k` nearest, in order.

@@ -9,7 +9,7 @@ use tensor_kernels::SparseVec;
 use tensor_shards::cut::Cut;
 use tensor_shards::map::{ROOT, ShardId};
 
-use super::merge::{self, Candidate, Ranking, Row};
+use super::merge::{self, Candidate, Ranking, Row, Scored};
 use super::{View, shards_of};
 use crate::answers;
 use crate::at::At;
@@ -99,7 +99,7 @@ pub(in crate::http) async fn similar_to_block(
 }
 
 /// Searches the view's shard, or one consistent cut of all. `T` is the kind of result that `among` gives.
-pub(in crate::http) async fn in_shards<T: DeserializeOwned>(
+pub(in crate::http) async fn in_shards<T: DeserializeOwned + Scored>(
     (service, sharding): (&Service, &Sharding),
     query: Vec<f32>,
     k: usize,
@@ -147,7 +147,7 @@ pub(in crate::http) async fn search_here(
 ) -> Result<(ReadPoint, Candidates), Refusal> {
     let query: Vec<f32> = query.as_chunks().0.iter().copied().map(f32::from_le_bytes).collect();
     let vector = SparseVec::from_dense(&query).map_err(|error| invalid("vector", error))?;
-    let ranking = Ranking::new(query, among.metric().into());
+    let mut ranking = Ranking::new(query, among.metric().into());
     let search = move |chain: &TensorChain| -> Result<_, VectorError> {
         let height = at.map_or(Ok(point.height), |at| at.height(chain))?;
         let state = (chain, height);

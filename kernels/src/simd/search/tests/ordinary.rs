@@ -68,7 +68,7 @@ fn split(data: &[f32], dim: usize) -> (DenseView<'_>, DenseView<'_>) {
 }
 
 /// The counts of a packed search on each instruction set, after its result has been compared with the oracle's.
-fn stats(rows: DenseView<'_>, queries: DenseView<'_>, spec: SearchSpec<'_>) -> Vec<SearchStats> {
+pub(super) fn stats(rows: DenseView<'_>, queries: DenseView<'_>, spec: SearchSpec<'_>) -> Vec<SearchStats> {
     let (expected, _) = scalar::search::search_with_stats(rows.into(), queries.into(), spec);
     let on_level = |level| {
         let corpus = Corpus::pack(level, rows.into());
@@ -172,7 +172,7 @@ fn the_exact_key_lies_within_the_bounds_of_the_int8_scan() {
             let (codes, terms) = prepare(&search, &packed.frame, &queries.iter().collect::<Vec<_>>());
             let (terms, mut dots) = (&terms[0], FirstQuery(Vec::new()));
             products(level, &codes, 0..1, &packed.panels, 0..4, &mut dots);
-            let panels = packed.terms(level, rows.into(), 0, metric);
+            let panels = packed.terms(level, rows.into(), search.picks(), metric);
             for (row, &dot) in dots.0.iter().enumerate() {
                 let (PanelTerms { scale, offset, radius, heads, .. }, lane) =
                     (&panels[row / SIDE], row % SIDE);
@@ -203,25 +203,4 @@ fn thresholds_at_the_ends_of_their_range_keep_all_rows_or_none() {
             }
         }
     }
-}
-
-#[test]
-fn a_guessed_floor_holds_for_shuffled_rows_and_a_wrong_one_loses_no_row() {
-    let (count, dim) = (20_000, 8);
-    let mut rng = ChaCha8Rng::seed_from_u64(7);
-    let mut uniform = || rng.next_u32() as f32 / u32::MAX as f32 - 0.5;
-    let mut rows: Vec<[f32; 8]> = (0..count).map(|_| std::array::from_fn(|_| uniform())).collect();
-    let query = DenseView::new(&[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 1, dim).unwrap();
-    let f32_queries = |rows: &[[f32; 8]]| {
-        let rows = DenseView::new(rows.as_flattened(), count, dim).unwrap();
-        stats(rows, query, SearchSpec::new(Metric::Dot, Some(300), None))
-            .iter()
-            .map(|stats| stats.f32_queries)
-            .max()
-            .unwrap()
-    };
-    assert_eq!(f32_queries(&rows), 0);
-    // With the nearest rows first, the first guess is far too high.
-    rows.sort_by(|a, b| b[0].total_cmp(&a[0]));
-    assert_eq!(f32_queries(&rows), 1);
 }
