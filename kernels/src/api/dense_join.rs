@@ -8,7 +8,7 @@ use rayon::prelude::*;
 use super::Kernels;
 use crate::platform::isa::Level;
 use crate::run::Run;
-use crate::shared::score_matrix::Strip;
+use crate::shared::score_matrix::{Strip, is_mirrored, mirror};
 use crate::simd::search::join::Join;
 use crate::types::{DensePairs, KernelError, Metric, ScoredPair, SearchRows, Threshold};
 use crate::{scalar, simd};
@@ -17,6 +17,8 @@ use crate::{scalar, simd};
 const TASK_ROWS: usize = 64;
 /// The fewest pairs that are compared between two rounds of calls to the sink.
 const ROUND_PAIRS: usize = 1 << 22;
+/// The most components of the left rows in a tall strip of scores.
+const STRIP_VALUES: usize = 1 << 17;
 /// The most scores of a matrix: 8 GiB.
 const MAX_SCORES: usize = 1 << 30;
 
@@ -25,7 +27,8 @@ impl Kernels {
     /// ascending order of (left, right).
     ///
     /// Agreement: exact, with the scores of [`search_within`](Self::search_within). Cost: O(pairs · dim) at worst. A
-    /// tight threshold is several times faster, because a few principal directions then rule out most pairs. Runs on
+    /// tight threshold is several times faster, because a few principal directions then rule out most pairs.
+    /// Distances in up to four dimensions use a [k-d tree](Self::dense_join_uses_tree). Runs on
     /// the CPU, and holds at most about two bytes for each component and 200 for each row besides the result.
     ///
     /// ```
@@ -72,6 +75,9 @@ impl Kernels {
                 return ControlFlow::Continue(());
             }
             watch.begin(pairs.count());
+            if self.dense_join_uses_tree(pairs, metric) {
+                return self.join_by_tree(pairs, threshold, sink);
+            }
             let prepare = |level| self.install(|| Join::new(level, pairs, metric, threshold, watch));
             let join = Level::open(self.level()).map(prepare);
             let (left, right) = (pairs.left.rows(), pairs.right.rows());
@@ -128,14 +134,29 @@ impl Kernels {
         self.run_watched(|backend, watch| {
             watch.begin(count as u64);
             let (level, mut all) = (Level::open(backend.level()), vec![0.0; count]);
-            let strips = all.par_chunks_mut(TASK_ROWS * pairs.right.rows().max(1));
+            // Each strip transposes all right rows, so strips are tall while every thread still gets several.
+            let tall = (pairs.left.rows() / (4 * self.threads())).min(STRIP_VALUES / pairs.left.dim().max(1));
+            let height = TASK_ROWS * (tall / TASK_ROWS).clamp(1, 4);
+            let is_mirrored = is_mirrored(pairs);
+            let strips = all.par_chunks_mut(height * pairs.right.rows().max(1));
             strips.enumerate().for_each(|(task, scores)| {
-                let strip = Strip { pairs, metric, first: task * TASK_ROWS, scores, watch };
+                let first = task * height;
+                let strip = Strip {
+                    pairs,
+                    metric,
+                    first,
+                    first_right: if is_mirrored { first } else { 0 },
+                    scores,
+                    watch,
+                };
                 match level {
                     Some(level) => simd::score_matrix::fill(level, strip),
                     None => strip.fill(),
                 }
             });
+            if is_mirrored {
+                mirror(&mut all, pairs.right.rows(), 0, height, watch);
+            }
             all
         })
     }

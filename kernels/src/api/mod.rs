@@ -9,6 +9,7 @@ mod dense_join;
 mod dispatch;
 mod formats;
 mod isa_setting;
+mod kd_tree;
 mod kmeans;
 mod pairs;
 mod search;

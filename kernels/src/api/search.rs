@@ -9,7 +9,7 @@ use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::types::{
     FloatSlice, Goal, KernelError, Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats,
-    Threshold, Wanted,
+    Threshold, Wanted, Watch,
 };
 use crate::{scalar, simd};
 
@@ -162,7 +162,10 @@ impl Kernels {
             }
             None => scalar::search::search_with_stats(corpus.rows(), queries, spec),
         };
-        let mut run = self.run_watched(|_, watch| watch.lend(search).0)?;
+        let by_scan = |watch: &Watch| self.run(|_| watch.lend(search));
+        let run = self
+            .watched(|watch| self.search_by_tree(corpus, queries, spec).unwrap_or_else(|| by_scan(watch)))?;
+        let mut run = run.map(|(answers, _)| answers);
         spec.metric.clamp_lists(&mut run.value);
         Ok(run)
     }
@@ -221,6 +224,11 @@ impl Kernels {
         };
         let Run { value: (mut value, stats), info } =
             self.watched(|_| match (Goal { k, threshold }).to_wanted() {
+                _ if let Some(run) =
+                    self.search_by_tree(corpus, queries, SearchSpec::new(metric, k, threshold)) =>
+                {
+                    run
+                }
                 None => on_cpu(),
                 Some(wanted) => {
                     let options = SearchOptions::new(metric, wanted);
@@ -243,6 +251,9 @@ impl Kernels {
         queries: SearchRows<'_>,
         options: &SearchOptions<'_>,
     ) -> Run<Vec<Vec<Neighbor>>> {
+        if let Some(run) = self.search_by_tree(corpus, queries, options.into()) {
+            return run.map(|(answers, _)| answers);
+        }
         let search = |queries: SearchRows<'_>| {
             self.run_accelerated(
                 &Request::Search(corpus, queries, options),

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{Kernels, same_dim};
+use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::shared::sparse_search::{Goal, SparseCorpus, search};
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
@@ -55,9 +56,9 @@ impl Kernels {
         if corpus.rows().rows() > 0 && !range.is_empty() {
             same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
         }
-        let goal = Goal::new(metric, k, threshold);
+        let (level, goal) = (Level::open(self.level()), Goal::new(metric, k, threshold));
         let mut run =
-            self.run_watched(|_, watch| search(corpus, queries, range, goal, watch))?.transpose()?;
+            self.run_watched(|_, watch| search(level, corpus, queries, range, goal, watch))?.transpose()?;
         metric.order().clamp_lists(&mut run.value);
         Ok(run)
     }

@@ -4,6 +4,7 @@ pub(crate) mod batching;
 
 use self::batching::SearchBatcher;
 use crate::platform::isa::Level;
+use crate::shared::kd_tree::KeptTree;
 use crate::simd::search::CorpusView;
 use crate::simd::search::coded::CodedPanels;
 use crate::simd::search::picks::Picks;
@@ -20,12 +21,14 @@ use crate::types::{SearchRows, Watch};
 ///
 /// A packed row takes its dimension rounded up to a multiple of 64 bytes, plus 12, plus 14 for each metric that it is
 /// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
-/// bytes each, for each metric. The first search by a metric then reads all rows once more.
+/// bytes each, for each metric. The first search by a metric then reads all rows once more. In up to four
+/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes a row.
 #[derive(Debug)]
 pub struct Corpus<'a> {
     rows: SearchRows<'a>,
     packed: Option<CodedPanels>,
     batcher: SearchBatcher,
+    tree: KeptTree,
     #[cfg(feature = "gpu")]
     plain: Residence,
     #[cfg(feature = "gpu")]
@@ -53,6 +56,7 @@ impl<'a> Corpus<'a> {
             rows,
             packed,
             batcher: SearchBatcher::new(),
+            tree: KeptTree::new(),
             #[cfg(feature = "gpu")]
             plain: Residence::new(),
             #[cfg(feature = "gpu")]
@@ -69,7 +73,7 @@ impl<'a> Corpus<'a> {
     /// Bytes that packing, and searching since, have added.
     #[must_use]
     pub fn packed_bytes(&self) -> usize {
-        self.packed.as_ref().map_or(0, CodedPanels::bytes)
+        self.packed.as_ref().map_or(0, CodedPanels::bytes) + self.tree.bytes()
     }
 
     pub(crate) const fn is_packed(&self) -> bool {
@@ -79,6 +83,11 @@ impl<'a> Corpus<'a> {
     /// What the SIMD search reads.
     pub(crate) const fn view(&self) -> CorpusView<'_> {
         CorpusView { rows: self.rows, coded: self.packed.as_ref() }
+    }
+
+    /// Where a k-d tree of the rows is kept, unless nothing is.
+    pub(crate) fn tree(&self) -> Option<&KeptTree> {
+        self.is_packed().then_some(&self.tree)
     }
 
     /// The searches that are in flight.

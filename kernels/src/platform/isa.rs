@@ -194,6 +194,26 @@ impl Level {
     }
 }
 
+/// Runs plain code, compiled for the level if there is one. The closure and all that it calls must be `#[inline(always)]`.
+#[inline(always)]
+pub(crate) fn compiled_for<T>(level: Option<Level>, work: impl FnOnce() -> T) -> T {
+    struct Plain<F>(F);
+
+    impl<T, F: FnOnce() -> T> pulp::WithSimd for Plain<F> {
+        type Output = T;
+
+        #[inline(always)]
+        fn with_simd<S: pulp::Simd>(self, _: S) -> T {
+            self.0()
+        }
+    }
+
+    match level {
+        Some(level) => level.dispatch(Plain(work)),
+        None => work(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,3 +8,4 @@ pub(crate) mod pool;
 pub(crate) mod tokens;
 #[cfg(target_arch = "aarch64")]
 pub(crate) mod tokens_arm;
+pub(crate) mod vectors;

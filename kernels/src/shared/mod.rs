@@ -2,6 +2,7 @@
 
 pub(crate) mod check_regions;
 pub(crate) mod independent_set;
+pub(crate) mod kd_tree;
 pub(crate) mod kmeans_stream;
 pub(crate) mod quantize;
 pub(crate) mod score_matrix;

@@ -22,6 +22,8 @@ pub struct SearchStats {
     pub returned: u64,
     /// Queries that were scanned in f32, because the int8 scan left too many rows or was not worth preparing.
     pub f32_queries: u64,
+    /// Queries that a k-d tree answered instead of a scan. Their `candidates` are the rows of the leaves that were read.
+    pub tree_queries: u64,
 }
 
 impl SearchStats {
@@ -40,16 +42,21 @@ impl AddAssign for SearchStats {
         self.exact += other.exact;
         self.returned += other.returned;
         self.f32_queries += other.f32_queries;
+        self.tree_queries += other.tree_queries;
     }
 }
 
 impl fmt::Display for SearchStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { pairs, candidates, scored, exact, returned, f32_queries } = self;
+        let Self { pairs, candidates, scored, exact, returned, f32_queries, tree_queries } = self;
         write!(
             f,
             "{pairs} pairs, {candidates} left by the scan, {scored} scored, {exact} compared with big integers, \
              {returned} returned; {f32_queries} queries scanned in f32"
-        )
+        )?;
+        if *tree_queries > 0 {
+            write!(f, ", {tree_queries} answered by a k-d tree")?;
+        }
+        Ok(())
     }
 }

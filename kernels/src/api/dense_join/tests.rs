@@ -120,3 +120,17 @@ fn empty_inputs_give_nothing_and_bad_shapes_are_refused() {
     assert!(matches!(DensePairs::between(one, many), Err(KernelError::DimensionMismatch { .. })));
     assert!(matches!(kernels.score_matrix(many, many, Metric::L2), Err(KernelError::TooLarge { .. })));
 }
+
+#[test]
+fn a_matrix_with_itself_has_the_scores_that_it_has_with_a_copy() {
+    let values: Vec<f32> = (0..331 * 33).map(|at| libm::sinf(at as f32 * at as f32)).collect();
+    let copy = values.clone();
+    let [rows, copy] = [&values, &copy].map(|values| crate::DenseView::new(values, 331, 33).unwrap());
+    for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
+        let expected = Kernels::scalar().unwrap().score_matrix(rows, copy, metric).unwrap().value;
+        assert!(
+            Kernels::detect().unwrap().score_matrix(rows, rows, metric).unwrap().value == expected,
+            "{metric}"
+        );
+    }
+}

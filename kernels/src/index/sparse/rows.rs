@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use crate::api::Kernels;
 use crate::index::segment::Rows;
+use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::shared::sparse_search::{Goal, SparseCorpus, search};
 use crate::types::sparse_score::Row;
@@ -61,7 +62,9 @@ impl Sparse {
                 }
             };
             kernels
-                .run_watched(|_, watch| search(corpus, queries, 0..queries.rows(), goal, watch))?
+                .run_watched(|backend, watch| {
+                    search(Level::open(backend.level()), corpus, queries, 0..queries.rows(), goal, watch)
+                })?
                 .transpose()
         })
     }

@@ -23,7 +23,7 @@ use crate::types::{SparseMetric, Threshold};
 
 /// The most values of a query.
 pub(super) const MAX_QUERY_LEN: usize = 1 << 28;
-const FRACTION_BITS: u32 = 29;
+pub(super) const FRACTION_BITS: u32 = 29;
 const ONE: f64 = (1 << FRACTION_BITS) as f64;
 
 /// A value over the norm of its row, in fixed point.

@@ -7,6 +7,7 @@ use rayon::prelude::*;
 
 use super::accumulator::Accumulator;
 use super::bounds::fixed;
+use super::sweep::{ByteColumn, Sweep};
 use crate::exact::SparseRefiner;
 use crate::types::sparse_score::{Row, magnitude};
 use crate::types::{KernelError, SparseBatch, SparseMetric, Watch};
@@ -28,8 +29,9 @@ pub(super) struct Posting {
 
 /// Sparse rows with their inverted lists, built by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
 ///
-/// It takes 8 bytes for each stored value (12 while it is built), up to 17 for each row, and 8 more for each row and
-/// searching thread. Columns take 4 bytes each or, if they outnumber the values, 8 for each one in use.
+/// It takes 8 bytes for each stored value (12 while it is built), up to 17 for each row, and 10 more for each row and
+/// searching thread. A search may add up to three quarters of a byte for each value.
+/// Columns take 4 bytes each or, if they outnumber the values, 8 for each one in use.
 pub struct SparseCorpus<'a> {
     rows: &'a SparseBatch<'a>,
     /// The column of each list, ascending; `None` if every column has a list.
@@ -43,12 +45,14 @@ pub struct SparseCorpus<'a> {
     /// For each row, the norm of its common columns in 255ths of its whole norm, rounded up.
     pub(super) common_shares: Vec<u8>,
     pub(super) max_norm: f64,
+    pub(super) mean_norm: f64,
     /// Most values in one row.
     pub(super) max_len: usize,
     pub(super) empty_rows: Vec<u32>,
     by_norm: OnceLock<Vec<u32>>,
+    byte_columns: OnceLock<Vec<ByteColumn>>,
     /// Idle accumulators, kept so that a call does not pay for every row.
-    accumulators: Mutex<Vec<Accumulator>>,
+    accumulators: Mutex<Vec<(Accumulator, Sweep)>>,
 }
 
 impl<'a> SparseCorpus<'a> {
@@ -99,11 +103,13 @@ impl<'a> SparseCorpus<'a> {
             postings,
             common_len,
             max_norm: norms.iter().copied().fold(0.0, f64::max),
+            mean_norm: norms.iter().sum::<f64>() / norms.len().max(1) as f64,
             max_len: rows.indptr().windows(2).map(|row| row[1] - row[0]).max().unwrap_or(0),
             empty_rows: (0..rows.rows() as u32).filter(|&row| norms[row as usize] == 0.0).collect(),
             norms,
             common_shares,
             by_norm: OnceLock::new(),
+            byte_columns: OnceLock::new(),
             accumulators: Mutex::default(),
         })
     }
@@ -116,9 +122,21 @@ impl<'a> SparseCorpus<'a> {
 
     /// The rows that store a value in `column`, ascending.
     pub(super) fn list(&self, column: u32) -> &[Posting] {
+        self.placed_list(column).1
+    }
+
+    /// The same, and where it starts among all postings.
+    pub(super) fn placed_list(&self, column: u32) -> (u32, &[Posting]) {
         let list =
             self.columns.as_ref().map_or(Ok(column as usize), |columns| columns.binary_search(&column));
-        list.map_or(&[], |i| &self.postings[self.starts[i] as usize..self.starts[i + 1] as usize])
+        list.map_or((0, &[]), |i| {
+            (self.starts[i], &self.postings[self.starts[i] as usize..self.starts[i + 1] as usize])
+        })
+    }
+
+    /// The most common columns as bytes. Computed by the first sweep that needs them.
+    pub(super) fn byte_columns(&self) -> &[ByteColumn] {
+        self.byte_columns.get_or_init(|| ByteColumn::of(self.rows.rows(), &self.starts, &self.postings))
     }
 
     /// Whether this is the list of a common column.
@@ -135,13 +153,14 @@ impl<'a> SparseCorpus<'a> {
         })
     }
 
-    /// Lends an accumulator, which `work` must leave cleared.
-    pub(super) fn with_accumulator(&self, work: impl FnOnce(&mut Accumulator)) {
+    /// Lends the sums of both filters, which `work` must leave cleared.
+    pub(super) fn with_accumulator(&self, work: impl FnOnce(&mut Accumulator, &mut Sweep)) {
         let idle = || self.accumulators.lock().unwrap_or_else(PoisonError::into_inner);
         let reused = idle().pop();
-        let mut accumulator = reused.unwrap_or_else(|| Accumulator::new(self.rows.rows()));
-        work(&mut accumulator);
-        idle().push(accumulator);
+        let (mut accumulator, mut sweep) =
+            reused.unwrap_or_else(|| (Accumulator::new(self.rows.rows()), Sweep::default()));
+        work(&mut accumulator, &mut sweep);
+        idle().push((accumulator, sweep));
     }
 }
 

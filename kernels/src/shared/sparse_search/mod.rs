@@ -1,13 +1,15 @@
 //! Exact search in sparse rows over inverted lists.
 //!
 //! For each query, [`scan`] adds up the lists of its columns in fixed point, [`bounds`] turns each sum into an interval
-//! around the row's score, and the rows that the intervals cannot rule out are ranked by [`SparseRefiner`].
+//! around the row's score, and the rows that the intervals cannot rule out are ranked by [`SparseRefiner`]. Where the
+//! lists reach a good part of all rows, [`sweep`] takes the place of the scan.
 
 mod accumulator;
 mod bounds;
 mod corpus;
 mod scan;
 mod shortlist;
+mod sweep;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +21,7 @@ use self::bounds::MAX_QUERY_LEN;
 pub use self::corpus::SparseCorpus;
 use self::scan::Scan;
 use crate::exact::SparseRefiner;
+use crate::platform::isa::Level;
 use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold, Watch};
 
 /// Queries in one task.
@@ -46,6 +49,7 @@ impl Goal<'_> {
 
 /// The result of each query of `range`.
 pub(crate) fn search(
+    level: Option<Level>,
     corpus: &SparseCorpus<'_>,
     queries: &SparseBatch<'_>,
     range: Range<usize>,
@@ -62,14 +66,16 @@ pub(crate) fn search(
         return Ok(results);
     }
     watch.begin(range.len() as u64);
+    let may_sweep = sweep::suits(corpus, goal);
     results.par_chunks_mut(BLOCK).enumerate().for_each(|(block, results)| {
-        corpus.with_accumulator(|accumulator| {
+        corpus.with_accumulator(|accumulator, sweep| {
             for (query, result) in (range.start + block * BLOCK..).zip(results) {
                 if watch.is_cancelled() {
                     return;
                 }
                 let query = queries.row(query);
-                let rows = Scan::new(corpus, accumulator, query, goal).candidates();
+                let swept = if may_sweep { sweep.candidates(level, corpus, query, goal) } else { None };
+                let rows = swept.unwrap_or_else(|| Scan::new(corpus, accumulator, query, goal).candidates());
                 *result = SparseRefiner::new(metric, corpus.rows(), query).nearest(&rows, k, threshold);
                 watch.advance(1);
             }

@@ -4,6 +4,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::accumulator::Accumulator;
+use super::sweep::Sweep;
 use super::*;
 
 const DIM: u32 = 400;
@@ -38,7 +39,7 @@ fn skipped_lists_lose_no_row() {
                 let goal = Goal { metric, k, threshold, only };
                 let all: Vec<u32> = (0..rows.rows() as u32).filter(|&row| goal.allows(row)).collect();
                 let expected = SparseRefiner::new(metric, &rows, rows.row(query)).nearest(&all, k, threshold);
-                let found = search(&corpus, &rows, query..query + 1, goal, &Watch::default());
+                let found = search(None, &corpus, &rows, query..query + 1, goal, &Watch::default());
                 assert_eq!(found.unwrap(), [expected], "{factors:?} {metric} query {query}");
             }
         }
@@ -59,4 +60,64 @@ fn top_k_without_a_threshold_reads_a_fraction_of_the_postings() {
         all += query.0.iter().map(|&column| corpus.list(column).len()).sum::<usize>();
     }
     assert!(read < all / 3, "{read} of {all}");
+}
+
+#[test]
+fn sweeps_lose_no_row() {
+    let mask = RowMask::from_fn(9_000, |row| row % 3 > 0);
+    for factors in [&[1.0][..], &[1.0, -1.0, 0.3], &[1.0, 1.0, 1.0, 1e30, 1e-30]] {
+        let rows = text(mask.rows(), factors);
+        let corpus = SparseCorpus::new(&rows, &Watch::default()).unwrap();
+        let (mut sweep, mut swept) = (Sweep::default(), 0);
+        for query in 0..42 {
+            let (metric, k) = ([SparseMetric::Cosine, SparseMetric::Dot][query % 2], [3, 10, 70][query % 3]);
+            let goal = Goal { metric, k, threshold: None, only: (query % 5 < 2).then_some(&mask) };
+            let Some(found) = sweep.candidates(
+                Level::open(crate::CpuLevel::best()).filter(|_| query % 4 < 2),
+                &corpus,
+                rows.row(query),
+                goal,
+            ) else {
+                continue;
+            };
+            let all: Vec<u32> = (0..rows.rows() as u32).filter(|&row| goal.allows(row)).collect();
+            let refiner = SparseRefiner::new(metric, &rows, rows.row(query));
+            assert_eq!(
+                refiner.nearest(&found, k, None),
+                refiner.nearest(&all, k, None),
+                "{factors:?} {query}"
+            );
+            swept += 1;
+        }
+        assert!(swept > 8, "{factors:?}: {swept}");
+    }
+}
+
+/// Column 0 takes every value up to 1, so as a byte it is rounded by up to half a step either way. The others are too rare
+/// for bytes, and equal within a row, so all their products lose the same fraction.
+#[test]
+fn the_sums_of_a_sweep_reach_their_bounds_and_stay_within_them() {
+    let (mut indptr, mut columns, mut values) = (vec![0], Vec::new(), Vec::new());
+    for row in 0..2_000 {
+        let (used, value) = if row < 60 { (2..34, 0.1 + row as f32 / 2e3) } else { (0..1, row as f32 / 2e3) };
+        let rest = (1.0 - used.len() as f32 * value * value).sqrt();
+        for (column, value) in used.map(|column| (column, value)).chain([(34 + row % 300, rest)]) {
+            columns.push(column);
+            values.push(value);
+        }
+        indptr.push(columns.len());
+    }
+    let rows = SparseBatch::from_unsorted(DIM, indptr, columns, values).unwrap();
+    let corpus = SparseCorpus::new(&rows, &Watch::default()).unwrap();
+    for (used, first) in [(0..1, 60), (2..34, 0)] {
+        let (columns, ones): (Vec<u32>, Vec<f32>) = used.map(|column| (column, 1.0)).unzip();
+        let (norm, mut sweep) = ((ones.len() as f64).sqrt(), Sweep::default());
+        let (below, above) = sweep.add(None, &corpus, (&columns, &ones), norm);
+        let errors = (0..rows.rows()).filter(|&row| (row < 60) == (first == 0)).map(|row| {
+            f64::from(rows.row(row).1[0]) * norm / corpus.norms[row] * 16_384.0 - sweep.sum(row) as f64
+        });
+        let (least, most) = errors.fold((0.0, 0.0), |(a, b): (f64, f64), e| (a.min(e), b.max(e)));
+        assert!((-below as f64..=-0.9 * below as f64).contains(&least), "{least} against {below}");
+        assert!((0.9 * above as f64..=above as f64).contains(&most), "{most} against {above}");
+    }
 }

@@ -56,6 +56,9 @@ impl Join<'_> {
             (Some(((rows, others), metric)), _) if self.dense_join_fits() => {
                 let pairs =
                     if right.is_some() { DensePairs::between(rows, others)? } else { DensePairs::of(rows) };
+                if kernels.dense_join_uses_tree(pairs, metric) {
+                    notice::detail(config, format_args!("join method: k-d tree"));
+                }
                 let (kernels, _progress) = start();
                 kernels.dense_join_into(pairs, metric, threshold, &mut sink)?.info
             }

@@ -1,0 +1,124 @@
+//! The few vector loops of `shared` that the compiler does not find by itself: in AVX2, and for every other level.
+//!
+//! Callers inline them into [`compiled_for`](super::isa::compiled_for). Both versions give the same bits.
+
+#[cfg(target_arch = "x86_64")]
+use std::arch::x86_64::{__m256d, __m256i, _CMP_LE_OQ, _MM_HINT_T0};
+
+use bytemuck::cast;
+use wide::{i16x8, u16x8};
+
+use super::isa::Level;
+
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+fn avx2(level: Option<Level>) -> Option<pulp::x86::V3> {
+    match level? {
+        Level::Avx2(token) | Level::AvxVnni(token, _) => Some(token),
+        wider => wider.avx512().map(|token| *token),
+    }
+}
+
+/// Asks for the line `ahead` bytes behind `at`.
+#[inline(always)]
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 prefetches"))]
+pub(crate) fn prefetch<T>(level: Option<Level>, at: &T, ahead: usize) {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(simd) = avx2(level) {
+        simd.sse._mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(at).cast::<i8>().wrapping_add(ahead));
+    }
+}
+
+/// Adds ⌊byte · factor / 256⌋ of one block of each column to 64 sums, and returns the greatest. The low bytes of a block
+/// belong to the first 32 sums and the high bytes to the others, so that none has to change lanes.
+#[inline(always)]
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
+pub(crate) fn add_bytes(
+    level: Option<Level>,
+    sums: &mut [i16; 64],
+    columns: &[(&[[u16; 32]], u16)],
+    block: usize,
+) -> i16 {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(simd) = avx2(level) {
+        let (f, high) = (simd.avx2, simd.avx._mm256_set1_epi16(-256));
+        let mut totals: [__m256i; 4] = cast(*sums);
+        for &(codes, factor) in columns {
+            let codes: [__m256i; 2] = cast(codes[block]);
+            let factor = simd.avx._mm256_set1_epi16(factor.cast_signed());
+            for (at, codes) in codes.into_iter().enumerate() {
+                let (low, high) = (f._mm256_slli_epi16::<8>(codes), f._mm256_and_si256(codes, high));
+                totals[at] = f._mm256_add_epi16(totals[at], f._mm256_mulhi_epu16(low, factor));
+                totals[at + 2] = f._mm256_add_epi16(totals[at + 2], f._mm256_mulhi_epu16(high, factor));
+            }
+        }
+        *sums = cast(totals);
+        let [a, b, c, d] = totals;
+        let most = f._mm256_max_epi16(f._mm256_max_epi16(a, b), f._mm256_max_epi16(c, d));
+        let most = simd
+            .sse2
+            ._mm_max_epi16(simd.avx._mm256_castsi256_si128(most), f._mm256_extracti128_si256::<1>(most));
+        // Flipping the 15 low bits turns the greatest signed number into the least unsigned one.
+        let flipped = simd.sse2._mm_xor_si128(most, simd.sse2._mm_set1_epi16(i16::MAX));
+        return simd.sse2._mm_cvtsi128_si32(simd.sse4_1._mm_minpos_epu16(flipped)) as i16 ^ i16::MAX;
+    }
+    let mut totals: [u16x8; 8] = cast(*sums);
+    for &(codes, factor) in columns {
+        let (codes, factor): ([u16x8; 4], _) = (cast(codes[block]), u16x8::splat(factor));
+        for (at, codes) in codes.into_iter().enumerate() {
+            totals[at] += u16x8::mul_keep_high(codes << 8_u32, factor);
+            totals[at + 4] += u16x8::mul_keep_high(codes & u16x8::splat(0xFF00), factor);
+        }
+    }
+    *sums = cast(totals);
+    cast::<_, [i16x8; 8]>(totals).into_iter().fold(i16x8::splat(i16::MIN), i16x8::max).reduce_max()
+}
+
+/// Writes the squared distances of the 32 points from `start` on, summed in ascending dimension. Returns a bit for each one
+/// that is at most `reach` and whose row is at least `first`.
+#[inline(always)]
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
+pub(crate) fn near_points<const D: usize>(
+    level: Option<Level>,
+    (columns, rows, start): (&[Vec<f32>], &[u32], usize),
+    (query, reach, first): (&[f64; D], f64, u32),
+    sums: &mut [f64; 32],
+) -> u32 {
+    let rows = &rows[start..][..32];
+    let mut points: [&[f32]; D] = [&[]; D];
+    for (points, column) in points.iter_mut().zip(&columns[..D]) {
+        *points = &column[start..][..32];
+    }
+    let mut near = 0;
+    #[cfg(target_arch = "x86_64")]
+    if let Some(simd) = avx2(level) {
+        let (f, mut wanted) = (simd.avx, 0);
+        for (step, sums) in sums.as_chunks_mut::<4>().0.iter_mut().enumerate() {
+            let mut sum: __m256d = f._mm256_setzero_pd();
+            for (axis, (points, &q)) in points.iter().zip(query).enumerate() {
+                let x = f._mm256_cvtps_pd(cast(points.as_chunks::<4>().0[step]));
+                let difference = f._mm256_sub_pd(f._mm256_set1_pd(q), x);
+                let square = f._mm256_mul_pd(difference, difference);
+                sum = if axis == 0 { square } else { f._mm256_add_pd(sum, square) };
+            }
+            *sums = cast(sum);
+            let is_near = f._mm256_cmp_pd::<_CMP_LE_OQ>(sum, f._mm256_set1_pd(reach));
+            near |= f._mm256_movemask_pd(is_near).cast_unsigned() << (4 * step);
+        }
+        if first == 0 {
+            return near;
+        }
+        for (step, &rows) in rows.as_chunks::<8>().0.iter().enumerate() {
+            let (rows, first): (__m256i, _) = (cast(rows), f._mm256_set1_epi32(first.cast_signed()));
+            let is_wanted = simd.avx2._mm256_cmpeq_epi32(simd.avx2._mm256_max_epu32(rows, first), rows);
+            wanted |= f._mm256_movemask_ps(cast(is_wanted)).cast_unsigned() << (8 * step);
+        }
+        return near & wanted;
+    }
+    for (lane, (sum, &row)) in sums.iter_mut().zip(rows).enumerate() {
+        let differences = points.iter().zip(query).map(|(points, q)| q - f64::from(points[lane]));
+        *sum = differences.fold(0.0, |sum, difference| sum + difference * difference);
+        near |= u32::from((*sum <= reach) & (row >= first)) << lane;
+    }
+    near
+}

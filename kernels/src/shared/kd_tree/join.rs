@@ -1,0 +1,121 @@
+//! The pairs within a distance, in ascending order, a round of left rows at a time.
+//!
+//! Long rounds are faster, because more of their walks share boxes. Their length follows the pairs that they find.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use rayon::prelude::*;
+
+use super::build::Tree;
+use super::walk::Walk;
+use super::{MIN_QUERIES, TASK, by_place, points_of, row_of, suits};
+use crate::platform::isa::Level;
+use crate::types::{DensePairs, Goal, Metric, ScoredPair, Threshold, Watch};
+
+/// A round that finds more pairs is given up for a shorter one. Each is held twice while they are put in order.
+const MOST_PAIRS: usize = 1 << 21;
+/// Left rows of the first round.
+const FIRST_ROWS: usize = 1 << 15;
+/// Left rows for each thread in the shortest round, which is never given up.
+const LEAST_ROWS: usize = 64;
+
+/// Whether a tree finds these pairs faster than a scan.
+pub(crate) fn pays(pairs: DensePairs<'_>, metric: Metric) -> bool {
+    suits(pairs.right, metric) && pairs.left.rows() >= MIN_QUERIES
+}
+
+/// A join under way.
+pub(crate) struct TreeJoin<'a> {
+    level: Option<Level>,
+    tree: Tree,
+    pairs: DensePairs<'a>,
+    goal: Goal,
+    watch: &'a Watch,
+    /// Left rows that are done.
+    done: usize,
+    /// Left rows of the next round.
+    round: usize,
+}
+
+impl<'a> TreeJoin<'a> {
+    /// `None` if the call is cancelled.
+    pub(crate) fn new(
+        level: Option<Level>,
+        pairs: DensePairs<'a>,
+        threshold: Threshold,
+        watch: &'a Watch,
+    ) -> Option<Self> {
+        let goal = Goal { k: None, threshold: Some(threshold) };
+        Some(Self {
+            level,
+            tree: Tree::new(pairs.right, None, watch)?,
+            pairs,
+            goal,
+            watch,
+            done: 0,
+            round: FIRST_ROWS,
+        })
+    }
+
+    /// The next pairs, perhaps none. `None` at the end, or once the call is cancelled.
+    pub(crate) fn next_round(&mut self) -> Option<Vec<ScoredPair>> {
+        let (pairs, least) = (self.pairs, LEAST_ROWS * rayon::current_num_threads());
+        while self.done < pairs.left.rows() {
+            let rows = self.done..pairs.left.rows().min(self.done + self.round.max(least));
+            let found = self.pairs_of(rows.clone(), if rows.len() > least { MOST_PAIRS } else { usize::MAX });
+            self.watch.check().ok()?;
+            let Some(found) = found else {
+                self.round = rows.len() / 8;
+                continue;
+            };
+            self.done = rows.end;
+            self.round = rows.len().saturating_mul((MOST_PAIRS / 2 / (found.len() + 1)).min(8));
+            self.round = self.round.max(rows.len() / 2).min(MOST_PAIRS);
+            self.watch.advance(rows.map(|row| (pairs.right.rows() - pairs.first_partner(row)) as u64).sum());
+            return Some(found);
+        }
+        None
+    }
+
+    /// The pairs of some left rows in ascending order, unless they are more than `most`.
+    fn pairs_of(&self, rows: Range<usize>, most: usize) -> Option<Vec<ScoredPair>> {
+        let (order, total) = (by_place(&self.tree, self.pairs.left, rows.clone()), AtomicUsize::new(0));
+        let task = |task: &[u64]| {
+            let (mut walk, mut found) =
+                (Walk::new(self.level, &self.tree, self.pairs.right, self.goal), Vec::new());
+            let mut counted = 0;
+            for (&entry, query) in task.iter().zip(points_of(self.pairs.left, task)) {
+                if total.load(Relaxed) > most || self.watch.is_cancelled() {
+                    return None;
+                }
+                let left = row_of(entry);
+                walk.within(&query, self.pairs.first_partner(left) as u32, |near| {
+                    found.push(ScoredPair { left: left as u32, right: near.row, score: near.score });
+                });
+                // All threads share the counter, so it is written seldom.
+                if found.len() - counted >= TASK {
+                    total.fetch_add(found.len() - counted, Relaxed);
+                    counted = found.len();
+                }
+            }
+            total.fetch_add(found.len() - counted, Relaxed);
+            found.shrink_to_fit();
+            Some(found)
+        };
+        let size = (rows.len() / (4 * rayon::current_num_threads())).clamp(1, TASK);
+        let found: Vec<Vec<ScoredPair>> = order.par_chunks(size).map(task).collect::<Option<_>>()?;
+
+        // A counting sort by the left row, whose pairs are already together and in order.
+        let mut starts = vec![0; rows.len() + 1];
+        found.iter().flatten().for_each(|pair| starts[pair.left as usize - rows.start + 1] += 1);
+        (1..starts.len()).for_each(|row| starts[row] += starts[row - 1]);
+        let mut sorted = vec![ScoredPair { left: 0, right: 0, score: 0.0 }; starts[rows.len()]];
+        for pair in found.into_iter().flatten() {
+            let next = &mut starts[pair.left as usize - rows.start];
+            sorted[*next] = pair;
+            *next += 1;
+        }
+        Some(sorted)
+    }
+}

@@ -1,0 +1,142 @@
+//! The tree against the reference backend, on rows with many ties.
+
+use std::ops::ControlFlow;
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+
+use super::*;
+use crate::types::{Control, DensePairs, DenseView, KernelError, RowMask, SearchOptions, Wanted};
+use crate::{CpuLevel, Kernels, Threads};
+
+const SHAPES: [&str; 7] = ["uniform", "copies", "one point", "grid", "line", "offset", "scales"];
+
+fn values(shape: &str, rows: usize, dim: usize) -> Vec<f32> {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let side = (1..).find(|side: &usize| side.pow(dim as u32) >= rows).unwrap();
+    let value = |at: usize| {
+        let (row, axis, unit) = (at / dim, at % dim, rng.next_u32() as f32 / u32::MAX as f32);
+        match shape {
+            "uniform" => 20.0 * unit,
+            "copies" if row % 4 > 0 => [0.0, -0.0, 1.0][row % 3],
+            "copies" => (8.0 * unit).floor(),
+            "one point" => f32::MAX,
+            "grid" => (row / side.pow(axis as u32) % side) as f32,
+            "line" => row as f32 * 0.1,
+            "offset" => 1e7 + 300.0 * unit,
+            _ => (unit - 0.5) * libm::exp2f((row % 250) as f32 - 140.0),
+        }
+    };
+    (0..rows * dim).map(value).collect()
+}
+
+fn kernels() -> Kernels {
+    Kernels::at_level(CpuLevel::best(), Threads::from_count(2)).unwrap()
+}
+
+#[test]
+fn searches_equal_the_scan() {
+    let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
+    let portable = Kernels::at_level(CpuLevel::Portable, Threads::from_count(1)).unwrap();
+    let mask = RowMask::from_fn(700, |row| row % 3 > 0);
+    for (shape, dim) in SHAPES.into_iter().flat_map(|shape| (1..=MAX_DIM).map(move |dim| (shape, dim))) {
+        let values = values(shape, 700, dim);
+        let rows = DenseView::new(&values, 700, dim).unwrap();
+        let [many, few] = [MIN_QUERIES, 12].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
+        let corpus = kernels.corpus(rows).value;
+        let search = |kernels: &Kernels, queries, k, radius: Option<&str>| {
+            let radius = radius.map(|radius| radius.parse().unwrap());
+            let (run, stats) = kernels.search_with_stats(&corpus, queries, Metric::L2, k, radius).unwrap();
+            (run.value, stats.tree_queries)
+        };
+        assert_eq!(search(&kernels, few, Some(1), None).1, 0, "few queries do not repay a tree");
+        assert_eq!(search(&kernels, many, Some(1), None).1, MIN_QUERIES as u64);
+        let goals = [(Some(1), None), (Some(7), None), (Some(40), None), (Some(5), Some("1"))];
+        for (k, radius) in goals.into_iter().chain(["2", "0", "-1", "1e-200"].map(|r| (None, Some(r)))) {
+            let expected = search(&oracle, few, k, radius).0;
+            assert_eq!(search(&portable, few, k, radius).0, expected);
+            assert_eq!(search(&kernels, few, k, radius), (expected, 12), "{shape} {dim} {k:?} {radius:?}");
+        }
+        let options = SearchOptions::new(Metric::L2, Wanted::Top(3)).only(&mask);
+        let expected = oracle.search_corpus(&corpus, few, &options).unwrap().value;
+        assert_eq!(kernels.search_corpus(&corpus, many, &options).unwrap().value[..12], expected);
+    }
+}
+
+#[test]
+fn joins_equal_the_scan() {
+    let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
+    for (shape, dim) in SHAPES.into_iter().zip([3, 2, 1, 2, 4, 1, 2]) {
+        let values = values(shape, MIN_ROWS, dim);
+        let [rows, left] =
+            [MIN_ROWS, MIN_QUERIES].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
+        for pairs in [DensePairs::of(rows), DensePairs::between(left, rows).unwrap()] {
+            assert!(kernels.dense_join_uses_tree(pairs, Metric::L2));
+            let join = |k: &Kernels| k.dense_join(pairs, Metric::L2, "2".parse().unwrap()).unwrap().value;
+            assert!(join(&kernels) == join(&oracle), "{shape}");
+        }
+    }
+}
+
+#[test]
+fn a_round_with_too_many_pairs_is_repeated_in_parts() {
+    // Among lone points, 2,200 copies give 2.4 million pairs.
+    let values: Vec<f32> = (0..7_200).map(|row| row.min(5_000) as f32).collect();
+    let pairs = DensePairs::of(DenseView::new(&values, values.len(), 1).unwrap());
+    let mut expected = (5_000..7_200).flat_map(|left| (left + 1..7_200).map(move |right| (left, right)));
+    let run = kernels().dense_join_into(pairs, Metric::L2, "0.5".parse().unwrap(), &mut |found| {
+        assert!(found.iter().all(|pair| Some((pair.left, pair.right)) == expected.next()));
+        ControlFlow::Continue(())
+    });
+    assert!(run.unwrap().value.is_continue() && expected.next().is_none());
+}
+
+#[test]
+fn a_join_stops_when_it_is_told_to() {
+    let (values, control) = (values("line", 8_000, 2), Control::new());
+    let pairs = DensePairs::of(DenseView::new(&values, 8_000, 2).unwrap());
+    let (kernels, radius) = (kernels().with_control(&control), "2".parse().unwrap());
+    let run = kernels.dense_join_into(pairs, Metric::L2, radius, &mut |_| ControlFlow::Break(()));
+    assert!(run.unwrap().value.is_break());
+    let run = kernels.dense_join_into(pairs, Metric::L2, radius, &mut |_| {
+        assert!(!control.is_cancelled() && control.progress().done > 0);
+        control.cancel();
+        ControlFlow::Continue(())
+    });
+    assert_eq!(run, Err(KernelError::Cancelled));
+}
+
+#[test]
+fn no_shape_makes_a_query_read_many_rows() {
+    for (shape, dim) in SHAPES.into_iter().flat_map(|shape| [(shape, 2), (shape, 4)]) {
+        let values = values(shape, 20_000, dim);
+        let [rows, queries] = [20_000, 500].map(|n| DenseView::new(&values[..n * dim], n, dim).unwrap());
+        let search =
+            TreeSearch::choose(rows.into(), None, queries.into(), SearchSpec::new(Metric::L2, Some(5), None));
+        let read = search.unwrap().run(None, &Watch::default()).1.candidates / 500;
+        assert!((5..600).contains(&read), "{shape} {dim}: {read}");
+    }
+}
+
+/// Every rounding of the nearer row's sum goes up, to 1 + 8u, and every rounding of the other's goes down, to 1.
+#[test]
+fn sums_that_round_apart_decide_nothing() {
+    let u = f32::EPSILON * f32::EPSILON / 128.0;
+    let (up, down) = ((1.01 * u).sqrt(), (0.99 * u).sqrt());
+    let values = [down, -1.0, down, down, -1.0, up, up, 0.0];
+    let rows = DenseView::new(&values, 2, 4).unwrap().into();
+    let tree = Tree::new(rows, None, &Watch::default()).unwrap();
+    let goal = SearchSpec::new(Metric::L2, Some(1), None).goal;
+    let found = Walk::new(None, &tree, rows, goal).nearest(&[1.001 * u, 0.999 * u, 0.0, 0.0]);
+    assert_eq!(found, [Neighbor { row: 1, score: 1.0 + 2.0 * f64::EPSILON }]);
+}
+
+#[test]
+fn a_query_beside_a_line_reads_few_rows() {
+    let values = values("line", 20_000, 2);
+    let beside: Vec<f32> = (0..500).flat_map(|at| [at as f32, 2_000.0]).collect();
+    let [rows, queries] = [&values, &beside].map(|v| DenseView::new(v, v.len() / 2, 2).unwrap().into());
+    let search = TreeSearch::choose(rows, None, queries, SearchSpec::new(Metric::L2, Some(5), None));
+    let read = search.unwrap().run(None, &Watch::default()).1.candidates / 500;
+    assert!((5..3_000).contains(&read), "{read}");
+}
