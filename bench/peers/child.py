@@ -19,6 +19,7 @@ import numpy as np
 
 import binding  # noqa: F401 (registers its peers; first, because the runner stops after a baseline)
 import clusters  # noqa: F401
+import everyday  # noqa: F401
 import int8  # noqa: F401
 import joins  # noqa: F401
 import knn  # noqa: F401

@@ -32,6 +32,20 @@ def search_times(rows: int, queries: int, dim: int, calls: int) -> tuple[float, 
     return statistics.median(outside), statistics.median(inside)
 
 
+def threshold_cost(rows: int) -> float:
+    """The median CPU time of `Index.range_search` for one query at 0.80001 over that at 0.8."""
+    values = np.random.default_rng(0).standard_normal((rows, 384), np.float32)
+    index = tensorchain.Index(384)
+    index.add(values)
+    times: dict[float, list[float]] = {0.8: [], 0.80001: []}
+    for query in values[:21]:
+        for threshold, taken in times.items():
+            start = time.process_time()
+            index.range_search(query[None, :], threshold, threads=1)
+            taken.append(time.process_time() - start)
+    return statistics.median(times[0.80001]) / statistics.median(times[0.8])
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("wheel", type=Path, help="the wheel that is installed")
@@ -44,6 +58,7 @@ def main() -> int:
     figures = [
         (f"added to a batch (1,000 × {arguments.rows:,} × 384)", 100 * outside / inside, 10, "%"),
         ("added to a small call (1 × 100 × 16)", 1e6 * search_times(100, 1, 16, calls=5000)[0], 30, "µs"),
+        ("range_search at 0.80001 against 0.8", 100 * threshold_cost(arguments.rows), 125, "%"),
         ("import after NumPy", 1e3 * statistics.median(imports), 100, "ms"),
         ("wheel", wheel_bytes / 1e6, 15, "MB"),
     ]

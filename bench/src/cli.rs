@@ -31,9 +31,9 @@ pub struct Cli {
 enum Command {
     /// Every kernel at every instruction set, compared with the scalar reference.
     Kernels(Run),
-    /// Exact nearest-neighbour search (w1, w2, w2i).
+    /// Exact nearest-neighbour search: search-one, search-batch, search-batch-int8 (w1, w2, w2i).
     Search(Run),
-    /// Conflict classes of all pairs of dense rows (w3).
+    /// Conflict classes of all pairs of dense rows: classes, classes-int8 (w3, w3i).
     Dense(Run),
     /// Similarity of sparse rows (w4a, w4b, w4c, w8, w9), also by density and number of rows.
     Sparse(Run),
@@ -52,7 +52,7 @@ enum Command {
     },
     /// Peak arithmetic rate and cache and memory bandwidth of this machine.
     Limits(Run),
-    /// w1 to w9 and the machine limits.
+    /// The named workloads (w1 to w9) and the machine limits.
     All(Run),
     /// Compare with other libraries (FAISS, scikit-learn, MKL, ...) and check the speed targets.
     #[command(after_help = PEERS_HELP)]
@@ -69,6 +69,15 @@ enum Command {
         #[command(flatten)]
         with: ClusterOptions,
     },
+    /// Vary one property of a search, a join and k-means at a time, and list the settings in which we are slow.
+    #[command(after_help = SWEEP_HELP)]
+    #[command(mut_arg("seconds", |arg| arg.default_value("0.2")), mut_arg("runs", |arg| arg.default_value("3")))]
+    Sweep {
+        #[command(flatten)]
+        run: RunOnFiles,
+        #[command(flatten)]
+        peers: PeerOptions,
+    },
     /// Test a GPU: known answers, agreement with the CPU and timings, written to one file that you can send in.
     GpuCheck(GpuCheckOptions),
     /// Render a record written by --json as one HTML page with a summary and plots.
@@ -76,13 +85,27 @@ enum Command {
 }
 
 const PEERS_HELP: &str = "\
-Workloads: w1 to w8, and knn/topK/DATA, where DATA is gaussian, common-mean, outlier-columns, offset-100, city, \
+Workloads: search-one, search-batch, classes, sparse-even, sparse-zipf, kmeans-train, nearest-centroid, int8-convert and \
+sparse-one-pair (or w1 to w8), and knn/topK/DATA, where DATA is gaussian, common-mean, outlier-columns, offset-100, city, \
 unix-time, near-copies or the name of a --data file. --data may be repeated, and --filter takes a comma-separated list. \
---texts runs text/join0.8, text/join0.5 and text/top10 instead; --embeddings runs embeddings/join0.9 and embeddings/kmeans.
+--texts runs text/join0.8, text/join0.5 and text/top10 instead; --embeddings runs embeddings/join0.9 and embeddings/kmeans. \
+--everyday runs filter/, grown-index/, order/, no-index/, many-results/, neighbours/, radius/, short-texts/, \
+seeded-kmeans/, narrow-classes/, distances/ and step/.
 
 Examples:
   tensor-bench peers --python ~/peers/bin/python --threads 1 --filter knn
-  tensor-bench peers --python ~/peers/bin/python --threads 1 --data embeddings.npy";
+  tensor-bench peers --python ~/peers/bin/python --threads 1 --data embeddings.npy
+  tensor-bench peers --python ~/peers/bin/python --threads 1 --everyday data";
+
+const SWEEP_HELP: &str = "\
+Curves are named sweep/TASK/PROPERTY/DATA. TASK is search, join or kmeans. PROPERTY is rows, dimension, metric, element, \
+order, duplicates, threshold-partners, k, batch, batch-without-index, filter-per-mille, history or threads. The other \
+curves use the lowest of --threads. --data may be repeated, and --filter takes a comma-separated list.
+
+Examples:
+  tensor-bench sweep --python ~/peers/bin/python --data embeddings.npy --json sweep.json
+  tensor-bench sweep --filter search/k/,join/dimension
+  tensor-bench report sweep.json";
 
 /// The flags of a command that measures.
 #[derive(Debug, Args)]
@@ -184,6 +207,9 @@ pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
         }
         Command::Peers { run, files, peers, .. } => {
             streamed(run.0.of("peers")?, out, |bench, print| peers::stream(bench, &peers, &files, print))
+        }
+        Command::Sweep { run, peers } => {
+            streamed(run.0.of("sweep")?, out, |bench, print| peers::sweep(bench, &peers, print))
         }
         Command::GpuCheck(options) => gpu_check::run(&options, out),
         Command::Report(options) => draw(&options, out),

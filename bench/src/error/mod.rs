@@ -40,7 +40,7 @@ pub enum BenchError {
     },
     /// Data for a command that makes its own.
     #[error(
-        "{command} generates its input; --data is supported by search, dense, sparse, kmeans, int8 and peers"
+        "{command} generates its input; --data is supported by search, dense, sparse, kmeans, int8, peers and sweep"
     )]
     NoUseForData {
         /// The command.

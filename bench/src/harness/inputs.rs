@@ -53,7 +53,7 @@ impl Dense {
     }
 }
 
-/// A corpus and its queries, from 100 clusters: `w1`, `w2` and `w2i`.
+/// A corpus and its queries, from 100 clusters: `search-one`, `search-batch` and `search-batch-int8`.
 ///
 /// # Errors
 /// Sizes that no buffer can hold.
@@ -64,7 +64,7 @@ pub fn corpus_and_queries(rows: usize, queries: usize, dim: usize) -> Result<(De
     Ok((Dense::copy(row(0, rows), dim), Dense::copy(row(rows, rows + queries), dim)))
 }
 
-/// Points from 256 clusters for `w5` and `w6`, and rows for `w3` and `w7`.
+/// Points from 256 clusters for `kmeans-train` and `nearest-centroid`, and rows for `classes` and `int8-convert`.
 ///
 /// # Errors
 /// Sizes that no buffer can hold.
@@ -73,7 +73,7 @@ pub fn points(rows: usize, dim: usize) -> Result<Dense, GenerateError> {
     Ok(Dense::copy(all.view()?.iter(), dim))
 }
 
-/// Sparse rows whose components are present with probability `density`: `w4a`, `w8` and `w9`.
+/// Sparse rows whose components are present with probability `density`: `sparse-even`, `sparse-one-pair` and `sparse-small-batch`.
 ///
 /// # Errors
 /// A density outside 0..=1, sizes that no batch can hold.
@@ -81,7 +81,7 @@ pub fn even_sparse(rows: usize, dim: u32, density: f64) -> Result<SparseBatch<'s
     bernoulli_sparse(rows, dim, density, 1)
 }
 
-/// Sparse rows of 64 components each, few of them frequent and most rare: `w4b`.
+/// Sparse rows of 64 components each, few of them frequent and most rare: `sparse-zipf`.
 ///
 /// # Errors
 /// Sizes that no batch can hold.
@@ -90,7 +90,7 @@ pub fn zipf_rows(rows: usize, dim: u32) -> Result<SparseBatch<'static>, Generate
 }
 
 /// Sparse rows as wide as everyday transactions are, 7.15 components on average, at positions of which few
-/// are frequent: `w4c`.
+/// are frequent: `sparse-transactions`.
 ///
 /// # Errors
 /// Sizes that no batch can hold.

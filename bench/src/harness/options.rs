@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 use tensor_kernels::{CpuLevel, Isa, Kernels, Threads};
 
 use crate::error::BenchError;
+use crate::record::names::alias;
 use crate::record::timing::Budget;
 
 /// Flags of every subcommand that measures.
@@ -45,7 +46,7 @@ pub struct Options {
     /// Minimum number of timed runs per case.
     #[arg(long, default_value_t = 5, value_parser = count::<10_000_000>)]
     pub runs: usize,
-    /// Run only the cases whose workload or input contains this text, e.g. w3 or cosine.
+    /// Run only the cases whose workload or input contains this text, e.g. classes or cosine.
     #[arg(long)]
     pub filter: Option<String>,
     /// Write the record, with every sample, to this JSON file.
@@ -113,7 +114,7 @@ impl Options {
     #[must_use]
     pub fn wants(&self, workload: &str, variant: &str) -> bool {
         let contains =
-            |filter: &String| workload.contains(filter.as_str()) || variant.contains(filter.as_str());
+            |filter: &String| [workload, &alias(workload), variant].iter().any(|text| text.contains(filter));
         self.filter.as_ref().is_none_or(contains)
     }
 
@@ -134,8 +135,12 @@ impl Options {
             ("--density", !self.density.is_empty(), &["kernels", "sparse", "all"]),
             ("--queries", !self.queries.is_empty(), &["kernels", "search", "all"]),
             ("--isa", !self.isa.is_empty(), &[SHAPED, &["peers"]].concat()),
-            ("--threads", !self.threads.is_empty(), &[SHAPED, &["peers", "limits"]].concat()),
-            ("--filter", self.filter.is_some(), &[SHAPED, &["peers", "limits", "cluster", "chain"]].concat()),
+            ("--threads", !self.threads.is_empty(), &[SHAPED, &["peers", "sweep", "limits"]].concat()),
+            (
+                "--filter",
+                self.filter.is_some(),
+                &[SHAPED, &["peers", "sweep", "limits", "cluster", "chain"]].concat(),
+            ),
         ];
         let useless = given.into_iter().find(|(_, given, commands)| *given && !commands.contains(&command));
         useless.map_or(Ok(self), |(flag, ..)| Err(BenchError::NoUseForFlag { command, flag }))

@@ -8,6 +8,7 @@ pub mod compare;
 pub mod environment;
 pub(crate) mod names;
 pub mod ratios;
+pub(crate) mod sweep;
 pub mod timing;
 pub mod work;
 
@@ -41,7 +42,7 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Case {
-    /// What was computed, e.g. `w1`, `conflict_matrix` or `limits`.
+    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`.
     pub workload: String,
     /// Who computed it: `tensor-kernels`, or a peer's package name and version.
     #[serde(rename = "impl")]
@@ -189,7 +190,9 @@ impl Case {
     /// Whether both did the same work, so that their times may be compared.
     #[must_use]
     pub fn same_work(&self, other: &Self) -> bool {
-        self.workload == other.workload && self.variant == other.variant && self.threads == other.threads
+        names::full_name(&self.workload) == names::full_name(&other.workload)
+            && self.variant == other.variant
+            && self.threads == other.threads
     }
 
     /// The field that no measurement can give, if there is one.
@@ -291,7 +294,7 @@ mod tests {
     use super::*;
 
     fn case() -> Case {
-        let mut case = Case::new("w1", "tensor-kernels", "1 x 10 x 4").on("scalar", 1);
+        let mut case = Case::new("search-one", "tensor-kernels", "1 x 10 x 4").on("scalar", 1);
         case.params.insert("dim".to_owned(), 4.0);
         case.timed((vec![2.0, 1.0, 4.0], vec![2.0, 1.0, 3.0]), 10.0, "rows")
     }

@@ -58,3 +58,32 @@ pub const WORKLOAD: &str = "limits";
 pub const BASELINE: &str = "baseline";
 /// The search workloads that differ in their data. The Python peers register under this name too.
 pub const KNN: &str = "knn";
+
+/// The named workloads, each with the short name that old records, `--filter` and the Python peers use.
+const ALIASES: [(&str, &str); 13] = [
+    ("search-one", "w1"),
+    ("search-batch", "w2"),
+    ("search-batch-int8", "w2i"),
+    ("classes", "w3"),
+    ("classes-int8", "w3i"),
+    ("sparse-even", "w4a"),
+    ("sparse-zipf", "w4b"),
+    ("sparse-transactions", "w4c"),
+    ("kmeans-train", "w5"),
+    ("nearest-centroid", "w6"),
+    ("int8-convert", "w7"),
+    ("sparse-one-pair", "w8"),
+    ("sparse-small-batch", "w9"),
+];
+
+/// The name of a workload that may be given by its alias.
+pub fn full_name(workload: &str) -> &str {
+    ALIASES.iter().find(|(_, alias)| *alias == workload).map_or(workload, |(name, _)| name)
+}
+
+/// An id with the alias in place of its workload's name, such as `w2/128` for `search-batch/128`.
+pub fn alias(id: &str) -> String {
+    let (workload, rest) = id.split_at(id.find('/').unwrap_or(id.len()));
+    let alias = ALIASES.iter().find(|(name, _)| *name == workload).map_or(workload, |(_, alias)| alias);
+    format!("{alias}{rest}")
+}

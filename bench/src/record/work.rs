@@ -1,6 +1,6 @@
 //! Describes a workload and its input, independently of the implementation that runs it.
 //!
-//! The nine rows of the comparison, `w1` to `w9`, have their shapes here and nowhere else, so that our
+//! The nine rows of the comparison, from search to small sparse batches, have their shapes here and nowhere else, so that our
 //! kernels and every peer are timed on the same thing under the same name.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::record::Case;
 /// What a case does, apart from who does it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Work {
-    /// `w1` … `w9`, or an operation's name.
+    /// A workload's or an operation's name.
     pub workload: String,
     /// Sizes and kind of the input.
     pub variant: String,
@@ -56,7 +56,7 @@ impl Work {
         case
     }
 
-    /// The exact ten nearest rows by inner product, of f32 rows: `w1` (one query) and `w2`.
+    /// The exact ten nearest rows by inner product, of f32 rows: `search-one` (one query) and `search-batch`.
     #[must_use]
     pub fn search(workload: &str, queries: usize, rows: usize, dim: usize) -> Self {
         let scored = queries as f64 * rows as f64;
@@ -71,7 +71,7 @@ impl Work {
         work
     }
 
-    /// The same on int8: `w2i`.
+    /// The same on int8: `search-batch-int8`.
     #[must_use]
     pub fn search_codes(workload: &str, queries: usize, rows: usize, dim: usize) -> Self {
         let f32s = Self::search(workload, queries, rows, dim);
@@ -79,7 +79,7 @@ impl Work {
         Self { variant, bytes: f32s.bytes.map(|bytes| bytes / 4.0), ..f32s }
     }
 
-    /// The conflict class of every pair of dense rows by cosine: `w3`. `input` is `f32` or `int8 codes`.
+    /// The conflict class of every pair of dense rows by cosine: `classes`. `input` is `f32` or `int8 codes`.
     #[must_use]
     pub fn dense_pairs(workload: &str, rows: usize, dim: usize, input: &str) -> Self {
         let pairs = pairs(rows);
@@ -88,7 +88,7 @@ impl Work {
         Self { ops: Some(2.0 * pairs * dim as f64), ..work.with("dim", dim as f64) }
     }
 
-    /// One measure of every pair of sparse rows: `w4a`, `w4b` and `w4c`. `what` is `cosine`, `jaccard` or
+    /// One measure of every pair of sparse rows: `sparse-even`, `sparse-zipf` and `sparse-transactions`. `what` is `cosine`, `jaccard` or
     /// `classes`; `kind` describes the input.
     #[must_use]
     pub fn sparse_pairs(workload: &str, what: &str, rows: usize, dim: u32, density: f64, kind: &str) -> Self {
@@ -99,7 +99,7 @@ impl Work {
             .with("density", density)
     }
 
-    /// k-means++ and at most `rounds` rounds of Lloyd: `w5`.
+    /// k-means++ and at most `rounds` rounds of Lloyd: `kmeans-train`.
     #[must_use]
     pub fn kmeans(workload: &str, rows: usize, dim: usize, k: usize, rounds: usize) -> Self {
         let variant = format!("k-means++ and {rounds} rounds, {rows} x {dim}, k = {k}");
@@ -109,7 +109,7 @@ impl Work {
             .with("k", k as f64)
     }
 
-    /// The nearest of `k` centroids of every row: `w6`.
+    /// The nearest of `k` centroids of every row: `nearest-centroid`.
     #[must_use]
     pub fn nearest(workload: &str, rows: usize, dim: usize, k: usize) -> Self {
         let variant = format!("nearest of {k} centroids, {rows} x {dim}");
@@ -118,7 +118,7 @@ impl Work {
         Self { ops, ..work.with("dim", dim as f64).with("k", k as f64) }
     }
 
-    /// Rows to int8 or back: `w7`. `what` is `quantize` or `dequantize`.
+    /// Rows to int8 or back: `int8-convert`. `what` is `quantize` or `dequantize`.
     #[must_use]
     pub fn int8(workload: &str, what: &str, rows: usize, dim: usize) -> Self {
         let values = rows as f64 * dim as f64;
@@ -129,7 +129,7 @@ impl Work {
         Self { bytes: Some(5.0 * values), ..work.with("dim", dim as f64) }
     }
 
-    /// Cosine and Jaccard of pairs of sparse vectors, one after the other, both prepared: `w8`.
+    /// Cosine and Jaccard of pairs of sparse vectors, one after the other, both prepared: `sparse-one-pair`.
     #[must_use]
     pub fn sparse_pair(workload: &str, pairs: usize, dim: u32, density: f64) -> Self {
         let variant =

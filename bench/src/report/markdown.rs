@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::cluster;
 use super::text::with_recall;
-use crate::record::names::{CLUSTER, KERNELS};
+use crate::record::names::{CLUSTER, KERNELS, full_name};
 use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
 
@@ -27,7 +27,7 @@ pub fn markdown(record: &Record) -> String {
         let _ = writeln!(
             out,
             "| {} | {} | {} | {} {} | {} | {} |",
-            case.workload,
+            full_name(&case.workload),
             case.variant.replace('|', "\\|"),
             milliseconds(case),
             milliseconds(peer),
@@ -76,6 +76,6 @@ mod tests {
         ];
         let text = markdown(&Record { cases, ..Record::new() });
         let lines: Vec<_> = text.lines().skip(2).collect();
-        assert_eq!(lines, ["| w1 | rows | 10.0 ms | 25.0 ms good | 2.5× | 4.0× |"]);
+        assert_eq!(lines, ["| search-one | rows | 10.0 ms | 25.0 ms good | 2.5× | 4.0× |"]);
     }
 }

@@ -9,6 +9,7 @@ mod markdown;
 mod markup;
 mod plots;
 mod summary;
+mod sweep;
 pub mod text;
 
 pub use markdown::markdown;
@@ -25,13 +26,21 @@ struct Section {
     command: &'static str,
 }
 
-const SECTIONS: [Section; 8] = [
+const SECTIONS: [Section; 9] = [
     Section {
         title: "Summary",
         caption: "Our fastest case of each workload, at the lowest thread count measured. The ratio is the time of \
                   the best peer divided by ours or, where no peer was measured, that of the scalar oracle.",
         draw: summary::summary,
         command: "peers",
+    },
+    Section {
+        title: "Sweep",
+        caption: "The settings that lose to the best peer or cost over 1.5 times what their neighbours predict, worst \
+                  first, then every curve. Dashed lines mark such settings. Times are CPU time at one thread and \
+                  wall-clock time at more.",
+        draw: sweep::section,
+        command: "sweep",
     },
     Section {
         title: "Throughput against dimension",
@@ -199,6 +208,8 @@ mod tests {
         cases.extend([0.01, 0.1].map(|density| case("density", "tensor-kernels", "density", density)));
         cases.extend([0.2, 0.01].map(|density| case("density", "dense", "density", density)));
         cases.extend([1e3, 1e4].map(|rows| case("scaling", "tensor-kernels", "n", rows)));
+        cases.extend([1.0, 10.0].map(|k| case("sweep/search/k/data", "tensor-kernels", "value", k)));
+        cases.extend([0.0, 1.0].map(|at| case("sweep/search/order/data", "tensor-kernels", "choice", at)));
         let mut limit = case("limits", "this machine", "n", 1.0);
         "DRAM read".clone_into(&mut limit.variant);
         "B".clone_into(&mut limit.unit);

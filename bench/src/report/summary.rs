@@ -8,7 +8,7 @@ use super::text::{duration, rate, threads, with_recall};
 use crate::record::names::WORKLOAD;
 use crate::record::ratios::{best_peer, is_ours, ratio, time};
 use crate::record::timing::median;
-use crate::record::{Case, Record};
+use crate::record::{Case, Record, sweep};
 
 /// Workloads that have a plot of their own.
 const SWEEPS: [&str; 3] = [WORKLOAD, "density", "scaling"];
@@ -57,8 +57,11 @@ pub(super) fn summary(record: &Record) -> Option<String> {
 /// Our fastest case of each workload and input, at the lowest thread count that was measured.
 fn headline_cases(record: &Record) -> Vec<&Case> {
     let mut chosen: Vec<&Case> = Vec::new();
-    for case in record.cases.iter().filter(|case| is_ours(case) && !SWEEPS.contains(&case.workload.as_str()))
-    {
+    for case in record.cases.iter().filter(|case| {
+        is_ours(case)
+            && !SWEEPS.contains(&case.workload.as_str())
+            && !case.workload.starts_with(sweep::PREFIX)
+    }) {
         match chosen.iter_mut().find(|old| old.workload == case.workload && old.variant == case.variant) {
             Some(old) if (case.threads, time(case)) < (old.threads, time(old)) => *old = case,
             Some(_) => {}

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use crate::record::environment::Environment;
 use crate::record::ratios::{ratio, share_of_roof};
+use crate::record::sweep::{Finding, PREFIX, TOLERANCE};
 use crate::record::timing::{least, median, quantile, spread};
 use crate::record::{Case, Record};
 
@@ -165,6 +166,29 @@ pub fn rate(per_second: f64, unit: &str) -> String {
     // Single letters take the prefix, words are counted in it: GB/s, but M rows/s.
     let space = if unit.len() > 2 && !prefix.is_empty() { " " } else { "" };
     format!("{:.2} {prefix}{space}{unit}/s", per_second / scale)
+}
+
+/// The curve and the setting of a finding, and what is slow about it.
+pub(super) fn finding(Finding { case, loss, excess }: &Finding<'_>) -> [String; 3] {
+    let reasons = [
+        loss.map(|(peer, factor)| format!("{factor:.2} times the time of {}", peer.implementation)),
+        excess.map(|factor| format!("{factor:.2} times the predicted cost")),
+    ];
+    let curve = case.workload.strip_prefix(PREFIX).unwrap_or(&case.workload);
+    [curve.to_owned(), case.variant.clone(), reasons.into_iter().flatten().collect::<Vec<_>>().join("; ")]
+}
+
+/// The list that ends a sweep.
+pub(crate) fn findings(findings: &[Finding<'_>]) -> String {
+    let lines = findings
+        .iter()
+        .map(finding)
+        .map(|[curve, setting, why]| format!("  {curve} at {setting}\n      {why}\n"));
+    format!(
+        "\nSettings that lose to the best peer or cost over {TOLERANCE} times what their neighbours predict: {}\n{}",
+        findings.len(),
+        lines.collect::<String>()
+    )
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `w3`: conflict classes of all pairs of dense rows by their cosine, from f32 rows and (`w3i`) from int8 codes.
+//! `classes`: conflict classes of all pairs of dense rows by their cosine, from f32 rows and (`classes-int8`) from int8 codes.
 //!
 //! The oracle classifies the first rows among themselves.
 
@@ -26,7 +26,8 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
         return both(bench, &works, rows);
     }
     let rows = if bench.options.quick { 256 } else { 4_096 };
-    let (f32s, codes) = if bench.options.is_matrix() { ("dense", "dense") } else { ("w3", "w3i") };
+    let (f32s, codes) =
+        if bench.options.is_matrix() { ("dense", "dense") } else { ("classes", "classes-int8") };
     for n in or_default(&bench.options.n, &[rows]) {
         for dim in or_default(&bench.options.dim, &[128, 768]) {
             let dim = dim as usize;

@@ -1,4 +1,4 @@
-//! `w7`: int8 quantization and dequantization into a reused buffer: new pages would cost more than the
+//! `int8-convert`: int8 quantization and dequantization into a reused buffer: new pages would cost more than the
 //! work. The oracle does the first 2,000 rows.
 
 use tensor_kernels::{AlignedBuf, DenseView, Int8Mode, Int8Rows, Kernels};
@@ -20,7 +20,7 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
         return there_and_back(bench, &work("quantize"), &work("dequantize"), rows);
     }
     let rows = if bench.options.quick { 1_000 } else { 100_000 };
-    let name = if bench.options.is_matrix() { "int8 rows" } else { "w7" };
+    let name = if bench.options.is_matrix() { "int8 rows" } else { "int8-convert" };
     for n in or_default(&bench.options.n, &[rows]) {
         for dim in or_default(&bench.options.dim, &[768]) {
             let work = |what| Work::int8(name, what, n, dim as usize);

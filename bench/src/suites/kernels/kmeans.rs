@@ -1,4 +1,4 @@
-//! `w5` and `w6`: clustering, and the nearest centroid of every row.
+//! `kmeans-train` and `nearest-centroid`: clustering, and the nearest centroid of every row.
 //!
 //! The oracle clusters a twentieth of the rows, whose whole answer must be the same; all levels and thread
 //! counts must agree on all rows. Of the nearest centroids it finds those of the first 1,000 rows.
@@ -25,7 +25,8 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
         let nearest = Work::nearest("nearest", rows.rows(), rows.dim(), k).of(&data.name);
         return both(bench, &clustering, &nearest, rows, k);
     }
-    let (clustering, nearest) = if bench.options.is_matrix() { ("kmeans", "nearest") } else { ("w5", "w6") };
+    let (clustering, nearest) =
+        if bench.options.is_matrix() { ("kmeans", "nearest") } else { ("kmeans-train", "nearest-centroid") };
     for n in or_default(&bench.options.n, &[rows]) {
         for dim in or_default(&bench.options.dim, &[128]) {
             let clustering = Work::kmeans(clustering, n, dim as usize, k, ROUNDS);

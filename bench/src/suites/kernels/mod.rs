@@ -21,15 +21,15 @@ use crate::harness::runner::Bench;
 pub enum Family {
     /// Every operation at every level beside the scalar oracle.
     Operations,
-    /// `w1`, `w2`.
+    /// `search-one`, `search-batch`.
     Search,
-    /// `w3`, `w3i`.
+    /// `classes`, `classes-int8`.
     DensePairs,
-    /// `w4a`, `w4b`, `w4c`, `w8`, `w9`, speed against density, scaling with the number of rows.
+    /// `sparse-even`, `sparse-zipf`, `sparse-transactions`, `sparse-one-pair`, `sparse-small-batch`, speed against density, scaling with the number of rows.
     Sparse,
-    /// `w5`, `w6`.
+    /// `kmeans-train`, `nearest-centroid`.
     KMeans,
-    /// `w7`.
+    /// `int8-convert`.
     Int8,
 }
 

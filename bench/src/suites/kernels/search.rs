@@ -1,4 +1,4 @@
-//! `w1`, `w2` and `w2i`: exact top-10 search, checked against the oracle for eight queries.
+//! `search-one`, `search-batch` and `search-batch-int8`: exact top-10 search, checked against the oracle for eight queries.
 
 use tensor_kernels::{
     ByteView, CpuLevel, DenseView, Int8Mode, Int8Rows, KernelError, Kernels, Metric, Neighbor, SearchOptions,
@@ -29,9 +29,9 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
             let counts = or_default(&bench.options.queries, &[1, many]);
             let name = |queries: usize| match queries {
                 _ if bench.options.is_matrix() => Some("search"),
-                1 if dim == 768 => Some("w1"),
+                1 if dim == 768 => Some("search-one"),
                 1 => None,
-                _ => Some("w2"),
+                _ => Some("search-batch"),
             };
             let named =
                 counts.iter().filter_map(|&count| Some((count, Work::search(name(count)?, count, n, dim))));
@@ -43,7 +43,7 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
                     search(bench, &work, corpus.view()?, &queries, count)?;
                 }
             }
-            let work = Work::search_codes("w2i", many, n, dim);
+            let work = Work::search_codes("search-batch-int8", many, n, dim);
             if !bench.options.is_matrix() && bench.wants(&work) {
                 let (corpus, queries) = inputs::corpus_and_queries(n, many, dim)?;
                 let [corpus, queries] = [codes(&corpus)?, codes(&queries)?];

@@ -1,4 +1,4 @@
-//! `w4a`, `w4b`, `w4c` and `w9`: all pairs of sparse rows, and the same over numbers of rows.
+//! `sparse-even`, `sparse-zipf`, `sparse-transactions` and `sparse-small-batch`: all pairs of sparse rows, and the same over numbers of rows.
 //!
 //! The oracle classifies the first rows against all others; the list must begin with exactly those pairs.
 
@@ -57,17 +57,17 @@ pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
     let size = |quick: usize, full: usize| if bench.options.quick { quick } else { full };
     let (a, b, c, most) = (size(256, 4_096), size(500, 20_000), size(1_000, 100_000), size(1_000, 100_000));
 
-    let even = Shape { workload: "w4a", rows: a, dim: 768, density: 0.05, kind: "5 %" };
+    let even = Shape { workload: "sparse-even", rows: a, dim: 768, density: 0.05, kind: "5 %" };
     all(bench, &even, || inputs::even_sparse(a, 768, 0.05))?;
-    let zipf = Shape { workload: "w4b", rows: b, dim: WIDE, density: ZIPF, kind: "64 a row, zipf" };
+    let zipf = Shape { workload: "sparse-zipf", rows: b, dim: WIDE, density: ZIPF, kind: "64 a row, zipf" };
     all(bench, &zipf, || inputs::zipf_rows(b, WIDE))?;
     let transactions =
         |workload, rows| Shape { workload, rows, dim: WIDE, density: TRANSACTIONS, kind: "7.15 a row, zipf" };
-    streamed_classes(bench, &transactions("w4c", c))?;
+    streamed_classes(bench, &transactions("sparse-transactions", c))?;
     for (kind, density) in
         [("10 % zeros", 0.9), ("50 % zeros", 0.5), ("90 % zeros", 0.1), ("99 % zeros", 0.01)]
     {
-        let shape = Shape { workload: "w9", rows: 50, dim: 128, density, kind };
+        let shape = Shape { workload: "sparse-small-batch", rows: 50, dim: 128, density, kind };
         only_classes(bench, &shape, || inputs::even_sparse(50, 128, density))?;
     }
     for n in [1_000, 3_000, 10_000, 30_000, 100_000].into_iter().filter(|&n| n <= most) {

@@ -1,4 +1,4 @@
-//! The cosine or Jaccard index of every pair of sparse rows, as f32: the scores of `w4a` and `w4b`.
+//! The cosine or Jaccard index of every pair of sparse rows, as f32: the scores of `sparse-even` and `sparse-zipf`.
 //!
 //! The oracle scores the first rows with all others in f64; the largest difference is recorded and must lie
 //! under the bound that the operation states.

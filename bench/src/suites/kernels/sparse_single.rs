@@ -1,4 +1,4 @@
-//! `w8`: cosine and Jaccard of one pair of sparse vectors, both prepared outside the timing.
+//! `sparse-one-pair`: cosine and Jaccard of one pair of sparse vectors, both prepared outside the timing.
 
 use tensor_kernels::{PreparedSparse, SparseVec};
 
@@ -14,7 +14,7 @@ const SAMPLE: usize = 100;
 
 pub(super) fn run(bench: &mut Bench) -> Result<(), BenchError> {
     let pairs = if bench.options.quick { 100 } else { 2_000 };
-    let name = if bench.options.is_matrix() { "sparse pair" } else { "w8" };
+    let name = if bench.options.is_matrix() { "sparse pair" } else { "sparse-one-pair" };
     for dim in or_default(&bench.options.dim, &[768]) {
         for density in or_default(&bench.options.density, &[0.05]) {
             let work = Work::sparse_pair(name, pairs, dim, density);

@@ -23,6 +23,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("child.py", include_str!("../../../peers/child.py")),
     ("clusters.py", include_str!("../../../peers/clusters.py")),
     ("crew.py", include_str!("../../../peers/crew.py")),
+    ("everyday.py", include_str!("../../../peers/everyday.py")),
     ("int8.py", include_str!("../../../peers/int8.py")),
     ("intel.py", include_str!("../../../peers/intel.py")),
     ("isa.py", include_str!("../../../peers/isa.py")),

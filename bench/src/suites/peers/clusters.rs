@@ -1,4 +1,4 @@
-//! `w5`: k-means++ and 20 rounds of Lloyd on 100,000 rows; W6: the nearest of 256 centroids.
+//! `kmeans-train`: k-means++ and 20 rounds of Lloyd on 100,000 rows; `nearest-centroid`: the nearest of 256 centroids.
 
 use std::io;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::record::work::Work;
 const DIM: usize = 128;
 const ROUNDS: usize = 20;
 
-/// How many rows of W6 are checked.
+/// How many rows of `nearest-centroid` are checked.
 const CHECKED: usize = 4_096;
 
 fn rows(quick: bool) -> Result<Dense, BenchError> {
@@ -64,7 +64,7 @@ fn inertia(rows: &Dense, centroids: &[f32]) -> f64 {
 
 impl Workload for KMeansWork {
     fn work(&self) -> Work {
-        Work::kmeans("w5", self.rows.rows(), DIM, self.k, ROUNDS)
+        Work::kmeans("kmeans-train", self.rows.rows(), DIM, self.k, ROUNDS)
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {
@@ -124,7 +124,7 @@ impl NearestWork {
 
 impl Workload for NearestWork {
     fn work(&self) -> Work {
-        Work::nearest("w6", self.rows.rows(), DIM, self.book.len())
+        Work::nearest("nearest-centroid", self.rows.rows(), DIM, self.book.len())
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {

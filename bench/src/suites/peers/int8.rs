@@ -1,4 +1,4 @@
-//! `w7`: int8 quantization of 100,000 rows with one scale per row, and dequantization.
+//! `int8-convert`: int8 quantization of 100,000 rows with one scale per row, and dequantization.
 
 use std::cell::RefCell;
 use std::io;
@@ -66,7 +66,7 @@ impl Int8Work {
 impl Workload for Int8Work {
     fn work(&self) -> Work {
         let what = if self.direction == Direction::Quantize { "quantize" } else { "dequantize" };
-        Work::int8("w7", what, self.rows.rows(), DIM)
+        Work::int8("int8-convert", what, self.rows.rows(), DIM)
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {

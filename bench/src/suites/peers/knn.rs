@@ -139,12 +139,21 @@ impl KnnWork {
     }
 }
 
-fn norm(row: &[f32]) -> f64 {
+/// The position of a metric in `METRICS` of `peers/knn.py`.
+pub fn metric_code(metric: Metric) -> i64 {
+    match metric {
+        Metric::Cosine => 0,
+        Metric::Dot => 1,
+        Metric::L2 => 2,
+    }
+}
+
+pub fn norm(row: &[f32]) -> f64 {
     dot(row, row).sqrt()
 }
 
 /// The f64 score of two rows, each given with its norm. Greater is nearer.
-fn score(metric: Metric, (a, a_norm): (&[f32], f64), (b, b_norm): (&[f32], f64)) -> f64 {
+pub fn score(metric: Metric, (a, a_norm): (&[f32], f64), (b, b_norm): (&[f32], f64)) -> f64 {
     match metric {
         Metric::Dot => dot(a, b),
         Metric::Cosine if a_norm == 0.0 || b_norm == 0.0 => 0.0,
@@ -178,12 +187,7 @@ impl Workload for KnnWork {
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {
-        // The positions in `METRICS` of `peers/knn.py`.
-        let metric = match self.metric {
-            Metric::Cosine => 0,
-            Metric::Dot => 1,
-            Metric::L2 => 2,
-        };
+        let metric = metric_code(self.metric);
         exchange::write(folder, "parameters", &[exchange::integer(self.k), metric], None)?;
         exchange::write(folder, "rows", self.corpus.values(), Some(self.corpus.dim()))?;
         exchange::write(folder, "queries", self.queries.values(), Some(self.corpus.dim()))

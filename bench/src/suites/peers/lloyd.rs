@@ -38,18 +38,19 @@ impl LloydWork {
         let variant = format!("{input}, k = {k}, {ROUNDS} rounds");
         Self { work: Work::new(id, variant, (count as f64, "rows")).with("n", count as f64), rows, first }
     }
+}
 
-    fn inertia(&self, centroids: &[f32]) -> f64 {
-        let dim = self.rows.dim();
-        let nearest = |row: usize| {
-            let row = &self.rows.values()[row * dim..][..dim];
-            centroids
-                .chunks_exact(dim)
-                .map(|centroid| squared_distance(row, centroid))
-                .fold(f64::INFINITY, f64::min)
-        };
-        sampled(self.rows.rows(), CHECKED).map(nearest).sum()
-    }
+/// The sum of the squared distances of a sample of the rows from their nearest centroids.
+pub fn inertia(rows: &Dense, centroids: &[f32]) -> f64 {
+    let dim = rows.dim();
+    let nearest = |row: usize| {
+        let row = &rows.values()[row * dim..][..dim];
+        centroids
+            .chunks_exact(dim)
+            .map(|centroid| squared_distance(row, centroid))
+            .fold(f64::INFINITY, f64::min)
+    };
+    sampled(rows.rows(), CHECKED).map(nearest).sum()
 }
 
 impl Workload for LloydWork {
@@ -83,8 +84,8 @@ impl Workload for LloydWork {
         if centroids.len() != self.first.values().len() || !centroids.iter().all(|x| x.is_finite()) {
             return Verdict::WRONG;
         }
-        let inertia = self.inertia(&centroids);
-        if inertia > self.inertia(self.first.values()) {
+        let (inertia, at_first) = (inertia(&self.rows, &centroids), inertia(&self.rows, self.first.values()));
+        if inertia > at_first {
             return Verdict::WRONG;
         }
         Verdict { max_error: 0.0, exact: false, inertia: Some(inertia), recall: None }

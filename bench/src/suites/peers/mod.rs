@@ -8,6 +8,7 @@
 mod child;
 mod clusters;
 mod contender;
+mod everyday;
 mod exchange;
 mod int8;
 mod joins;
@@ -29,19 +30,19 @@ mod workload;
 
 use std::path::PathBuf;
 
-use tensor_kernels::{CpuLevel, Kernels, Metric};
+use tensor_kernels::{Kernels, Metric};
 
 use crate::error::BenchError;
 pub use crate::error::PeerError;
 use crate::harness::runner::Bench;
 use crate::harness::user_data::UserData;
 use crate::record::Case;
-use crate::record::names::BASELINE;
+use crate::record::names::{BASELINE, alias};
 use child::{Listed, Python};
 use knn::KnnWork;
 use race::{Outcome, Race};
 use registry::WORKLOADS;
-use targets::Target;
+use targets::{Target, has_vnni};
 use workload::Workload;
 
 /// Which peers to measure.
@@ -70,6 +71,9 @@ pub(crate) struct FileOptions {
     /// Measure the dense join and k-means on the first 100,000 rows of this file or fetched data set.
     #[arg(long, value_name = "DATA", conflicts_with_all = ["data", "cluster"])]
     embeddings: Option<String>,
+    /// Measure the everyday cases on the data sets in this directory, which bench/peers/real_data.py makes.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["texts", "embeddings", "cluster"])]
+    everyday: Option<PathBuf>,
 }
 
 /// Measures every workload whose name matches the filter, and leaves the table in [`Bench::table`].
@@ -92,33 +96,31 @@ pub(crate) fn stream(
 ) -> Result<(), BenchError> {
     let files = bench.data_files();
     files.iter().try_for_each(|file| check_searchable(file))?;
-    let python = options.python.as_deref().map(Python::new).transpose()?;
-    let listed = python.as_ref().map_or_else(|| Ok(Vec::new()), Python::list)?;
-    let (kernels, quick) = (bench.kernels()?, bench.options.quick);
-    bench.table = Some(String::new());
-    let mut run = Comparison { bench, options, python, listed, kernels, print, outcomes: Vec::new() };
+    let mut run = Comparison::new(bench, options, print)?;
     if file_options.texts.is_some() || file_options.embeddings.is_some() {
         file_options.texts.iter().try_for_each(|path| run.measure_texts(path))?;
         return file_options.embeddings.iter().try_for_each(|data| run.measure_embeddings(data));
     }
+    file_options.everyday.iter().try_for_each(|folder| run.measure_everyday(folder))?;
     for file in &files {
         run.measure_file(file, file_options.metric.unwrap_or_default())?;
     }
-    if !files.is_empty() && !file_options.with_generated {
-        return Ok(());
+    if (files.is_empty() && file_options.everyday.is_none()) || file_options.with_generated {
+        run.measure_generated()?;
     }
-    for generated in knn::GENERATED {
-        let id = generated.id();
-        if run.wants(&id) {
-            run.measure(&id, || Ok(Box::new(generated.make(quick)?)))?;
-        }
-    }
-    for (id, make) in WORKLOADS {
-        if run.wants(id) {
-            run.measure(id, || make(quick))?;
-        }
+    if !run.floors.is_empty() {
+        run.print(&table::floors(&run.floors));
     }
     Ok(())
+}
+
+/// Measures every curve whose name matches the filter, and passes each line to `print`.
+pub(crate) fn sweep(
+    bench: &mut Bench,
+    options: &PeerOptions,
+    print: &mut dyn FnMut(&str),
+) -> Result<(), BenchError> {
+    Comparison::new(bench, options, print)?.sweep()
 }
 
 fn check_searchable(file: &UserData) -> Result<(), BenchError> {
@@ -136,11 +138,42 @@ struct Comparison<'a> {
     print: &'a mut dyn FnMut(&str),
     /// All results so far.
     outcomes: Vec<Outcome>,
+    /// The workload of each floor so far, and whether it holds.
+    floors: Vec<(String, Option<bool>)>,
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    fn new(
+        bench: &'a mut Bench,
+        options: &'a PeerOptions,
+        print: &'a mut dyn FnMut(&str),
+    ) -> Result<Self, BenchError> {
+        let python = options.python.as_deref().map(Python::new).transpose()?;
+        let listed = python.as_ref().map_or_else(|| Ok(Vec::new()), Python::list)?;
+        let kernels = bench.kernels()?;
+        bench.table = Some(String::new());
+        Ok(Self { bench, options, python, listed, kernels, print, outcomes: Vec::new(), floors: Vec::new() })
+    }
+
+    fn measure_generated(&mut self) -> Result<(), BenchError> {
+        let quick = self.bench.options.quick;
+        for generated in knn::GENERATED {
+            let id = generated.id();
+            if self.wants(&id) {
+                self.measure(&id, || Ok(Box::new(generated.make(quick)?)))?;
+            }
+        }
+        for (id, make) in WORKLOADS {
+            if self.wants(id) {
+                self.measure(id, || make(quick))?;
+            }
+        }
+        Ok(())
+    }
+
     fn wants(&self, id: &str) -> bool {
-        let matches = |filter: &str| id.contains(filter) || filter.split(',').any(|part| id.contains(part));
+        let names = |part: &str| id.contains(part) || alias(id).contains(part);
+        let matches = |filter: &str| names(filter) || filter.split(',').any(names);
         self.bench.options.filter.as_deref().is_none_or(matches)
     }
 
@@ -169,47 +202,68 @@ impl Comparison<'_> {
         id: &str,
         make: impl FnOnce() -> Result<Box<dyn Workload>, BenchError>,
     ) -> Result<(), BenchError> {
-        if self.outcomes.is_empty() {
-            self.print(&table::legend(&self.bench.record.environment, self.python.is_some()));
-        }
-        self.bench.progress.begin(&format!("preparing the input of {id}"));
+        self.begin(id);
         let workload = make()?;
-        let folder = tempfile::tempdir()?;
-        if self.python.is_some() {
-            workload.write(folder.path())?;
-        }
         for kernels in self.kernels.clone() {
-            let threads = kernels.threads();
-            self.print(&table::heading(id, &workload.work().variant, threads));
-            let mut race = Race::new(id, &*workload, &kernels, self.bench.options.budget())?;
-            for (name, peer) in workload.linked(threads) {
-                if name.contains(&self.options.peer) {
-                    self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
-                    self.print(&table::row(race.against(name, Ok(peer))?));
-                }
-            }
-            let family = workload.family().unwrap_or(id);
-            let wanted = |peer: &&Listed| peer.workload == family && peer.peer.contains(&self.options.peer);
-            let peers: Vec<Listed> = self.listed.iter().filter(wanted).cloned().collect();
-            for peer in &peers {
-                if has_baseline(&*workload, &race.cases()) {
-                    break;
-                }
-                let name = full_name(peer);
-                self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
-                let started = match &self.python {
-                    Some(python) => python.start(peer, folder.path(), threads),
-                    None => Err(PeerError::NotInstalled),
-                };
-                let started = started.map(|script| Box::new(script) as Box<_>);
-                self.print(&table::row(race.against(&name, started)?));
-            }
+            let mut race = self.start(id, &*workload, &kernels)?;
+            self.run_peers(&mut race, workload.family().unwrap_or(&alias(id)), "")?;
             self.conclude(id, &*workload, &kernels, race)?;
         }
         Ok(())
     }
 
-    /// Records the results of one workload, and prints our row and the targets.
+    fn begin(&mut self, id: &str) {
+        if self.outcomes.is_empty() {
+            self.print(&table::legend(&self.bench.record.environment, self.python.is_some()));
+        }
+        self.bench.progress.begin(&format!("preparing the input of {id}"));
+    }
+
+    /// Prints the heading of a workload, and checks our answer.
+    fn start<'r>(
+        &mut self,
+        id: &'r str,
+        workload: &'r dyn Workload,
+        kernels: &'r Kernels,
+    ) -> Result<Race<'r>, BenchError> {
+        self.print(&table::heading(id, &workload.work().variant, kernels.threads()));
+        Race::new(id, workload, kernels, self.bench.options.budget())
+    }
+
+    /// Runs the linked peers, and the Python peers of `family`, whose names contain `named`.
+    fn run_peers(&mut self, race: &mut Race<'_>, family: &str, named: &str) -> Result<(), BenchError> {
+        let (id, workload, threads, options) = (race.id, race.workload, race.threads, self.options);
+        let is_chosen = |name: &str| name.contains(&options.peer) && name.contains(named);
+        for (name, peer) in workload.linked(threads) {
+            if is_chosen(name) {
+                self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
+                self.print(&table::row(race.against(name, Ok(peer))?));
+            }
+        }
+        let wanted =
+            |peer: &&Listed| peer.workload == family && is_chosen(&peer.peer) && workload.admits(&peer.peer);
+        let peers: Vec<Listed> = self.listed.iter().filter(wanted).cloned().collect();
+        let folder = tempfile::tempdir()?;
+        if !peers.is_empty() {
+            workload.write(folder.path())?;
+        }
+        for peer in &peers {
+            if has_baseline(workload, &race.cases()) {
+                break;
+            }
+            let name = full_name(peer);
+            self.bench.progress.begin(&format!("{id} {name}, {threads} threads"));
+            let started = match &self.python {
+                Some(python) => python.start(peer, folder.path(), threads),
+                None => Err(PeerError::NotInstalled),
+            };
+            let started = started.map(|script| Box::new(script) as Box<_>);
+            self.print(&table::row(race.against(&name, started)?));
+        }
+        Ok(())
+    }
+
+    /// Ends the race of a workload that has its own baseline or the general targets.
     fn conclude(
         &mut self,
         id: &str,
@@ -219,10 +273,7 @@ impl Comparison<'_> {
     ) -> Result<(), BenchError> {
         let baseline = workload.baseline(&race.cases());
         let mut outcomes = race.finish()?;
-        let vnni = matches!(
-            kernels.level(),
-            CpuLevel::AvxVnni | CpuLevel::CascadeLake | CpuLevel::Avx512Vnni | CpuLevel::Amx
-        );
+        let vnni = has_vnni(kernels.level());
         let mut targets = Target::of(id, vnni);
         if let Some(baseline) = baseline {
             let cases = outcomes.iter_mut().filter_map(|outcome| outcome.case.as_mut());
@@ -232,18 +283,23 @@ impl Comparison<'_> {
             let least = if vnni { baseline.target_with_vnni } else { baseline.target };
             targets.push(Target::against(id, baseline.library, least));
         }
+        self.record(id, kernels.threads(), outcomes, &targets);
+        Ok(())
+    }
+
+    /// Records the results of one workload, and prints our row and the targets.
+    fn record(&mut self, id: &str, threads: usize, outcomes: Vec<Outcome>, targets: &[Target<'_>]) {
         let mut text = outcomes.first().map(table::row).unwrap_or_default();
         self.bench.record.cases.extend(outcomes.iter().filter_map(|outcome| outcome.case.clone()));
         // With several instruction sets, the targets apply to the one that was just measured.
-        self.outcomes.retain(|earlier| earlier.id != id || earlier.threads != kernels.threads());
+        self.outcomes.retain(|earlier| earlier.id != id || earlier.threads != threads);
         self.outcomes.extend(outcomes);
         if !self.bench.options.quick {
-            text.extend(
-                targets.iter().map(|target| table::target(target, kernels.threads(), &self.outcomes)),
-            );
+            text.extend(targets.iter().map(|target| table::target(target, threads, &self.outcomes)));
+            let floors = targets.iter().filter(|target| target.kind == "floor" && threads == 1);
+            self.floors.extend(floors.map(|floor| (id.to_owned(), table::is_met(floor, &self.outcomes))));
         }
         self.print(&text);
-        Ok(())
     }
 }
 

@@ -1,4 +1,4 @@
-//! `w3`: conflict classes of all pairs of 4,096 dense rows, from f32 or int8.
+//! `classes`: conflict classes of all pairs of 4,096 dense rows, from f32 or int8.
 //!
 //! The class of a pair is 0, 1 or 2: how many of [`LIMITS`] the size of its cosine reaches.
 
@@ -42,7 +42,7 @@ impl PairsWork {
     pub fn f32(dim: usize, quick: bool) -> Result<Self, BenchError> {
         let count = if quick { 300 } else { 4_096 };
         let rows = unit_rows(&points(count, dim)?);
-        Ok(Self { work: Work::dense_pairs("w3", count, dim, "f32"), rows, codes: None })
+        Ok(Self { work: Work::dense_pairs("classes", count, dim, "f32"), rows, codes: None })
     }
 
     /// The same rows as int8.
@@ -51,9 +51,15 @@ impl PairsWork {
     /// None for these sizes.
     pub fn codes(dim: usize, quick: bool) -> Result<Self, BenchError> {
         let rows = Self::f32(dim, quick)?.rows;
-        let work = Work::dense_pairs("w3i", rows.rows(), dim, "int8 codes");
+        let work = Work::dense_pairs("classes-int8", rows.rows(), dim, "int8 codes");
         let codes = codes_of(&rows)?;
         Ok(Self { work, rows: widened(&codes, dim), codes: Some(codes) })
+    }
+
+    /// The same work, recorded under another name.
+    pub fn named(mut self, id: &str) -> Self {
+        id.clone_into(&mut self.work.workload);
+        self
     }
 
     /// The classes of the sampled rows, 0 on the diagonal and left of it.

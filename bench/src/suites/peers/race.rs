@@ -33,10 +33,10 @@ pub struct Outcome {
 
 /// Our side is resident for the whole race; peers come and go one at a time, so that memory holds one of them.
 pub struct Race<'a> {
-    id: &'a str,
-    workload: &'a dyn Workload,
+    pub id: &'a str,
+    pub workload: &'a dyn Workload,
     work: Work,
-    threads: usize,
+    pub threads: usize,
     budget: Budget,
     ours: Option<Box<dyn Contender + 'a>>,
     our_samples: Vec<Sample>,
@@ -78,9 +78,36 @@ impl<'a> Race<'a> {
         name: &str,
         peer: Result<Box<dyn Contender + '_>, PeerError>,
     ) -> Result<&Outcome, BenchError> {
+        self.against_checked(name, peer, self.workload)
+    }
+
+    /// Runs our kernels on another workload as the baseline of this one.
+    ///
+    /// # Errors
+    /// Our kernels fail or answer wrongly, in either workload.
+    pub fn against_own(
+        &mut self,
+        name: &str,
+        other: &dyn Workload,
+        kernels: &Kernels,
+    ) -> Result<&Outcome, BenchError> {
+        let ours = other.ours(kernels)?.ok_or(PeerError::NotInstalled);
+        let outcome = self.against_checked(name, ours, other)?;
+        if outcome.case.as_ref().is_none_or(|case| case.max_error > other.tolerance()) {
+            return Err(wrong(&other.work(), KERNELS, kernels.level().name(), kernels.threads()));
+        }
+        Ok(outcome)
+    }
+
+    fn against_checked(
+        &mut self,
+        name: &str,
+        peer: Result<Box<dyn Contender + '_>, PeerError>,
+        judge: &dyn Workload,
+    ) -> Result<&Outcome, BenchError> {
         let earlier = self.our_samples.len();
         let measured = match peer {
-            Ok(mut peer) => self.take_turns(&mut *peer)?,
+            Ok(mut peer) => self.take_turns(&mut *peer, judge)?,
             Err(error) => Err(error),
         };
         let mut outcome = self.outcome(name);
@@ -107,13 +134,13 @@ impl<'a> Race<'a> {
     }
 
     /// The peer's samples, instruction set and verdict. The outer error is ours, the inner one the peer's.
-    fn take_turns(&mut self, peer: &mut dyn Contender) -> Result<Turns, BenchError> {
+    fn take_turns(&mut self, peer: &mut dyn Contender, judge: &dyn Workload) -> Result<Turns, BenchError> {
         // The peer's answer is checked after a run that warms it up.
         let answer = match peer.answer() {
             Ok(answer) => answer,
             Err(error) => return Ok(Err(error)),
         };
-        let verdict = self.workload.check(&answer);
+        let verdict = judge.check(&answer);
         drop(answer);
         let (mut samples, mut spent) = (Vec::new(), Duration::ZERO);
         while (samples.len() < self.budget.runs && spent < time_limit(self.budget))
@@ -198,7 +225,7 @@ mod tests {
 
     #[test]
     fn runs_are_counted_where_no_time_is_asked_for() {
-        let (id, make) = WORKLOADS.iter().find(|(id, _)| *id == "w8").unwrap();
+        let (id, make) = WORKLOADS.iter().find(|(id, _)| *id == "sparse-one-pair").unwrap();
         let (workload, kernels) = (make(true).unwrap(), Kernels::detect().unwrap());
         let mut race = Race::new(id, &*workload, &kernels, Budget { runs: 3, time: Duration::ZERO }).unwrap();
         race.against("peer", Ok(Box::new(Scripted(vec![vec![]].into())))).unwrap();
@@ -209,7 +236,7 @@ mod tests {
 
     #[test]
     fn right_wrong_and_broken_peers_all_get_their_line() {
-        let (id, make) = WORKLOADS.iter().find(|(id, _)| *id == "w8").unwrap();
+        let (id, make) = WORKLOADS.iter().find(|(id, _)| *id == "sparse-one-pair").unwrap();
         let workload = make(true).unwrap();
         let kernels = Kernels::detect().unwrap();
         let budget = Budget { runs: 3, time: Duration::from_millis(10) };

@@ -27,12 +27,19 @@ impl Comparison<'_> {
         if self.bench.options.quick { 2_000 } else { full }
     }
 
-    pub(super) fn measure_texts(&mut self, path: &Path) -> Result<(), BenchError> {
+    /// The first `most` lines of a file, whose digest is recorded.
+    pub(super) fn read_texts(&mut self, path: &Path, most: usize) -> Result<Vec<String>, BenchError> {
         let mut texts = load_texts(path, &TextOptions::default()).map_err(io::Error::other)?.texts;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let digest = Sha256::of(texts.join("\n").as_bytes());
         self.bench.record.environment.data.extend([(name.to_string(), digest.to_string())]);
-        texts.truncate(self.most_rows(150_000));
+        texts.truncate(self.most_rows(most));
+        Ok(texts)
+    }
+
+    pub(super) fn measure_texts(&mut self, path: &Path) -> Result<(), BenchError> {
+        let texts = self.read_texts(path, 150_000)?;
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
         let rows = tfidf(&[&texts], Terms::Trigrams)?.remove(0);
         let input = format!("{name}, {} x {} TF-IDF of 3-grams", rows.rows(), rows.dim());
         for (id, threshold, target) in TEXT_JOINS {

@@ -1,4 +1,4 @@
-//! `w1` and `w2`: top-10 search by inner product, for one query and for a thousand, on f32 or int8 rows.
+//! `search-one` and `search-batch`: top-10 search by inner product, for one query and for a thousand, on f32 or int8 rows.
 
 use std::io;
 use std::path::Path;
@@ -35,7 +35,7 @@ impl SearchWork {
     /// # Errors
     /// None for these sizes.
     pub fn one(quick: bool) -> Result<Self, BenchError> {
-        Self::new("w1", 1, 768, quick)
+        Self::new("search-one", 1, 768, quick)
     }
 
     /// A thousand queries.
@@ -43,7 +43,7 @@ impl SearchWork {
     /// # Errors
     /// None for these sizes.
     pub fn many(dim: usize, quick: bool) -> Result<Self, BenchError> {
-        Self::new("w2", if quick { 40 } else { 1_000 }, dim, quick)
+        Self::new("search-batch", if quick { 40 } else { 1_000 }, dim, quick)
     }
 
     /// A thousand queries on int8.
@@ -54,7 +54,7 @@ impl SearchWork {
         let work = Self::many(dim, quick)?;
         let (corpus, queries) = (codes_of(&work.corpus)?, codes_of(&work.queries)?);
         Ok(Self {
-            work: Work::search_codes("w2i", work.queries.rows(), work.corpus.rows(), dim),
+            work: Work::search_codes("search-batch-int8", work.queries.rows(), work.corpus.rows(), dim),
             corpus: widened(&corpus, dim),
             queries: widened(&queries, dim),
             codes: Some((corpus, queries)),

@@ -1,4 +1,4 @@
-//! `w4`: cosine or Jaccard of all pairs of sparse rows, at two shapes: 768 dimensions 5 % full, and
+//! `sparse-even` and `sparse-zipf`: cosine or Jaccard of all pairs of sparse rows, at two shapes: 768 dimensions 5 % full, and
 //! 65,536 dimensions with 64 components a row drawn by Zipf's law.
 
 use std::cell::RefCell;
@@ -51,7 +51,7 @@ impl SparseWork {
     /// None for these sizes.
     pub fn even(score: Score, quick: bool) -> Result<Self, BenchError> {
         let rows = unit_length(&even_sparse(if quick { 200 } else { 4_096 }, 768, 0.05)?)?;
-        let work = Work::sparse_pairs("w4a", score.name(), rows.rows(), 768, 0.05, "5 %");
+        let work = Work::sparse_pairs("sparse-even", score.name(), rows.rows(), 768, 0.05, "5 %");
         Ok(Self { work, score, rows })
     }
 
@@ -62,7 +62,8 @@ impl SparseWork {
     pub fn zipf(score: Score, quick: bool) -> Result<Self, BenchError> {
         let rows = unit_length(&zipf_rows(if quick { 300 } else { 20_000 }, 65_536)?)?;
         let density = 64.0 / 65_536.0;
-        let work = Work::sparse_pairs("w4b", score.name(), rows.rows(), 65_536, density, "64 a row, zipf");
+        let work =
+            Work::sparse_pairs("sparse-zipf", score.name(), rows.rows(), 65_536, density, "64 a row, zipf");
         Ok(Self { work, score, rows })
     }
 

@@ -1,4 +1,4 @@
-//! `w8`: cosine and Jaccard of one sparse pair at a time, 768 dimensions 5 % full, both sides prepared.
+//! `sparse-one-pair`: cosine and Jaccard of one sparse pair at a time, 768 dimensions 5 % full, both sides prepared.
 //! Rows have unit length, so that a peer's inner product is the cosine.
 
 use std::io;
@@ -35,7 +35,7 @@ impl SparsePairWork {
 
 impl Workload for SparsePairWork {
     fn work(&self) -> Work {
-        Work::sparse_pair("w8", self.vectors.len() / 2, 768, 0.05)
+        Work::sparse_pair("sparse-one-pair", self.vectors.len() / 2, 768, 0.05)
     }
 
     fn write(&self, folder: &Path) -> io::Result<()> {

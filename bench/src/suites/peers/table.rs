@@ -20,7 +20,7 @@ pub fn legend(environment: &Environment, python: bool) -> String {
         );
     }
     if cfg!(not(feature = "peers")) {
-        out.push_str("SKIPPED: linked peers (w1 to w8); build with --features peers\n");
+        out.push_str("SKIPPED: linked peers of the named workloads; build with --features peers\n");
     }
     out
 }
@@ -75,6 +75,29 @@ pub fn target(target: &Target<'_>, threads: usize, outcomes: &[Outcome]) -> Stri
         TargetResult::NotOurs => "not measured: we have no such operation".to_owned(),
     };
     format!("  {} {asked:.2}x {who}: {verdict}\n", target.kind)
+}
+
+/// Whether a target is met at one thread; `None` if it was not measured.
+#[must_use]
+pub fn is_met(target: &Target<'_>, outcomes: &[Outcome]) -> Option<bool> {
+    match best(target, 1, outcomes) {
+        TargetResult::Ratio(_, ratio) => Some(ratio >= target.least),
+        TargetResult::Worse(_) => Some(false),
+        TargetResult::NoPeer | TargetResult::NotOurs => None,
+    }
+}
+
+/// The last lines of a run: how many floors hold, and the workloads whose floors do not.
+#[must_use]
+pub fn floors(floors: &[(String, Option<bool>)]) -> String {
+    let with = |met| floors.iter().filter(|floor| floor.1 == met).map(|floor| &*floor.0).collect::<Vec<_>>();
+    let mut out = format!("\n{} of {} floors hold\n", with(Some(true)).len(), floors.len());
+    for (title, ids) in [("MISSED", with(Some(false))), ("SKIPPED, for want of a peer", with(None))] {
+        if !ids.is_empty() {
+            out += &format!("{title}: {}\n", ids.join(", "));
+        }
+    }
+    out
 }
 
 /// Where we stand against the best peer that a target counts.
@@ -138,15 +161,15 @@ mod tests {
     #[test]
     fn targets_are_compared_with_the_best_answer_that_counts() {
         let mut outcomes = vec![
-            outcome("w1", KERNELS, 1, 0.01, 0.0),
-            outcome("w1", "slow", 1, 0.06, 0.0),
-            outcome("w1", "quick", 1, 0.04, 1e-7),
-            outcome("w1", "quick but wrong", 1, 0.01, 0.1),
-            outcome("w1", "tensorchain 0.1.0 Index", 1, 0.011, 0.0),
+            outcome("search-one", KERNELS, 1, 0.01, 0.0),
+            outcome("search-one", "slow", 1, 0.06, 0.0),
+            outcome("search-one", "quick", 1, 0.04, 1e-7),
+            outcome("search-one", "quick but wrong", 1, 0.01, 0.1),
+            outcome("search-one", "tensorchain 0.1.0 Index", 1, 0.011, 0.0),
         ];
         let text = table(&outcomes);
         assert!(text.contains("target 2.50x the best peer: met: 4.00x against quick\n"), "{text}");
-        outcomes.push(outcome("w1", "quicker", 1, 0.02, 0.0));
+        outcomes.push(outcome("search-one", "quicker", 1, 0.02, 0.0));
         let text = table(&outcomes);
         assert!(text.contains("MISSED by 20 %: 2.00x against quicker"), "{text}");
         assert!(text.contains("floor 0.90x the best peer: met: 2.00x against quicker"), "{text}");
@@ -154,16 +177,30 @@ mod tests {
     }
 
     #[test]
+    fn a_floor_that_was_not_measured_does_not_hold() {
+        let outcomes = [
+            ("a", KERNELS, 1.0),
+            ("a", "peer", 2.0),
+            ("b", KERNELS, 1.0),
+            ("b", "peer", 1.9),
+            ("c", KERNELS, 1.0),
+        ];
+        let outcomes = outcomes.map(|(id, name, seconds)| outcome(id, name, 1, seconds, 0.0));
+        let met = ["a", "b", "c"].map(|id| (id.to_owned(), is_met(&Target::against(id, "", 2.0), &outcomes)));
+        assert_eq!(floors(&met), "\n1 of 3 floors hold\nMISSED: b\nSKIPPED, for want of a peer: c\n");
+    }
+
+    #[test]
     fn what_is_missing_is_said() {
         let failed = Outcome {
-            id: "w3/128".to_owned(),
+            id: "classes/128".to_owned(),
             ratio: None,
             name: "peer".to_owned(),
             threads: 1,
             case: None,
             failure: Some("not installed".to_owned()),
         };
-        let outcomes = [failed, outcome("w3i/128", KERNELS, 1, 1.0, 0.0)];
+        let outcomes = [failed, outcome("classes-int8/128", KERNELS, 1, 1.0, 0.0)];
         let text = table(&outcomes) + &legend(&Environment::here(), false);
         assert!(text.contains("not installed") && text.contains("--python"), "{text}");
         assert!(text.contains("the best peer: not measured: no such peer"), "{text}");
@@ -172,9 +209,9 @@ mod tests {
 
     #[test]
     fn a_faster_answer_has_to_be_as_good() {
-        let target = &Target::of("w5", false)[1];
+        let target = &Target::of("kmeans-train", false)[1];
         let with = |name: &str, seconds: f64, inertia: f64| {
-            let mut outcome = outcome("w5", name, 1, seconds, 0.0);
+            let mut outcome = outcome("kmeans-train", name, 1, seconds, 0.0);
             outcome.case.as_mut().unwrap().params.insert("inertia".to_owned(), inertia);
             outcome
         };

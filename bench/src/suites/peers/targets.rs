@@ -1,9 +1,16 @@
 //! The ratios that a workload has to reach: `time of the best peer / our time`.
 
+use tensor_kernels::CpuLevel;
+
 use super::registry::WORKLOADS;
 
 /// The highest inertia that our clustering may have, as a multiple of a peer's.
 pub const INERTIA: f64 = 1.01;
+
+/// Whether a level has an int8 dot product.
+pub fn has_vnni(level: CpuLevel) -> bool {
+    matches!(level, CpuLevel::AvxVnni | CpuLevel::CascadeLake | CpuLevel::Avx512Vnni | CpuLevel::Amx)
+}
 
 /// A floor or a target of one workload.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -24,7 +31,7 @@ impl<'a> Target<'a> {
         Self { kind: "target", workload, named, least }
     }
 
-    /// The floor and the target of `w1` to `w8`, which depend on whether the processor has an int8 dot product.
+    /// The floor and the target of the named workloads, which depend on whether the processor has an int8 dot product.
     /// Other workloads name their own.
     pub fn of(workload: &'a str, has_vnni: bool) -> Vec<Self> {
         if !WORKLOADS.iter().any(|(id, _)| *id == workload) {

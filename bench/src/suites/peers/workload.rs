@@ -76,6 +76,11 @@ pub trait Workload {
         None
     }
 
+    /// Whether a Python peer of the family, by the name under which it registers, suits this input.
+    fn admits(&self, _peer: &str) -> bool {
+        true
+    }
+
     /// The baseline, given the peers measured so far; `None` to compare with the fastest peer that is accurate.
     fn baseline(&self, _measured: &[&Case]) -> Option<Baseline> {
         None

@@ -1,0 +1,69 @@
+//! The Euclidean distance of every query from every row, in f64.
+
+use std::io;
+use std::path::Path;
+
+use tensor_kernels::{Kernels, Metric};
+
+use super::super::contender::{Contender, Resident};
+use super::super::exchange;
+use super::super::oracle::{sampled, squared_distance};
+use super::super::workload::{Verdict, Workload, worse};
+use crate::error::BenchError;
+use crate::harness::inputs::Dense;
+use crate::record::work::Work;
+
+/// Queries whose distances are checked.
+const CHECKED: usize = 16;
+
+pub struct DistancesWork {
+    work: Work,
+    rows: Dense,
+    queries: Dense,
+}
+
+impl DistancesWork {
+    /// `input` describes the rows.
+    pub fn new(id: &str, input: &str, rows: Dense, queries: Dense) -> Self {
+        let variant = format!("{input}, distances of {} queries", queries.rows());
+        Self { work: Work::new(id, variant, ((rows.rows() * queries.rows()) as f64, "pairs")), rows, queries }
+    }
+}
+
+impl Workload for DistancesWork {
+    fn work(&self) -> Work {
+        self.work.clone()
+    }
+
+    fn family(&self) -> Option<&'static str> {
+        Some("everyday/distances")
+    }
+
+    fn write(&self, folder: &Path) -> io::Result<()> {
+        exchange::write(folder, "rows", self.rows.values(), Some(self.rows.dim()))?;
+        exchange::write(folder, "queries", self.queries.values(), Some(self.rows.dim()))
+    }
+
+    fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
+        let (rows, queries) = (self.rows.view()?, self.queries.view()?);
+        let run = move || kernels.score_matrix(queries, rows, Metric::L2);
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), run, |found| {
+            found.as_ref().map(|run| run.value.clone()).unwrap_or_default()
+        }))))
+    }
+
+    /// The error is relative where distances exceed 1.
+    fn check(&self, answer: &[f64]) -> Verdict {
+        let (Ok(rows), Ok(queries)) = (self.rows.view(), self.queries.view()) else { return Verdict::WRONG };
+        if answer.len() != rows.rows() * queries.rows() {
+            return Verdict::WRONG;
+        }
+        let errors = sampled(queries.rows(), CHECKED).flat_map(|query| {
+            rows.iter().zip(&answer[query * rows.rows()..]).map(move |(row, got)| {
+                let distance = squared_distance(row, queries.row(query)).sqrt();
+                (got - distance).abs() / distance.max(1.0)
+            })
+        });
+        Verdict::of(errors.fold(0.0, worse))
+    }
+}

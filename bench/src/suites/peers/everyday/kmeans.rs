@@ -1,0 +1,88 @@
+//! k-means with each library's own seeding.
+
+use std::io;
+use std::path::Path;
+
+use tensor_kernels::{KMeansFitOptions, Kernels, Metric};
+
+use super::super::contender::{Contender, Resident};
+use super::super::exchange::{self, integer};
+use super::super::knn::metric_code;
+use super::super::lloyd::inertia;
+use super::super::oracle::unit_rows;
+use super::super::workload::{Verdict, Workload};
+use super::setting::{Setting, Typed};
+use crate::error::BenchError;
+use crate::harness::inputs::Dense;
+use crate::record::work::Work;
+
+const ROUNDS: usize = 10;
+/// The inertia is that of one row in so many.
+const STRIDE: usize = 13;
+/// The most inertia that counts as a clustering, as a multiple of that of evenly spaced rows as centroids.
+const MOST_INERTIA: f64 = 1.6;
+
+pub struct SeededWork {
+    work: Work,
+    rows: Typed,
+    k: usize,
+    metric: Metric,
+    checked: Dense,
+    most_inertia: f64,
+}
+
+impl SeededWork {
+    /// `input` describes the rows.
+    pub fn new(id: &str, input: &str, setting: &Setting, rows: Typed) -> Self {
+        let (count, dim, metric) = (rows.wide.rows(), rows.wide.dim(), setting.metric);
+        let k = setting.k.min(count / STRIDE).max(1);
+        // By cosine, the centroids have unit length.
+        let scaled = |rows: Dense| if metric == Metric::Cosine { unit_rows(&rows) } else { rows };
+        let all = || rows.wide.values().chunks_exact(dim);
+        let checked = scaled(Dense::copy(all().step_by(STRIDE), dim));
+        // None of them is a checked row, whose distance would be 0.
+        let spaced = all().skip(1).step_by(STRIDE * (count / STRIDE / k).max(1)).take(k);
+        let most_inertia = MOST_INERTIA * inertia(&checked, scaled(Dense::copy(spaced, dim)).values());
+        let work =
+            Work::new(id, format!("{input}, k = {k}, seeding and {ROUNDS} rounds"), (count as f64, "rows"));
+        Self { work, rows, k, metric, checked, most_inertia }
+    }
+}
+
+impl Workload for SeededWork {
+    fn work(&self) -> Work {
+        self.work.clone()
+    }
+
+    fn family(&self) -> Option<&'static str> {
+        Some("everyday/kmeans")
+    }
+
+    fn write(&self, folder: &Path) -> io::Result<()> {
+        exchange::write(folder, "parameters", &[integer(self.k), metric_code(self.metric)], None)?;
+        exchange::write(folder, "rounds", &[integer(ROUNDS)], None)?;
+        exchange::write(folder, "rows", self.rows.wide.values(), Some(self.rows.wide.dim()))
+    }
+
+    fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError> {
+        let (rows, mut options) = (self.rows.view()?, KMeansFitOptions::new(self.k));
+        (options.metric, options.max_iterations) = (self.metric, ROUNDS);
+        let train = move || kernels.kmeans_fit(rows.into(), &options);
+        Ok(Some(Box::new(Resident::new(kernels.level().name(), train, |trained| {
+            let centroids = trained.as_ref().map(|run| run.value.codebook.centroids()).unwrap_or_default();
+            centroids.iter().map(|&x| f64::from(x)).collect()
+        }))))
+    }
+
+    fn check(&self, answer: &[f64]) -> Verdict {
+        let centroids: Vec<f32> = answer.iter().map(|&x| x as f32).collect();
+        if centroids.len() != self.k * self.checked.dim() || !centroids.iter().all(|x| x.is_finite()) {
+            return Verdict::WRONG;
+        }
+        let inertia = inertia(&self.checked, &centroids);
+        if inertia > self.most_inertia {
+            return Verdict::WRONG;
+        }
+        Verdict { max_error: 0.0, exact: false, inertia: Some(inertia), recall: None }
+    }
+}
