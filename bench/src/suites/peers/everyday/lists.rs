@@ -212,7 +212,12 @@ impl Workload for ListsWork {
             "scipy:cKDTree" => self.rows.wide.dim() <= TREE_DIM && self.setting.metric != Metric::Dot,
             "faiss:knn" => !is_prepared,
             "faiss:IndexFlat" => is_prepared,
-            "numpy:matmul" => is_prepared && self.asked().rows() < 100,
+            // Its top-k needs k groups of 32 rows.
+            "numpy:matmul" => {
+                is_prepared
+                    && self.asked().rows() < 100
+                    && 32 * self.k <= self.allowed.iter().filter(|&&allowed| allowed).count()
+            }
             _ => true,
         }
     }
