@@ -19,6 +19,8 @@ use crate::record::work::Work;
 const ROUNDS: usize = 10;
 /// The inertia is that of one row in so many.
 const STRIDE: usize = 13;
+/// Fewer rows are all checked, because a small sample can favour any centroids.
+const LEAST_SAMPLED: usize = 2_000;
 /// The most inertia that counts as a clustering, as a multiple of that of evenly spaced rows as centroids.
 const MOST_INERTIA: f64 = 1.6;
 
@@ -39,8 +41,9 @@ impl SeededWork {
         // By cosine, the centroids have unit length.
         let scaled = |rows: Dense| if metric == Metric::Cosine { unit_rows(&rows) } else { rows };
         let all = || rows.wide.values().chunks_exact(dim);
-        let checked = scaled(Dense::copy(all().step_by(STRIDE), dim));
-        // None of them is a checked row, whose distance would be 0.
+        let stride = if count < LEAST_SAMPLED { 1 } else { STRIDE };
+        let checked = scaled(Dense::copy(all().step_by(stride), dim));
+        // None of them is in the sample, where its distance would be 0.
         let spaced = all().skip(1).step_by(STRIDE * (count / STRIDE / k).max(1)).take(k);
         let most_inertia = MOST_INERTIA * inertia(&checked, scaled(Dense::copy(spaced, dim)).values());
         let work =
