@@ -89,12 +89,12 @@ impl Admin {
         self.change("learners", &json!(peer)).await
     }
 
-    /// Promotes a caught-up learner to voter.
+    /// Promotes a caught-up learner to voter. Succeeds if the node is already a voter.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
     pub async fn promote(&self, node: &str) -> Result<(), ClientError> {
-        self.change("promote", &json!({ "node": node })).await
+        self.reach("promote", &json!({ "node": node })).await
     }
 
     /// Promotes a learner even if it lags, unless the cluster would lose its quorum.
@@ -102,15 +102,15 @@ impl Admin {
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
     pub async fn promote_by_force(&self, node: &str) -> Result<(), ClientError> {
-        self.change("promote", &json!({ "node": node, "force": true })).await
+        self.reach("promote", &json!({ "node": node, "force": true })).await
     }
 
-    /// Removes a member.
+    /// Removes a member. Succeeds if it has already been removed.
     ///
     /// # Errors
     /// As [`add_learner`](Self::add_learner).
     pub async fn remove(&self, node: &str) -> Result<(), ClientError> {
-        self.change("remove", &json!({ "node": node })).await
+        self.reach("remove", &json!({ "node": node })).await
     }
 
     /// Transfers leadership to another voter.
@@ -156,6 +156,10 @@ impl Admin {
 
     async fn change(&self, what: &str, body: &serde_json::Value) -> Result<(), ClientError> {
         self.client.done(&self.request(what, body)).await
+    }
+
+    async fn reach(&self, what: &str, body: &serde_json::Value) -> Result<(), ClientError> {
+        self.client.done(&Request { is_goal: true, ..self.request(what, body) }).await
     }
 
     pub(crate) fn request(&self, what: &str, body: &serde_json::Value) -> Request {

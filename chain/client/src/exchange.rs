@@ -1,8 +1,8 @@
 //! The retry loop of a request: fails over between nodes and follows the leader until the deadline.
 //!
 //! A request that was certainly not applied is always retried. One that may have been applied is retried only
-//! if it is idempotent: a read, or a write with a session's sequence number. A write with an idempotency key is
-//! retried too, but only at the node that may have applied it.
+//! if it is idempotent: a read, a promotion or removal, or a write with a session's sequence number. A write with an
+//! idempotency key is retried too, but only at the node that may have applied it.
 
 use std::io;
 use std::iter::{Cycle, Skip};
@@ -294,7 +294,8 @@ impl<'e> Attempts<'e> {
         // What cannot be sent again is waited for: a node says what became of it, or that it does not know.
         let attempt_deadline = match self.request {
             Request { is_search: true, .. } => now + SEARCH,
-            request if request.is_repeatable() => {
+            // A change of members takes its time, and a second attempt would only wait for the first.
+            request if request.is_repeatable() && !request.is_goal => {
                 self.deadline.min(now + self.exchange.config.attempt_timeout)
             }
             _ => self.deadline,

@@ -33,6 +33,8 @@ pub(crate) struct Request {
     pub(crate) once_per_node: bool,
     /// Whether a node has to read much of the chain, and does so even if nobody waits any more: it has minutes.
     pub(crate) is_search: bool,
+    /// Whether it names a state to reach, and succeeds if that is already reached.
+    pub(crate) is_goal: bool,
 }
 
 impl Request {
@@ -48,6 +50,7 @@ impl Request {
             is_read: true,
             once_per_node: false,
             is_search: false,
+            is_goal: false,
         }
     }
 
@@ -95,7 +98,7 @@ impl Request {
 
     /// Whether doing it twice is doing it once.
     pub(crate) const fn is_repeatable(&self) -> bool {
-        self.is_read || self.session.is_some() || self.idempotency_key.is_some()
+        self.is_read || self.is_goal || self.session.is_some() || self.idempotency_key.is_some()
     }
 }
 

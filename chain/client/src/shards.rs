@@ -68,4 +68,14 @@ impl Admin {
     pub async fn rebalance(&self) -> Result<ShardMap, ClientError> {
         self.client.json(&self.request("rebalance", &json!({}))).await
     }
+
+    /// Moves each key that is in the wrong shard to its own, unless that shard has ever written or deleted it. The
+    /// other keys are listed or, with `discard`, deleted from the wrong shard.
+    ///
+    /// # Errors
+    /// A shard is unavailable, or the token is wrong. Repeat the call to continue.
+    pub async fn repair_keys(&self, discard: bool) -> Result<crate::wire::RepairedKeys, ClientError> {
+        let request = self.request("repair-keys", &json!({ "discard": discard }));
+        self.client.json(&Request { is_search: true, ..request }).await
+    }
 }

@@ -467,6 +467,9 @@ pub struct Diagnosis {
     pub log_reverted: bool,
     /// The members whose logs have reverted. Empty unless this node is the leader.
     pub reverted_members: BTreeSet<NodeId>,
+    /// Whether a change of voters is between its two steps. Until the leader finishes it, a write needs a majority of
+    /// the old voters as well as of the new.
+    pub changing_voters: bool,
 }
 
 impl Diagnosis {

@@ -102,6 +102,11 @@ pub trait Upstream: Send + Sync + 'static {
         Diagnosis::default()
     }
 
+    /// Returns the removed member whose id begins with `prefix`, unless another id does too.
+    fn former_member(&self, _prefix: &str) -> Option<NodeId> {
+        None
+    }
+
     /// Subscribes to the height of the tip.
     fn heights(&self) -> watch::Receiver<Height>;
 

@@ -63,7 +63,7 @@ pub use search::{
     BlockWithDelta, DeltaQuery, MetricName, NearKey, NearTransaction, Nearest, NearestQuery, PutVector,
     SimilarBy, SimilarTransactions, VectorValue, When,
 };
-pub use shards::{Route, RouteQuery, ShardInfo, ShardMap, ShardedGenesis};
+pub use shards::{LeftKey, RepairedKeys, Route, RouteQuery, ShardInfo, ShardMap, ShardedGenesis};
 pub use sql::{SqlColumn, SqlError, SqlEvent, SqlRequest, SqlResponse, SqlResult};
 pub use tokens::{CreatedToken, TokenInfo, TokenList};
 pub use transactions::{Begin, PendingTx, PendingTxs, Tx, TxCommit};

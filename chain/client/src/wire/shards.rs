@@ -27,6 +27,44 @@ impl ShardedGenesis {
     }
 }
 
+/// Response of `POST /v1/admin/repair-keys`: what became of the keys that were in the wrong shard.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct RepairedKeys {
+    /// Those that are now in their own shard.
+    pub moved: Vec<String>,
+    /// Those that were deleted from the wrong shard without being moved.
+    pub discarded: Vec<String>,
+    /// Those that are still in the wrong shard.
+    pub left: Vec<LeftKey>,
+}
+
+/// A key that was not moved to its own shard.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct LeftKey {
+    /// The key.
+    pub key: String,
+    /// Height of the block of shard 0 that wrote its value.
+    pub height: u64,
+    /// Why it was not moved.
+    pub reason: String,
+}
+
+impl fmt::Display for RepairedKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { moved, discarded, left } = self;
+        moved.iter().try_for_each(|key| writeln!(f, "moved {key:?}"))?;
+        discarded.iter().try_for_each(|key| writeln!(f, "discarded {key:?}"))?;
+        for LeftKey { key, height, reason } in left {
+            writeln!(f, "left {key:?}, written by block {height} of shard 0: {reason}")?;
+        }
+        write!(f, "{} moved, {} discarded, {} left", moved.len(), discarded.len(), left.len())
+    }
+}
+
 /// Response of `GET /v1/shards` and `POST /v1/admin/rebalance`. A cluster without shards reports one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -70,6 +70,14 @@ pub enum ClusterAction {
     },
     /// Make the node take a Raft snapshot and compact its log.
     Snapshot,
+    /// Move the keys that `verify` finds in the wrong shard to their own.
+    ///
+    /// A key that its own shard has also written or deleted is listed and left. Exits with 3 if any is left.
+    RepairKeys {
+        /// Delete those keys from the wrong shard, whose blocks keep their values.
+        #[arg(long)]
+        discard: bool,
+    },
 }
 
 /// Arguments of `cluster init`.
@@ -152,6 +160,7 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
             done(config, "initialized", Ok(()))
         }
         ClusterAction::Rebalance { wait } => shards::rebalance(config, &node, Duration::from_secs(wait)),
+        ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &node, discard),
         ClusterAction::Status => cluster_status::run(config),
         ClusterAction::Members => {
             let node = status_client(config)?;
@@ -172,7 +181,14 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
             done(config, "promoted", node.wait(admin()?.promote_by_force(&member(config, &node, id)?)))
         }
         ClusterAction::Remove { node: id } => {
-            let outcome = node.wait(admin()?.remove(&member(config, &node, id)?));
+            let outcome = match member(config, &node, id.clone()) {
+                Ok(id) => node.wait(admin()?.remove(&id)),
+                // No member has the prefix, but the cluster may know it as that of one which is already removed.
+                Err(unknown) if unknown.exit() == Exit::Failed => {
+                    Ok(node.wait(admin()?.remove(&id)).map_err(|_| unknown)?)
+                }
+                Err(failure) => return Err(failure),
+            };
             if let Err(ClientError::Unavailable { last: AttemptError::Problem { problem, .. } }) = &outcome
                 && *problem == wire::Problem::MembershipChangeInProgress
                 && shards::is_sharded(&node)?

@@ -1,4 +1,4 @@
-//! `shards`, `cluster rebalance` and `tx list`: where the shards are, and what is in flight between them.
+//! `shards`, `cluster rebalance`, `cluster repair-keys` and `tx list`: where the shards are, and what is in flight between them.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -79,6 +79,18 @@ pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<
         return Err(Failure::new(Exit::Timeout, message));
     }
     Ok(())
+}
+
+pub(super) fn repair_keys(config: &Config, node: &Node, discard: bool) -> Result<(), Failure> {
+    let repaired = node.wait(cluster::admin(config, node)?.repair_keys(discard))?;
+    output::answer(config.output, &repaired)?;
+    if repaired.left.is_empty() {
+        return Ok(());
+    }
+    let left = counted(repaired.left.len() as u64, "key");
+    let message =
+        format!("{left} left in shard 0: write again the values to keep, then repeat this with --discard");
+    Err(Failure::new(Exit::Degraded, message))
 }
 
 /// Whether the cluster has more than one shard.

@@ -14,10 +14,11 @@ use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
 
 use super::trust::{TrustArgs, read_checkpoint};
-use super::verify_shards::{self, Outcomes};
+use super::verify_shards::{self, Misplaced, Outcomes};
 use crate::answers;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
+use crate::format::counted;
 use crate::node::in_shard;
 use crate::{device, output};
 
@@ -83,7 +84,9 @@ struct VerifiedShards<'v> {
     #[serde(flatten)]
     root: Option<&'v Verified>,
     shards: &'v BTreeMap<ShardId, Verified>,
-    transactions: Outcomes,
+    transactions: &'v Outcomes,
+    /// `None` if the shards could not be opened to look for them.
+    misplaced_keys: Option<&'v [Misplaced]>,
 }
 
 impl fmt::Display for VerifiedShards<'_> {
@@ -152,11 +155,17 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
             verify_chain(&shard_dir(data, shard)).map_err(|failure| in_shard(shard, &failure))?,
         );
     }
-    let transactions = verify_shards::compare(&holders, &kernels)?;
-    Ok(output::answer(
-        config.output,
-        &VerifiedShards { root: shards.get(&ROOT), shards: &shards, transactions },
-    )?)
+    let transactions = &verify_shards::compare(&holders, &kernels)?;
+    let misplaced_keys = transactions.skipped.is_none().then_some(&transactions.misplaced[..]);
+    let verified = VerifiedShards { root: shards.get(&ROOT), shards: &shards, transactions, misplaced_keys };
+    output::answer(config.output, &verified)?;
+    if transactions.misplaced.is_empty() {
+        return Ok(());
+    }
+    let keys = counted(transactions.misplaced.len() as u64, "key");
+    let message =
+        format!("{keys} in the wrong shard: start the node, and run `tensorchain cluster repair-keys`");
+    Err(Failure::new(Exit::Mismatch, message))
 }
 
 fn summarize(audit: &DirAudit, depth: &'static str, trusted: bool, checkpoint_blocks: u64) -> Verified {

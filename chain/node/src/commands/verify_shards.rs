@@ -1,4 +1,5 @@
-//! The part of `verify` that compares the outcomes of transactions between shards.
+//! The part of `verify` that compares the outcomes of transactions between shards, and looks for keys in the wrong
+//! shard.
 //!
 //! Outcomes are replicated state, not blocks. Reading them opens each replica as a starting node would, so that node
 //! must be stopped.
@@ -17,9 +18,10 @@ use tensor_chain::verdict::{AbortCause, Refusal};
 use tensor_chain::{ChainConfig, Height, Identity, StoreError, StoreOptions, TensorStore};
 use tensor_kernels::Kernels;
 use tensor_shards::groups::{shard_dir, shards_in};
-use tensor_shards::map::{ROOT, ShardId};
+use tensor_shards::map::{ROOT, ShardId, shard_of};
 
 use crate::exit::{Exit, Failure};
+use crate::foreign_keys;
 use crate::node::{in_shard, stored_ids};
 
 /// Outcomes that are read at once.
@@ -53,7 +55,7 @@ pub(super) fn holders(dir: &Path, others: &[PathBuf]) -> Result<Holders, Failure
 pub(super) struct Outcomes {
     /// Why nothing was compared.
     #[serde(skip_serializing_if = "Option::is_none")]
-    skipped: Option<String>,
+    pub(super) skipped: Option<String>,
     /// Transactions that have ended, the same way, in at least two of these shards.
     compared: u64,
     /// Transactions that have not ended in one of these shards.
@@ -62,13 +64,26 @@ pub(super) struct Outcomes {
     missing_shards: Vec<ShardId>,
     /// Whether every commit, including those whose records have expired, is in all of its shards.
     balanced: bool,
+    /// The keys that have a value in another shard than their own.
+    #[serde(skip)]
+    pub(super) misplaced: Vec<Misplaced>,
+}
+
+#[derive(Clone, Serialize)]
+pub(super) struct Misplaced {
+    key: String,
+    shard: ShardId,
+    own_shard: ShardId,
 }
 
 impl fmt::Display for Outcomes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { skipped, compared, pending, missing_shards, balanced } = self;
+        let Self { skipped, compared, pending, missing_shards, balanced, misplaced } = self;
         if let Some(reason) = skipped {
             return write!(f, "SKIPPED: the outcomes of transactions were not compared: {reason}");
+        }
+        for Misplaced { key, shard, own_shard } in misplaced {
+            writeln!(f, "misplaced: key {key:?} is in shard {shard}, but belongs in shard {own_shard}")?;
         }
         writeln!(
             f,
@@ -142,7 +157,12 @@ fn compare_open(chains: &BTreeMap<ShardId, ReplicatedChain>) -> Result<Outcomes,
     let missing_shards: Vec<_> = (0..count).filter(|shard| !chains.contains_key(shard)).collect();
     let balanced =
         missing_shards.is_empty() && statuses.iter().fold(0, |sum, status| sum ^ status.balance) == 0;
-    Ok(Outcomes { skipped: None, compared, pending: pending.len(), missing_shards, balanced })
+    let mut misplaced = Vec::new();
+    for (&shard, chain) in chains {
+        let keys = foreign_keys::find(chain.chain(), shard, count)?.into_iter();
+        misplaced.extend(keys.map(|key| Misplaced { own_shard: shard_of(&key, count), key, shard }));
+    }
+    Ok(Outcomes { skipped: None, compared, pending: pending.len(), missing_shards, balanced, misplaced })
 }
 
 /// Returns whether other shards have ended the transaction too, and this is the first of them.

@@ -7,8 +7,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use tensor_chain::NodeId;
-use tensor_client::wire::{self, Problem};
-use tensor_cluster::api::Peer;
+use tensor_client::wire::{self, Kind, Problem};
+use tensor_cluster::api::{AdminError, Peer};
 use tensor_cluster::ticket::Ticket;
 use tensor_gossip::members::State as MemberState;
 use tensor_gossip::service::{Gossip, GossipError};
@@ -152,7 +152,8 @@ pub(super) struct PromoteBody {
     force: bool,
 }
 
-/// Promotes a learner to voter. It must be reachable and fewer than 100 log entries behind.
+/// Promotes a learner to voter. It must be reachable and fewer than 100 log entries behind, or get there within 3 s.
+/// Succeeds if the node is already a voter.
 #[utoipa::path(post, path = "/v1/admin/promote", request_body = PromoteBody,
     responses((status = 204, description = "Done"),
         (status = 409, description = "The learner lags, or another promotion check failed", body = wire::ProblemBody)))]
@@ -164,7 +165,8 @@ pub(super) async fn promote(
 }
 
 /// Removes a member. If it is reachable, it first hands over the CRDT writes that only it holds. Its replicas of shards
-/// move to other members first; until they have, the response is `membership_change_in_progress`.
+/// move to other members first; until they have, the response is `membership_change_in_progress`. Succeeds if the
+/// node has already been removed.
 #[utoipa::path(post, path = "/v1/admin/remove", request_body = NodeBody,
     responses((status = 204, description = "Done"),
         (status = 409, description = "The member could not be drained, or the quorum would be lost", body = wire::ProblemBody)))]
@@ -172,21 +174,36 @@ pub(super) async fn remove(
     State(service): State<Arc<Service>>,
     Json(NodeBody { node }): Json<NodeBody>,
 ) -> Done {
-    let node = node_id(&node)?;
+    let node = node_id(&node).or_else(|invalid| service.upstream.former_member(&node).ok_or(invalid))?;
+    let removed = hand_over_and_remove(&service, node).await;
+    // After any other failure the client is told to repeat the request, and the replicas keep moving until then.
+    let is_refused = |refusal: &Refusal| refusal.0.kind() == Kind::Final;
+    if let Some(sharding) = service.upstream.sharding().filter(|_| removed.as_ref().is_err_and(is_refused)) {
+        sharding.placement.cancel_evacuation(node).await;
+    }
+    removed
+}
+
+async fn hand_over_and_remove(service: &Service, node: NodeId) -> Done {
     let status = service.upstream.status();
-    // Otherwise the removal is forwarded or refused, and the member must keep taking writes.
+    // Otherwise the removal is forwarded, refused or already done, and a member must keep taking writes.
     let may_remove = status.leads()
         && status.members.iter().any(|member| member.peer.node == node)
         && status.members.iter().any(|member| member.voter && member.peer.node != node);
-    if let Some(sharding) = service.upstream.sharding().filter(|_| may_remove) {
+    if let Some(sharding) = service.sharded().filter(|_| may_remove) {
+        // Before any replica moves for a removal that would then be refused.
+        match sharding.shards.root().replica().check_removal(node).await {
+            Ok(()) | Err(AdminError::NodeNotFound { .. }) => {}
+            Err(refused) => return Err(refused.into()),
+        }
         let evacuated = sharding.placement.evacuate(node, EVACUATION_TIMEOUT).await;
         evacuated.inspect_err(|error| tracing::info!(%error, "a removal has to wait"))?;
     }
     let Some(gossip) = service.upstream.gossip().filter(|_| may_remove) else {
-        return administer(&service, AdminRequest::Remove(node)).await;
+        return administer(service, AdminRequest::Remove(node)).await;
     };
     let removed = match drain(gossip, node).await {
-        Ok(()) => administer(&service, AdminRequest::Remove(node)).await,
+        Ok(()) => administer(service, AdminRequest::Remove(node)).await,
         Err(refusal) => Err(refusal),
     };
     // After an unknown outcome it may be gone. If it is not, it resumes by itself.

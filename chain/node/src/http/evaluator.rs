@@ -41,6 +41,8 @@ enum Measure {
     MembersFailed,
     Partitioned,
     ShardsWithoutLeader,
+    ShardsDegraded,
+    VotersChanging,
 }
 
 /// Name of the value that says whether a node is without a leader that a quorum hears.
@@ -49,7 +51,7 @@ pub(crate) const QUORUM_MISSING: &str = "quorum_missing";
 pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 
 /// In order of importance.
-const MEASURES: [Measure; 19] = [
+const MEASURES: [Measure; 21] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::ShardsWithoutLeader,
@@ -69,6 +71,8 @@ const MEASURES: [Measure; 19] = [
     Measure::KernelFaults,
     Measure::MembersFailed,
     Measure::Partitioned,
+    Measure::ShardsDegraded,
+    Measure::VotersChanging,
 ];
 
 /// What is known of a node when it is judged.
@@ -79,6 +83,8 @@ pub(super) struct Seen<'s> {
     pub(super) diagnosis: &'s Diagnosis,
     /// `None` on a cluster without shards.
     pub(super) shards_without_leader: Option<usize>,
+    /// `None` on a cluster without shards.
+    pub(super) shards_degraded: Option<usize>,
     /// Seconds that commits took lately.
     pub(super) commits: Distribution,
     /// Seconds that changes of the log took lately to reach the disk.
@@ -112,6 +118,8 @@ impl Measure {
             Self::MembersFailed => "members_failed",
             Self::Partitioned => "partitioned",
             Self::ShardsWithoutLeader => "shards_without_leader",
+            Self::ShardsDegraded => "shards_degraded",
+            Self::VotersChanging => "voters_changing",
         }
     }
 
@@ -136,6 +144,8 @@ impl Measure {
             Self::MembersFailed => "members that gossip has declared failed",
             Self::Partitioned => "1 if gossip sees at most half of the voters as healthy",
             Self::ShardsWithoutLeader => "shards on this node that are out of contact with a leader",
+            Self::ShardsDegraded => "shards led by this node whose voters are too few, silent or changing",
+            Self::VotersChanging => "1 while a change of voters is half done and needs the old majority too",
         }
     }
 
@@ -171,6 +181,7 @@ impl Measure {
             Self::HttpConnections => (0.8, 1.0),
             // The node still serves the other shards.
             Self::ShardsWithoutLeader => (1.0, f64::INFINITY),
+            Self::ShardsDegraded | Self::VotersChanging => (1.0, f64::INFINITY),
         };
         Bounds { warning, critical }
     }
@@ -204,6 +215,8 @@ impl Measure {
             Self::WalSize => Some(statistics.log_bytes as f64),
             Self::HttpConnections => Some(seen.connections),
             Self::ShardsWithoutLeader => seen.shards_without_leader.map(|count| count as f64),
+            Self::ShardsDegraded => seen.shards_degraded.map(|count| count as f64),
+            Self::VotersChanging => Some(f64::from(u8::from(seen.diagnosis.changing_voters))),
             Self::KernelFaults => Some(faults(seen.fallbacks) as f64),
             Self::MembersFailed => {
                 Some(view?.members.iter().filter(|member| member.state == State::Failed).count() as f64)
@@ -332,7 +345,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 19] = [
+        let table: [(Measure, &[(f64, Band)]); 21] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::ShardsWithoutLeader, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
@@ -355,6 +368,8 @@ mod tests {
             (Measure::KernelFaults, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::MembersFailed, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
             (Measure::Partitioned, &[(0.0, Healthy), (1.0, Warning)]),
+            (Measure::ShardsDegraded, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
+            (Measure::VotersChanging, &[(0.0, Healthy), (1.0, Warning)]),
         ];
         for ((measure, cases), expected) in table.iter().zip(MEASURES) {
             assert_eq!(*measure, expected, "each measure has its line");

@@ -18,6 +18,7 @@ use super::metrics::role_name;
 use super::refusal::Refusal;
 use super::request::Params;
 use super::service::Service;
+use super::shards::dispatch::lacks_state;
 
 /// What `/metrics` is written in.
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -40,7 +41,7 @@ pub(super) struct ReadyParams {
 /// Readiness probe: whether clients should be sent to this node.
 #[utoipa::path(get, path = "/readyz", params(ReadyParams), responses(
     (status = 200, description = "Ready", body = str),
-    (status = 503, description = "No leader is known, it has lost its quorum, or this node's log has reverted", body = wire::ProblemBody),
+    (status = 503, description = "No leader is known, it has lost its quorum, this node is still joining, or its log has reverted", body = wire::ProblemBody),
 ))]
 pub(super) async fn ready(
     State(service): State<Arc<Service>>,
@@ -52,8 +53,11 @@ pub(super) async fn ready(
         LOG_REVERTED.clone_into(&mut body.error.message);
         return (StatusCode::SERVICE_UNAVAILABLE, Answer(body)).into_response();
     }
-    let is_led = is_led(&service.upstream.status(), &service.upstream.statistics());
-    match is_led || params.noleader.is_some() {
+    let status = service.upstream.status();
+    // A joining node names a leader long before it has the log up to its own admission.
+    let is_named = status.members.iter().any(|member| member.peer.node == status.node);
+    let is_joining = lacks_state(&service) || service.upstream.sharding().is_some() && !is_named;
+    match is_led(&status, &service.upstream.statistics()) && !is_joining || params.noleader.is_some() {
         true => "ready\n".into_response(),
         false => Refusal::from(Problem::NoLeader).into_response(),
     }

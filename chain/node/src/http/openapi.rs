@@ -33,6 +33,7 @@ use super::{
         contract::list, contract::put, contract::delete, contract::check,
         super::transactions::commit, super::transactions::list, super::parameters::genesis_sharded,
         super::shards::status::list, super::shards::status::route, super::shards::status::rebalance,
+        super::shards::repair::repair_keys,
         super::version::version, super::members::list, super::sql::route::run,
         crdt::reads::list, crdt::reads::get, crdt::reads::conflicts, crdt::writes::write, crdt::writes::delete, crdt::writes::resolve,
         crdt::search::nearest, crdt::search::duplicates, crdt::status::status, crdt::status::checkpoint,

@@ -82,6 +82,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
         ("/v1/admin/genesis", post(super::parameters::genesis)),
         ("/v1/admin/shards", post(super::parameters::genesis_sharded)),
         ("/v1/admin/rebalance", post(shards::status::rebalance)),
+        ("/v1/admin/repair-keys", post(shards::repair::repair_keys)),
         ("/v1/join", post(admin::join)),
         ("/v1/admin/tickets", post(admin::issue_ticket)),
         ("/v1/admin/learners", post(admin::add_learner)),

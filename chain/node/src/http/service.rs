@@ -48,6 +48,8 @@ pub(super) struct Service {
     index_queue: Semaphore,
     /// Whether the vector index is worth keeping up to date.
     pub(super) is_index_used: AtomicBool,
+    /// Whether this node has been seen with a complete state that holds a write.
+    pub(super) has_writes: AtomicBool,
     /// Number of point reads that still go to another thread after a slow one.
     detours: AtomicU32,
 }
@@ -100,6 +102,7 @@ impl Service {
             index_searches: Arc::new(Semaphore::new(INDEX_SEARCHES)),
             index_queue: Semaphore::new(INDEX_QUEUE),
             is_index_used: AtomicBool::new(false),
+            has_writes: AtomicBool::new(false),
             detours: AtomicU32::new(0),
             config,
         }
@@ -145,6 +148,7 @@ impl Service {
             members: self.upstream.gossip().map(Gossip::members),
             fallbacks: &self.fallbacks(),
             shards_without_leader: self.shards_without_leader(),
+            shards_degraded: self.shards_degraded(),
         })
     }
 

@@ -9,43 +9,60 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::KnownNodes;
 use tensor_cluster::{Cluster, Replica, StatusWatch};
+use tokio::time::{Instant, sleep_until};
 
 use crate::http::SILENT;
 use crate::logging;
 
 /// How long to wait before asking again where nobody could let this node in, and between looks at the members.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How long a removed member stays connected. The response to its removal may be on the way over one of its connections.
+const FAREWELL: Duration = Duration::from_secs(1);
 
-/// Keeps the transport to the members of the cluster and to their addresses, and log lines to the term, until the replica stops. Before this
-/// node has heard of any members, those that it was told of at the start are known.
+/// Keeps the transport to the members of the cluster and to their addresses, and log lines to the term, until the replica stops.
+///
+/// A joining node replays memberships from before its time, whose nodes may all be gone. So the `hosts`, which its ticket
+/// names, count as members until its log names the node itself.
 ///
 /// The log of a node that was away may not name a member that was added meanwhile, and if that one leads, nobody else
-/// sends the entry that does. So where a stranger wants to connect, the members that the log names are asked, and whom
-/// those name that know of a later change is let in until the log changes.
-pub(super) async fn follow(replica: Replica, known: KnownNodes) {
+/// sends the entry that does. So where a stranger wants to connect, the members are asked, and whom those name that know
+/// of a later change is let in until the log changes.
+pub(super) async fn follow(replica: Replica, known: KnownNodes, hosts: Vec<Peer>) {
     let mut cluster = replica.watch_cluster();
-    let mut members = BTreeSet::new();
-    let mut asking = Box::pin(told_of_others(&replica, &known));
+    let (mut members, mut told, mut leaving) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut allowed, mut has_joined, mut farewell) = (BTreeSet::new(), false, Instant::now());
+    let mut asking = Box::pin(told_of_others(&replica, &known, &hosts));
     let mut now = Some(cluster.now());
     while let Some(Cluster { term, members: named }) = now {
         logging::in_term(term);
-        let peers = named.into_iter().map(|member| (member.peer.node, member.peer.peer_address));
-        let addresses: BTreeMap<_, _> = peers.collect();
+        has_joined |= named.iter().any(|member| member.peer.node == replica.node());
+        let hosts_now = hosts.iter().filter(|_| !has_joined).cloned();
+        let peers = named.into_iter().map(|member| member.peer).chain(hosts_now);
+        let addresses: BTreeMap<_, _> = peers.map(|peer| (peer.node, peer.peer_address)).collect();
         let named: BTreeSet<_> = addresses.keys().copied().collect();
         known.locate(addresses);
-        if !named.is_empty() && named != members {
-            known.set(named.iter().copied());
-            members = named;
+        if named != members {
+            leaving.extend(members.difference(&named).copied());
+            (members, told, farewell) = (named, BTreeSet::new(), Instant::now() + FAREWELL);
+        }
+        let all = &(&members | &told) | &leaving;
+        if all != allowed {
+            known.set(all.iter().copied());
+            allowed = all;
         }
         now = tokio::select! {
             changed = cluster.changed() => changed,
-            told = &mut asking => {
-                let new: Vec<_> = told.difference(&members).collect();
+            () = sleep_until(farewell), if !leaving.is_empty() => {
+                leaving.clear();
+                Some(cluster.now())
+            }
+            others = &mut asking => {
+                let new: Vec<_> = others.difference(&members).collect();
                 if !new.is_empty() {
                     tracing::info!(members = ?new, "accepting connections from members that are not yet in this node's log");
-                    known.set(members.union(&told).copied());
+                    told = others;
                 }
-                asking = Box::pin(told_of_others(&replica, &known));
+                asking = Box::pin(told_of_others(&replica, &known, &hosts));
                 Some(cluster.now())
             }
         };
@@ -54,10 +71,14 @@ pub(super) async fn follow(replica: Replica, known: KnownNodes) {
 
 /// Whom the members name, once somebody is turned away. Begins with a pause: strangers cause no more questions than one in
 /// that time.
-async fn told_of_others(replica: &Replica, known: &KnownNodes) -> BTreeSet<NodeId> {
+async fn told_of_others(replica: &Replica, known: &KnownNodes, hosts: &[Peer]) -> BTreeSet<NodeId> {
     tokio::time::sleep(PAUSE).await;
     known.turned_away().await;
-    replica.members_elsewhere().await
+    let mut asked: Vec<_> = replica.status().members.into_iter().map(|member| member.peer).collect();
+    if asked.iter().all(|peer| peer.node != replica.node()) {
+        asked.extend_from_slice(hosts);
+    }
+    replica.members_known_to(asked).await
 }
 
 /// Logs on the leader when a member does not answer any more and when it does again, until the replica stops.

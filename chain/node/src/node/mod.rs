@@ -2,6 +2,7 @@
 //! shutdown.
 
 mod advertised;
+mod changes;
 mod cluster_id;
 mod exposure;
 mod gossip;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use tensor_chain::dir::{DataDir, holds_chain};
-use tensor_chain::{ChainConfig, ChainId, Identity, NodeId, StoreError};
+use tensor_chain::{ChainConfig, ChainId, Identity, StoreError};
 use tensor_client::Client;
 use tensor_cluster::api::Peer;
 use tensor_cluster::forward::Forwarder;
@@ -44,6 +45,7 @@ use crate::http::server::{BindError, Server};
 use crate::http::{HealthLimits, HttpConfig, Security, SqlConfig, Token};
 use crate::{crdt_files, logging};
 use advertised::Advertised;
+use changes::SeenMembers;
 pub(crate) use cluster_id::stored_ids;
 use exposure::Exposure;
 use gossip::ReplicaHost;
@@ -176,8 +178,8 @@ impl Node {
         }
 
         let store = crdt_files::open(&data_dir)?;
-        let hosts: Vec<NodeId> = join.iter().flat_map(|ticket| &ticket.peers).map(|peer| peer.node).collect();
-        let known = KnownNodes::new(hosts);
+        let hosts: Vec<Peer> = join.iter().flat_map(|ticket| ticket.peers.clone()).collect();
+        let known = KnownNodes::new(hosts.iter().map(|peer| peer.node));
         let transport =
             Transport::new(Arc::clone(&identity), cluster, known.clone(), TransportConfig::default());
         let chain = ChainConfig {
@@ -221,15 +223,19 @@ impl Node {
         relocation::serve(&replica, &known);
         let (watching, allowlist) = (replica.clone(), known.clone());
         tasks.run("membership", move || {
-            membership::follow(watching.clone(), allowlist.clone()).map(Ok::<_, Infallible>)
+            membership::follow(watching.clone(), allowlist.clone(), hosts.clone()).map(Ok::<_, Infallible>)
         });
+        let seen = SeenMembers::in_dir(&data_dir);
+        let (recording, watching) = (seen.clone(), replica.clone());
+        tasks
+            .run("seen_members", move || recording.clone().follow(watching.clone()).map(Ok::<_, Infallible>));
         let reporting = replica.clone();
         tasks.run("silence", move || membership::report_silence(reporting.clone()).map(Ok::<_, Infallible>));
         transport.listen(listener, replica.service()).map_err(|error| Failure::new(Exit::Failed, error))?;
 
         let (stop_http, stop) = watch::channel(false);
         let upstream =
-            Arc::new(ReplicaUpstream::new(forwarder, sharding, gossip.clone(), me.clone(), cluster));
+            Arc::new(ReplicaUpstream::new(forwarder, sharding, gossip.clone(), me.clone(), cluster, seen));
         let auditor = upstream.auditor.clone();
         tasks.run("block_tree", move || auditor.clone().follow().map(Ok::<_, Infallible>));
         let shown = Arc::clone(&upstream);

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use super::supervisor::Supervisor;
 use crate::exit::{Exit, Failure};
-use crate::shard_exports;
 use crate::upstream::Sharding;
+use crate::{foreign_keys, shard_exports};
 
 /// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,6 +28,8 @@ pub(super) async fn start(
     replica: ReplicaConfig,
     driver: DriverConfig,
 ) -> Result<Sharding, Failure> {
+    // Only shard 0 gets the writes of a node that does not know of the shards. Its client retries once it does.
+    root.replica().admit_only(foreign_keys::admits);
     let mut config = ShardsConfig::new(replica);
     config.lock_wait = driver.lock_timeout;
     let shards = Shards::start(root, config).await.map_err(|error| match error {

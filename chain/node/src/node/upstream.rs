@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use tensor_chain::{ChainId, Height, Parameters, TensorChain};
+use tensor_chain::{ChainId, Height, NodeId, Parameters, TensorChain};
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write, WriteResult,
@@ -18,6 +18,7 @@ use tensor_gossip::service::Gossip;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::changes::{self, SeenMembers};
 use super::tickets::Tickets;
 use crate::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
 
@@ -33,6 +34,7 @@ pub(super) struct ReplicaUpstream {
     pub(super) auditor: Auditor,
     heights: watch::Sender<Height>,
     tickets: Tickets,
+    seen: SeenMembers,
 }
 
 impl ReplicaUpstream {
@@ -42,6 +44,7 @@ impl ReplicaUpstream {
         gossip: Gossip,
         me: Peer,
         cluster: ChainId,
+        seen: SeenMembers,
     ) -> Self {
         let replica = forwarder.replica().clone();
         let heights = watch::Sender::new(replica.chain().height());
@@ -56,6 +59,7 @@ impl ReplicaUpstream {
             auditor,
             heights,
             tickets: Tickets::default(),
+            seen,
         }
     }
 
@@ -157,6 +161,12 @@ impl Upstream for ReplicaUpstream {
         Box::pin(async { Some(self.replica.versions().await) })
     }
 
+    fn former_member(&self, prefix: &str) -> Option<NodeId> {
+        let members = self.replica.status().members;
+        let is_current = members.iter().any(|member| member.peer.node.to_string().starts_with(prefix));
+        if is_current { None } else { self.seen.find(prefix) }
+    }
+
     fn diagnosis(&self) -> Diagnosis {
         self.replica.diagnosis()
     }
@@ -197,9 +207,8 @@ impl Upstream for ReplicaUpstream {
                     Ok(())
                 }
                 AdminRequest::AddLearner(peer) => self.replica.add_learner(peer).await,
-                AdminRequest::Promote { node, force: false } => self.replica.promote(node).await,
-                AdminRequest::Promote { node, force: true } => self.replica.promote_by_force(node).await,
-                AdminRequest::Remove(node) => self.replica.remove(node).await,
+                AdminRequest::Promote { node, force } => changes::promote(&self.replica, node, force).await,
+                AdminRequest::Remove(node) => changes::remove(&self.replica, &self.seen, node).await,
                 AdminRequest::TransferLeader(node) => self.replica.transfer_leader(node).await,
                 AdminRequest::Snapshot => self.replica.snapshot().await,
             }

@@ -1,6 +1,6 @@
 //! Creates and changes the map, on the leader of shard 0.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,12 +8,15 @@ use futures_util::future::join_all;
 use tensor_chain::{Height, NodeId};
 use tensor_cluster::ShardingError;
 use tensor_cluster::api::{AdminError, Member, SubmitError};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::rendezvous::{REPLICAS, fill};
 use super::report::Detail;
 use super::{FIRST_EPOCH, Move, Placement, PlacementError};
 use crate::map::{MAX_SHARDS, MAX_VOTERS, ROOT, ShardId, ShardMap};
+
+/// A removal that nobody repeats for this long is given up, so that shards which it left short of voters get them back.
+const REMOVAL_EXPIRY: Duration = Duration::from_secs(30);
 
 /// The voters of each shard.
 type Voters = Vec<BTreeSet<NodeId>>;
@@ -91,7 +94,7 @@ impl Placement {
         }
         let mut leaving = self.leaving.lock().await;
         let map = self.current_map().await?.ok_or(PlacementError::NotSharded)?;
-        leaving.insert(node);
+        leaving.insert(node, Instant::now() + within.min(Duration::from_secs(86_400)));
         self.assign(&map, self.repaired(&map, &leaving)).await?;
         drop(leaving);
         let epoch = self.shards.map().map_or(map.epoch(), |map| map.epoch());
@@ -117,6 +120,11 @@ impl Placement {
         Ok(())
     }
 
+    /// Gives up [evacuating](Self::evacuate) a member. Shards that it left short of voters get it back.
+    pub async fn cancel_evacuation(&self, node: NodeId) {
+        self.leaving.lock().await.remove(&node);
+    }
+
     /// Gives shards with too few voters more, and replaces those that are no longer members.
     pub(super) async fn follow_members(&self, map: Arc<ShardMap>) {
         let mut leaving = self.leaving.lock().await;
@@ -124,7 +132,7 @@ impl Placement {
             return leaving.clear();
         }
         let members = ids(&self.root().status().members);
-        leaving.retain(|node| members.contains(node));
+        leaving.retain(|node, asked| members.contains(node) && asked.elapsed() < REMOVAL_EXPIRY);
         let voters = self.repaired(&map, &leaving);
         if let Err(error) = self.assign(&map, voters).await {
             tracing::debug!(%error, "cannot change the shard map yet");
@@ -133,10 +141,10 @@ impl Placement {
 
     /// The least change that fits the map to the members. Shards grow only onto voters of shard 0, because an operator
     /// has chosen those. Any member can replace one that leaves.
-    fn repaired(&self, map: &ShardMap, leaving: &BTreeSet<NodeId>) -> Voters {
+    fn repaired(&self, map: &ShardMap, leaving: &BTreeMap<NodeId, Instant>) -> Voters {
         let members = self.root().status().members;
         let root_voters = ids(members.iter().filter(|member| member.voter));
-        let staying = &ids(&members) - leaving;
+        let staying = &ids(&members) - &leaving.keys().copied().collect();
         let followers = self.root().statistics().followers.into_iter();
         let silent = followers.filter(|node| node.last_contact.is_none_or(|last| last > self.peer_timeout()));
         let available = &staying - &silent.map(|follower| follower.node).collect();

@@ -22,7 +22,7 @@ use std::time::Duration;
 use tensor_chain::NodeId;
 use tensor_cluster::api::AdminError;
 use tensor_cluster::{Replica, ShardingError};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 pub use self::rendezvous::{REPLICAS, rank};
 pub use self::status::{Move, ShardStatus};
@@ -81,9 +81,9 @@ pub enum PlacementError {
 pub struct Placement {
     shards: Shards,
     progress: Arc<Progress>,
-    /// The members that are being removed, and so get no replicas. Locked while the map is changed. A new leader of
-    /// shard 0 learns of a removal when it is retried.
-    leaving: Arc<tokio::sync::Mutex<BTreeSet<NodeId>>>,
+    /// The members that are being removed, and so get no replicas, and until when somebody waits for that. Locked while the
+    /// map is changed. A new leader of shard 0 learns of a removal when it is retried.
+    leaving: Arc<tokio::sync::Mutex<BTreeMap<NodeId, Instant>>>,
 }
 
 /// How far this node has followed the map.

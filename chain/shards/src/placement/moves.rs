@@ -95,7 +95,10 @@ impl Placement {
                     group.promote_by_force(*node).await?;
                     self.progress.lock().grown.insert(shard);
                 }
-                Change::Remove(node) => group.remove(*node).await?,
+                Change::Remove(node) => {
+                    group.check_removal(*node).await?;
+                    group.remove(*node).await?;
+                }
                 Change::HandOver => self.hand_over(shard, group, map).await?,
                 Change::Add(_) | Change::Promote(_) => continue,
             }

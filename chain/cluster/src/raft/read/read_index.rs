@@ -7,7 +7,7 @@
 //! request.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -37,11 +37,23 @@ pub(in crate::raft) struct Confirmations {
     /// The last request that each node has accepted as its leader's.
     followed: Mutex<BTreeMap<RaftNode, Sent>>,
     arrived: Notify,
+    is_silent: AtomicBool,
 }
 
 impl Confirmations {
     pub(in crate::raft) fn new(peer_timeout: Duration) -> Self {
-        Self { peer_timeout, next: AtomicU64::new(0), followed: Mutex::default(), arrived: Notify::new() }
+        Self {
+            peer_timeout,
+            next: AtomicU64::new(0),
+            followed: Mutex::default(),
+            arrived: Notify::new(),
+            is_silent: AtomicBool::new(false),
+        }
+    }
+
+    /// While a leader without a quorum holds back its heartbeats, reads fail at once: each would send some.
+    pub(in crate::raft) fn set_silent(&self, is_silent: bool) {
+        self.is_silent.store(is_silent, Ordering::Relaxed);
     }
 
     /// Numbers a request, before it is sent.
@@ -60,6 +72,9 @@ impl Confirmations {
         &self,
         raft: &Raft<TypeConfig, StateMachine>,
     ) -> Result<u64, ReadError> {
+        if self.is_silent.load(Ordering::Relaxed) {
+            return Err(ReadError::NoQuorum);
+        }
         let number = self.next.load(Ordering::SeqCst);
         // The library sends heartbeats and waits for a quorum, so there is seldom more to wait for.
         let (read, _) = raft.get_read_log_id(ReadPolicy::ReadIndex).await.map_err(read_error)?;

@@ -21,6 +21,10 @@ use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig};
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for one before asking again.
 const EXPORT_PAUSE: Duration = Duration::from_secs(1);
+/// How long the voters have to show that they are there: several of the longest round trips that a timing allows.
+const ROLL_CALL: Duration = Duration::from_secs(2);
+/// Pause between two looks at who has responded.
+const ROLL_CALL_PAUSE: Duration = Duration::from_millis(20);
 /// Members that a cluster may have. With addresses of any length their list stays below the megabyte that a part of a
 /// snapshot may have.
 const MAX_MEMBERS: usize = 1_000;
@@ -192,6 +196,48 @@ impl Replica {
         }
     }
 
+    /// Checks that a member can be removed, and changes nothing. Stricter than [`remove`](Self::remove): only voters
+    /// that respond after this call count, so one that has just failed does not.
+    ///
+    /// # Errors
+    /// As [`remove`](Self::remove).
+    pub async fn check_removal(&self, node: NodeId) -> Result<(), AdminError> {
+        let (began, removed) = (Instant::now(), RaftNode::from(node));
+        loop {
+            self.check_leads()?;
+            let seen = self.seen();
+            let members = seen.membership_config.membership();
+            members.get_node(&removed).ok_or(AdminError::NodeNotFound { node })?;
+            if members.voter_ids().all(|voter| voter != removed) {
+                return Ok(());
+            }
+            match membership_checks::check_removal(&seen, removed, began.elapsed()) {
+                Err(AdminError::QuorumAtRisk { .. }) if began.elapsed() < ROLL_CALL => {}
+                checked => return checked,
+            }
+            tokio::time::sleep(ROLL_CALL_PAUSE).await;
+        }
+    }
+
+    /// Returns the members once a quorum has confirmed that they are current and that no change of them is under way.
+    ///
+    /// # Errors
+    /// This node does not lead, or a change is in progress.
+    pub async fn settled_members(&self) -> Result<Vec<Member>, AdminError> {
+        self.check_leads()?;
+        self.read_barrier().await.map_err(|_| AdminError::NotLeader { leader: None })?;
+        let Metrics { membership_config: last, committed_membership_config: committed, .. } = self.seen();
+        if last.log_id() != committed.log_id() || last.membership().get_joint_config().len() > 1 {
+            let log_index = last.log_id().as_ref().map(|id| id.index());
+            return Err(AdminError::MembershipChangeInProgress { log_index });
+        }
+        Ok(members_of(last.membership()))
+    }
+
+    pub(super) fn is_joint(&self) -> bool {
+        self.raft().metrics().borrow_watched().membership_config.membership().get_joint_config().len() > 1
+    }
+
     /// Completes a change of voters that a lost leader left half done. Returns false at once if there is none.
     ///
     /// # Errors
@@ -204,8 +250,7 @@ impl Replica {
         self.check_leads()?;
         // Any change completes the earlier one instead, and reports that as being in progress.
         let changed = self.change(&seen, ChangeMembers::AddVoterIds(BTreeSet::new()), false).await;
-        let is_joint = self.seen().membership_config.membership().get_joint_config().len() > 1;
-        if is_joint { changed.map(|()| true) } else { Ok(true) }
+        if self.is_joint() { changed.map(|()| true) } else { Ok(true) }
     }
 
     /// Starts a leadership transfer to another voter. Does not wait for it; watch the status for the result.

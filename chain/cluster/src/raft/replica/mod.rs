@@ -27,7 +27,7 @@ mod writes;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -36,10 +36,10 @@ use openraft::{Raft, ServerState};
 use tensor_chain::replicated::{
     ControlEntry, ControlOutcome, EntryOutcome, LogEntry, ReplicatedChain, ReplicatedEntry, Tokens,
 };
-use tensor_chain::{ChainError, NodeId, TensorChain};
+use tensor_chain::{ChainError, Changeset, NodeId, TensorChain};
 use tokio::task::JoinSet;
 
-use crate::api::{Member, ReadError, ReplicaStatus, Role, SubmitError};
+use crate::api::{Member, Peer, ReadError, ReplicaStatus, Role, SubmitError};
 use crate::link::{Channel, PeerLink, PeerService};
 use crate::multiplexer::{Multiplexer, ServiceId, ServiceLink, Services};
 use crate::raft::config::ReplicaConfig;
@@ -97,6 +97,7 @@ struct Inner {
     joining: Option<Arc<joining::Joining>>,
     /// When this node, leading, changed the voters last.
     voters_changed: Mutex<Option<tokio::time::Instant>>,
+    admits: OnceLock<fn(&ReplicatedChain, &Changeset) -> bool>,
     disk: Arc<DiskGuard>,
     failure: FirstFailure,
     tasks: tokio::sync::Mutex<JoinSet<()>>,
@@ -243,12 +244,17 @@ impl Replica {
     /// Asks the other members for their membership and returns the nodes of those that are newer than the one
     /// in this node's log. Empty if none is newer.
     pub async fn members_elsewhere(&self) -> BTreeSet<NodeId> {
+        self.members_known_to(self.status().members.into_iter().map(|member| member.peer).collect()).await
+    }
+
+    /// Like [`members_elsewhere`](Self::members_elsewhere), but asks these nodes.
+    pub async fn members_known_to(&self, peers: Vec<Peer>) -> BTreeSet<NodeId> {
         let own = *self.inner.raft.metrics().borrow_watched().membership_config.log_id();
         let own = own.as_ref().map(LogId::index);
-        let others = self.status().members.into_iter().filter(|member| member.peer.node != self.inner.node);
+        let others = peers.into_iter().filter(|peer| peer.node != self.inner.node);
         let (link, peer_timeout) = (&*self.inner.link, self.peer_timeout());
-        let told = join_all(others.map(|member| async move {
-            network::ask(link, &member.peer, Channel::Urgent, &Request::Members, peer_timeout).await
+        let told = join_all(others.map(|peer| async move {
+            network::ask(link, &peer, Channel::Urgent, &Request::Members, peer_timeout).await
         }));
         let members = told.await.into_iter().filter_map(|answer| match answer {
             Ok(Response::Members { since, members }) if since > own => Some(members),

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -40,6 +40,7 @@ use crate::raft::state_machine::StateMachine;
 use crate::raft::tasks::checkpoints::CheckpointSigner;
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::tasks::heartbeats::send_heartbeats;
+use crate::raft::tasks::joint_membership::finish_changes;
 use crate::raft::tasks::leader_changes::count_leaders;
 use crate::raft::tasks::leader_transfer::LeaderTransfer;
 use crate::raft::tasks::round_trips::RoundTrips;
@@ -172,9 +173,10 @@ impl Replica {
             deadline: config.write_timeout,
         };
         tasks.spawn(stop_on_panic("checkpoint_signer", signer.run(), raft.clone()));
-        let heartbeats =
-            send_heartbeats(raft.clone(), Duration::from_millis(config.timing.heartbeat_ms.max(1)));
+        let heartbeats = send_heartbeats(raft.clone(), config.timing, Arc::clone(&confirmations));
         tasks.spawn(stop_on_panic("heartbeats", heartbeats, raft.clone()));
+        let finishing = finish_changes(raft.clone(), Duration::from_millis(config.timing.election_min_ms));
+        tasks.spawn(stop_on_panic("joint_membership", finishing, raft.clone()));
         let round_trips = Arc::<RoundTrips>::default();
         let probes = Arc::clone(&round_trips).measure(raft.clone(), Arc::clone(&link), config.look_every);
         tasks.spawn(stop_on_panic("round_trips", probes, raft.clone()));
@@ -222,6 +224,7 @@ impl Replica {
                 lost: Arc::default(),
                 joining,
                 voters_changed: Mutex::default(),
+                admits: OnceLock::new(),
                 disk,
                 failure,
                 tasks,

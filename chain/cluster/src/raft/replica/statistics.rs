@@ -19,8 +19,10 @@ impl Replica {
     #[must_use]
     pub fn diagnosis(&self) -> Diagnosis {
         let inner = &self.inner;
+        let changing_voters = self.is_joint();
         Diagnosis {
             timing: inner.config.timing,
+            changing_voters,
             round_trips: inner.round_trips.current(),
             log_reverted: inner.lost.exists(),
             reverted_members: inner.reverted.current(&self.raft().metrics().borrow_watched()),

@@ -1,12 +1,19 @@
 //! Submitting writes to the leader's queue, if the cluster version supports them.
 
-use tensor_chain::replicated::check_supported;
+use tensor_chain::Changeset;
+use tensor_chain::replicated::{ReplicatedChain, check_supported};
 use tokio::time::{Instant, timeout_at};
 
 use crate::api::{Committed, ReadError, SubmitError, Write, WriteResult, without_details};
 use crate::raft::replica::Replica;
 
 impl Replica {
+    /// From now on, writes that are submitted together fail with [`SubmitError::Retry`] unless `admits` holds for each.
+    /// It is asked before a write enters the log, so replicas need not agree on it. Only the first call counts.
+    pub fn admit_only(&self, admits: fn(&ReplicatedChain, &Changeset) -> bool) {
+        self.inner.admits.get_or_init(|| admits);
+    }
+
     /// Replicates and applies a write. On `Ok` it is durable on a majority and applied on this node.
     ///
     /// # Errors
@@ -37,6 +44,11 @@ impl Replica {
             Ok(version) => version,
             Err(error) => return vec![Err(error.into()); writes.len()],
         };
+        if let Some(admits) = self.inner.admits.get()
+            && !writes.iter().all(|write| admits(&self.inner.chain, &write.changeset))
+        {
+            return vec![Err(SubmitError::Retry.into()); writes.len()];
+        }
         let mut refusals = Vec::with_capacity(writes.len());
         writes.retain(|write| {
             let refusal = check_supported(&write.changeset, version).err();

@@ -3,6 +3,7 @@
 pub(super) mod checkpoints;
 pub(super) mod health_monitor;
 pub(super) mod heartbeats;
+pub(super) mod joint_membership;
 pub(super) mod leader_changes;
 pub(super) mod leader_transfer;
 pub(super) mod round_trips;

@@ -78,6 +78,7 @@ const TABLE: &[(&str, &[(&str, Need)])] = &[
     ("/v1/admin/genesis", &[("POST", ADMIN)]),
     ("/v1/admin/shards", &[("POST", ADMIN)]),
     ("/v1/admin/rebalance", &[("POST", ADMIN)]),
+    ("/v1/admin/repair-keys", &[("POST", ADMIN)]),
     ("/v1/admin/tickets", &[("POST", ADMIN)]),
     ("/v1/admin/learners", &[("POST", ADMIN)]),
     ("/v1/admin/promote", &[("POST", ADMIN)]),

@@ -1,6 +1,7 @@
 //! Decides where a request runs, and takes its `shard` parameter.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::FromRequestParts;
@@ -131,11 +132,28 @@ pub(in crate::http) async fn call(
     Box::pin(call_sharded(service, (route, scope, named), handler, request)).await.into_response()
 }
 
-/// Whether the cluster certainly has no shards. The map precedes the first write, so a node without both may just
-/// not have received it yet.
+/// Whether the cluster certainly has no shards. In the log the map precedes the first write, but a snapshot's blocks
+/// are installed before its map. So only a write that is part of a complete state proves it.
 fn is_unsharded(service: &Service) -> bool {
-    service.upstream.sharding().is_none_or(|sharding| {
-        service.upstream.chain().height() > Height::GENESIS && sharding.shards.count() == 1
+    let Some(sharding) = service.upstream.sharding() else { return true };
+    if sharding.shards.count() > 1 {
+        return false;
+    }
+    // Remembered, because finding out takes a lock that applying holds.
+    if service.has_writes.load(Ordering::Acquire) {
+        return sharding.shards.count() == 1;
+    }
+    let has_writes = sharding.shards.root().replica().replicated().shard_status().height > Height::GENESIS;
+    service.has_writes.fetch_or(has_writes, Ordering::Release);
+    has_writes && sharding.shards.count() == 1
+}
+
+/// Whether this node has no state yet, or only the first part of its first snapshot.
+pub(in crate::http) fn lacks_state(service: &Service) -> bool {
+    service.upstream.sharding().is_some_and(|sharding| {
+        let root = sharding.shards.root().replica().replicated();
+        let is_partial = || root.chain().height() > root.shard_status().height;
+        sharding.shards.count() == 1 && !is_unsharded(service) && (!root.has_begun() || is_partial())
     })
 }
 
@@ -155,7 +173,7 @@ async fn call_sharded(
 ) -> Result<Response, Refusal> {
     let is_stale =
         request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "consistency=stale"));
-    if !is_stale {
+    if !is_stale || lacks_state(service) {
         await_map(service).await?;
     }
     let count = service.shard_count();

@@ -6,13 +6,17 @@
 pub(super) mod calls;
 pub(super) mod dispatch;
 pub(super) mod hosted;
+pub(super) mod repair;
 pub(super) mod status;
 
 use tensor_client::wire::Problem;
+use tensor_cluster::Replica;
 use tensor_shards::cut::CutError;
 use tensor_shards::groups::ShardError;
 use tensor_shards::map::ShardId;
+use tensor_shards::placement::REPLICAS;
 
+use super::SILENT;
 use super::health::is_led;
 use super::refusal::{AsProblem, Refusal};
 use super::request::invalid;
@@ -36,6 +40,25 @@ impl Service {
         Some(
             serving.filter(|local| !is_led(&local.replica().status(), &local.replica().statistics())).count(),
         )
+    }
+
+    /// How many of the shards that this node leads lack a voter, have a silent one, or are between the two steps of a
+    /// change of voters. `None` if the cluster has no shards.
+    pub(super) fn shards_degraded(&self) -> Option<usize> {
+        let shards = &self.sharded()?.shards;
+        let voters = |replica: &Replica| -> Vec<_> {
+            replica.status().members.iter().filter(|m| m.voter).map(|m| m.peer.node).collect()
+        };
+        let wanted = voters(shards.root().replica()).len().min(REPLICAS);
+        let is_degraded = |replica: &Replica| {
+            let (voters, statistics) = (voters(replica), replica.statistics());
+            let mut others = statistics.followers.iter().filter(|follower| voters.contains(&follower.node));
+            voters.len() < wanted
+                || others.any(|voter| voter.silent_for(&statistics) > SILENT)
+                || replica.diagnosis().changing_voters
+        };
+        let hosted = shards.hosted();
+        Some(hosted.values().filter(|local| local.replica().leads() && is_degraded(local.replica())).count())
     }
 
     /// The shard of a key. `None` if the cluster has no shards.

@@ -9,6 +9,7 @@ use tensor_client::wire::{self, Problem, Refused};
 use tensor_shards::map::ROOT;
 use tensor_shards::placement::ShardStatus;
 
+use super::dispatch::{await_map, lacks_state};
 use crate::http::audit::NoParams;
 use crate::http::body::Json;
 use crate::http::refusal::Refusal;
@@ -26,6 +27,9 @@ pub(in crate::http) async fn list(
     Params(NoParams {}): Params<NoParams>,
 ) -> Result<Answer<wire::ShardMap>, Refusal> {
     let sharding = service.upstream.sharding().ok_or(Problem::NoSuchRoute)?;
+    if lacks_state(&service) {
+        await_map(&service).await?;
+    }
     let mut map = wire::ShardMap::default();
     map.shards = sharding.placement.status().await.iter().map(info).collect();
     map.epoch = sharding.shards.map().map_or(0, |map| map.epoch());
