@@ -54,8 +54,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     """Its vectors have four dimensions."""
     program, folder = request.config.getoption("--program").resolve(), tmp_path_factory.mktemp("cluster")
     ca, admin = folder / "certs/ca.pem", secrets.token_hex(16)
-    # The long timeouts keep a busy machine from causing elections.
-    env = os.environ | {"TENSORCHAIN_ADMIN_TOKEN": admin, "TENSORCHAIN_TOKEN": admin, "TENSORCHAIN_TIMING": "wan"}
+    env = os.environ | {"TENSORCHAIN_ADMIN_TOKEN": admin, "TENSORCHAIN_TOKEN": admin}
     run(program, "cert", "127.0.0.1", cwd=folder)
 
     def start(name: str, *flags: str) -> dict[str, str]:

@@ -1,0 +1,77 @@
+//! Keys that an earlier release wrote to the wrong shard are found and moved.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use tensor_chain::{ChainConfig, Changeset, NodeId, Transaction};
+use tensor_client::wire::parse_vector;
+use tensor_cluster::api::Write;
+use tensor_cluster::memory_link::MemoryNetwork;
+use tensor_cluster::{Replica, ReplicaConfig};
+use tensor_shards::map::shard_of;
+
+use crate::process::{Cluster, Setup, client, tensorchain};
+
+/// Writes to shard 0 of a stopped node, past everything that routes keys.
+fn write_to_shard_0(cluster: &Cluster, operations: Vec<Transaction>) {
+    let chain = ChainConfig { chain_id: Some(cluster.id()), ..ChainConfig::new("tensorchain") };
+    let config = ReplicaConfig::new(cluster.nodes[0].dir.clone(), chain);
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let link = Arc::new(MemoryNetwork::default().link(NodeId::default()));
+        let replica = Replica::start(config, link).await.unwrap();
+        replica.watch().until(|status| status.leads()).await.unwrap();
+        replica.read_barrier().await.unwrap();
+        for operation in operations {
+            replica
+                .submit(Write { changeset: Changeset::single(operation).unwrap(), session: None })
+                .await
+                .unwrap();
+        }
+        replica.shutdown().await.unwrap();
+    });
+}
+
+#[test]
+fn verify_names_them_and_repair_moves_those_that_their_own_shard_never_had() {
+    let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
+    let keys = ["copied", "deleted", "plain", "vector", "written"].map(|name| format!("{{alice}}/{name}"));
+    let [copied, deleted, plain, vector, written] = &keys;
+    assert_eq!(shard_of(plain, 3), 2);
+    cluster.run(&["put", copied, "lost"]);
+    cluster.run(&["put", written, "own"]);
+    cluster.run(&["put", deleted, "own"]);
+    cluster.run(&["delete", deleted]);
+    cluster.terminate(0);
+    let put = |key: &String| Transaction::Put { key: key.clone(), data: b"lost".to_vec() };
+    let embed = Transaction::Embed { key: vector.clone(), vector: parse_vector(&[1.0, 2.0]).unwrap() };
+    write_to_shard_0(&cluster, vec![put(copied), put(deleted), put(plain), embed, put(written)]);
+
+    let answer = |args: &[&str]| {
+        let output = tensorchain(args).args(["--output", "json"]).output().unwrap();
+        let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+        (output.status.success(), answer)
+    };
+    let (dir, endpoint) = (cluster.nodes[0].dir.display().to_string(), cluster.endpoint(0));
+    let (passes, verified) = answer(&["verify", &dir]);
+    let named = keys.each_ref().map(|key| json!({ "key": key, "shard": 0, "own_shard": 2 }));
+    assert_eq!((passes, &verified["misplaced_keys"]), (false, &json!(named)));
+
+    cluster.start(0);
+    let (is_done, repaired) = answer(&["cluster", "repair-keys", "--endpoint", &endpoint]);
+    assert_eq!((is_done, &repaired["moved"]), (false, &json!([copied, plain, vector])));
+    let left: Vec<_> = repaired["left"].as_array().unwrap().iter().map(|left| &left["key"]).collect();
+    assert_eq!(json!(left), json!([deleted, written]));
+    let rest = answer(&["cluster", "repair-keys", "--discard", "--endpoint", &endpoint]);
+    assert_eq!(rest, (true, json!({ "moved": [], "discarded": [deleted, written], "left": [] })));
+
+    let node = client(&[endpoint]);
+    for (key, value) in
+        [(copied, Some("lost")), (deleted, None), (plain, Some("lost")), (written, Some("own"))]
+    {
+        assert_eq!(node.wait(node.client().get(key)).unwrap().value, value.map(Vec::from), "{key}");
+    }
+    assert_eq!(node.wait(node.client().get_vector(vector, None)).unwrap(), Some(vec![1.0, 2.0]));
+    cluster.terminate(0);
+    let (passes, verified) = answer(&["verify", "--full", &dir]);
+    assert_eq!((passes, &verified["misplaced_keys"]), (true, &json!([])));
+}

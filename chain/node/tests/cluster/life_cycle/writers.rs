@@ -1,0 +1,86 @@
+//! Clients that write new keys through one node each, and the check of what became of them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use tensor_client::ClientConfig;
+use tensor_client::blocking::Node as Client;
+use tensor_shards::map::shard_of;
+
+use crate::process::{await_that, client};
+
+/// The patience of a client. It pauses for a tenth of that between writes: the nodes need the processors.
+pub const STEADY: Duration = Duration::from_secs(2);
+/// That of one whose requests are to meet every stage of a node's start.
+pub const HASTY: Duration = Duration::from_millis(100);
+
+/// A client that soon gives up.
+pub fn impatient(endpoints: &[String], deadline: Duration) -> Client {
+    Client::new(endpoints, ClientConfig { attempt_timeout: deadline, deadline }).unwrap()
+}
+
+struct Writer {
+    node: usize,
+    stop: Arc<AtomicBool>,
+    /// Returns the keys that were acknowledged.
+    thread: JoinHandle<Vec<String>>,
+}
+
+#[derive(Default)]
+pub struct Writers(Vec<Writer>);
+
+impl Writers {
+    /// Starts a client that waits so long for each response.
+    pub fn add(&mut self, node: usize, endpoint: &str, patience: Duration) {
+        let (stop, name) = (Arc::<AtomicBool>::default(), self.0.len());
+        let (stopped, endpoints) = (Arc::clone(&stop), [endpoint.to_owned()]);
+        let thread = thread::spawn(move || {
+            let node = impatient(&endpoints, patience);
+            let keys = (0..u64::MAX).map(|n| format!("written-{name}-{n}"));
+            let is_acknowledged = |key: &String| {
+                let written = node.wait(node.client().put(key, "value")).is_ok();
+                thread::park_timeout(patience / 10);
+                written
+            };
+            keys.take_while(|_| !stopped.load(Ordering::Relaxed)).filter(is_acknowledged).collect()
+        });
+        self.0.push(Writer { node, stop, thread });
+    }
+
+    pub fn stop(&self, node: usize) {
+        let of_node = self.0.iter().filter(|writer| writer.node == node);
+        of_node.for_each(|writer| writer.stop.store(true, Ordering::Relaxed));
+    }
+
+    /// Holds that each shard has only its own keys, and all of those that were acknowledged. Returns how many were.
+    pub fn check(&mut self, endpoints: &[String], shards: u16) -> usize {
+        self.0.iter().for_each(|writer| self.stop(writer.node));
+        let acknowledged: Vec<_> =
+            self.0.drain(..).flat_map(|writer| writer.thread.join().unwrap()).collect();
+        let (node, mut stored) = (client(endpoints), BTreeSet::new());
+        for shard in 0..shards {
+            let (of_shard, mut keys) = (node.client().on_shard(shard), None);
+            await_that("a shard lists its keys", || {
+                keys = node.wait(of_shard.list_all("written-", None)).ok();
+                keys.is_some()
+            });
+            let keys = keys.unwrap().keys;
+            let misplaced: Vec<_> = keys.iter().filter(|key| shard_of(key, shards) != shard).collect();
+            assert!(misplaced.is_empty(), "misplaced in shard {shard}: {misplaced:?}");
+            stored.extend(keys);
+        }
+        let lost: Vec<_> = acknowledged.iter().filter(|key| !stored.contains(*key)).collect();
+        assert!(lost.is_empty(), "acknowledged and lost: {lost:?}");
+        assert!(!acknowledged.is_empty());
+        acknowledged.len()
+    }
+}
+
+impl Drop for Writers {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|writer| self.stop(writer.node));
+    }
+}
