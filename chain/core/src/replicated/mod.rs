@@ -31,4 +31,6 @@ pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, Snapshot
 pub use tokens::{
     AccessRole, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal, Tokens, UnknownRole,
 };
-pub use version::{FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, SHARDS, VECTOR_RULES, check_supported};
+pub use version::{
+    FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_supported,
+};

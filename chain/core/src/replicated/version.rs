@@ -11,7 +11,7 @@ use crate::primitives::encoding::{DecodeError, Reader};
 use crate::storage::dir::{LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, VECTOR_RULES_FORMAT, format_for};
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 5;
+pub const NODE_VERSION: u32 = 6;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
@@ -22,6 +22,8 @@ pub const VECTOR_RULES: u32 = 3;
 pub const SHARDS: u32 = 4;
 /// From this version on, a transaction without a supplied delta or an addition may be of any age.
 pub const LONG_TRANSACTIONS: u32 = 5;
+/// From this version on, a transaction across shards gives up its locks and starts again instead of deadlocking.
+pub const RESTARTS: u32 = 6;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
