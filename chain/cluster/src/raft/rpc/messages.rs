@@ -1,4 +1,6 @@
 //! Request and response messages between replicas, and their encoding.
+//!
+//! Every type of openraft is sent in its [`wire`] form.
 
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::command::Command;
 use crate::raft::log::disk_guard::DiskHeadroom;
+use crate::raft::rpc::wire;
 use crate::raft::snapshot::files::{Part, SnapshotDigest};
 use crate::raft::snapshot::receiver::Held;
 use crate::raft::types::{RaftNode, TypeConfig, Vote};
@@ -19,10 +22,10 @@ use crate::raft::types::{RaftNode, TypeConfig, Vote};
 /// A question. In a stream all are `Append`.
 #[derive(Serialize, Deserialize)]
 pub(in crate::raft) enum Request {
-    Append(AppendEntriesRequest<TypeConfig>),
-    Vote(VoteRequest<TypeConfig>),
-    PreVote(VoteRequest<TypeConfig>),
-    TransferLeader(TransferLeaderRequest<TypeConfig>),
+    Append(#[serde(with = "wire")] AppendEntriesRequest<TypeConfig>),
+    Vote(#[serde(with = "wire")] VoteRequest<TypeConfig>),
+    PreVote(#[serde(with = "wire")] VoteRequest<TypeConfig>),
+    TransferLeader(#[serde(with = "wire")] TransferLeaderRequest<TypeConfig>),
     /// Which entry a read must not miss.
     ReadIndex,
     /// Put the vote of the node that asks into the log.
@@ -39,6 +42,7 @@ pub(in crate::raft) enum Request {
     },
     /// Install the snapshot whose parts were sent.
     Install {
+        #[serde(with = "wire")]
         vote: Vote,
     },
     /// How well the node could lead.
@@ -69,10 +73,10 @@ impl Request {
 /// The answer to a question; of those in a stream all are `Streamed`.
 #[derive(Serialize, Deserialize)]
 pub(in crate::raft) enum Response {
-    Append(AppendEntriesResponse<TypeConfig>),
-    Streamed(StreamAppendResult<TypeConfig>),
-    Vote(VoteResponse<TypeConfig>),
-    TransferLeader(TransferLeaderResponse<TypeConfig>),
+    Append(#[serde(with = "wire")] AppendEntriesResponse<TypeConfig>),
+    Streamed(#[serde(with = "wire")] StreamAppendResult<TypeConfig>),
+    Vote(#[serde(with = "wire")] VoteResponse<TypeConfig>),
+    TransferLeader(#[serde(with = "wire")] TransferLeaderResponse<TypeConfig>),
     /// The index; `None` where this node could not make sure that it leads.
     ReadIndex(Option<u64>),
     /// Whether it is there.
@@ -80,6 +84,7 @@ pub(in crate::raft) enum Response {
     Offer(Held),
     Chunk,
     Install {
+        #[serde(with = "wire")]
         vote: Vote,
     },
     HealthReport(HealthReport),

@@ -6,3 +6,4 @@ pub(super) mod network;
 mod piggyback;
 pub(super) mod reversion;
 pub(super) mod validation;
+mod wire;
