@@ -1,4 +1,5 @@
-//! A model of two-phase commit: three shards with one key each, and two transactions. `check.rs` visits every state.
+//! A model of two-phase commit: three shards with one key each, and two transactions, or two attempts at one.
+//! `check.rs` visits every state.
 //!
 //! ```text
 //! cargo test -p tensor-model --features checker -- --nocapture

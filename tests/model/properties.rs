@@ -43,6 +43,18 @@ impl Protocol {
             && self.in_committed(&state, |part| part.applied)
     }
 
+    /// Of two attempts at one request, at most one commits.
+    #[must_use]
+    pub fn commits_once(&self, state: &State) -> bool {
+        !(self.is_one_request && self.both_commit(state))
+    }
+
+    /// Whether transaction 1 has committed.
+    #[must_use]
+    pub fn second_commits(&self, state: &State) -> bool {
+        has_committed(state, 1)
+    }
+
     /// Whether both transactions have committed.
     #[must_use]
     pub fn both_commit(&self, state: &State) -> bool {

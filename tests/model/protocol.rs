@@ -25,6 +25,8 @@ pub enum Bug {
     SnapshotWithoutLocks,
     /// An outcome is deleted while a participant is still prepared.
     ForgetsTooEarly,
+    /// A driver begins the next attempt once it has proposed a restart, without waiting for the decider's outcome.
+    RestartsUndecided,
 }
 
 /// The protocol on one workload.
@@ -32,6 +34,8 @@ pub enum Bug {
 pub struct Protocol {
     /// By transaction and shard.
     pub access: [[Access; SHARDS]; TRANSACTIONS],
+    /// Whether transaction 1 is the next attempt of transaction 0. It then begins only after a restart.
+    pub is_one_request: bool,
     /// The planted bug, if any.
     pub bug: Option<Bug>,
 }
@@ -75,6 +79,8 @@ pub(crate) struct Sent {
     decide_commit: bool,
     finish_commit: bool,
     finish_abort: bool,
+    /// Everything of the next attempt.
+    next_attempt: bool,
 }
 
 /// A step. The numbers are a transaction and then a shard, except where stated.
@@ -92,6 +98,8 @@ pub enum Action {
     DecideCommit(usize),
     /// The decider applies Decide(Abort): after a refusal, a deadlock or a timeout, or from recovery.
     DecideAbort(usize),
+    /// The decider applies Decide(Abort) for a restart of transaction 0, and a driver gets the outcome.
+    Restart,
     /// The shard applies Finish(Commit).
     FinishCommit(usize, usize),
     /// The shard applies Finish(Abort).
@@ -110,7 +118,9 @@ impl Protocol {
     /// Appends the steps that are possible in a state.
     pub fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         actions.extend((0..SHARDS).map(Action::CrashShard));
-        for tx in 0..TRANSACTIONS {
+        actions.extend(self.is_one_request.then_some(Action::Restart));
+        let begun = if self.is_one_request && !state.sent[0].next_attempt { 1 } else { TRANSACTIONS };
+        for tx in 0..begun {
             let unread = self.participants(tx).filter(|&shard| state.parts[tx][shard].saw_other.is_none());
             let before = actions.len();
             actions.extend(unread.map(|shard| Action::Read(tx, shard)));
@@ -152,6 +162,11 @@ impl Protocol {
             Action::SendCommit(tx) => state.sent[tx].decide_commit = true,
             Action::DecideCommit(tx) => _ = self.decide(&mut state, tx, true),
             Action::DecideAbort(tx) => _ = self.decide(&mut state, tx, false),
+            Action::Restart => {
+                self.decide(&mut state, 0, false);
+                let is_aborted = state.parts[0][self.decider(0)].phase == Phase::Ended { committed: false };
+                state.sent[0].next_attempt |= is_aborted || self.has(Bug::RestartsUndecided);
+            }
             Action::FinishCommit(tx, shard) => state.parts[tx][shard].end(true),
             Action::FinishAbort(tx, shard) | Action::Refuse(tx, shard) | Action::TimeOut(tx, shard) => {
                 state.parts[tx][shard].end(false);

@@ -118,6 +118,10 @@ pub enum AbortCause {
     /// Its session used the same sequence number for a different request.
     #[error("the sequence number was used for a different request: use a new one")]
     SequenceReused,
+    /// It gave up its locks to avoid a deadlock. This ends only one attempt: no session remembers it, and the driver
+    /// goes on with the next. Needs cluster version 6.
+    #[error("the transaction gave up its locks to avoid a deadlock, and starts again")]
+    Restarted,
 }
 
 impl Refusal {
@@ -208,6 +212,7 @@ impl Encode for AbortCause {
             Self::SessionExpired => 5,
             Self::SequenceTooOld { .. } => 6,
             Self::SequenceReused => 7,
+            Self::Restarted => 8,
         });
         if let Self::SequenceTooOld { oldest } = self {
             writer.varint(*oldest);
@@ -226,6 +231,7 @@ impl Decode for AbortCause {
             5 => Self::SessionExpired,
             6 => Self::SequenceTooOld { oldest: reader.varint()? },
             7 => Self::SequenceReused,
+            8 => Self::Restarted,
             got => return Err(DecodeError::UnknownTag { what: "cause of an abort", got }),
         })
     }

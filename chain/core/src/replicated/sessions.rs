@@ -21,6 +21,7 @@ use std::ops::ControlFlow;
 
 use super::entry::SessionRequest;
 use super::outcome::Remembered;
+use super::two_phase::TxId;
 use crate::model::changeset::Changeset;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
@@ -129,7 +130,9 @@ impl<'i> Sessions<'i> {
         if Some(sequence) <= before.highest
             && let Some((remembered, first)) = remembered(self.index, request)?
         {
-            let is_retry = first.is_none() || first == digest;
+            // The attempts of a transaction across shards are one request.
+            let request_of = |digest: Option<RequestDigest>| digest.map(|digest| TxId(digest).request());
+            let is_retry = first.is_none() || request_of(first) == request_of(digest);
             return Ok(if is_retry { Admission::Known(remembered) } else { Admission::Reused });
         }
         *highest = (*highest).max(Some(sequence));

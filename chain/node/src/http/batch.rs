@@ -46,9 +46,23 @@ pub(super) async fn session(State(service): State<Arc<Service>>) -> Result<Answe
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct BeginParams {
-    /// Consistency level: linearizable (default) or stale.
+    /// Consistency level: linearizable (default), stale or strict.
     #[serde(default)]
-    consistency: Consistency,
+    #[param(inline)]
+    consistency: BeginConsistency,
+}
+
+/// The consistency level of a token.
+#[derive(Debug, Clone, Copy, Default, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum BeginConsistency {
+    /// Covers every write acknowledged before the request was sent.
+    #[default]
+    Linearizable,
+    /// Without shards, whatever the responding node has applied.
+    Stale,
+    /// Also a state that all shards had at one moment. Every write waits briefly.
+    Strict,
 }
 
 /// Begins a transaction: returns the token, and the height, of the state in which to read.
@@ -61,12 +75,20 @@ pub(super) async fn begin(
     Params(params): Params<BeginParams>,
 ) -> Result<Response, Refusal> {
     let Some(sharding) = service.sharded() else {
-        let point = service.read_point(params.consistency).await?;
+        let consistency = match params.consistency {
+            BeginConsistency::Stale => Consistency::Stale,
+            BeginConsistency::Linearizable | BeginConsistency::Strict => Consistency::Linearizable,
+        };
+        let point = service.read_point(consistency).await?;
         let token = Cut::new(vec![point.height]).to_string();
         return Ok(kv::as_read_at(point, Answer(wire::Begin::new(point.height.0, token, Vec::new()))));
     };
     // A transaction that only reads is never validated, so its snapshot must not hold half of another.
-    let (cut, shard) = (Box::pin(sharding.driver.cut()).await?, shard.unwrap_or(ROOT));
+    let cut = match params.consistency {
+        BeginConsistency::Strict => Box::pin(sharding.driver.strict_cut()).await?,
+        BeginConsistency::Linearizable | BeginConsistency::Stale => Box::pin(sharding.driver.cut()).await?,
+    };
+    let shard = shard.unwrap_or(ROOT);
     let height = ledger::height_in(&service, "shard", &cut, shard)?.0;
     let begin =
         wire::Begin::new(height, cut.to_string(), cut.heights().iter().map(|height| height.0).collect());

@@ -145,5 +145,5 @@ fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
     let status = String::from_utf8(status.unwrap().stdout).unwrap();
     assert!(status.contains("\ncluster version 6\n"), "{status}");
     let members = second.wait(second.client().versions()).unwrap().members;
-    assert_eq!(members.iter().map(|member| member.version).collect::<Vec<_>>(), [Some(5); 2]);
+    assert_eq!(members.iter().map(|member| member.version).collect::<Vec<_>>(), [Some(6); 2]);
 }

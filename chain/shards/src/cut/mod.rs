@@ -52,6 +52,11 @@ pub enum CutError {
         "a transaction committed while the shards were being read, as after a change of leader; try again"
     )]
     Interrupted,
+    /// The shards could not all be locked for a strict cut.
+    #[error(
+        "could not lock all shards in time: one has no leader, or a transaction holds its locks; try again"
+    )]
+    NotLocked,
 }
 
 /// Takes cuts for one node, and serves those of the others.

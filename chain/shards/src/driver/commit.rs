@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::time::Duration;
 
-use futures_util::future::{FutureExt, try_join_all};
-use tensor_chain::addition::Merge;
-use tensor_chain::replicated::two_phase::{AbortCause, Decision, Outcome, Part, Step, StepOutcome, Tx, TxId};
+use futures_util::future::FutureExt;
+use tensor_chain::replicated::two_phase::{AbortCause, Decision, Outcome, Part, StepOutcome, Tx, TxId};
 use tensor_chain::verdict::Refusal;
 use tensor_cluster::api::{Committed, SessionRequest, SubmitError, Write, WriteError};
 use tensor_cluster::forward::Caller;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
+use super::locking::{Locking, Votes, aborted};
 use super::service::Request;
 use super::statistics::bump;
 use super::steps::{STEP_TIMEOUT, unexpected};
@@ -19,8 +18,8 @@ use super::transaction::Split;
 use super::{Commit, CommitError, Driver, Transaction};
 use crate::map::ShardId;
 
-/// The merges of each shard that has voted yes.
-type Votes = BTreeMap<ShardId, Vec<Merge>>;
+/// The attempts at one request differ in one byte of their ids.
+const MAX_RESTARTS: u8 = u8::MAX;
 
 impl Driver {
     /// Commits a transaction in all of its shards or in none. It is serializable over the keys that it names.
@@ -29,7 +28,7 @@ impl Driver {
     /// every later read sees the commit. Dropping the future does not stop a transaction over several shards.
     ///
     /// # Errors
-    /// See [`CommitError`]. A deadlock or a lock timeout is a [`Refusal::Aborted`].
+    /// See [`CommitError`]. A lock timeout is a [`Refusal::Aborted`].
     pub async fn commit(&self, caller: Caller, transaction: Transaction) -> Result<Commit, CommitError> {
         let Transaction { session, priority, all_receipts, .. } = transaction;
         let mut split = transaction.split(self.0.shards.count())?;
@@ -86,18 +85,14 @@ impl Driver {
         Ok(commit)
     }
 
-    async fn commit_across(
+    pub(super) async fn commit_across(
         &self,
         caller: Caller,
-        tx: Tx,
+        mut tx: Tx,
         split: Split,
         all_receipts: bool,
     ) -> Result<Commit, CommitError> {
-        let (outcome, votes) = tokio::select! {
-            biased;
-            decided = self.reach_decision(caller, &tx, split.parts) => decided?,
-            never = self.send_heartbeats(&tx) => match never {},
-        };
+        let (outcome, votes) = self.reach_decision(caller, &mut tx, &split.parts).boxed().await?;
         let finishing = tokio::spawn(self.clone().finish(tx.clone(), outcome.decision(&tx)));
         let mut outcomes = BTreeMap::new();
         if all_receipts && outcome.is_committed() {
@@ -122,70 +117,42 @@ impl Driver {
         })
     }
 
-    /// Returns the decider's outcome, and the votes or why they are incomplete.
+    /// Makes attempts until one ends for good, and leaves its id in `tx`. Returns the decider's outcome, and the votes or
+    /// why they are incomplete.
     async fn reach_decision(
         &self,
         caller: Caller,
-        tx: &Tx,
-        parts: BTreeMap<ShardId, Part>,
+        tx: &mut Tx,
+        parts: &BTreeMap<ShardId, Part>,
     ) -> Result<(Outcome, Result<Votes, CommitError>), CommitError> {
         // Before any step, because an abort would also make the decider adopt the id.
         self.0.shards.check_session(tx.session).await?;
-        let prepares = parts.into_iter().map(|(shard, part)| self.prepare(shard, caller, tx, part));
-        let votes = try_join_all(prepares).await.map(Votes::from_iter);
-        let decision = match &votes {
-            Ok(votes) => Decision::Commit { votes: votes.keys().copied().collect() },
-            Err(CommitError::Write(WriteError::Refused(refusal))) => Decision::Abort(refusal.clone()),
-            // An abort would be recorded in a session that is not the caller's. Recovery frees what was prepared.
-            Err(
-                error @ (CommitError::Denied(_)
-                | CommitError::Write(WriteError::Submit(SubmitError::SessionExpired))),
-            ) => {
-                return Err(error.clone());
-            }
-            Err(error) => {
-                tracing::debug!(tx = %tx.id, %error, "a shard did not vote");
-                Decision::Abort(Refusal::Aborted(AbortCause::Abandoned))
-            }
-        };
-        Ok((self.decide(tx, decision).await?, votes))
-    }
-
-    /// Gets one shard's yes vote, waiting for locks if need be.
-    async fn prepare(
-        &self,
-        shard: ShardId,
-        caller: Caller,
-        tx: &Tx,
-        part: Part,
-    ) -> Result<(ShardId, Vec<Merge>), CommitError> {
-        let step = Step::Prepare { tx: tx.clone(), part };
-        let mut deadline = None;
+        let mut locking = Locking::new(self, caller, parts);
+        let (mut restarts, mut give_up) = (0, None);
         loop {
-            let holders = match self.propose(shard, caller, &step).await? {
-                StepOutcome::Prepared { merges } | StepOutcome::Ended(Outcome::Committed { merges, .. }) => {
-                    return Ok((shard, merges));
-                }
-                StepOutcome::Ended(Outcome::Aborted(refusal)) => {
-                    return Err(WriteError::Refused(refusal).into());
-                }
-                StepOutcome::Blocked { holders } => holders,
-                other => return Err(unexpected(other)),
+            let attempt = async {
+                let votes = match give_up {
+                    Some(cause) => Err(aborted(cause)),
+                    None => locking.votes(tx).await,
+                };
+                Ok::<_, CommitError>((self.decide(tx, decision(tx, &votes)?).await?, votes))
             };
-            let deadline = *deadline.get_or_insert_with(|| {
-                bump(&self.0.counters.lock_waits);
-                Instant::now() + self.0.config.lock_timeout.min(MAX_LOCK_TIMEOUT)
-            });
-            let wait = Request::AwaitLocks { waiter: tx.id, holders };
-            tokio::select! {
+            let (outcome, votes) = tokio::select! {
                 biased;
-                () = sleep_until(deadline) => {
-                    return Err(WriteError::Refused(Refusal::Aborted(AbortCause::LockTimeout)).into());
-                }
-                // Whatever ends the wait, the next Prepare tells where the transaction stands.
-                _ = self.ask(shard, &wait, STEP_TIMEOUT) => {}
-                never = self.suspect_deadlock() => match never {},
+                decided = attempt => decided?,
+                never = self.send_heartbeats(tx) => match never {},
+            };
+            if !outcome.is_restart() || restarts == MAX_RESTARTS {
+                return Ok((outcome, votes));
             }
+            bump(&self.0.counters.restarts);
+            restarts += 1;
+            // Where this attempt is still open, a late Prepare could be refused and leave that in the session.
+            let finished = self.clone().finish(tx.clone(), outcome.decision(tx)).await;
+            give_up = (finished.len() + 1 < tx.participants.len())
+                .then_some(AbortCause::Abandoned)
+                .or((restarts == MAX_RESTARTS).then_some(AbortCause::Deadlock));
+            tx.id = tx.id.next_attempt();
         }
     }
 
@@ -199,8 +166,22 @@ impl Driver {
     }
 }
 
-/// Keeps a deadline from overflowing.
-const MAX_LOCK_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+/// What to propose to the decider.
+fn decision(tx: &Tx, votes: &Result<Votes, CommitError>) -> Result<Decision, CommitError> {
+    match votes {
+        Ok(votes) => Ok(Decision::Commit { votes: votes.keys().copied().collect() }),
+        Err(CommitError::Write(WriteError::Refused(refusal))) => Ok(Decision::Abort(refusal.clone())),
+        // An abort would be recorded in a session that is not the caller's. Recovery frees what was prepared.
+        Err(
+            error @ (CommitError::Denied(_)
+            | CommitError::Write(WriteError::Submit(SubmitError::SessionExpired))),
+        ) => Err(error.clone()),
+        Err(error) => {
+            tracing::debug!(tx = %tx.id, %error, "a shard did not vote");
+            Ok(Decision::Abort(Refusal::Aborted(AbortCause::Abandoned)))
+        }
+    }
+}
 
 /// Reports a session's problems as a write to one shard would.
 fn refused(refusal: Refusal) -> CommitError {

@@ -2,7 +2,7 @@
 //!
 //! A node searches only while one of its own transactions is waiting, so an idle cluster sends nothing. Nodes that find
 //! the same cycle choose the same victim. The shards report at different moments, so a cycle may already be broken; that
-//! costs a needless abort at worst, because a victim that has committed stays committed.
+//! costs a needless restart at worst, because a victim that has committed stays committed.
 
 use std::convert::Infallible;
 
@@ -42,7 +42,8 @@ impl Driver {
 
     /// If this fails, the next search finds the cycle again.
     async fn abort_victim(&self, tx: &Tx) {
-        if let Ok(outcome) = self.decide(tx, Decision::Abort(Refusal::Aborted(AbortCause::Deadlock))).await {
+        let cause = if self.may_restart() { AbortCause::Restarted } else { AbortCause::Deadlock };
+        if let Ok(outcome) = self.decide(tx, Decision::Abort(Refusal::Aborted(cause))).await {
             tokio::spawn(self.clone().finish(tx.clone(), outcome.decision(tx)));
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! commit ─► Prepare in every shard ─► Decide in the lowest ─► respond ─► Finish in the others
-//!              │ blocked: wait for the holders, and look for a deadlock
+//!              │ blocked: give up the locks of higher shards, then wait in ascending order
 //! ```
 //!
 //! A driver keeps nothing on disk. If it crashes, the leader of each shard that is left prepared asks the decider,
@@ -11,6 +11,7 @@
 mod commit;
 mod detector;
 mod listing;
+mod locking;
 mod recovery;
 mod service;
 mod statistics;
@@ -23,14 +24,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tensor_chain::hash::sha256;
-use tensor_chain::replicated::two_phase::TxId;
+use tensor_chain::replicated::two_phase::{Part, Tx, TxId};
 use tensor_chain::{Clock, SystemClock};
+use tensor_cluster::forward::Caller;
 use tokio::sync::Notify;
 
 pub use self::listing::{InFlight, Listing, Wait};
+use self::locking::Contention;
 use self::recovery::Leases;
 use self::statistics::Counters;
 pub use self::statistics::DriverStatistics;
+use self::transaction::Split;
 pub use self::transaction::{Commit, CommitError, Transaction};
 use crate::cut::{Cut, CutError, Cuts, Frozen};
 use crate::deadlock::VictimPolicy;
@@ -40,7 +44,7 @@ use crate::groups::{Shards, Topic};
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct DriverConfig {
-    /// Which transaction of a deadlock is aborted. Nodes that disagree may each abort one. Default: the youngest.
+    /// Which transaction of a deadlock starts again. Nodes that disagree may each choose one. Default: the youngest.
     pub victim: VictimPolicy,
     /// How long a transaction waits for locks before it is aborted. Default 3 s.
     pub lock_timeout: Duration,
@@ -84,6 +88,7 @@ struct Inner {
     config: DriverConfig,
     cuts: Cuts,
     leases: Leases,
+    contention: Contention,
     /// Notified by transactions that have waited long enough to be in a deadlock.
     suspicion: Notify,
     counters: Counters,
@@ -98,6 +103,7 @@ impl Driver {
         let driver = Self(Arc::new(Inner {
             cuts: Cuts::new(shards.clone()),
             leases: Leases::default(),
+            contention: Contention::default(),
             suspicion: Notify::new(),
             counters: Counters::default(),
             next_id: AtomicU64::new(config.seed.unwrap_or_else(|| RandomState::new().hash_one(()))),
@@ -142,6 +148,30 @@ impl Driver {
     /// A shard does not respond, or a commit stays unfinished.
     pub async fn cut(&self) -> Result<Cut, CutError> {
         self.0.cuts.cut().await
+    }
+
+    /// Returns heights that all shards had at one moment during the call. A [`cut`](Self::cut) reads them at different
+    /// moments, so it can hold a write to one shard and lack an earlier write to another.
+    ///
+    /// It locks every shard, so all writes wait for the length of one commit.
+    ///
+    /// # Errors
+    /// A shard does not respond, or stays locked by another transaction.
+    pub async fn strict_cut(&self) -> Result<Cut, CutError> {
+        let shards = 0..self.0.shards.count();
+        if shards.len() == 1 {
+            return self.cut().await;
+        }
+        let started_ms = self.0.config.clock.now_ms();
+        let tx = Tx::new(self.unique_id(started_ms), shards.clone(), started_ms);
+        let parts = shards.clone().map(|shard| (shard, Part::Exclusive)).collect();
+        let (driver, split) = (self.clone(), Split { parts, additions: Vec::new() });
+        // In a task, so that a caller who gives up leaves no shard locked.
+        let task = tokio::spawn(async move { driver.commit_across(Caller::Trusted, tx, split, true).await });
+        let commit = task.await.ok().and_then(Result::ok).ok_or(CutError::NotLocked)?;
+        // A part that writes nothing has the tip as its receipt, and no tip moved while all were locked.
+        let height = |shard| commit.receipts.get(&shard).map(|receipt| receipt.height);
+        shards.map(height).collect::<Option<_>>().map(Cut::new).ok_or(CutError::NotLocked)
     }
 
     /// Takes a [`cut`](Self::cut) and keeps transactions from committing across shards, for readers that cannot

@@ -101,9 +101,10 @@ impl Driver {
 
         // A participant that is still prepared will ask for the decision, however late. So every shard must respond.
         let statuses = self.0.cuts.statuses().await.ok()?;
-        let pending: BTreeSet<TxId> =
-            statuses.iter().flat_map(|status| &status.pending).map(|of| of.tx.id).collect();
-        ids.retain(|id| !pending.contains(id));
+        // A retry finds its way to a pending attempt through the outcomes of the earlier ones.
+        let pending: BTreeSet<_> =
+            statuses.iter().flat_map(|status| &status.pending).map(|of| of.tx.id.request()).collect();
+        ids.retain(|id| !pending.contains(&id.request()));
         if ids.is_empty() {
             return None;
         }

@@ -28,6 +28,8 @@ pub struct DriverStatistics {
     pub lock_timeouts: u64,
     /// Of the aborted transactions, the victims of a deadlock.
     pub deadlocks: u64,
+    /// How often a transaction gave up its locks and started again, to avoid a deadlock.
+    pub restarts: u64,
     /// Parts of transactions that this node ended as a shard's leader, because their driver had not.
     pub recovered: u64,
     /// How often this node held back commits to take a consistent cut.
@@ -46,6 +48,7 @@ pub struct DriverStatistics {
 pub(super) struct Counters {
     pub(super) single_shard: AtomicU64,
     pub(super) lock_waits: AtomicU64,
+    pub(super) restarts: AtomicU64,
     pub(super) recovered: AtomicU64,
     aborted: AtomicU64,
     unknown: AtomicU64,
@@ -56,10 +59,20 @@ pub(super) struct Counters {
 
 impl Default for Counters {
     fn default() -> Self {
-        let [single_shard, lock_waits, recovered, aborted, unknown, lock_timeouts, deadlocks] =
+        let [single_shard, lock_waits, restarts, recovered, aborted, unknown, lock_timeouts, deadlocks] =
             Default::default();
         let commit_time = Histogram::of_durations();
-        Self { single_shard, lock_waits, recovered, aborted, unknown, lock_timeouts, deadlocks, commit_time }
+        Self {
+            single_shard,
+            lock_waits,
+            restarts,
+            recovered,
+            aborted,
+            unknown,
+            lock_timeouts,
+            deadlocks,
+            commit_time,
+        }
     }
 }
 
@@ -98,6 +111,7 @@ impl Driver {
             lock_waits: load(&counters.lock_waits),
             lock_timeouts: load(&counters.lock_timeouts),
             deadlocks: load(&counters.deadlocks),
+            restarts: load(&counters.restarts),
             recovered: load(&counters.recovered),
             holds: self.0.cuts.holds(),
             commit_time,

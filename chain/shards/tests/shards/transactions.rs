@@ -172,31 +172,63 @@ async fn a_contract_reaches_every_shard_and_merges_keep_their_order() {
 }
 
 #[tokio::test]
-async fn a_deadlock_across_shards_aborts_only_the_victim_of_the_policy() {
+async fn a_transaction_that_would_deadlock_restarts_and_commits_once() {
+    let cluster = Cluster::of(2, patient()).await;
+    let (node, keys) = (&cluster.nodes[0], [0, 1].map(|shard| cluster.key("key", shard)));
+    let client = node.shards.root().open_session().await.unwrap();
+    let mut transactions = Vec::new();
+    // Each already holds its key in one shard.
+    for (shard, value) in [(0, "first"), (1, "second")] {
+        let session = SessionRequest { client, sequence: shard.into() };
+        let parts = keys.each_ref().map(|key| part(key, value));
+        let mut tx = Tx::new(TxId::of_request(session, &parts), [0, 1], shard.into());
+        tx.session = Some(session);
+        node.prepare(shard, &tx, parts[usize::from(shard)].clone()).await;
+        let mut transaction = writes(keys.iter().map(|key| put(key, value)));
+        transaction.session = Some(session);
+        transactions.push(transaction);
+    }
+    for transaction in &mut transactions {
+        transaction.all_receipts = true;
+    }
+    let commit_both = || join_all(transactions.iter().map(|transaction| node.commit(transaction.clone())));
+    let commits: Vec<_> = commit_both().await.into_iter().map(Result::unwrap).collect();
+    assert!(node.driver.statistics().restarts > 0);
+    assert_eq!(node.get(&keys[0]).await, node.get(&keys[1]).await);
+
+    // A retry gets the same receipts: through the outcomes of the attempts, and then from the session alone.
+    for _ in 0..2 {
+        for (again, first) in commit_both().await.into_iter().zip(&commits) {
+            assert_eq!(again.unwrap().receipts, first.receipts);
+        }
+        for shard in 0..2 {
+            let ended = node.replica(shard).replicated().ended_from(Height(0), None, 100).unwrap();
+            let forget = Step::Forget { ids: ended.iter().map(|ended| ended.tx.id).collect() };
+            node.shards.propose(shard, forget).await.unwrap();
+        }
+    }
+    assert_eq!(node.driver.cut().await.unwrap().heights(), [2, 2].map(Height));
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_deadlock_that_forms_anyway_restarts_the_victim_of_the_policy() {
     let mut config = patient();
     config.victim = VictimPolicy::LowestPriority;
     let cluster = Cluster::of(2, config).await;
     let (node, keys) = (&cluster.nodes[0], [0, 1].map(|shard| cluster.key("key", shard)));
-    let client = node.shards.root().open_session().await.unwrap();
-    let mut transactions = Vec::new();
-    // Each already holds its key in one shard. The older has the lower priority.
-    for (shard, value, priority) in [(0, "victim", 9), (1, "winner", 0)] {
-        let session = SessionRequest { client, sequence: shard.into() };
-        let parts = keys.each_ref().map(|key| part(key, value));
-        let mut tx = Tx::new(TxId::of_request(session, &parts), [0, 1], shard.into());
-        (tx.session, tx.priority) = (Some(session), priority);
-        node.prepare(shard, &tx, parts[usize::from(shard)].clone()).await;
-        let mut transaction = writes(keys.iter().map(|key| put(key, value)));
-        (transaction.session, transaction.priority) = (Some(session), priority);
-        transactions.push(transaction);
-    }
-    let mut results = join_all(transactions.into_iter().map(|transaction| node.commit(transaction))).await;
-    results.pop().unwrap().unwrap();
-    assert_eq!(refusal(results.pop().unwrap()), Refusal::Aborted(AbortCause::Deadlock));
-    for key in &keys {
-        assert_eq!(node.get(key).await.unwrap(), "winner");
-    }
-    assert_eq!(node.driver.statistics().deadlocks, 1);
+    // It is older, and does not keep to the order, as with a driver of an earlier release.
+    let mut victim = Tx::new(TxId([1; 16]), [0, 1], 0);
+    victim.priority = 9;
+    node.prepare(1, &victim, part(&keys[1], "victim")).await;
+    let (result, ()) = tokio::join!(node.commit(writes(keys.iter().map(|key| put(key, "winner")))), async {
+        until("the winner has shard 0", async || node.driver.statistics().prepared == 2).await;
+        let step = Step::Prepare { tx: victim.clone(), part: part(&keys[0], "victim") };
+        assert!(matches!(node.shards.propose(0, step).await, Ok(StepOutcome::Blocked { .. })));
+    });
+    result.unwrap();
+    assert!(node.replica(0).replicated().ended(victim.id).unwrap().unwrap().outcome.is_restart());
+    assert_eq!(node.driver.statistics().restarts, 0);
     cluster.shutdown().await;
 }
 
@@ -261,14 +293,14 @@ async fn a_waiter_is_listed_and_commits_when_the_holder_ends() {
     let cluster = Cluster::of(2, patient()).await;
     let (node, [a, b]) = (&cluster.nodes[0], [0, 1].map(|shard| cluster.key("key", shard)));
     let holder = Tx::new(TxId([1; 16]), [0, 1], 0);
-    node.prepare(0, &holder, part(&a, "held")).await;
+    node.prepare(1, &holder, part(&b, "held")).await;
     let (result, ()) = tokio::join!(node.commit(writes([put(&a, "1"), put(&b, "1")])), async {
         let counts = || Some(node.driver.statistics()).map(|now| (now.prepared, now.waiting));
         until("it waits in one shard and is prepared in the other", async || counts() == Some((2, 1))).await;
         let listed = node.driver.pending().await.transactions;
-        assert_eq!((&listed[0].tx, &listed[1].prepared, listed[1].locks), (&holder, &[(1, 1)].into(), 1));
+        assert_eq!((&listed[0].tx, &listed[1].prepared, listed[1].locks), (&holder, &[(0, 1)].into(), 1));
         let wait = &listed[1].waits[0];
-        assert_eq!((wait.shard, wait.key.as_ref(), &wait.holders[..]), (0, Some(&a), &[holder.id][..]));
+        assert_eq!((wait.shard, wait.key.as_ref(), &wait.holders[..]), (1, Some(&b), &[holder.id][..]));
         node.decide(&holder, Decision::Abort(Refusal::Aborted(AbortCause::Abandoned))).await;
     });
     result.unwrap();

@@ -260,7 +260,7 @@ impl Turn<'_> {
         &Open { tx, holder, session_fault }: &Open<'_>,
         outcome: Outcome,
     ) -> StepOutcome {
-        if let (Some(request), None) = (tx.session, session_fault) {
+        if let (Some(request), None, false) = (tx.session, session_fault, outcome.is_restart()) {
             let remembered = match outcome.clone() {
                 Outcome::Committed { receipt, log_index, merges } => {
                     Remembered::Committed { height: receipt.height, log_index, merges }

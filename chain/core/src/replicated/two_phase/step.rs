@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::tx::{Part, ShardId, Tx, TxId};
 use crate::model::addition::Merge;
 use crate::model::block::{CommitReceipt, Stamp};
-use crate::model::verdict::Refusal;
+use crate::model::verdict::{AbortCause, Refusal};
 
 /// Maximum ids in one [`Step::Forget`].
 pub const MAX_FORGOTTEN: usize = 4_096;
@@ -84,6 +84,12 @@ impl Outcome {
         matches!(self, Self::Committed { .. })
     }
 
+    /// Whether only this attempt has ended, and the request goes on with the [next](TxId::next_attempt).
+    #[must_use]
+    pub const fn is_restart(&self) -> bool {
+        matches!(self, Self::Aborted(Refusal::Aborted(AbortCause::Restarted)))
+    }
+
     /// What the other participants have to be told, if this is the decider's outcome.
     #[must_use]
     pub fn decision(&self, tx: &Tx) -> Decision {
@@ -132,6 +138,12 @@ impl TwoPhaseEntry {
     #[must_use]
     pub const fn step(&self) -> &Step {
         &self.step
+    }
+
+    /// The leader's signature for the block that this step may make.
+    #[must_use]
+    pub const fn stamp(&self) -> Option<&Stamp> {
+        self.stamp.as_ref()
     }
 
     /// The leader's time. Its next batch or step must not have an earlier one.

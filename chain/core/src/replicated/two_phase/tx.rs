@@ -45,6 +45,20 @@ impl TxId {
         let hash = TX_ID.hash(&[writer.as_bytes()]);
         Self(std::array::from_fn(|place| hash[place]))
     }
+
+    /// The id of the attempt that follows a [restart](super::AbortCause::Restarted). Every driver derives the same.
+    #[must_use]
+    pub const fn next_attempt(mut self) -> Self {
+        self.0[15] = self.0[15].wrapping_add(1);
+        self
+    }
+
+    /// What the ids of all attempts at one request have in common.
+    #[must_use]
+    pub const fn request(mut self) -> [u8; 16] {
+        self.0[15] = 0;
+        self.0
+    }
 }
 
 impl fmt::Display for TxId {

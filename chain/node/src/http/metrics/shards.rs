@@ -76,7 +76,11 @@ impl Collector for Collected {
         for (named, count) in [
             (("transaction_lock_waits", "Times that a transaction waited for a lock"), stats.lock_waits),
             (("transaction_lock_timeouts", "Transactions aborted at the lock timeout"), stats.lock_timeouts),
-            (("transaction_deadlocks", "Deadlocks that this node broke"), stats.deadlocks),
+            (("transaction_deadlocks", "Transactions aborted to break a deadlock"), stats.deadlocks),
+            (
+                ("transaction_restarts", "Times that a transaction started again to avoid a deadlock"),
+                stats.restarts,
+            ),
             (("transaction_recoveries", "Abandoned transactions that this node ended"), stats.recovered),
         ] {
             writer.counter(named, count)?;
