@@ -18,7 +18,7 @@ use crate::ledger::Ledger;
 use crate::ledger::group_commit::BlockWriter;
 use crate::ledger::recovery::new_params;
 use crate::ledger::store::TensorStore;
-use crate::model::block::Stamp;
+use crate::model::block::{Block, Stamp};
 use crate::model::changeset::Changeset;
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::{Decode, Encode};
@@ -94,6 +94,20 @@ impl ReplicatedChain {
         let record = self.chain.store().index().get(Space::Meta, APPLIED)?;
         let position = record.map(|bytes| LogPosition::from_bytes(&bytes)).transpose();
         Ok(position.map_err(StoreError::Applied)?)
+    }
+
+    /// The last block on disk, if it is above the tip. A crash can leave the index behind the block log, and the
+    /// replicated log must then hold the entry that made this block.
+    ///
+    /// # Errors
+    /// The block log cannot be read.
+    pub fn last_unapplied_block(&self) -> Result<Option<Block>, ChainError> {
+        if !self.has_begun() {
+            return Ok(None);
+        }
+        let store = self.chain.store();
+        let last = store.blocks_from(store.end_of(self.chain.height())?).last().transpose()?;
+        Ok(last.map(|(_, block)| block))
     }
 
     /// The last applied membership record.

@@ -6,4 +6,5 @@ mod format;
 pub(super) mod record;
 pub(super) mod store;
 mod torn_tail;
+pub(super) mod truncation;
 pub(super) mod types;

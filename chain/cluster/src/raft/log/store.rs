@@ -189,6 +189,11 @@ impl LogStore {
         self.lock().log_state().last().is_none()
     }
 
+    /// The index of the last entry, purged or not.
+    pub(super) fn last_index(&self) -> Option<u64> {
+        self.lock().log_state().last().map(|place| place.0.index)
+    }
+
     /// How much of it is on disk.
     pub(in crate::raft) fn durable(&self) -> Durable {
         self.durable.clone()
@@ -258,7 +263,7 @@ impl LogStore {
     }
 
     /// The entries from `from` up to `to`, exclusive, as far as they fit `max_bytes`; at least one, if there is one.
-    fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    pub(super) fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let entries = self.read_entries(from, to, max_bytes);
         entries.map_err(|error| self.failure.keep(ReplicaError::Log(error)))
     }

@@ -26,6 +26,7 @@ use crate::raft::counters::Counters;
 use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::disk_guard::DiskGuard;
 use crate::raft::log::store::LogStore;
+use crate::raft::log::truncation;
 use crate::raft::proposer::{self, Queue};
 use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
@@ -110,6 +111,7 @@ impl Replica {
             let log = log.map_err(ReplicaError::Log)?.checked_early_by(Arc::clone(&chain));
             #[cfg(feature = "simulation")]
             let log = log.on(opening.simulated.map(|simulated| simulated.disk));
+            truncation::check(&opening.dir.join("raft"), &log, &chain, &snapshots, node)?;
             let genesis = PendingGenesis::load(&opening.dir).map_err(ReplicaError::Log)?;
             // A restored replica has a chain, though its log is empty.
             let is_new = log.is_empty() && !chain.has_begun();
