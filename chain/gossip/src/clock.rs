@@ -26,6 +26,11 @@ impl Stamp {
         self.0 >> COUNTER_BITS
     }
 
+    /// Whether a node whose clock shows `now` would refuse this stamp.
+    pub(crate) const fn is_far_ahead_of(self, now: Self) -> bool {
+        self.millis().saturating_sub(now.millis()) > MAX_AHEAD_MS
+    }
+
     /// The stamp after this one.
     #[must_use]
     pub const fn next(self) -> Self {
@@ -63,6 +68,13 @@ impl Clock {
         // Not `update`, which Rust 1.94 lacks: `.ci/cross` builds with that.
         let (Ok(last) | Err(last)) = self.last.fetch_update(Relaxed, Relaxed, |last| Some(advance(last).0));
         advance(last)
+    }
+
+    /// Returns to the wall clock if that was set back so far that peers would refuse this clock's stamps.
+    pub(crate) fn follow_correction(&mut self, wall_ms: u64) {
+        if self.last().is_far_ahead_of(Stamp::from_millis(wall_ms)) {
+            *self.last.get_mut() = 0;
+        }
     }
 
     /// Moves the clock past a received stamp.

@@ -46,6 +46,15 @@ pub(super) enum DialError {
     ShutDown,
 }
 
+impl DialError {
+    /// Whether the peer, having proved who it is, refused this node's key.
+    fn is_denial(&self) -> bool {
+        let Self::Handshake { source, .. } = self else { return false };
+        let cause = source.get_ref().and_then(|inner| inner.downcast_ref());
+        matches!(cause, Some(rustls::Error::AlertReceived(rustls::AlertDescription::AccessDenied)))
+    }
+}
+
 pub(super) struct Dialler {
     context: Arc<Context>,
     slots: Mutex<BTreeMap<(NodeId, Channel), SharedPeerConnection>>,
@@ -89,6 +98,7 @@ impl Dialler {
 
     /// Notes that a peer is alive: the next attempt to reach it need not wait.
     pub(super) fn heard_from(&self, peer: NodeId) {
+        self.context.known.note_recognition(peer, true);
         for channel in [Channel::Urgent, Channel::Bulk] {
             // A way that is in use is being tried right now.
             if let Ok(mut slot) = self.slot(peer, channel).try_lock_owned() {
@@ -116,6 +126,11 @@ impl PeerConnection {
             shaken = shake_hands(context, to, channel) => shaken,
             () = context.closing.cancelled() => Err(DialError::ShutDown),
         };
+        match &shaken {
+            Ok(_) => context.known.note_recognition(to.node, true),
+            Err(error) if error.is_denial() => context.known.note_recognition(to.node, false),
+            Err(_) => context.known.note_unreachable(to.node),
+        }
         match shaken {
             Ok(stream) => {
                 let connection = start(context, to.node, channel, stream);

@@ -18,6 +18,8 @@ struct Inner {
     nodes: watch::Sender<BTreeSet<NodeId>>,
     addresses: Mutex<Addresses>,
     turned_away: Notify,
+    /// Whether each peer took this node for a member when it last showed that.
+    recognitions: Mutex<BTreeMap<NodeId, bool>>,
 }
 
 #[derive(Debug, Default)]
@@ -85,6 +87,28 @@ impl KnownNodes {
     /// including a new member that this node does not know yet.
     pub async fn turned_away(&self) {
         self.0.turned_away.notified().await;
+    }
+
+    /// Whether a known node refuses this one as a stranger, and none that can be reached accepts it. That is all that a
+    /// node learns of a removal which it has missed.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        let mut recognitions = self.recognitions();
+        recognitions.retain(|&node, _| self.contains(node));
+        !recognitions.is_empty() && !recognitions.values().any(|&recognizes| recognizes)
+    }
+
+    pub(super) fn note_recognition(&self, node: NodeId, recognizes: bool) {
+        self.recognitions().insert(node, recognizes);
+    }
+
+    /// A refusal stands until the node is reached again, but its acceptance may be out of date by then.
+    pub(super) fn note_unreachable(&self, node: NodeId) {
+        self.recognitions().retain(|&other, &mut recognizes| other != node || !recognizes);
+    }
+
+    fn recognitions(&self) -> MutexGuard<'_, BTreeMap<NodeId, bool>> {
+        self.0.recognitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the node is known and then no longer is: one that was dialled may become known only later.

@@ -60,11 +60,17 @@ impl Entry {
         self.cells.iter().any(|(_, cell)| cell.update.is_none())
     }
 
-    /// The latest stamp of a live update, which the receiver's clock must observe. Zero if there is none.
+    /// The latest stamp of a live update. Zero if there is none.
     #[must_use]
     pub fn latest_stamp(&self) -> Stamp {
         let updates = self.cells.iter().filter_map(|(_, cell)| cell.update.as_ref());
         updates.map(|update| update.stamp).max().unwrap_or_default()
+    }
+
+    /// The stamps that decide a value, which the receiver's clock must observe. Those of a counter decide nothing.
+    pub(crate) fn deciding_stamps(&self) -> impl Iterator<Item = Stamp> {
+        let ordered = self.cells.iter().filter(|(id, _)| id.kind != Kind::Counter);
+        ordered.filter_map(|(_, cell)| Some(cell.update.as_ref()?.stamp))
     }
 
     /// The latest write in each cell and every deletion that the entry names, possibly repeated.

@@ -28,6 +28,11 @@ pub trait Host: Send + Sync + 'static {
     /// Reports a member that announces other addresses than [`members`](Self::members) has. Repeated until they match.
     fn moved(&self, _peer: &Peer) {}
 
+    /// Whether the other members deny that this node is one of them, as after a removal that it has missed.
+    fn is_turned_away(&self) -> bool {
+        false
+    }
+
     /// Milliseconds since the Unix epoch, for the timestamps of writes.
     fn now_ms(&self) -> u64 {
         SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)

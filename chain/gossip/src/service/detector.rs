@@ -121,7 +121,7 @@ impl Shared {
             // It may have joined since the roster was last read.
             self.refresh_members();
         }
-        self.peer(self.me()).map(drop).ok_or(GossipError::NotMember)
+        self.peer(self.me()).filter(|_| !self.host.is_turned_away()).map(drop).ok_or(GossipError::NotMember)
     }
 
     /// Handles a packet from another node. The detector's task sends the answer.

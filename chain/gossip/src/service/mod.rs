@@ -193,18 +193,22 @@ impl Gossip {
             // Neither is needed for safety: the writes are on disk, and the others would find this node failed.
             let _ = timeout(SHUTDOWN_GRACE, shared.flush()).await;
             let _ = timeout(SHUTDOWN_GRACE, shared.leave()).await;
+            if let Ok(Err(error)) = shared.blocking(|shared| shared.store.seal()).await {
+                tracing::warn!(%error, "cannot mark the CRDT store as cleanly closed");
+            }
             shared.tasks.stop();
         }
         shared.tasks.ended().await;
     }
 
-    /// Waits until a write to the store's disk has failed. The store refuses every change from then on.
+    /// Waits until a write to the store's disk has failed. The store refuses every change from then on. A full disk
+    /// is reported as the I/O error itself, since its remedy differs.
     pub async fn failed(&self) -> GossipError {
         let mut timer = every(FAILURE_POLL);
         loop {
             timer.tick().await;
             if let Some(error) = self.shared.store.failure() {
-                return error.into();
+                return self.shared.store.lack_of_space().unwrap_or(error).into();
             }
         }
     }

@@ -51,6 +51,15 @@ pub struct Statistics {
 }
 
 impl Gossip {
+    /// Whether this node has refused an update in the last minute because its stamp was too far ahead. Repair offers such
+    /// an update again and again, so this lasts as long as the cause.
+    #[must_use]
+    pub fn refuses_stamps(&self) -> bool {
+        const MEMORY_MS: u64 = 60_000;
+        let refused_ms = self.shared.store.statistics().stamp_refused_at_ms;
+        refused_ms.is_some_and(|then| self.shared.host.now_ms().abs_diff(then) < MEMORY_MS)
+    }
+
     /// This node's id.
     #[must_use]
     pub fn node(&self) -> NodeId {

@@ -1,5 +1,6 @@
 //! The single writer: it makes a change durable, and only then visible.
 
+use std::io::ErrorKind;
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 
 use rand::{Rng, SeedableRng};
@@ -20,7 +21,7 @@ const MIN_COMPACTED_BYTES: u64 = 4 << 20;
 pub(super) struct Committer {
     /// `None` in a store without files.
     pub(super) log: Option<Log>,
-    /// Starts anew at each opening, so that a restart cures a clock that ran ahead. Stamps within a key still rise.
+    /// Starts anew at each opening. Stamps within a key still rise.
     pub(super) clock: Clock,
     random: ChaCha20Rng,
 }
@@ -65,7 +66,14 @@ impl Store {
     /// The error that every change gets since a write to disk failed, if one has.
     #[must_use]
     pub fn failure(&self) -> Option<StoreError> {
-        self.failure.get().cloned().map(StoreError::Failed)
+        self.failure.get().map(|cause| StoreError::Failed(cause.to_string()))
+    }
+
+    /// The error of the write that failed, if the disk was full.
+    pub(crate) fn lack_of_space(&self) -> Option<StoreError> {
+        let is_full = |kind| matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        let cause = self.failure.get()?;
+        matches!(cause, StoreError::Io { error, .. } if is_full(error.kind())).then(|| cause.clone())
     }
 
     /// Group commit: the first thread to get the lock commits every write that was queued meanwhile.
@@ -130,7 +138,7 @@ impl Store {
     fn fail(&self, error: &StoreError) {
         if matches!(error, StoreError::Io { .. }) {
             tracing::error!(%error, "the CRDT store is read-only until the node restarts");
-            self.failure.get_or_init(|| error.to_string());
+            self.failure.get_or_init(|| error.clone());
         }
     }
 }

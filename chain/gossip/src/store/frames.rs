@@ -6,8 +6,9 @@
 //! frame  = length: u32 | CRC-32C of the payload | CRC-32C of these and the frame's offset | payload
 //! ```
 //!
-//! The first `base` bytes were written atomically. Each later frame is one commit, flushed before the next began, so
-//! a crash can tear only the last frame, and never one in the base.
+//! The first `base` bytes are known to be whole: they were written atomically, or a clean stop has raised `base` over
+//! them. Each later frame is one commit, flushed before the next began, so a crash can tear only the last frame, and
+//! never one in the base.
 
 use crc32c::{crc32c, crc32c_append};
 use tensor_chain::encoding::{Reader, Writer};
@@ -35,14 +36,20 @@ impl Image {
     }
 
     pub(super) fn finish(mut self) -> Vec<u8> {
-        let mut header = Writer::new();
-        header.raw(MAGIC);
-        header.u32(VERSION);
-        header.u64(self.0.len() as u64);
-        header.u32(crc32c(header.as_bytes()));
-        self.0[..HEADER_BYTES].copy_from_slice(header.as_bytes());
+        let header = header(self.0.len() as u64);
+        self.0[..HEADER_BYTES].copy_from_slice(&header);
         self.0
     }
+}
+
+/// The header of a file whose first `base` bytes are whole.
+pub(super) fn header(base: u64) -> Vec<u8> {
+    let mut header = Writer::new();
+    header.raw(MAGIC);
+    header.u32(VERSION);
+    header.u64(base);
+    header.u32(crc32c(header.as_bytes()));
+    header.into_bytes()
 }
 
 /// The frame that holds `payload` at `offset`. The offset is in the checksum so that a copy of a frame inside a

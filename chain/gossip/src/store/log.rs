@@ -94,6 +94,17 @@ impl Log {
         Ok(())
     }
 
+    /// Records in the header that every frame is whole, so that no later damage passes for a torn write. The header lies
+    /// within one sector, which a disk writes whole or not at all.
+    pub(super) fn seal(&self) -> Result<(), StoreError> {
+        let seal = || -> io::Result<()> {
+            let mut file = OpenOptions::new().write(true).open(&self.directory.file)?;
+            file.write_all(&frames::header(self.length))?;
+            file.sync_data()
+        };
+        seal().map_err(StoreError::io(&self.directory.file))
+    }
+
     /// Atomically replaces the content, and continues after it.
     pub(super) fn rewrite(&mut self, image: &[u8]) -> Result<(), StoreError> {
         self.directory.replace(image)?;

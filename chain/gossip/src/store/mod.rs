@@ -67,7 +67,7 @@ pub struct Store {
     committer: Mutex<Committer>,
     queue: Mutex<Vec<Queued>>,
     state: RwLock<State>,
-    failure: OnceLock<String>,
+    failure: OnceLock<StoreError>,
     max_bytes: u64,
     was_drained: bool,
 }
@@ -181,6 +181,15 @@ impl Store {
     /// Sets or clears that mark. `drained` is called under the lock, so that the last of concurrent calls is current.
     pub(crate) fn mark_drained(&self, drained: impl FnOnce() -> bool) -> Result<(), StoreError> {
         self.committer()?.log.as_ref().map_or(Ok(()), |log| log.set_drained(drained()))
+    }
+
+    /// Marks everything written so far as whole. Call it at a clean stop: [`open`](Self::open) then reports damage to the
+    /// last commit, or a shortened file, which it would otherwise take for a crash.
+    ///
+    /// # Errors
+    /// The disk fails, or has failed before.
+    pub fn seal(&self) -> Result<(), StoreError> {
+        self.committer()?.log.as_ref().map_or(Ok(()), Log::seal)
     }
 
     /// Sizes and counters.

@@ -42,6 +42,8 @@ pub struct Statistics {
     pub refused: u64,
     /// Those among them whose stamp was too far ahead.
     pub refused_stamps: u64,
+    /// The wall time at which the last of those was refused.
+    pub stamp_refused_at_ms: Option<u64>,
 }
 
 #[derive(Debug, Default)]

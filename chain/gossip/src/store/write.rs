@@ -81,6 +81,7 @@ impl Store {
     ) -> Vec<Result<Written, StoreError>> {
         let count = writes.len();
         let committed = committer.and_then(|mut committer| {
+            committer.clock.follow_correction(now_ms);
             let state = self.read();
             let mut batch = Batch::new(&state, self.max_bytes);
             let outcomes =
@@ -139,7 +140,7 @@ impl Store {
             if news.is_empty() {
                 merged.unchanged += 1;
             } else if check_key(&key).is_ok()
-                && committer.clock.observe(news.latest_stamp(), now_ms).is_ok()
+                && committer.clock.observe(news.deciding_stamps().max().unwrap_or_default(), now_ms).is_ok()
                 && batch.join(key.clone(), &news).is_ok()
             {
                 merged.changed.push((key, news));
@@ -160,6 +161,9 @@ impl Store {
         if merged.refused > 0 {
             let statistics = &mut self.state.write().unwrap_or_else(PoisonError::into_inner).statistics;
             statistics.refused += merged.refused as u64;
+            if statistics.refused_stamps < committer.clock.refused() {
+                statistics.stamp_refused_at_ms = Some(now_ms);
+            }
             statistics.refused_stamps = committer.clock.refused();
         }
         Ok(merged)

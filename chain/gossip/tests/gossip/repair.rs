@@ -151,7 +151,7 @@ fn a_timestamp_far_ahead_is_refused_and_the_rest_is_repaired() {
     for (from, to) in [(0, 1), (1, 0)] {
         let network = Network::new(2, 1);
         network.write(0, "now", Operation::Add(1));
-        network.nodes[0].store.write("later", Operation::Add(1), None, NOW_MS + 3_600_000).unwrap();
+        network.nodes[0].store.write("later", Operation::Set(vec![1]), None, NOW_MS + 3_600_000).unwrap();
         network.walk(from, to);
         assert_eq!((network.value(1, "now"), network.value(1, "later")), (Some(Value::Counter(1)), None));
         assert_eq!(network.nodes[1].replicator.statistics().entries_refused, 1);

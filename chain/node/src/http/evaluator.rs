@@ -37,6 +37,7 @@ enum Measure {
     EntriesSinceSnapshot,
     WalSize,
     HttpConnections,
+    CrdtStampsRefused,
     KernelFaults,
     MembersFailed,
     Partitioned,
@@ -51,7 +52,7 @@ pub(crate) const QUORUM_MISSING: &str = "quorum_missing";
 pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 
 /// In order of importance.
-const MEASURES: [Measure; 21] = [
+const MEASURES: [Measure; 22] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::ShardsWithoutLeader,
@@ -68,6 +69,7 @@ const MEASURES: [Measure; 21] = [
     Measure::EntriesSinceSnapshot,
     Measure::WalSize,
     Measure::HttpConnections,
+    Measure::CrdtStampsRefused,
     Measure::KernelFaults,
     Measure::MembersFailed,
     Measure::Partitioned,
@@ -94,6 +96,8 @@ pub(super) struct Seen<'s> {
     pub(super) fallbacks: &'s Fallbacks,
     /// Gossip's view, if the node has one.
     pub(super) members: Option<View>,
+    /// `None` without a CRDT store.
+    pub(super) refuses_stamps: Option<bool>,
 }
 
 impl Measure {
@@ -114,6 +118,7 @@ impl Measure {
             Self::EntriesSinceSnapshot => "entries_since_snapshot",
             Self::WalSize => "wal_size_bytes",
             Self::HttpConnections => "http_connections_ratio",
+            Self::CrdtStampsRefused => "crdt_stamps_refused",
             Self::KernelFaults => "kernel_faults",
             Self::MembersFailed => "members_failed",
             Self::Partitioned => "partitioned",
@@ -140,6 +145,7 @@ impl Measure {
             Self::EntriesSinceSnapshot => "log entries since the last snapshot, replayed after a restart",
             Self::WalSize => "size of the Raft log files",
             Self::HttpConnections => "fraction of the connection limit in use",
+            Self::CrdtStampsRefused => "1 if CRDT updates were refused in the last minute; check the clocks",
             Self::KernelFaults => "CPU fallbacks caused by a device fault",
             Self::MembersFailed => "members that gossip has declared failed",
             Self::Partitioned => "1 if gossip sees at most half of the voters as healthy",
@@ -171,6 +177,7 @@ impl Measure {
             Self::MembersSilent | Self::MembersReverted | Self::KernelFaults => (1.0, f64::INFINITY),
             // Gossip only advises: whether the ledger can serve clients is for `quorum_missing` to say.
             Self::MembersFailed | Self::Partitioned => (1.0, f64::INFINITY),
+            Self::CrdtStampsRefused => (1.0, f64::INFINITY),
             Self::FollowerLag => (10_000.0, f64::INFINITY),
             Self::CommitP99 => (1.0, 10.0),
             Self::LogSyncP99 => (0.5, 5.0),
@@ -213,6 +220,7 @@ impl Measure {
             Self::DiskUsed => Some(statistics.disk_used),
             Self::EntriesSinceSnapshot => Some(behind(statistics.snapshot, status.last_log) as f64),
             Self::WalSize => Some(statistics.log_bytes as f64),
+            Self::CrdtStampsRefused => seen.refuses_stamps.map(|refuses| f64::from(u8::from(refuses))),
             Self::HttpConnections => Some(seen.connections),
             Self::ShardsWithoutLeader => seen.shards_without_leader.map(|count| count as f64),
             Self::ShardsDegraded => seen.shards_degraded.map(|count| count as f64),
@@ -345,7 +353,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 21] = [
+        let table: [(Measure, &[(f64, Band)]); 22] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::ShardsWithoutLeader, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
@@ -365,6 +373,7 @@ mod tests {
             (Measure::EntriesSinceSnapshot, &[(99_999.0, Healthy), (1e5, Warning), (1e9, Warning)]),
             (Measure::WalSize, &[(1e9, Healthy), (8_589_934_592.0, Warning), (1e15, Warning)]),
             (Measure::HttpConnections, &[(0.7, Healthy), (0.8, Warning), (1.0, Critical)]),
+            (Measure::CrdtStampsRefused, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::KernelFaults, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::MembersFailed, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
             (Measure::Partitioned, &[(0.0, Healthy), (1.0, Warning)]),

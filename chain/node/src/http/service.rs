@@ -145,6 +145,7 @@ impl Service {
             statistics: &statistics,
             diagnosis: &self.upstream.diagnosis(),
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
+            refuses_stamps: self.upstream.gossip().map(Gossip::refuses_stamps),
             members: self.upstream.gossip().map(Gossip::members),
             fallbacks: &self.fallbacks(),
             shards_without_leader: self.shards_without_leader(),

@@ -118,6 +118,10 @@ impl Host for ReplicaHost {
         self.loaded().as_ref().map(|(_, codebook)| Arc::clone(codebook))
     }
 
+    fn is_turned_away(&self) -> bool {
+        self.known.is_denied()
+    }
+
     fn moved(&self, peer: &Peer) {
         if peer.has_sound_addresses() {
             tokio::spawn(relocation::accept(self.replica.clone(), self.known.clone(), peer.clone()));

@@ -1,6 +1,7 @@
 //! Tests of the store, and their helpers.
 
 mod checkpoints;
+mod clocks;
 mod files;
 mod search;
 mod writes;

@@ -69,7 +69,7 @@ fn a_retried_deletion_spares_later_writes() {
 #[test]
 fn a_merge_reports_news_and_counts_what_it_refuses() {
     let (store, peer) = (Store::in_memory(1), Store::in_memory(2));
-    let delta = |key, now_ms| peer.write(key, Operation::Add(1), None, now_ms).unwrap().delta.unwrap();
+    let delta = |key, now_ms| peer.write(key, Operation::Set(vec![1]), None, now_ms).unwrap().delta.unwrap();
     let good = ("good".to_owned(), delta("good", NOW));
     let bad = vec![(String::new(), good.1.clone()), ("ahead".to_owned(), delta("ahead", NOW + 61_000))];
     let merged = store.merge(vec![good.clone(), good.clone()], NOW).unwrap();
