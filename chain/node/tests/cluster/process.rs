@@ -31,6 +31,8 @@ pub struct Setup {
     pub flags: &'static [&'static str],
     /// Whether nodes reach each other through proxies whose links can be cut.
     pub proxied: bool,
+    /// Another build for the nodes, until [`Cluster::use_this_build`].
+    pub program: Option<PathBuf>,
 }
 
 /// A few nodes.
@@ -144,10 +146,17 @@ impl Cluster {
 
     /// A node in a directory, of this cluster's settings.
     fn command(&self, dir: &Path, peer: &str, http: &str) -> Command {
-        let mut command = tensorchain(&["node", "--output", "json", "--listen-peer", peer]);
+        let args = ["node", "--output", "json", "--listen-peer", peer];
+        let mut command =
+            self.setup.program.as_ref().map_or_else(|| tensorchain(&args), |program| built(program, &args));
         command.args(["--listen-http", http, "--data-dir"]).arg(dir);
         command.args(self.setup.flags).envs(self.setup.env.iter().copied());
         command
+    }
+
+    /// Has the nodes that start from now on run the program under test.
+    pub fn use_this_build(&mut self) {
+        self.setup.program = None;
     }
 
     /// Where a node listens for clients.
@@ -422,7 +431,11 @@ fn through_program(command: Command, through: &[String]) -> Command {
 /// The binary with arguments, and the token of these tests. `CLUSTER_PROGRAM` names another build.
 pub fn tensorchain(args: &[&str]) -> Command {
     let program = std::env::var_os("CLUSTER_PROGRAM");
-    let mut command = Command::new(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_tensorchain").into()));
+    built(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_tensorchain").into()).as_ref(), args)
+}
+
+fn built(program: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(program);
     command.args(args).env("TENSORCHAIN_ADMIN_TOKEN", TOKEN);
     // Elections that a busy machine does not start.
     command.env("TENSORCHAIN_TIMING", "wan");

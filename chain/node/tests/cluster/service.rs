@@ -62,7 +62,7 @@ fn systemd_is_told_when_the_node_listens_lives_and_stops_and_every_line_is_json(
 /// What the most talkative log says is in which span, and how long each took.
 #[test]
 fn every_request_and_every_kernel_is_a_span() {
-    let setup = Setup { env: vec![("TENSORCHAIN_LOG_FORMAT", "json")], flags: &["-vvv"], proxied: false };
+    let setup = Setup { env: vec![("TENSORCHAIN_LOG_FORMAT", "json")], flags: &["-vvv"], ..Setup::default() };
     let mut cluster = Cluster::of(2, setup);
     cluster.run(&["put", "key", "value"]);
     cluster.run(&["similar", "--block", "1"]);

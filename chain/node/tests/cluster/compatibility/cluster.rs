@@ -20,11 +20,11 @@ use tokio::net::TcpSocket;
 use super::{Fixture, assert_includes, sorted_keys, text};
 use crate::process::await_within;
 
-const DIRS: [&str; 3] = ["n1", "n2", "n3"];
+pub(super) const DIRS: [&str; 3] = ["n1", "n2", "n3"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls until `probe` returns a value.
-fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
+pub(super) fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
     let mut found = None;
     await_within(TIMEOUT, what, || {
         found = probe();
@@ -34,16 +34,16 @@ fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
 }
 
 /// The two loopback addresses of a node.
-struct Addresses {
+pub(super) struct Addresses {
     peer: String,
-    http: String,
+    pub(super) http: String,
     /// Bound with `SO_REUSEADDR` and never listening: the node can bind these ports, but Linux assigns them to no
     /// other socket.
     _reserved: [TcpSocket; 2],
 }
 
 impl Addresses {
-    fn reserve() -> Self {
+    pub(super) fn reserve() -> Self {
         let sockets = [(); 2].map(|()| {
             let socket = TcpSocket::new_v4().unwrap();
             socket.set_reuseaddr(true).unwrap();
@@ -65,11 +65,11 @@ impl Addresses {
 }
 
 /// A node process. Dropping it kills the process.
-struct Process(Child);
+pub(super) struct Process(Child);
 
 impl Process {
     /// Starts a node and waits until it listens.
-    fn start(fixture: &Fixture, dir: &str, addresses: &Addresses) -> Self {
+    pub(super) fn start(fixture: &Fixture, dir: &str, addresses: &Addresses) -> Self {
         let mut command = fixture.command(&["node", "--quiet", "--data-dir", dir]);
         let mut node = Self(command.args(addresses.args()).stdout(Stdio::piped()).spawn().unwrap());
         let mut line = String::new();
@@ -78,7 +78,7 @@ impl Process {
         node
     }
 
-    fn stop(mut self) {
+    pub(super) fn stop(mut self) {
         kill_process(Pid::from_child(&self.0), Signal::TERM).unwrap();
         assert_eq!(self.0.wait().unwrap().code(), Some(0));
     }
@@ -96,7 +96,7 @@ impl Drop for Process {
 ///
 /// The stored membership has fixed ports, which may belong to another program. So this first run uses an in-process
 /// network, which never dials them.
-fn move_to_addresses(fixture: &Fixture, addresses: &[Addresses]) {
+pub(super) fn move_to_addresses(fixture: &Fixture, addresses: &[Addresses]) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let network = MemoryNetwork::default();
     let replicas = DIRS.map(|dir| {
@@ -116,7 +116,9 @@ fn move_to_addresses(fixture: &Fixture, addresses: &[Addresses]) {
             let (node, voter) = (node.to_string(), member.voter);
             json!({ "node": node, "peer_address": peer_address, "http_address": http_address, "voter": voter })
         });
-        assert_eq!(members.collect::<Value>(), fixture.expected["members"]);
+        if let Some(expected) = fixture.expected.get("members") {
+            assert_eq!(&members.collect::<Value>(), expected);
+        }
     }
     for (replica, Addresses { peer, http, .. }) in replicas.iter().zip(addresses) {
         let moved = Peer { node: replica.node(), peer_address: peer.clone(), http_address: http.clone() };
@@ -222,14 +224,19 @@ fn a_released_cluster_restarts_and_accepts_writes() {
     assert!(stderr.contains("n1/raft/FORMAT: format version 2 is newer than version 1"), "{stderr}");
 }
 
-#[test]
-fn a_released_snapshot_restores_and_accepts_writes() {
-    let fixture = Fixture::unpack("cluster");
+/// Restores `cluster.snapshot` into the directory `restored`.
+pub(super) fn restore(fixture: &Fixture) -> Addresses {
     let addresses = Addresses::reserve();
     // An explicit endpoint keeps the command off its default address. It conflicts with the flag `--data-dir`.
     let endpoint = format!("http://{}", addresses.http);
     let mut restore = fixture.command(&["snapshot", "restore", "cluster.snapshot", "--endpoint", &endpoint]);
     let output = restore.args(addresses.args()).env("TENSORCHAIN_DATA_DIR", "restored").output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    check_and_write(&fixture, &["restored"], &[addresses]);
+    addresses
+}
+
+#[test]
+fn a_released_snapshot_restores_and_accepts_writes() {
+    let fixture = Fixture::unpack("cluster");
+    check_and_write(&fixture, &["restored"], &[restore(&fixture)]);
 }

@@ -1,10 +1,11 @@
-//! Data written by version 0.1.0 (commit bc88793) still opens, has the recorded contents, and accepts new writes.
+//! Data written by the releases (commits bc88793 and 861618f) still opens, has the recorded contents, and accepts new writes.
 //!
 //! Each archive in `tests/fixtures` has a README and an `expected.json`. Never regenerate them: a new format gets a
 //! fixture of its own.
 
 mod cluster;
 mod ledger;
+mod stored;
 
 use std::path::Path;
 use std::process::Command;
@@ -20,7 +21,11 @@ struct Fixture {
 
 impl Fixture {
     fn unpack(name: &str) -> Self {
-        let archive = format!("{}/../../tests/fixtures/{name}-bc88793.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        Self::unpack_of("bc88793", name)
+    }
+
+    fn unpack_of(release: &str, name: &str) -> Self {
+        let archive = format!("{}/../../tests/fixtures/{name}-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
         let dir = tempfile::tempdir().unwrap();
         let mut tar = Command::new("tar");
         tar.args(["-xzf", &archive, "--strip-components=1", "--no-same-owner"]).current_dir(dir.path());

@@ -1,6 +1,8 @@
 //! A sharded cluster runs a bank while its nodes are killed, cut off, added and removed.
 
 mod bank;
+mod ordering;
+mod upgrade;
 
 use std::time::Duration;
 
