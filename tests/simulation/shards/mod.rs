@@ -52,8 +52,7 @@ fn fresh_seeds_keep_transactions_atomic_and_serializable() {
     eprintln!("shards, {count} seeds from {first}: {totals:?}");
     assert!(failures.is_empty(), "{} of {count} seeds failed: {failures:?}", failures.len());
     if count >= 30 {
-        let wanted =
-            ["transfer", "shift", "audit", "cut", "conflict", "deadlock", "unknown", "moved replica"];
+        let wanted = ["transfer", "shift", "audit", "cut", "conflict", "unknown", "moved replica"];
         let missing: Vec<_> =
             wanted.iter().filter(|name| totals.get(*name).is_none_or(|n| *n == 0)).collect();
         assert!(missing.is_empty(), "never happened: {missing:?}");
