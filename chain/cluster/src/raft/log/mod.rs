@@ -6,5 +6,4 @@ mod format;
 pub(super) mod record;
 pub(super) mod store;
 mod torn_tail;
-pub(super) mod truncation;
 pub(super) mod types;

@@ -190,7 +190,7 @@ impl LogStore {
     }
 
     /// The index of the last entry, purged or not.
-    pub(super) fn last_index(&self) -> Option<u64> {
+    pub(in crate::raft) fn last_index(&self) -> Option<u64> {
         self.lock().log_state().last().map(|place| place.0.index)
     }
 
@@ -263,7 +263,7 @@ impl LogStore {
     }
 
     /// The entries from `from` up to `to`, exclusive, as far as they fit `max_bytes`; at least one, if there is one.
-    pub(super) fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    pub(in crate::raft) fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let entries = self.read_entries(from, to, max_bytes);
         entries.map_err(|error| self.failure.keep(ReplicaError::Log(error)))
     }

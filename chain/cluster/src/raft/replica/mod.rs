@@ -21,6 +21,7 @@ mod statistics;
 pub(super) mod tokens;
 #[cfg(test)]
 mod transfer_tests;
+mod truncation;
 pub(super) mod version;
 pub(super) mod watch;
 mod writes;

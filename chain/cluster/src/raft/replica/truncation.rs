@@ -16,7 +16,7 @@ use crate::raft::state_machine::decode_membership;
 use crate::raft::types::{Payload, RaftNode};
 
 /// Fails if `node` is the sole voter, and its chain has effects of entries that are not in the log in `dir`.
-pub(in crate::raft) fn check(
+pub(super) fn check(
     dir: &Path,
     log: &LogStore,
     chain: &ReplicatedChain,
