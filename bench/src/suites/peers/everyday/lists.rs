@@ -245,7 +245,11 @@ impl Workload for ListsWork {
                 }))
             }
             (_, Store::Plain, _) => {
-                let search = move || Ok(kernels.search(self.rows.view()?, queries, metric, top)?.value);
+                let (shape, k) = ((self.rows.wide.rows(), self.rows.wide.dim()), Some(self.k));
+                let search = move || match self.rows.floats() {
+                    Some(values) => Ok(kernels.search_slice(values, shape, queries, metric, k, None)?.value),
+                    None => Ok(kernels.search(self.rows.view()?, queries, metric, top)?.value),
+                };
                 self.contender(kernels, search, |near| f64::from(near.row))
             }
             (_, Store::Index(step), _) => {

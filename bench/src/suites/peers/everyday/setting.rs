@@ -1,7 +1,8 @@
 //! One way to call the dense kernels, and the input that it makes of a data set.
 
 use tensor_kernels::{
-    ByteView, DenseView, HalfKind, HalfRows, HalfView, KernelError, Kernels, Metric, SearchRows, Wanted,
+    ByteView, DenseView, FloatSlice, HalfKind, HalfRows, HalfView, KernelError, Kernels, Metric, SearchRows,
+    Wanted,
 };
 
 use super::super::knn::{norm, score};
@@ -255,6 +256,18 @@ impl Typed {
                 Self { wide: widened(&codes, dim), narrow: Narrow::Codes(codes) }
             }
         })
+    }
+
+    /// The values, unchecked, if they are floats.
+    pub fn floats(&self) -> Option<FloatSlice<'_>> {
+        match &self.narrow {
+            Narrow::None => Some(FloatSlice::F32(self.wide.values())),
+            Narrow::Half(half) => Some(match half.view().kind() {
+                HalfKind::F16 => FloatSlice::F16(bytemuck::cast_slice(half.view().bits())),
+                HalfKind::Bf16 => FloatSlice::Bf16(bytemuck::cast_slice(half.view().bits())),
+            }),
+            Narrow::Codes(_) => None,
+        }
     }
 
     /// Checks the values, as a caller who has only an array must.
