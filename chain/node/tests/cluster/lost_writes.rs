@@ -18,7 +18,7 @@ fn try_add(cluster: &Cluster, node: usize) -> u16 {
 
 #[track_caller]
 fn assert_refused_as_damaged(cluster: &mut Cluster, damaged: &Path) {
-    let ended = cluster.try_start(0, &[]).expect_err("it starts on damaged files");
+    let Err(ended) = cluster.try_start(0, &[]) else { panic!("it starts on damaged files") };
     assert_eq!(ended.status.code(), Some(20), "{ended:?}");
     assert!(ended.said.contains(damaged.to_str().unwrap()), "{ended:?}");
 }

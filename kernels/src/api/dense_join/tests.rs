@@ -125,7 +125,7 @@ fn empty_inputs_give_nothing_and_bad_shapes_are_refused() {
 fn a_matrix_with_itself_has_the_scores_that_it_has_with_a_copy() {
     let values: Vec<f32> = (0..331 * 33).map(|at| libm::sinf(at as f32 * at as f32)).collect();
     let copy = values.clone();
-    let [rows, copy] = [&values, &copy].map(|values| crate::DenseView::new(values, 331, 33).unwrap());
+    let [rows, copy] = [&values, &copy].map(|values| DenseView::new(values, 331, 33).unwrap());
     for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
         let expected = Kernels::scalar().unwrap().score_matrix(rows, copy, metric).unwrap().value;
         assert!(

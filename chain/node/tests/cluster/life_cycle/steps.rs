@@ -141,7 +141,9 @@ impl Life {
         stalled.iter().for_each(|&node| self.cluster.signal(node, "STOP"));
         thread::scope(|scope| {
             let command = scope.spawn(|| self.run_through(through, args));
-            thread::sleep(stall);
+            // The length of the stall is the fault.
+            let began = Instant::now();
+            await_that("the leader's lease has run out", || began.elapsed() >= stall);
             stalled.iter().for_each(|&node| self.cluster.signal(node, "CONT"));
             command.join().unwrap()
         })
