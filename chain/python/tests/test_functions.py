@@ -12,7 +12,9 @@ BLOBS = (np.eye(3).repeat(20, axis=0) * 30 + RNG.normal(size=(60, 3))).astype(np
 
 
 @pytest.mark.parametrize("layout", [np.asarray, sp.csr_array])
-@pytest.mark.parametrize("init", ["k-means++", "sampled", "random", BLOBS[::20]], ids=["plus", "sampled", "random", "given"])
+@pytest.mark.parametrize(
+    "init", ["k-means++", "sampled", "random", BLOBS[::20]], ids=["plus", "sampled", "random", "given"]
+)
 def test_kmeans_finds_weighted_means(layout, init):
     weights = np.arange(60) % 3
     result = tc.kmeans(layout(BLOBS), 3, weights=weights, init=init, n_init=10)
