@@ -103,6 +103,7 @@ pub trait Upstream: Send + Sync + 'static {
     }
 
     /// Returns the removed member whose id begins with `prefix`, unless another id does too.
+    #[doc(hidden)]
     fn former_member(&self, _prefix: &str) -> Option<NodeId> {
         None
     }

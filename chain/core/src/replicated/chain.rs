@@ -101,6 +101,7 @@ impl ReplicatedChain {
     ///
     /// # Errors
     /// The block log cannot be read.
+    #[doc(hidden)]
     pub fn last_unapplied_block(&self) -> Result<Option<Block>, ChainError> {
         if !self.has_begun() {
             return Ok(None);

@@ -188,7 +188,7 @@ impl Store {
     ///
     /// # Errors
     /// The disk fails, or has failed before.
-    pub fn seal(&self) -> Result<(), StoreError> {
+    pub(crate) fn seal(&self) -> Result<(), StoreError> {
         self.committer()?.log.as_ref().map_or(Ok(()), Log::seal)
     }
 

@@ -43,6 +43,7 @@ pub struct Statistics {
     /// Those among them whose stamp was too far ahead.
     pub refused_stamps: u64,
     /// The wall time at which the last of those was refused.
+    #[doc(hidden)]
     pub stamp_refused_at_ms: Option<u64>,
 }
 

@@ -121,6 +121,7 @@ impl Placement {
     }
 
     /// Gives up [evacuating](Self::evacuate) a member. Shards that it left short of voters get it back.
+    #[doc(hidden)]
     pub async fn cancel_evacuation(&self, node: NodeId) {
         self.leaving.lock().await.remove(&node);
     }

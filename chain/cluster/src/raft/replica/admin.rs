@@ -201,6 +201,7 @@ impl Replica {
     ///
     /// # Errors
     /// As [`remove`](Self::remove).
+    #[doc(hidden)]
     pub async fn check_removal(&self, node: NodeId) -> Result<(), AdminError> {
         let (began, removed) = (Instant::now(), RaftNode::from(node));
         loop {
@@ -223,6 +224,7 @@ impl Replica {
     ///
     /// # Errors
     /// This node does not lead, or a change is in progress.
+    #[doc(hidden)]
     pub async fn settled_members(&self) -> Result<Vec<Member>, AdminError> {
         self.check_leads()?;
         self.read_barrier().await.map_err(|_| AdminError::NotLeader { leader: None })?;

@@ -249,6 +249,7 @@ impl Replica {
     }
 
     /// Like [`members_elsewhere`](Self::members_elsewhere), but asks these nodes.
+    #[doc(hidden)]
     pub async fn members_known_to(&self, peers: Vec<Peer>) -> BTreeSet<NodeId> {
         let own = *self.inner.raft.metrics().borrow_watched().membership_config.log_id();
         let own = own.as_ref().map(LogId::index);

@@ -10,6 +10,7 @@ use crate::raft::replica::Replica;
 impl Replica {
     /// From now on, writes that are submitted together fail with [`SubmitError::Retry`] unless `admits` holds for each.
     /// It is asked before a write enters the log, so replicas need not agree on it. Only the first call counts.
+    #[doc(hidden)]
     pub fn admit_only(&self, admits: fn(&ReplicatedChain, &Changeset) -> bool) {
         self.inner.admits.get_or_init(|| admits);
     }

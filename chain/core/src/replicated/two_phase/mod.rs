@@ -10,7 +10,7 @@
 //! finishes it with the [`Outcome`] that comes back, which may be a commit.
 //!
 //! To release its locks early, a transaction is aborted as [`Restarted`](AbortCause::Restarted) and runs again under the
-//! [next id](TxId::next_attempt). Only the decider's outcome permits that, so at most one attempt commits.
+//! next id. Only the decider's outcome permits that, so at most one attempt commits.
 //!
 //! A commit cannot be refused, because the locks keep out whatever could change the verdict: writes to its keys, and a
 //! new contract or codebook. Its block holds the changeset without a begin height, so a replay needs no locks.

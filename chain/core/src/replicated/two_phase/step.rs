@@ -85,6 +85,7 @@ impl Outcome {
     }
 
     /// Whether only this attempt has ended, and the request goes on with the [next](TxId::next_attempt).
+    #[doc(hidden)]
     #[must_use]
     pub const fn is_restart(&self) -> bool {
         matches!(self, Self::Aborted(Refusal::Aborted(AbortCause::Restarted)))
@@ -141,6 +142,7 @@ impl TwoPhaseEntry {
     }
 
     /// The leader's signature for the block that this step may make.
+    #[doc(hidden)]
     #[must_use]
     pub const fn stamp(&self) -> Option<&Stamp> {
         self.stamp.as_ref()

@@ -47,6 +47,7 @@ impl TxId {
     }
 
     /// The id of the attempt that follows a [restart](super::AbortCause::Restarted). Every driver derives the same.
+    #[doc(hidden)]
     #[must_use]
     pub const fn next_attempt(mut self) -> Self {
         self.0[15] = self.0[15].wrapping_add(1);
@@ -54,6 +55,7 @@ impl TxId {
     }
 
     /// What the ids of all attempts at one request have in common.
+    #[doc(hidden)]
     #[must_use]
     pub const fn request(mut self) -> [u8; 16] {
         self.0[15] = 0;
