@@ -14,12 +14,18 @@ use tokio::time::sleep;
 use super::{Driver, InFlight};
 use crate::deadlock::{WaitForGraph, Weight};
 
+/// The longest pause between a waiter's searches, in [`deadlock_interval`](super::DriverConfig::deadlock_interval)s.
+const MAX_INTERVALS: u32 = 16;
+
 impl Driver {
-    /// Asks for searches while a transaction waits.
+    /// Asks for searches while a transaction waits, less and less often: a search costs a read in every shard, and
+    /// a new cycle is found for the waiter that closes it.
     pub(super) async fn suspect_deadlock(&self) -> Infallible {
+        let mut intervals = 1;
         loop {
-            sleep(self.0.config.deadlock_interval).await;
+            sleep(self.0.config.deadlock_interval.saturating_mul(intervals)).await;
             self.0.suspicion.notify_one();
+            intervals = (2 * intervals).min(MAX_INTERVALS);
         }
     }
 

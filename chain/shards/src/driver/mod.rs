@@ -16,6 +16,7 @@ mod recovery;
 mod service;
 mod statistics;
 mod steps;
+mod strict;
 mod transaction;
 
 use std::hash::{BuildHasher, RandomState};
@@ -24,9 +25,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tensor_chain::hash::sha256;
-use tensor_chain::replicated::two_phase::{Part, Tx, TxId};
+use tensor_chain::replicated::two_phase::TxId;
 use tensor_chain::{Clock, SystemClock};
-use tensor_cluster::forward::Caller;
 use tokio::sync::Notify;
 
 pub use self::listing::{InFlight, Listing, Wait};
@@ -34,7 +34,7 @@ use self::locking::Contention;
 use self::recovery::Leases;
 use self::statistics::Counters;
 pub use self::statistics::DriverStatistics;
-use self::transaction::Split;
+use self::strict::LastCut;
 pub use self::transaction::{Commit, CommitError, Transaction};
 use crate::cut::{Cut, CutError, Cuts, Frozen};
 use crate::deadlock::VictimPolicy;
@@ -48,7 +48,7 @@ pub struct DriverConfig {
     pub victim: VictimPolicy,
     /// How long a transaction waits for locks before it is aborted. Default 3 s.
     pub lock_timeout: Duration,
-    /// How long a wait lasts before a search for deadlocks, and the pause between searches. Default 25 ms.
+    /// How long a wait lasts before a search for deadlocks, and the shortest pause between searches. Default 25 ms.
     pub deadlock_interval: Duration,
     /// How often a leader asks about the transactions that stay pending in its shard. Default 200 ms.
     pub recovery_interval: Duration,
@@ -89,6 +89,7 @@ struct Inner {
     cuts: Cuts,
     leases: Leases,
     contention: Contention,
+    last_strict_cut: tokio::sync::Mutex<Option<LastCut>>,
     /// Notified by transactions that have waited long enough to be in a deadlock.
     suspicion: Notify,
     counters: Counters,
@@ -104,6 +105,7 @@ impl Driver {
             cuts: Cuts::new(shards.clone()),
             leases: Leases::default(),
             contention: Contention::default(),
+            last_strict_cut: tokio::sync::Mutex::default(),
             suspicion: Notify::new(),
             counters: Counters::default(),
             next_id: AtomicU64::new(config.seed.unwrap_or_else(|| RandomState::new().hash_one(()))),
@@ -148,30 +150,6 @@ impl Driver {
     /// A shard does not respond, or a commit stays unfinished.
     pub async fn cut(&self) -> Result<Cut, CutError> {
         self.0.cuts.cut().await
-    }
-
-    /// Returns heights that all shards had at one moment during the call. A [`cut`](Self::cut) reads them at different
-    /// moments, so it can hold a write to one shard and lack an earlier write to another.
-    ///
-    /// It locks every shard, so all writes wait for the length of one commit.
-    ///
-    /// # Errors
-    /// A shard does not respond, or stays locked by another transaction.
-    pub async fn strict_cut(&self) -> Result<Cut, CutError> {
-        let shards = 0..self.0.shards.count();
-        if shards.len() == 1 {
-            return self.cut().await;
-        }
-        let started_ms = self.0.config.clock.now_ms();
-        let tx = Tx::new(self.unique_id(started_ms), shards.clone(), started_ms);
-        let parts = shards.clone().map(|shard| (shard, Part::Exclusive)).collect();
-        let (driver, split) = (self.clone(), Split { parts, additions: Vec::new() });
-        // In a task, so that a caller who gives up leaves no shard locked.
-        let task = tokio::spawn(async move { driver.commit_across(Caller::Trusted, tx, split, true).await });
-        let commit = task.await.ok().and_then(Result::ok).ok_or(CutError::NotLocked)?;
-        // A part that writes nothing has the tip as its receipt, and no tip moved while all were locked.
-        let height = |shard| commit.receipts.get(&shard).map(|receipt| receipt.height);
-        shards.map(height).collect::<Option<_>>().map(Cut::new).ok_or(CutError::NotLocked)
     }
 
     /// Takes a [`cut`](Self::cut) and keeps transactions from committing across shards, for readers that cannot

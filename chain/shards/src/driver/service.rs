@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tensor_chain::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-use tensor_chain::replicated::two_phase::{
-    AbortCause, Decision, Outcome, Part, Pending, PendingState, ShardId, Step, StepOutcome, Tx, TxId,
-};
+use tensor_chain::replicated::two_phase::{AbortCause, Decision, Outcome, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{ChainError, ConflictCause, Height, Rejection, TensorChain};
 use tensor_cluster::Replica;
@@ -44,12 +42,7 @@ impl Driver {
                 let _pass = self.0.cuts.pass(call.shard).await?;
                 Some(self.propose(call.shard, Caller::Trusted, &step).await.ok()?)
             }
-            Request::AwaitLocks { waiter, mut holders } => {
-                holders.extend(queued_before(
-                    &replica.replicated().shard_status().pending,
-                    waiter,
-                    call.shard,
-                ));
+            Request::AwaitLocks { waiter, holders } => {
                 let is_pending = |id| replica.replicated().is_pending(id);
                 apply_until(replica, LOCK_POLL, || {
                     !is_pending(waiter) || !holders.iter().copied().any(is_pending)
@@ -96,17 +89,6 @@ impl Driver {
             conflict.inspect_err(|error| tracing::error!(%error, "cannot check a transaction's reads"));
         Some(conflict.ok()?.map_or(Ok(()), Err))
     }
-}
-
-/// The older transactions that wait for the same key. Without a queue, the drivers nearest to the leader would win every
-/// time. Only the decider has one: a transaction that waits there holds no lock, so the queue closes no cycle.
-fn queued_before(pending: &[Pending], waiter: TxId, shard: ShardId) -> Vec<TxId> {
-    let queue = pending.iter().filter_map(|Pending { tx, state, .. }| match state {
-        PendingState::Waiting { key, .. } if tx.decider() == shard => Some((key, (tx.started_ms, tx.id))),
-        _ => None,
-    });
-    let Some((key, place)) = queue.clone().find(|(_, (_, id))| *id == waiter) else { return Vec::new() };
-    queue.filter(|&(other, ahead)| other == key && ahead < place).map(|(_, (_, id))| id).collect()
 }
 
 fn first_conflict(

@@ -19,7 +19,7 @@ use crate::replicated::entry::LogPosition;
 use crate::replicated::outcome::Remembered;
 use crate::replicated::sessions::{Admission, Sessions};
 use crate::replicated::shard::ShardInfo;
-use crate::replicated::version::window;
+use crate::replicated::version::{RESTARTS, window};
 use crate::storage::index::IndexOp;
 
 impl ReplicatedChain {
@@ -181,7 +181,10 @@ impl Turn<'_> {
             return Ok(self.abort(head, open, cause.into()));
         }
         let now_ms = self.entry.timestamp_ms;
-        let blocked = self.chain.locks().blocking_prepare(self.ledger.rules(), tx, part)?;
+        let mut blocked = self.chain.locks().blocking_prepare(self.ledger.rules(), tx, part)?;
+        if tx.decider() == self.shard.number && self.chain.cluster_version() >= RESTARTS {
+            blocked = self.chain.locks().queue(tx, part, now_ms, blocked);
+        }
         let (outcome, since_ms, state, intent) = match blocked {
             Some(Blocked { holders, key }) => {
                 let since_ms = holder.map_or(now_ms, |waiter| waiter.pending.since_ms);

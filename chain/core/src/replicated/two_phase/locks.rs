@@ -147,6 +147,32 @@ impl Locks {
         Ok(Blocked::by(ahead.map(|(id, _)| *id), None))
     }
 
+    /// Adds to `blocked` the transaction that waits just ahead of this one for one of its keys. Without a queue, each
+    /// release would be a race that the drivers nearest to the leader win. Only transactions that this shard decides
+    /// queue: they hold no lock while they wait here, so the queue closes no cycle.
+    pub(super) fn queue(
+        &self,
+        tx: &Tx,
+        part: &Part,
+        now_ms: u64,
+        blocked: Option<Blocked>,
+    ) -> Option<Blocked> {
+        let since_ms = self.get(tx.id).map_or(now_ms, |waiter| waiter.pending.since_ms);
+        let is_wanted = |key: &str| written(part).chain(part.reads()).any(|wanted| wanted == key);
+        let waiters = self.holders.values().filter_map(|Holder { pending, .. }| match &pending.state {
+            PendingState::Waiting { key: Some(key), .. } if pending.tx.decider() == tx.decider() => {
+                Some(((pending.since_ms, pending.tx.started_ms, pending.tx.id), key))
+            }
+            _ => None,
+        });
+        let place = (since_ms, tx.started_ms, tx.id);
+        let ahead = waiters.filter(|(other, key)| *other < place && other.2 != tx.id && is_wanted(key));
+        let Some(((.., ahead), key)) = ahead.max() else { return blocked };
+        let (holders, locked) = blocked.map_or((Vec::new(), None), |blocked| (blocked.holders, blocked.key));
+        let holders: BTreeSet<_> = holders.into_iter().chain([ahead]).collect();
+        Blocked::by(holders, locked.as_deref().or(Some(key)))
+    }
+
     fn blocking(&self, rules: &Rules, part: &Part) -> Result<Option<Blocked>, KernelError> {
         if self.exclusive.is_some() || is_exclusive(part) {
             return Ok(Blocked::by(self.prepared().map(|(id, _)| id), None));

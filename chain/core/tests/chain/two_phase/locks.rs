@@ -2,6 +2,7 @@
 
 use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
+use tensor_chain::replicated::RESTARTS;
 use tensor_chain::replicated::two_phase::{MAX_PENDING, PendingState};
 use tensor_chain::{BEGIN_WINDOW, ConflictCause, Rejection};
 
@@ -43,6 +44,27 @@ fn readers_share_a_key_and_a_writer_waits_without_holding_any_lock() {
     shard.commit(&tx(3));
     assert_eq!(conflict(shard.prepare(&tx(4), reads(1, "k"))), ConflictCause::Key { key: "k".to_owned() });
     assert_eq!(shard.node.shard_status().pending, []);
+}
+
+#[test]
+fn a_released_key_goes_to_the_first_waiter_in_its_decider_from_version_6() {
+    for (number, version, queues) in [(0, RESTARTS, true), (0, RESTARTS - 1, false), (1, RESTARTS, false)] {
+        let shard = Shard::new(number);
+        shard.control(&ControlEntry::Version(version));
+        let prepare = |number| shard.prepare(&tx(number), writes("k", ""));
+        assert_eq!([1, 2].map(prepare), [YES, blocked_by(1)]);
+        shard.commit(&tx(1));
+        assert_eq!(shard.prepare(&tx(9), writes("other", "")), YES);
+        if !queues {
+            assert_eq!(prepare(3), YES);
+            continue;
+        }
+        assert_eq!([3, 4, 3, 2].map(prepare), [blocked_by(2), blocked_by(3), blocked_by(2), YES]);
+        shard.abort(&tx(3));
+        assert_eq!(prepare(4), blocked_by(2));
+        shard.commit(&tx(2));
+        assert_eq!(prepare(4), YES);
+    }
 }
 
 #[test]

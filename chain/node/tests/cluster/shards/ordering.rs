@@ -17,10 +17,7 @@ fn key(name: &str, shard: u16) -> String {
 /// Half of the clients have a session. None repeats a request.
 #[test]
 fn four_clients_on_four_keys_commit_everything() {
-    // Waiting for three other commits can take seconds on a busy machine. A deadlock is broken long before.
-    let env = vec![("TENSORCHAIN_TRANSACTION_TIMEOUT_MS", "10000")];
-    let setup = Setup { env, ..Setup::default() };
-    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, setup);
+    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, Setup::default());
     await_placement(&cluster);
     let keys = [key("a", 1), key("b", 1), key("c", 2), key("d", 2)];
     let commit_fifty = |n: usize| {
@@ -78,6 +75,35 @@ fn a_strict_token_names_a_state_that_existed() {
         let [x, y] = [1, 2].map(|shard| token["heights"][shard].as_u64().unwrap());
         assert!(x == y || x == y + 1, "{token}");
     }
+}
+
+/// Each write is sent once, so one that waits in vain for its turn fails.
+#[test]
+fn strict_tokens_without_a_pause_starve_no_writer() {
+    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, Setup::default());
+    await_placement(&cluster);
+    let (is_done, tokens) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let ask = |address: &str| {
+        while !is_done.load(Relaxed) {
+            let (status, _) = send(address, "GET", "/v1/begin?consistency=strict", &[], "");
+            tokens.fetch_add(usize::from(status == 200), Relaxed);
+        }
+    };
+    let (mut statuses, path) = (Vec::new(), format!("/v1/kv/{}", key("x", 0)));
+    thread::scope(|scope| {
+        for node in cluster.nodes.iter().cycle().take(12) {
+            scope.spawn(|| ask(&node.http));
+        }
+        while (statuses.len() < 40 || tokens.load(Relaxed) < 24) && statuses.len() < 5_000 {
+            statuses.push(send(&cluster.nodes[statuses.len() % 3].http, "PUT", &path, &[], "value").0);
+            if statuses.last() != Some(&200) {
+                break;
+            }
+        }
+        is_done.store(true, Relaxed);
+    });
+    assert_eq!(statuses.last(), Some(&200), "write {}", statuses.len());
+    assert!(tokens.into_inner() >= 24);
 }
 
 #[test]

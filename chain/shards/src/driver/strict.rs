@@ -1,0 +1,69 @@
+//! Strict cuts, which lock every shard. A node takes one at a time and pauses after each, so that writers get their turn.
+
+use std::time::Duration;
+
+use tensor_chain::replicated::two_phase::{Part, Tx};
+use tensor_cluster::forward::Caller;
+use tokio::time::{Instant, sleep_until};
+
+use super::Driver;
+use super::transaction::Split;
+use crate::cut::{Cut, CutError};
+
+/// Leaves a caller most of its timeout after a cut that was slow.
+const MAX_PAUSE: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct LastCut {
+    began: Instant,
+    result: Result<Cut, CutError>,
+    pause_until: Instant,
+}
+
+impl Driver {
+    /// Returns heights that all shards had at one moment during the call. A [`cut`](Self::cut) reads them at different
+    /// moments, so it can hold a write to one shard and lack an earlier write to another.
+    ///
+    /// It locks every shard, so all writes wait for the length of one commit. Calls in quick succession wait for the
+    /// writers in turn, and those that wait together share a cut.
+    ///
+    /// # Errors
+    /// A shard does not respond, or stays locked by another transaction.
+    pub async fn strict_cut(&self) -> Result<Cut, CutError> {
+        if self.0.shards.count() == 1 {
+            return self.cut().await;
+        }
+        let (driver, asked) = (self.clone(), Instant::now());
+        // In a task, so that a caller who gives up leaves no shard locked.
+        let task = tokio::spawn(async move { driver.strict_cut_after(asked).await });
+        task.await.unwrap_or(Err(CutError::NotLocked))
+    }
+
+    async fn strict_cut_after(&self, asked: Instant) -> Result<Cut, CutError> {
+        let mut last = self.0.last_strict_cut.lock().await;
+        match &*last {
+            Some(last) if last.began > asked => return last.result.clone(),
+            Some(last) => sleep_until(last.pause_until).await,
+            None => {}
+        }
+        let began = Instant::now();
+        let result = self.lock_all_shards().await;
+        // Even if every node does the same, the shards are free at least half of the time.
+        let nodes = self.0.shards.root().replica().status().members.len();
+        let pause = began.elapsed().saturating_mul(2 * u32::try_from(nodes).unwrap_or(1)).min(MAX_PAUSE);
+        *last = Some(LastCut { began, result: result.clone(), pause_until: Instant::now() + pause });
+        result
+    }
+
+    async fn lock_all_shards(&self) -> Result<Cut, CutError> {
+        let (shards, started_ms) = (0..self.0.shards.count(), self.0.config.clock.now_ms());
+        let tx = Tx::new(self.unique_id(started_ms), shards.clone(), started_ms);
+        let parts = shards.clone().map(|shard| (shard, Part::Exclusive)).collect();
+        let commit =
+            self.commit_across(Caller::Trusted, tx, Split { parts, additions: Vec::new() }, true).await;
+        let receipts = commit.map_err(|_| CutError::NotLocked)?.receipts;
+        // A part that writes nothing has the tip as its receipt, and no tip moved while all were locked.
+        let height = |shard| receipts.get(&shard).map(|receipt| receipt.height);
+        shards.map(height).collect::<Option<_>>().map(Cut::new).ok_or(CutError::NotLocked)
+    }
+}
