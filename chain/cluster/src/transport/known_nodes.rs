@@ -18,8 +18,16 @@ struct Inner {
     nodes: watch::Sender<BTreeSet<NodeId>>,
     addresses: Mutex<Addresses>,
     turned_away: Notify,
-    /// Whether each peer took this node for a member when it last showed that.
-    recognitions: Mutex<BTreeMap<NodeId, bool>>,
+    recognitions: Mutex<BTreeMap<NodeId, Recognition>>,
+}
+
+/// Whether a peer took this node for a member when it last showed that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Recognition {
+    Accepts,
+    Refuses,
+    /// It has been unreachable since.
+    Refused,
 }
 
 #[derive(Debug, Default)]
@@ -89,25 +97,36 @@ impl KnownNodes {
         self.0.turned_away.notified().await;
     }
 
-    /// Whether a known node refuses this one as a stranger, and none that can be reached accepts it. That is all that a
-    /// node learns of a removal which it has missed.
+    /// Whether a known node refuses this one as a stranger, which is all that a node learns of a removal that it has missed.
+    ///
+    /// A member that lags also refuses a new one. So a refusal counts only if nobody accepts this node, or if it is current
+    /// and no leader reaches this node: removed nodes still accept each other.
+    #[doc(hidden)]
     #[must_use]
-    pub fn is_denied(&self) -> bool {
-        let mut recognitions = self.recognitions();
-        recognitions.retain(|&node, _| self.contains(node));
-        !recognitions.is_empty() && !recognitions.values().any(|&recognizes| recognizes)
+    pub fn is_denied(&self, is_led: impl FnOnce() -> bool) -> bool {
+        let seen: Vec<_> = {
+            let mut recognitions = self.recognitions();
+            recognitions.retain(|&node, _| self.contains(node));
+            recognitions.values().copied().collect()
+        };
+        !seen.is_empty() && !seen.contains(&Recognition::Accepts)
+            || seen.contains(&Recognition::Refuses) && !is_led()
     }
 
     pub(super) fn note_recognition(&self, node: NodeId, recognizes: bool) {
-        self.recognitions().insert(node, recognizes);
+        self.recognitions()
+            .insert(node, if recognizes { Recognition::Accepts } else { Recognition::Refuses });
     }
 
     /// A refusal stands until the node is reached again, but its acceptance may be out of date by then.
     pub(super) fn note_unreachable(&self, node: NodeId) {
-        self.recognitions().retain(|&other, &mut recognizes| other != node || !recognizes);
+        let mut recognitions = self.recognitions();
+        if recognitions.remove(&node).is_some_and(|last| last != Recognition::Accepts) {
+            recognitions.insert(node, Recognition::Refused);
+        }
     }
 
-    fn recognitions(&self) -> MutexGuard<'_, BTreeMap<NodeId, bool>> {
+    fn recognitions(&self) -> MutexGuard<'_, BTreeMap<NodeId, Recognition>> {
         self.0.recognitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -138,6 +157,21 @@ mod tests {
             known.locate([(node, registered.to_owned())]);
             assert_eq!(known.address(node).as_deref(), Some(dialled));
         }
+    }
+
+    #[test]
+    fn an_acceptance_outweighs_a_refusal_only_under_a_leader_or_once_that_is_old() {
+        let [accepting, refusing] = [1, 2].map(|byte| NodeId([byte; 32]));
+        let known = KnownNodes::new([accepting, refusing]);
+        let is_denied = || [true, false].map(|is_led| known.is_denied(|| is_led));
+        assert_eq!(is_denied(), [false, false]);
+        known.note_recognition(accepting, true);
+        known.note_recognition(refusing, false);
+        assert_eq!(is_denied(), [false, true]);
+        known.note_unreachable(refusing);
+        assert_eq!(is_denied(), [false, false]);
+        known.note_unreachable(accepting);
+        assert_eq!(is_denied(), [true, true]);
     }
 
     #[tokio::test]

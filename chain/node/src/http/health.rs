@@ -69,7 +69,7 @@ pub(super) const ALONE: Duration = Duration::from_secs(5);
 
 /// Whether a leader is known who can lead. One that has lost its quorum still takes itself for it, and those that have lost
 /// it still name it.
-pub(super) fn is_led(status: &ReplicaStatus, statistics: &ReplicaStatistics) -> bool {
+pub(crate) fn is_led(status: &ReplicaStatus, statistics: &ReplicaStatistics) -> bool {
     let is_heard = match status.role {
         Role::Leader => !statistics.leads_alone(ALONE),
         _ => statistics.leader_heard.is_some_and(|heard| heard < ALONE),

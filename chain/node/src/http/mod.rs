@@ -56,6 +56,7 @@ pub use crate::upstream;
 pub use config::{HttpConfig, Token};
 pub use evaluator::HealthLimits;
 pub(crate) use evaluator::{LOG_REVERTED_CHECK, QUORUM_MISSING, SILENT};
+pub(crate) use health::is_led;
 pub use openapi::document;
 pub use security::Security;
 pub use sql::SqlConfig;

@@ -19,6 +19,7 @@ use super::advertised::Advertised;
 use super::relocation;
 use crate::crdt_files;
 use crate::exit::{Exit, Failure};
+use crate::http::is_led;
 
 /// Pause between checks for a new codebook. Until then vectors are rounded against the previous one.
 const CODEBOOK_PAUSE: Duration = Duration::from_millis(250);
@@ -119,7 +120,7 @@ impl Host for ReplicaHost {
     }
 
     fn is_turned_away(&self) -> bool {
-        self.known.is_denied()
+        self.known.is_denied(|| is_led(&self.replica.status(), &self.replica.statistics()))
     }
 
     fn moved(&self, peer: &Peer) {

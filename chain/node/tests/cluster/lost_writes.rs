@@ -108,3 +108,25 @@ fn a_node_that_missed_its_removal_refuses_crdt_writes() {
     cluster.start(member);
     assert_eq!(try_add(&cluster, member), 200);
 }
+
+#[test]
+fn two_nodes_that_missed_their_removals_do_not_vouch_for_each_other() {
+    let mut cluster = Cluster::of(1, quick(false));
+    let removed = [cluster.join(), cluster.join()];
+    cluster.await_same_state();
+    removed.iter().for_each(|&node| cluster.kill(node));
+    for node in removed {
+        cluster.run(&["cluster", "remove", &cluster.nodes[node].id]);
+    }
+    removed.iter().for_each(|&node| cluster.start(node));
+    for (node, other) in [(removed[0], removed[1]), (removed[1], removed[0])] {
+        let connected = format!("node={}", &cluster.nodes[other].id[..12]);
+        await_that("they reach each other", || {
+            cluster.nodes[node]
+                .said()
+                .lines()
+                .any(|line| line.contains("connected") && line.contains(&connected))
+        });
+    }
+    await_that("both refuse writes", || removed.map(|node| try_add(&cluster, node)) == [503; 2]);
+}
