@@ -1,7 +1,7 @@
 //! `cluster`: bootstrap, membership changes and leadership transfer, through the admin API.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -14,10 +14,13 @@ use super::{InitArgs, cluster_status, crdt, shards};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::http::Token;
-use crate::output;
+use crate::progress::Progress;
+use crate::{notice, output};
 
 /// Timeout of a status request.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long `cluster remove` waits for a member's replicas to move.
+const REMOVAL_WAIT: Duration = Duration::from_secs(600);
 /// Digits of a whole id.
 const ID_DIGITS: usize = 64;
 
@@ -51,6 +54,8 @@ pub enum ClusterAction {
         force: bool,
     },
     /// Remove a member. If it is reachable, its CRDT writes are first copied to another member.
+    ///
+    /// Waits up to 10 minutes for its replicas of shards to move to other members.
     Remove {
         /// The node id, or a unique prefix of it.
         node: String,
@@ -180,29 +185,53 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         ClusterAction::Promote { node: id, force: true } => {
             done(config, "promoted", node.wait(admin()?.promote_by_force(&member(config, &node, id)?)))
         }
-        ClusterAction::Remove { node: id } => {
-            let outcome = match member(config, &node, id.clone()) {
-                Ok(id) => node.wait(admin()?.remove(&id)),
-                // No member has the prefix, but the cluster may know it as that of one which is already removed.
-                Err(unknown) if unknown.exit() == Exit::Failed => {
-                    Ok(node.wait(admin()?.remove(&id)).map_err(|_| unknown)?)
-                }
-                Err(failure) => return Err(failure),
-            };
-            if let Err(ClientError::Unavailable { last: AttemptError::Problem { problem, .. } }) = &outcome
-                && *problem == wire::Problem::MembershipChangeInProgress
-                && shards::is_sharded(&node)?
-            {
-                let message = "the node is not removed yet: follow its replicas' moves with `tensorchain shards`, then repeat this";
-                return Err(Failure::new(Exit::Unavailable, message));
-            }
-            done(config, "removed", outcome)
-        }
+        ClusterAction::Remove { node: id } => remove(config, &node, &admin()?, id),
         ClusterAction::Transfer { node: id } => {
             done(config, "asked", node.wait(admin()?.transfer(&member(config, &node, id)?)))
         }
         ClusterAction::Snapshot => done(config, "asked", node.wait(admin()?.snapshot())),
     }
+}
+
+fn remove(config: &Config, node: &Node, admin: &Admin, id: String) -> Result<(), Failure> {
+    // No member may have the prefix, but the cluster may know it as that of one which is already removed.
+    let (id, mut unknown) = match member(config, node, id.clone()) {
+        Ok(whole) => (whole, None),
+        Err(unknown) if unknown.exit() == Exit::Failed => (id, Some(unknown)),
+        Err(failure) => return Err(failure),
+    };
+    let (started, mut progress, mut may_be_done) = (Instant::now(), None, false);
+    loop {
+        let Err(error) = node.wait(admin.remove(&id)) else { break };
+        if let Some(unknown) = unknown.take_if(|_| matches!(error, ClientError::Refused(_))) {
+            return Err(unknown);
+        }
+        may_be_done |= matches!(error, ClientError::Unknown { .. });
+        // Nearly all of the time goes by within attempts, so the client's deadline mostly ends in the middle of one.
+        let may_pass = matches!(
+            error,
+            ClientError::Unknown { .. }
+                | ClientError::Unavailable {
+                    last: AttemptError::Problem { problem: wire::Problem::MembershipChangeInProgress, .. }
+                }
+        );
+        if !(may_pass && shards::are_led(node)) {
+            return Err(match error {
+                ClientError::Unavailable { last } if may_be_done => ClientError::Unknown { last }.into(),
+                error => error.into(),
+            });
+        }
+        if started.elapsed() >= REMOVAL_WAIT {
+            let message = "the node is not removed yet: follow its replicas' moves with `tensorchain shards`, then repeat this";
+            return Err(Failure::new(if may_be_done { Exit::Timeout } else { Exit::Unavailable }, message));
+        }
+        progress.get_or_insert_with(|| {
+            notice::info(config, format_args!("waiting for the node's replicas to move"));
+            Progress::spinner(config, "moving")
+        });
+    }
+    drop(progress);
+    done(config, "removed", Ok(()))
 }
 
 fn init(config: &Config, node: &Node, admin: &Admin, parameters: Parameters) -> Result<(), Failure> {

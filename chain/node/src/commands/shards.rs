@@ -101,6 +101,11 @@ pub(super) fn is_sharded(node: &Node) -> Result<bool, Failure> {
     }
 }
 
+/// Whether the cluster has several shards and the first has a leader, so that replicas can move.
+pub(super) fn are_led(node: &Node) -> bool {
+    node.wait(node.client().shards()).is_ok_and(|map| map.shards.len() > 1 && map.shards[0].leader.is_some())
+}
+
 /// Explains the response of a node that predates shards.
 pub(super) fn failure(error: ClientError) -> Failure {
     match error {

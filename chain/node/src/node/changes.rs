@@ -16,32 +16,30 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) async fn promote(replica: &Replica, node: NodeId, force: bool) -> Result<(), AdminError> {
+    let is_reached = |members: &[Member]| members.iter().any(|m| m.voter && m.peer.node == node);
     let attempt = || async move {
         let promoted = if force { replica.promote_by_force(node).await } else { replica.promote(node).await };
         match promoted {
-            Err(AdminError::NotALearner { .. }) => {
-                confirm(replica, |members| members.iter().any(|m| m.voter && m.peer.node == node)).await
-            }
+            Err(AdminError::NotALearner { .. }) => confirm(replica, is_reached).await,
             promoted => promoted,
         }
     };
-    patiently(attempt).await
+    patiently(replica, is_reached, attempt).await
 }
 
 pub(super) async fn remove(replica: &Replica, seen: &SeenMembers, node: NodeId) -> Result<(), AdminError> {
+    let is_reached = |members: &[Member]| members.iter().all(|m| m.peer.node != node) && seen.contains(node);
     let attempt = || async move {
         let removed = match replica.check_removal(node).await {
             Ok(()) => replica.remove(node).await,
             refused => refused,
         };
         match removed {
-            Err(AdminError::NodeNotFound { .. }) if seen.contains(node) => {
-                confirm(replica, |members| members.iter().all(|member| member.peer.node != node)).await
-            }
+            Err(AdminError::NodeNotFound { .. }) if seen.contains(node) => confirm(replica, is_reached).await,
             removed => removed,
         }
     };
-    patiently(attempt).await
+    patiently(replica, is_reached, attempt).await
 }
 
 /// The leader's log shows a change before it is committed, and after only the first of its two steps.
@@ -50,14 +48,22 @@ async fn confirm(replica: &Replica, is_reached: impl FnOnce(&[Member]) -> bool) 
     if is_reached { Ok(()) } else { Err(AdminError::MembershipChangeInProgress { log_index: None }) }
 }
 
+/// Any error but `Unknown` tells the client that nothing was done. A leader whose log holds the change, or half of any
+/// change, cannot promise that, whatever its last attempt failed with.
 async fn patiently<F: Future<Output = Result<(), AdminError>>>(
+    replica: &Replica,
+    is_reached: impl Fn(&[Member]) -> bool,
     attempt: impl Fn() -> F,
 ) -> Result<(), AdminError> {
     use AdminError::{LearnerLagging, MemberUnhealthy, MembershipChangeInProgress, QuorumAtRisk, Unknown};
     let (began, mut may_be_done) = (Instant::now(), false);
     loop {
+        let led = replica.leads();
         let Err(error) = attempt().await else { return Ok(()) };
-        may_be_done |= error == Unknown;
+        let is_stranger = matches!(error, AdminError::NodeNotFound { .. });
+        let is_in_log = replica.members().await.map_or(true, |members| is_reached(&members));
+        may_be_done |=
+            error == Unknown || led && !is_stranger && (is_in_log || replica.diagnosis().changing_voters);
         let may_pass = matches!(
             error,
             Unknown
