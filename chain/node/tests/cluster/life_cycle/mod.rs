@@ -2,6 +2,7 @@
 //!
 //! The short tests take one step each. The long one takes all of them, in a seeded order of faults.
 
+mod clocks;
 mod steps;
 mod writers;
 
@@ -93,8 +94,8 @@ fn a_shard_that_has_lost_a_voter_is_degraded() {
     await_that("both shards are degraded", || life.checks("shards_degraded").iter().sum::<f64>() >= 2.0);
 }
 
-/// Grows a cluster from one node to `size` voters, and replaces each of them LIFE_ROUNDS times.
-fn live(size: usize, shards: u16) {
+/// Grows a cluster from one node to `size` voters, and replaces each of them `rounds` times, or LIFE_ROUNDS.
+fn live(size: usize, shards: u16, rounds: u32) {
     let mut life = Life::of(1, shards, true);
     while life.voters.len() < size {
         let node = life.join();
@@ -103,9 +104,9 @@ fn live(size: usize, shards: u16) {
             life.check_redundancy(&life.voters);
         }
     }
-    for turn in 0..size * dose("LIFE_ROUNDS", 1) as usize {
-        // The log has its start until the first purge, so the early nodes join by log.
-        if turn % 3 == 2 {
+    for turn in 0..size * dose("LIFE_ROUNDS", rounds) as usize {
+        // The nodes before this join by log, and all later ones by snapshot.
+        if turn == 2 {
             life.purge_logs();
         }
         match turn % 3 {
@@ -115,9 +116,12 @@ fn live(size: usize, shards: u16) {
         }
         life.kill_and_restart_one();
         let (old, new) = (life.voters[0], life.join());
+        life.advance_clock();
         life.promote(new);
         life.kill_and_restart_one();
+        life.set_back_clock();
         life.remove(old);
+        life.correct_clocks();
         life.retire(old);
         life.check_redundancy(&life.voters);
     }
@@ -127,5 +131,11 @@ fn live(size: usize, shards: u16) {
 #[test]
 #[ignore = "runs in the full checks"]
 fn every_node_of_three_without_shards_is_replaced() {
-    live(3, 1);
+    live(3, 1, 1);
+}
+
+#[test]
+#[ignore = "runs in the full checks"]
+fn every_node_of_five_with_shards_is_replaced_twice() {
+    live(5, 3, 2);
 }

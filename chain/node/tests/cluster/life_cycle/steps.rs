@@ -1,20 +1,23 @@
 //! What an operator does to a cluster under load, and what goes wrong meanwhile.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::wire::ShardInfo;
 use tensor_shards::map::shard_of;
 
+use super::clocks::Clocks;
 use super::writers::{HASTY, STEADY, Writers, impatient};
 use crate::process::{Cluster, Setup, await_that, await_within, client, seed, tensorchain};
 
 /// More log entries than a node keeps behind its snapshot.
-const ENTRIES_TO_PURGE: usize = 1_050;
+const ENTRIES_TO_PURGE: u64 = 1_050;
 /// How long a connected majority may take to serve again: many elections.
 const RECOVERY: Duration = Duration::from_secs(25);
+/// How far a clock jumps, in seconds.
+const DAY: i32 = 86_400;
 
 /// A node is not ill for being slow on a busy machine.
 const HEALTH: &str = "commit_p99_seconds=60:never,log_sync_p99_seconds=60:never,round_trip_ratio=never:never";
@@ -25,20 +28,22 @@ pub struct Life {
     pub voters: Vec<usize>,
     shards: u16,
     writers: Writers,
+    clocks: Clocks,
     random: ChaCha8Rng,
 }
 
 impl Life {
     /// Voters under load, which have joined without any fault.
     pub fn of(voters: usize, shards: u16, proxied: bool) -> Self {
+        let clocks = Clocks::new();
         let setup = Setup {
-            env: vec![("TENSORCHAIN_TIMING", "default"), ("TENSORCHAIN_HEALTH", HEALTH)],
+            env: [[("TENSORCHAIN_TIMING", "default"), ("TENSORCHAIN_HEALTH", HEALTH)], clocks.env()].concat(),
             proxied,
             ..Setup::default()
         };
         let cluster = Cluster::initialized_with(&["--shards", &shards.to_string()], 1, setup);
         let random = ChaCha8Rng::seed_from_u64(seed());
-        let mut life = Self { cluster, voters: vec![0], shards, writers: Writers::default(), random };
+        let mut life = Self { cluster, voters: vec![0], shards, writers: Writers::default(), clocks, random };
         life.writers.add(0, &life.cluster.endpoint(0), STEADY);
         // So that the first membership alone fills the start of the log.
         life.cluster.await_progress(10);
@@ -87,7 +92,7 @@ impl Life {
         let (tag, node) = (self.key_in(0), client(&self.endpoints(&self.voters)));
         let session = node.wait(node.client().session()).unwrap();
         // One after the other, because writes that arrive together share an entry.
-        for n in 0..ENTRIES_TO_PURGE {
+        for n in self.cluster.committed()..ENTRIES_TO_PURGE {
             node.wait(session.put(&format!("{{{tag}}}{n}"), "filler")).unwrap();
         }
         let committed = self.cluster.committed();
@@ -113,6 +118,8 @@ impl Life {
             let ticket = self.cluster.run(&["cluster", "ticket"]);
             let node = self.cluster.launch(Some(ticket.trim()));
             self.writers.add(node, &self.cluster.endpoint(node), HASTY);
+            let [new, old] = [node, self.voters[0]].map(|node| self.cluster.nodes[node].http.as_str());
+            self.writers.add_repeater(node, new, old);
             let probe = impatient(&self.endpoints(&[node]), Duration::from_millis(500));
             let mut has_ended = false;
             await_within(RECOVERY, "the new node is ready", || {
@@ -160,19 +167,32 @@ impl Life {
     /// Removes a voter during a stall, and then once more. It keeps running.
     pub fn remove(&mut self, node: usize) {
         let (remove, others) = (["cluster", "remove", &self.id(node)], self.voters_but(&[node]));
-        let mut removed = self.run_stalled(&others, &remove);
-        await_that("the node's replicas have moved", || {
-            // While they move, the command's time can also run out in the middle of an attempt.
-            let asks_again = |said: &String| said.contains("then repeat this") || said.contains("timed out");
-            let is_moving = self.shards > 1 && removed.as_ref().is_err_and(asks_again);
-            if is_moving {
-                removed = self.run_through(&others, &remove);
-            }
-            !is_moving
-        });
-        removed.unwrap();
+        self.run_stalled(&others, &remove).unwrap();
         self.voters = others;
         self.run(&remove).unwrap();
+    }
+
+    /// Sets the leader's clock a day ahead, until a block bears that time.
+    pub fn advance_clock(&self) {
+        let (node, key) = (client(&self.endpoints(&self.voters)), self.key_in(0));
+        await_that("a block is stamped in the future", || {
+            self.clocks.shift(self.cluster.nodes[self.cluster.leader()].pid(), DAY);
+            let Ok(receipt) = node.wait(node.client().put(&key, "value")) else { return false };
+            let block = node.wait(node.client().on_shard(0).block(receipt.height)).unwrap();
+            let ahead =
+                Duration::from_millis(block.timestamp_ms).saturating_sub(UNIX_EPOCH.elapsed().unwrap());
+            ahead.as_secs() > u64::from(DAY.unsigned_abs() / 2)
+        });
+    }
+
+    /// Sets any voter's clock a day back.
+    pub fn set_back_clock(&mut self) {
+        let place = self.below(self.voters.len());
+        self.clocks.shift(self.cluster.nodes[self.voters[place]].pid(), -DAY);
+    }
+
+    pub fn correct_clocks(&self) {
+        self.clocks.shift(0, 0);
     }
 
     /// Ends a node that is no longer a member.
