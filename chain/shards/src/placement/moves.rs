@@ -10,10 +10,10 @@ use tokio::time::timeout;
 
 use super::Placement;
 use super::rendezvous::rank;
-use super::report::Detail;
+use super::report::{Detail, NodeReport};
 use crate::map::{ROOT, ShardId, ShardMap};
 
-/// A learner that lacks this many entries is not promoted: writes might have to wait for it.
+/// A replica that lacks this many entries, or blocks, neither votes nor leads yet: writes might have to wait for it.
 const MAX_LAG: u64 = 100;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -90,7 +90,7 @@ impl Placement {
                 Change::Add(peer) if self.is_ready(peer.node, shard, map).await => {
                     group.add_learner(peer.clone()).await?
                 }
-                Change::Promote(node) if self.keeps_up(group, *node) => {
+                Change::Promote(node) if self.keeps_up(shard, group, *node).await => {
                     // Forced only past the cooldown between an operator's changes. The quorum is still checked.
                     group.promote_by_force(*node).await?;
                     self.progress.lock().grown.insert(shard);
@@ -137,9 +137,12 @@ impl Placement {
     /// Transfers the leadership to the shard's most preferred voter that keeps up, which may be this node.
     async fn hand_over(&self, shard: ShardId, group: &Replica, map: &ShardMap) -> Result<(), AdminError> {
         self.progress.lock().grown.remove(&shard);
-        let mut heirs = rank(shard, map.voters(shard).iter().copied()).into_iter();
-        let heir = heirs.find(|&node| node == group.node() || self.keeps_up(group, node));
-        group.transfer_leader(heir.ok_or(AdminError::NoVoters)?).await
+        for heir in rank(shard, map.voters(shard).iter().copied()) {
+            if heir == group.node() || self.keeps_up(shard, group, heir).await {
+                return group.transfer_leader(heir).await;
+            }
+        }
+        Err(AdminError::NoVoters)
     }
 
     async fn is_ready(&self, node: NodeId, shard: ShardId, map: &ShardMap) -> bool {
@@ -147,12 +150,18 @@ impl Placement {
         report.is_some_and(|report| report.epoch == map.epoch() && report.replicas.contains_key(&shard))
     }
 
-    fn keeps_up(&self, group: &Replica, node: NodeId) -> bool {
-        group.statistics().followers.iter().any(|follower| {
+    /// A new replica has the log long before it has applied it, and as a leader it would serve nothing until then.
+    async fn keeps_up(&self, shard: ShardId, group: &Replica, node: NodeId) -> bool {
+        let has_log = group.statistics().followers.iter().any(|follower| {
             follower.node == node
                 && follower.lag < MAX_LAG
                 && follower.last_contact.is_some_and(|last| last < self.peer_timeout())
-        })
+        });
+        let height = group.status().height.0;
+        let has_applied = |report: NodeReport| {
+            report.replicas.get(&shard).is_some_and(|there| height.saturating_sub(there.height.0) < MAX_LAG)
+        };
+        has_log && self.ask(node, Detail::Groups).await.is_some_and(has_applied)
     }
 }
 

@@ -71,6 +71,23 @@ async fn replicas_follow_the_members_and_keep_their_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_votes_only_once_it_has_applied_the_log() {
+    const BLOCKS: u64 = 600;
+    let mut cluster = Cluster::of(2, DriverConfig::default()).await;
+    let key = cluster.key("key", 1);
+    for _ in 0..BLOCKS {
+        put(&cluster.nodes[0], &key).await;
+    }
+    cluster.join().await;
+    cluster.nodes[0].placement.rebalance().await.unwrap();
+    let status = |node: usize| cluster.nodes[node].shards.local(1).unwrap().replica().status();
+    until("the new replica votes", async || status(0).members.iter().filter(|m| m.voter).count() == 2).await;
+    let height = status(1).height.0;
+    assert!(height + 100 > BLOCKS, "it is at block {height}");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_replicas_of_a_dead_node_are_replaced_when_it_is_removed() {
     let mut cluster = Cluster::of(2, DriverConfig::default()).await;
     cluster.join().await;
