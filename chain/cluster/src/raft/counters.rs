@@ -18,9 +18,16 @@ pub(super) struct Counters {
     pub(super) leader_heard: Mutex<Option<Instant>>,
     /// Since when this node leads, if it does.
     pub(super) leads_since: Mutex<Option<Instant>>,
+    /// When this node last saw the voters change.
+    pub(super) voters_changed: Mutex<Option<tokio::time::Instant>>,
 }
 
 impl Counters {
+    pub(super) fn note_change_of_voters(&self) {
+        *self.voters_changed.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(tokio::time::Instant::now());
+    }
+
     /// Notes that the leader has said something.
     pub(super) fn hear_leader(&self) {
         *self.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
@@ -37,6 +44,7 @@ impl Default for Counters {
             handovers: AtomicU64::new(0),
             leader_heard: Mutex::default(),
             leads_since: Mutex::default(),
+            voters_changed: Mutex::default(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Admin operations: membership changes, leadership transfer and snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use openraft::ChangeMembers;
@@ -163,7 +163,8 @@ impl Replica {
 
     async fn promote_if(&self, node: NodeId, force: bool) -> Result<(), AdminError> {
         self.check_leads()?;
-        let since_change = self.voters_changed().map(|at| at.elapsed());
+        let changed = *self.inner.counters.voters_changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let since_change = changed.map(|at| at.elapsed());
         let seen = self.seen();
         membership_checks::check_promotion(&seen, node, since_change, self.peer_timeout(), force)?;
         // The learner may not have been running when it was added.
@@ -326,7 +327,7 @@ impl Replica {
     async fn change_voters(&self, seen: &Metrics, change: Change, retain: bool) -> Result<(), AdminError> {
         let changed = self.change(seen, change, retain).await;
         if matches!(changed, Ok(()) | Err(AdminError::Unknown)) {
-            self.note_change_of_voters();
+            self.inner.counters.note_change_of_voters();
         }
         changed
     }

@@ -28,7 +28,7 @@ mod writes;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -96,8 +96,6 @@ struct Inner {
     reverted: Arc<RevertedFollowers>,
     lost: Arc<LostEntry>,
     joining: Option<Arc<joining::Joining>>,
-    /// When this node, leading, changed the voters last.
-    voters_changed: Mutex<Option<tokio::time::Instant>>,
     admits: OnceLock<fn(&ReplicatedChain, &Changeset) -> bool>,
     disk: Arc<DiskGuard>,
     failure: FirstFailure,
@@ -354,16 +352,6 @@ impl Replica {
 
     pub(super) fn peer_timeout(&self) -> Duration {
         self.inner.config.timing.peer_timeout()
-    }
-
-    /// Since when the voters are as this node, leading, has made them.
-    pub(super) fn voters_changed(&self) -> Option<tokio::time::Instant> {
-        *self.inner.voters_changed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn note_change_of_voters(&self) {
-        *self.inner.voters_changed.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(tokio::time::Instant::now());
     }
 
     #[cfg(feature = "simulation")]

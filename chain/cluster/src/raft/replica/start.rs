@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -225,7 +225,6 @@ impl Replica {
                 reverted,
                 lost: Arc::default(),
                 joining,
-                voters_changed: Mutex::default(),
                 admits: OnceLock::new(),
                 disk,
                 failure,

@@ -1,4 +1,4 @@
-//! Logs and counts changes of leader.
+//! Logs and counts changes of leader, and notes those of the voters, which the next leader has to know of.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -19,9 +19,15 @@ pub(in crate::raft) async fn count_leaders(
     me: NodeId,
 ) {
     let (mut metrics, mut known, mut last) = (raft.server_metrics(), None, None);
+    let mut voters = Vec::new();
     loop {
         let (leader, term) = {
             let now = metrics.borrow_and_update();
+            let before =
+                std::mem::replace(&mut voters, now.membership_config.membership().voter_ids().collect());
+            if !before.is_empty() && before != voters {
+                counters.note_change_of_voters();
+            }
             (now.current_leader.map(NodeId::from), now.vote.leader_id.term)
         };
         if leader != known {
