@@ -108,6 +108,12 @@ pub trait Upstream: Send + Sync + 'static {
         None
     }
 
+    /// Whether the members refuse this node because it has been removed.
+    #[doc(hidden)]
+    fn is_removed(&self) -> bool {
+        false
+    }
+
     /// Subscribes to the height of the tip.
     fn heights(&self) -> watch::Receiver<Height>;
 

@@ -97,20 +97,16 @@ impl KnownNodes {
         self.0.turned_away.notified().await;
     }
 
-    /// Whether a known node refuses this one as a stranger, which is all that a node learns of a removal that it has missed.
-    ///
-    /// A member that lags also refuses a new one. So a refusal counts only if nobody accepts this node, or if it is current
-    /// and no leader reaches this node: removed nodes still accept each other.
+    /// The known nodes that refuse this one as a stranger, which is all that a node learns of a removal that it has missed.
+    /// One that has been unreachable since may only have lagged, so it counts only if nobody accepts this node.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_denied(&self, is_led: impl FnOnce() -> bool) -> bool {
-        let seen: Vec<_> = {
-            let mut recognitions = self.recognitions();
-            recognitions.retain(|&node, _| self.contains(node));
-            recognitions.values().copied().collect()
-        };
-        !seen.is_empty() && !seen.contains(&Recognition::Accepts)
-            || seen.contains(&Recognition::Refuses) && !is_led()
+    pub fn refusers(&self) -> Vec<NodeId> {
+        let mut recognitions = self.recognitions();
+        recognitions.retain(|&node, _| self.contains(node));
+        let is_accepted = recognitions.values().any(|&last| last == Recognition::Accepts);
+        let counts = |last| last == Recognition::Refuses || last == Recognition::Refused && !is_accepted;
+        recognitions.iter().filter(|&(_, &last)| counts(last)).map(|(&node, _)| node).collect()
     }
 
     pub(super) fn note_recognition(&self, node: NodeId, recognizes: bool) {
@@ -160,18 +156,16 @@ mod tests {
     }
 
     #[test]
-    fn an_acceptance_outweighs_a_refusal_only_under_a_leader_or_once_that_is_old() {
+    fn an_acceptance_outweighs_only_an_old_refusal() {
         let [accepting, refusing] = [1, 2].map(|byte| NodeId([byte; 32]));
         let known = KnownNodes::new([accepting, refusing]);
-        let is_denied = || [true, false].map(|is_led| known.is_denied(|| is_led));
-        assert_eq!(is_denied(), [false, false]);
         known.note_recognition(accepting, true);
         known.note_recognition(refusing, false);
-        assert_eq!(is_denied(), [false, true]);
+        assert_eq!(known.refusers(), [refusing]);
         known.note_unreachable(refusing);
-        assert_eq!(is_denied(), [false, false]);
+        assert_eq!(known.refusers(), []);
         known.note_unreachable(accepting);
-        assert_eq!(is_denied(), [true, true]);
+        assert_eq!(known.refusers(), [refusing]);
     }
 
     #[tokio::test]

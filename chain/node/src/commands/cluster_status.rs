@@ -11,7 +11,7 @@ use tensor_client::{ClientConfig, ClientError, wire};
 use super::cluster::{STATUS_TIMEOUT, endpoints};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::http::QUORUM_MISSING;
+use crate::http::{QUORUM_MISSING, REMOVED_CHECK};
 use crate::output;
 
 /// Timeout of the cluster's view: a node may wait for the leader, and then for the members.
@@ -178,7 +178,15 @@ impl fmt::Display for ClusterStatus {
                 Said::Status(status) => writeln!(f, "node {:.12} is not a member", status.node)?,
             }
         }
-        if self.health == Health::NoQuorum {
+        let mut answers = self.endpoints.iter().filter_map(|endpoint| endpoint.said.status());
+        let removed =
+            answers.find(|status| status.health.checks.iter().any(|check| check.name == REMOVED_CHECK));
+        if let Some(wire::Status { node, .. }) = removed {
+            writeln!(
+                f,
+                "node {node:.12} has been removed from the cluster: stop it, and ask a current member"
+            )?;
+        } else if self.health == Health::NoQuorum {
             writeln!(
                 f,
                 "no majority of the voters has a leader: restart the nodes that are down, and do not wipe their data"

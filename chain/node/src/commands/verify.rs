@@ -85,7 +85,7 @@ struct VerifiedShards<'v> {
     root: Option<&'v Verified>,
     shards: &'v BTreeMap<ShardId, Verified>,
     transactions: &'v Outcomes,
-    /// `None` if the shards could not be opened to look for them.
+    /// `None` if there may be some that could not be seen.
     misplaced_keys: Option<&'v [Misplaced]>,
 }
 
@@ -142,7 +142,9 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         ))
     };
     let holders = verify_shards::holders(dir, &with)?;
-    if holders.len() == 1 || config.client.shard.is_some() {
+    // A node of a sharded cluster may hold only shard 0.
+    let is_alone = holders.len() == 1 && (checkpoint.is_some() || !verify_shards::is_sharded(dir));
+    if is_alone || config.client.shard.is_some() {
         return Ok(output::answer(config.output, &verify_chain(dir)?)?);
     }
     if checkpoint.is_some() {
@@ -156,7 +158,7 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         );
     }
     let transactions = &verify_shards::compare(&holders, &kernels)?;
-    let misplaced_keys = transactions.skipped.is_none().then_some(&transactions.misplaced[..]);
+    let misplaced_keys = transactions.knows_misplaced().then_some(&transactions.misplaced[..]);
     let verified = VerifiedShards { root: shards.get(&ROOT), shards: &shards, transactions, misplaced_keys };
     output::answer(config.output, &verified)?;
     if transactions.misplaced.is_empty() {

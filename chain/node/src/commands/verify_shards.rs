@@ -51,6 +51,11 @@ pub(super) fn holders(dir: &Path, others: &[PathBuf]) -> Result<Holders, Failure
     Ok(holders)
 }
 
+/// Whether a node has marked its directory as that of a sharded cluster.
+pub(super) fn is_sharded(dir: &Path) -> bool {
+    shard_dir(dir, 1).parent().is_some_and(Path::is_dir)
+}
+
 #[derive(Default, Serialize)]
 pub(super) struct Outcomes {
     /// Why nothing was compared.
@@ -64,6 +69,8 @@ pub(super) struct Outcomes {
     missing_shards: Vec<ShardId>,
     /// Whether every commit, including those whose records have expired, is in all of its shards.
     balanced: bool,
+    /// The shards whose saved state lacks their last blocks, which only a running node can apply.
+    unsaved_shards: Vec<ShardId>,
     /// The keys that have a value in another shard than their own.
     #[serde(skip)]
     pub(super) misplaced: Vec<Misplaced>,
@@ -76,9 +83,15 @@ pub(super) struct Misplaced {
     own_shard: ShardId,
 }
 
+impl Outcomes {
+    pub(super) fn knows_misplaced(&self) -> bool {
+        self.skipped.is_none() && (self.unsaved_shards.is_empty() || !self.misplaced.is_empty())
+    }
+}
+
 impl fmt::Display for Outcomes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { skipped, compared, pending, missing_shards, balanced, misplaced } = self;
+        let Self { skipped, compared, pending, missing_shards, balanced, unsaved_shards, misplaced } = self;
         if let Some(reason) = skipped {
             return write!(f, "SKIPPED: the outcomes of transactions were not compared: {reason}");
         }
@@ -89,6 +102,13 @@ impl fmt::Display for Outcomes {
             f,
             "ok: {compared} recent transactions have the same outcome in their shards; {pending} are pending"
         )?;
+        if !unsaved_shards.is_empty() {
+            return write!(
+                f,
+                "SKIPPED: the transactions and keys in the last blocks of shards {unsaved_shards:?}, because the node \
+                 did not stop cleanly; start it, stop it with SIGTERM, and verify again"
+            );
+        }
         match (balanced, &missing_shards[..]) {
             (true, _) => write!(f, "ok: every transaction ever committed is in all of its shards"),
             (false, []) => write!(
@@ -157,12 +177,26 @@ fn compare_open(chains: &BTreeMap<ShardId, ReplicatedChain>) -> Result<Outcomes,
     let missing_shards: Vec<_> = (0..count).filter(|shard| !chains.contains_key(shard)).collect();
     let balanced =
         missing_shards.is_empty() && statuses.iter().fold(0, |sum, status| sum ^ status.balance) == 0;
-    let mut misplaced = Vec::new();
+    let (mut misplaced, mut unsaved_shards) = (Vec::new(), Vec::new());
     for (&shard, chain) in chains {
+        if !chain.has_begun() || chain.last_unapplied_block()?.is_some() {
+            unsaved_shards.push(shard);
+        }
+        if chain.shard().is_none() {
+            continue;
+        }
         let keys = foreign_keys::find(chain.chain(), shard, count)?.into_iter();
         misplaced.extend(keys.map(|key| Misplaced { own_shard: shard_of(&key, count), key, shard }));
     }
-    Ok(Outcomes { skipped: None, compared, pending: pending.len(), missing_shards, balanced, misplaced })
+    Ok(Outcomes {
+        skipped: None,
+        compared,
+        pending: pending.len(),
+        missing_shards,
+        balanced,
+        unsaved_shards,
+        misplaced,
+    })
 }
 
 /// Returns whether other shards have ended the transaction too, and this is the first of them.

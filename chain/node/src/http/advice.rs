@@ -7,6 +7,10 @@ use tensor_cluster::api::Diagnosis;
 pub(super) const LOG_REVERTED: &str = "this node has lost log entries that it acknowledged, as when its directory \
     is put back to an earlier copy: run `tensorchain cluster remove` for it, then join with an empty directory";
 
+/// For a node that its members refuse.
+pub(super) const REMOVED: &str =
+    "this node has been removed from the cluster: stop it, and use a current member";
+
 /// The longest measured round trip as a multiple of the timing's limit, to two decimals.
 pub(super) fn round_trip_ratio(diagnosis: &Diagnosis) -> Option<f64> {
     let (_, round_trip) = diagnosis.farthest()?;

@@ -24,6 +24,7 @@ const MEMORY: Duration = Duration::from_secs(60);
 enum Measure {
     QuorumMissing,
     LogReverted,
+    Removed,
     MembersReverted,
     RoundTrip,
     ReplicationQueueDepth,
@@ -50,11 +51,14 @@ enum Measure {
 pub(crate) const QUORUM_MISSING: &str = "quorum_missing";
 /// Name of the check that says whether a node has lost log entries that it acknowledged.
 pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
+/// The check that only a removed node has.
+pub(crate) const REMOVED_CHECK: &str = "removed";
 
 /// In order of importance.
-const MEASURES: [Measure; 22] = [
+const MEASURES: [Measure; 23] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
+    Measure::Removed,
     Measure::ShardsWithoutLeader,
     Measure::MembersReverted,
     Measure::RoundTrip,
@@ -98,6 +102,7 @@ pub(super) struct Seen<'s> {
     pub(super) members: Option<View>,
     /// `None` without a CRDT store.
     pub(super) refuses_stamps: Option<bool>,
+    pub(super) is_removed: bool,
 }
 
 impl Measure {
@@ -105,6 +110,7 @@ impl Measure {
         match self {
             Self::QuorumMissing => QUORUM_MISSING,
             Self::LogReverted => LOG_REVERTED_CHECK,
+            Self::Removed => REMOVED_CHECK,
             Self::MembersReverted => "members_reverted",
             Self::RoundTrip => "round_trip_ratio",
             Self::ReplicationQueueDepth => "replication_queue_depth",
@@ -131,6 +137,7 @@ impl Measure {
     const fn says(self) -> &'static str {
         match self {
             Self::QuorumMissing => "no leader is known, or it is out of contact",
+            Self::Removed => "1 if the members refuse this node because it has been removed",
             Self::LogReverted => "1 if this node has lost log entries that it acknowledged",
             Self::MembersReverted => "members that have lost log entries which they acknowledged",
             Self::RoundTrip => "longest round trip to a voter, as a fraction of what the timing allows",
@@ -168,7 +175,7 @@ impl Measure {
     /// Where the bands begin, unless the configuration says otherwise.
     const fn bounds(self) -> Bounds {
         let (warning, critical) = match self {
-            Self::QuorumMissing | Self::LogReverted => (1.0, 1.0),
+            Self::QuorumMissing | Self::LogReverted | Self::Removed => (1.0, 1.0),
             // The measurement includes the time that both nodes take to process the probe.
             Self::RoundTrip => (1.1, f64::INFINITY),
             Self::ReplicationQueueDepth => (1_000.0, 100_000.0),
@@ -202,6 +209,7 @@ impl Measure {
         let behind = |from: Option<u64>, to: Option<u64>| to.unwrap_or(0).saturating_sub(from.unwrap_or(0));
         match self {
             Self::QuorumMissing => Some(f64::from(u8::from(!is_led(status, statistics)))),
+            Self::Removed => seen.is_removed.then_some(1.0),
             Self::LogReverted => Some(f64::from(u8::from(seen.diagnosis.log_reverted))),
             Self::MembersReverted => Some(seen.diagnosis.reverted_members.len() as f64),
             Self::RoundTrip => advice::round_trip_ratio(seen.diagnosis),
@@ -353,9 +361,10 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 22] = [
+        let table: [(Measure, &[(f64, Band)]); 23] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::ShardsWithoutLeader, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
             (Measure::MembersReverted, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
             (Measure::RoundTrip, &[(1.09, Healthy), (1.1, Warning), (9.0, Warning)]),

@@ -13,7 +13,7 @@ use tensor_chain::replicated::Checkpoint;
 use tensor_client::wire::{self, Band, Leader, Problem};
 use tensor_cluster::api::{Peer, ReplicaStatistics, ReplicaStatus, Role};
 
-use super::advice::LOG_REVERTED;
+use super::advice::{LOG_REVERTED, REMOVED};
 use super::metrics::role_name;
 use super::refusal::Refusal;
 use super::request::Params;
@@ -48,10 +48,10 @@ pub(super) async fn ready(
     Params(params): Params<ReadyParams>,
 ) -> Response {
     if service.upstream.diagnosis().log_reverted {
-        // The node cannot follow its leader, and this code makes clients try another one.
-        let mut body = wire::ProblemBody::from(Problem::NoLeader);
-        LOG_REVERTED.clone_into(&mut body.error.message);
-        return (StatusCode::SERVICE_UNAVAILABLE, Answer(body)).into_response();
+        return cannot_follow(LOG_REVERTED);
+    }
+    if service.upstream.is_removed() && params.noleader.is_none() {
+        return removed();
     }
     let status = service.upstream.status();
     // A joining node names a leader long before it has the log up to its own admission.
@@ -61,6 +61,18 @@ pub(super) async fn ready(
         true => "ready\n".into_response(),
         false => Refusal::from(Problem::NoLeader).into_response(),
     }
+}
+
+/// The response of a removed node to what needs the cluster.
+pub(super) fn removed() -> Response {
+    cannot_follow(REMOVED)
+}
+
+/// The node cannot follow a leader, and this code makes clients try another one.
+fn cannot_follow(why: &str) -> Response {
+    let mut body = wire::ProblemBody::from(Problem::NoLeader);
+    why.clone_into(&mut body.error.message);
+    (StatusCode::SERVICE_UNAVAILABLE, Answer(body)).into_response()
 }
 
 /// How long a leader may go without a quorum that confirms it, and another node without hearing the leader: much longer

@@ -55,6 +55,7 @@ mod write_timeout;
 pub use crate::upstream;
 pub use config::{HttpConfig, Token};
 pub use evaluator::HealthLimits;
+pub(crate) use evaluator::REMOVED_CHECK;
 pub(crate) use evaluator::{LOG_REVERTED_CHECK, QUORUM_MISSING, SILENT};
 pub(crate) use health::is_led;
 pub use openapi::document;

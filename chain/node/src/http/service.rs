@@ -145,6 +145,7 @@ impl Service {
             statistics: &statistics,
             diagnosis: &self.upstream.diagnosis(),
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
+            is_removed: self.upstream.is_removed(),
             refuses_stamps: self.upstream.gossip().map(Gossip::refuses_stamps),
             members: self.upstream.gossip().map(Gossip::members),
             fallbacks: &self.fallbacks(),

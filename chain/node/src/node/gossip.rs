@@ -16,10 +16,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::advertised::Advertised;
-use super::relocation;
+use super::{relocation, standing};
 use crate::crdt_files;
 use crate::exit::{Exit, Failure};
-use crate::http::is_led;
 
 /// Pause between checks for a new codebook. Until then vectors are rounded against the previous one.
 const CODEBOOK_PAUSE: Duration = Duration::from_millis(250);
@@ -120,7 +119,7 @@ impl Host for ReplicaHost {
     }
 
     fn is_turned_away(&self) -> bool {
-        self.known.is_denied(|| is_led(&self.replica.status(), &self.replica.statistics()))
+        standing::is_turned_away(&self.replica, &self.known)
     }
 
     fn moved(&self, peer: &Peer) {

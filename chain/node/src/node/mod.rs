@@ -12,6 +12,7 @@ pub(crate) mod relocation;
 pub mod restore;
 pub mod service_manager;
 mod shards;
+mod standing;
 mod supervisor;
 mod tickets;
 mod upstream;
@@ -240,6 +241,11 @@ impl Node {
         tasks.run("block_tree", move || auditor.clone().follow().map(Ok::<_, Infallible>));
         let shown = Arc::clone(&upstream);
         tasks.run("heights", move || upstream::show_heights(Arc::clone(&shown)).map(Ok::<_, Infallible>));
+        let standing = (Arc::clone(&upstream), known.clone(), data_dir.clone());
+        tasks.run("standing", move || {
+            let (upstream, known, data_dir) = standing.clone();
+            standing::follow(upstream, known, data_dir).map(Ok::<_, Infallible>)
+        });
         let mut bound = Some(http);
         tasks.run("http", move || {
             let (bound, config, security) = (bound.take(), http_config.clone(), security.clone());

@@ -1,6 +1,7 @@
 //! Implements [`Upstream`] for a replica.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -25,7 +26,7 @@ use crate::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
 /// The replica of this node.
 #[derive(Debug)]
 pub(super) struct ReplicaUpstream {
-    replica: Replica,
+    pub(super) replica: Replica,
     forwarder: Forwarder,
     sharding: Sharding,
     gossip: Gossip,
@@ -35,6 +36,7 @@ pub(super) struct ReplicaUpstream {
     heights: watch::Sender<Height>,
     tickets: Tickets,
     seen: SeenMembers,
+    pub(super) is_removed: AtomicBool,
 }
 
 impl ReplicaUpstream {
@@ -60,6 +62,7 @@ impl ReplicaUpstream {
             heights,
             tickets: Tickets::default(),
             seen,
+            is_removed: AtomicBool::new(false),
         }
     }
 
@@ -165,6 +168,10 @@ impl Upstream for ReplicaUpstream {
         let members = self.replica.status().members;
         let is_current = members.iter().any(|member| member.peer.node.to_string().starts_with(prefix));
         if is_current { None } else { self.seen.find(prefix) }
+    }
+
+    fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Relaxed)
     }
 
     fn diagnosis(&self) -> Diagnosis {

@@ -10,7 +10,7 @@ use tensor_cluster::memory_link::MemoryNetwork;
 use tensor_cluster::{Replica, ReplicaConfig};
 use tensor_shards::map::shard_of;
 
-use crate::process::{Cluster, Setup, client, tensorchain};
+use crate::process::{Cluster, Setup, await_that, client, tensorchain};
 
 /// Writes to shard 0 of a stopped node, past everything that routes keys.
 fn write_to_shard_0(cluster: &Cluster, operations: Vec<Transaction>) {
@@ -74,4 +74,33 @@ fn verify_names_them_and_repair_moves_those_that_their_own_shard_never_had() {
     cluster.terminate(0);
     let (passes, verified) = answer(&["verify", "--full", &dir]);
     assert_eq!((passes, &verified["misplaced_keys"]), (true, &json!([])));
+}
+
+#[test]
+fn verify_names_them_on_a_node_that_holds_only_shard_0_and_says_what_a_kill_hides() {
+    let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
+    cluster.terminate(0);
+    write_to_shard_0(&cluster, vec![Transaction::Put { key: "{alice}".to_owned(), data: Vec::new() }]);
+    cluster.start(0);
+    let learner = cluster.join();
+    cluster.await_same_state();
+    let dir = cluster.nodes[learner].dir.clone();
+    await_that("the learner knows of the shards", || dir.join("shards").exists());
+    let verify = || {
+        let output = tensorchain(&["verify"]).arg(&dir).output().unwrap();
+        (output.status.code(), String::from_utf8(output.stdout).unwrap())
+    };
+    let named = r#"misplaced: key "{alice}" is in shard 0"#;
+    cluster.kill(learner);
+    let (_, said) = verify();
+    assert!(said.contains(named) || said.contains("did not stop cleanly"), "{said}");
+
+    cluster.start(learner);
+    cluster.await_same_state();
+    cluster.terminate(learner);
+    let (code, said) = verify();
+    assert!(
+        code == Some(5) && said.contains(named) && !said.contains("did not stop cleanly"),
+        "{code:?} {said}"
+    );
 }

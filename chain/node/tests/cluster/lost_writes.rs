@@ -111,7 +111,7 @@ fn a_node_that_missed_its_removal_refuses_crdt_writes() {
 
 #[test]
 fn two_nodes_that_missed_their_removals_do_not_vouch_for_each_other() {
-    let mut cluster = Cluster::of(1, quick(false));
+    let mut cluster = Cluster::of(1, Setup { flags: &["-v"], ..quick(false) });
     let removed = [cluster.join(), cluster.join()];
     cluster.await_same_state();
     removed.iter().for_each(|&node| cluster.kill(node));
@@ -129,4 +129,14 @@ fn two_nodes_that_missed_their_removals_do_not_vouch_for_each_other() {
         });
     }
     await_that("both refuse writes", || removed.map(|node| try_add(&cluster, node)) == [503; 2]);
+}
+
+#[test]
+fn a_learner_that_refuses_its_leader_does_not_make_that_a_removed_node() {
+    let (cluster, other) = (Cluster::of(1, quick(false)), Cluster::of(1, Setup::default()));
+    let stranger = &other.nodes[0];
+    cluster.run(&["cluster", "add-learner", &stranger.id, &stranger.peer, &stranger.http]);
+    await_that("the learner refuses", || cluster.nodes[0].said().contains("AccessDenied"));
+    assert_eq!(try_add(&cluster, 0), 200);
+    cluster.run(&["put", "key", "value"]);
 }

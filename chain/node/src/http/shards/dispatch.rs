@@ -15,10 +15,10 @@ use tensor_shards::groups::ShardError;
 use tensor_shards::map::{ROOT, ShardId};
 
 use super::{calls, check_key, needs_shard};
-use crate::http::forward;
 use crate::http::refusal::Refusal;
 use crate::http::request::{Segment, invalid};
 use crate::http::service::Service;
+use crate::http::{forward, health};
 
 /// What a route means on a sharded cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,11 +125,19 @@ pub(in crate::http) async fn call(
     handler: &MethodRouter,
     request: Request<Body>,
 ) -> Response {
+    let needs_cluster = scope != Scope::Node || ["/v1/shards", "/v1/session"].contains(&route);
+    if service.upstream.is_removed() && needs_cluster && !is_stale(&request) {
+        return health::removed();
+    }
     if scope == Scope::Node || named.is_none() && is_unsharded(service) {
         return forward::call(service, handler, request).await;
     }
     // Boxed, to keep the future of every other request small.
     Box::pin(call_sharded(service, (route, scope, named), handler, request)).await.into_response()
+}
+
+fn is_stale(request: &Request<Body>) -> bool {
+    request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "consistency=stale"))
 }
 
 /// Whether the cluster certainly has no shards. In the log the map precedes the first write, but a snapshot's blocks
@@ -171,8 +179,7 @@ async fn call_sharded(
     handler: &MethodRouter,
     mut request: Request<Body>,
 ) -> Result<Response, Refusal> {
-    let is_stale =
-        request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "consistency=stale"));
+    let is_stale = is_stale(&request);
     if !is_stale || lacks_state(service) {
         await_map(service).await?;
     }

@@ -8,6 +8,7 @@ mod writers;
 
 use tensor_tests::faults::dose;
 
+use crate::http::send;
 use crate::process::await_that;
 use steps::Life;
 
@@ -83,7 +84,26 @@ fn a_removal_succeeds_through_any_node_and_again_but_not_for_a_stranger() {
         let said = life.run(&["cluster", change, &"ab".repeat(32)]).unwrap_err();
         assert!(said.contains("is not a member"), "{said}");
     }
+    await_that("the removed node says so", || {
+        let said = life.run_through(&[follower], &["cluster", "status"]).err().unwrap_or_default();
+        said.contains("has been removed") && !said.contains("restart the nodes")
+    });
+    for path in ["/readyz", "/v1/shards", "/v1/kv/key"] {
+        let (status, body) = send(&life.cluster.nodes[follower].http, "GET", path, &[], "");
+        assert!(status == 503 && body.to_string().contains("has been removed"), "{path}: {status} {body}");
+    }
     life.finish();
+}
+
+#[test]
+fn a_new_leader_keeps_the_wait_between_changes_of_voters() {
+    let mut life = Life::of(3, 1, false);
+    let (node, heir) = (life.join(), life.voters[2]);
+    await_that("the last voter leads", || {
+        life.run(&["cluster", "transfer", &life.id(heir)]).is_ok() && life.cluster.leader() == heir
+    });
+    let said = life.run(&["cluster", "promote", &life.id(node)]).unwrap_err();
+    assert!(said.contains("retry in"), "{said}");
 }
 
 #[test]
