@@ -201,13 +201,12 @@ fn remove(config: &Config, node: &Node, admin: &Admin, id: String) -> Result<(),
         Err(failure) => return Err(failure),
     };
     let (started, mut progress, mut may_be_done) = (Instant::now(), None, false);
-    loop {
-        let Err(error) = node.wait(admin.remove(&id)) else { break };
+    while let Err(error) = node.wait(admin.remove(&id)) {
         if let Some(unknown) = unknown.take_if(|_| matches!(error, ClientError::Refused(_))) {
             return Err(unknown);
         }
         may_be_done |= matches!(error, ClientError::Unknown { .. });
-        // Nearly all of the time goes by within attempts, so the client's deadline mostly ends in the middle of one.
+        // While replicas move, the client's deadline mostly ends in the middle of an attempt, with an unknown outcome.
         let may_pass = matches!(
             error,
             ClientError::Unknown { .. }
