@@ -10,6 +10,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
+use std::time::Duration;
 
 #[derive(Clone, Default)]
 pub struct Network(Arc<Shared>);
@@ -24,6 +25,8 @@ struct Shared {
 struct Links {
     /// From which node to which nothing arrives.
     cut: BTreeSet<(usize, usize)>,
+    /// From which node to which everything arrives late, and by at least how much.
+    slow: BTreeMap<(usize, usize), Duration>,
     /// By the address of its proxy: where a node listens, and which it is.
     nodes: BTreeMap<String, (SocketAddr, usize)>,
     pids: BTreeMap<usize, u32>,
@@ -72,7 +75,13 @@ impl Network {
         self.0.links.lock().unwrap().cut.extend(links);
     }
 
+    /// Slows down links: pairs of sender and receiver.
+    pub fn delay(&self, links: impl IntoIterator<Item = (usize, usize)>, by: Duration) {
+        self.0.links.lock().unwrap().slow.extend(links.into_iter().map(|link| (link, by)));
+    }
+
     pub fn heal(&self) {
+        self.0.links.lock().unwrap().slow.clear();
         self.0.links.lock().unwrap().cut.clear();
         self.0.healed.notify_all();
     }
@@ -122,7 +131,9 @@ impl Network {
                 let room = RECORDED_BYTES.saturating_sub(recorded.len());
                 recorded.extend_from_slice(&bytes[..count.min(room)]);
             }
+            let delay = links.slow.get(&link).copied();
             drop(self.0.healed.wait_while(links, |links| links.cut.contains(&link)).unwrap());
+            delay.into_iter().for_each(thread::park_timeout);
             if count == 0 || sink.write_all(&bytes[..count]).is_err() {
                 let _ = sink.shutdown(Shutdown::Write);
                 let _ = source.shutdown(Shutdown::Read);

@@ -36,19 +36,24 @@ fn a_node_joins_by_log_after_the_first_one_is_gone() {
 /// LIFE_PROMOTIONS says how often.
 #[test]
 fn a_promotion_that_stalls_ends_complete() {
-    let mut life = Life::of(2, 1, false);
+    let mut life = Life::of(2, 1, true);
     let node = life.join();
-    for turn in 0..dose("LIFE_PROMOTIONS", 1) {
+    for turn in 0..dose("LIFE_PROMOTIONS", 2) {
         if turn > 0 {
-            let (id, addresses) = (life.id(node), &life.cluster.nodes[node]);
+            let (id, peer) = (life.id(node), life.cluster.network.advertised(node).unwrap());
             life.voters.pop();
             life.run(&["cluster", "remove", &id]).unwrap();
-            life.run(&["cluster", "add-learner", &id, &addresses.peer, &addresses.http]).unwrap();
+            life.run(&["cluster", "add-learner", &id, &peer, &life.cluster.nodes[node].http]).unwrap();
             life.await_healthy();
         }
-        life.promote(node);
+        let mut promoted = Ok(());
+        match turn % 2 {
+            0 => promoted = life.promote_slowly(node),
+            _ => life.promote(node),
+        }
         // Half done, the change would still need both of the old voters.
         life.check_redundancy(&life.voters_but(&[life.cluster.leader(), node])[..1]);
+        promoted.unwrap();
     }
     life.finish();
 }

@@ -164,6 +164,22 @@ impl Life {
         self.run(&promote).unwrap();
     }
 
+    /// Promotes a learner while the followers' responses take longer than the leader's lease, which has then run out
+    /// between the two steps. Says what the command said.
+    pub fn promote_slowly(&mut self, node: usize) -> Result<(), String> {
+        let (leader, promote) = (self.cluster.leader(), ["cluster", "promote", "--force", &self.id(node)]);
+        let responses = self.voters_but(&[leader]).into_iter().map(|follower| (follower, leader));
+        self.cluster.network.delay(responses, Duration::from_millis(600));
+        let promoted = thread::scope(|scope| {
+            let (command, began) = (scope.spawn(|| self.run_through(&[leader], &promote)), Instant::now());
+            await_that("the first step is committed", || began.elapsed() >= Duration::from_millis(1_300));
+            self.cluster.network.heal();
+            command.join().unwrap()
+        });
+        self.voters.push(node);
+        promoted
+    }
+
     /// Removes a voter during a stall, and then once more. It keeps running.
     pub fn remove(&mut self, node: usize) {
         let (remove, others) = (["cluster", "remove", &self.id(node)], self.voters_but(&[node]));
