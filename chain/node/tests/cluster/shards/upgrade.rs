@@ -19,8 +19,8 @@ fn released_nodes_are_upgraded_one_at_a_time_under_load() {
     let Some(program) = std::env::var_os("CLUSTER_RELEASED_PROGRAM") else {
         return eprintln!("SKIPPED: CLUSTER_RELEASED_PROGRAM is not set; run .ci/full upgrade");
     };
-    let env = vec![("TENSORCHAIN_TIMING", "default")];
-    let setup = Setup { env, program: Some(program.into()), ..Setup::default() };
+    // With the tests' long timing: a short stall makes the released program leave a promotion half done.
+    let setup = Setup { program: Some(program.into()), ..Setup::default() };
     let mut cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, setup);
     await_placement(&cluster);
     let endpoints = cluster.endpoints();
@@ -56,7 +56,8 @@ fn released_nodes_are_upgraded_one_at_a_time_under_load() {
         }
         total += nodes.len();
         await_that("the CRDT stores agree", || {
-            nodes.iter().all(|node| status(node).root == status(&nodes[0]).root)
+            let roots: Vec<_> = nodes.iter().map(|node| status(node).root).collect();
+            roots.iter().all(|root| *root == roots[0])
         });
         assert_eq!(json!(read(&nodes[upgraded], "visits"))["value"], total);
     }
