@@ -400,8 +400,8 @@ mod tests {
     #[test]
     fn bounds_are_read_and_wrong_ones_are_named() {
         let limits: HealthLimits = "members_silent=2:3, wal_size_bytes=never:never".parse().unwrap();
-        assert_eq!(limits.0[8], Bounds { warning: 2.0, critical: 3.0 });
-        assert_eq!(limits.0[14], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
+        assert_eq!(limits.0[9], Bounds { warning: 2.0, critical: 3.0 });
+        assert_eq!(limits.0[15], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
         assert_eq!(limits.0[0], Measure::QuorumMissing.bounds());
         assert_eq!("".parse(), Ok(HealthLimits::default()));
         for (wrong, says) in [
