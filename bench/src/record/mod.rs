@@ -42,7 +42,9 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Case {
-    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`.
+    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`. Files hold the alias of a name that has one, such
+    /// as `w1`, which programs that read them rely on.
+    #[serde(serialize_with = "names::write_alias", deserialize_with = "names::read_full_name")]
     pub workload: String,
     /// Who computed it: `tensor-kernels`, or a peer's package name and version.
     #[serde(rename = "impl")]

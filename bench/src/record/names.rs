@@ -1,5 +1,7 @@
 //! The names under which results are recorded.
 
+use serde::{Deserialize, Deserializer, Serializer};
+
 /// The implementation name of our kernels.
 pub const KERNELS: &str = "tensor-kernels";
 /// The implementation name of the embedded chain.
@@ -59,7 +61,7 @@ pub const BASELINE: &str = "baseline";
 /// The search workloads that differ in their data. The Python peers register under this name too.
 pub const KNN: &str = "knn";
 
-/// The named workloads, each with the short name that old records, `--filter` and the Python peers use.
+/// The named workloads, each with the short name that files, `--filter` and the Python peers use.
 const ALIASES: [(&str, &str); 13] = [
     ("search-one", "w1"),
     ("search-batch", "w2"),
@@ -86,4 +88,12 @@ pub fn alias(id: &str) -> String {
     let (workload, rest) = id.split_at(id.find('/').unwrap_or(id.len()));
     let alias = ALIASES.iter().find(|(name, _)| *name == workload).map_or(workload, |(_, alias)| alias);
     format!("{alias}{rest}")
+}
+
+pub(super) fn write_alias<S: Serializer>(workload: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&alias(workload))
+}
+
+pub(super) fn read_full_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    String::deserialize(deserializer).map(|workload| full_name(&workload).to_owned())
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use crate::record::environment::Environment;
+use crate::record::names::alias;
 use crate::record::ratios::{ratio, share_of_roof};
 use crate::record::sweep::{Finding, PREFIX, TOLERANCE};
 use crate::record::timing::{least, median, quantile, spread};
@@ -118,7 +119,7 @@ pub fn csv(record: &Record) -> String {
     for case in &record.cases {
         let optional = |value: Option<f64>| value.map_or_else(String::new, |value| value.to_string());
         let cells = [
-            quoted(&case.workload),
+            quoted(&alias(&case.workload)),
             quoted(&case.variant),
             quoted(&case.implementation),
             quoted(&case.isa),
