@@ -33,7 +33,22 @@ pub(in crate::simd) trait Madd: Copy + Sync {
     fn dot2(self, sum: Self::Words, pairs: Self::Words, pair: i32) -> Self::Words;
     /// sum + the dot product of each four unsigned bytes with four signed ones, modulo 2³². Each pair of products must
     /// fit 16 bits.
-    fn dot4(self, sum: Self::Words, quads: Self::Words, quad: i32) -> Self::Words;
+    #[inline(always)]
+    fn dot4(self, sum: Self::Words, quads: Self::Words, quad: i32) -> Self::Words {
+        self.add_halves(sum, self.pairs(quads, quad))
+    }
+
+    /// The products of each four unsigned bytes with four signed ones, added in pairs to 16 bits with saturation.
+    fn pairs(self, quads: Self::Words, quad: i32) -> Self::Words;
+
+    /// Sums of 16 bits, modulo 2¹⁶.
+    fn add_pairs(self, a: Self::Words, b: Self::Words) -> Self::Words;
+
+    /// sum + both halves of each word, modulo 2³².
+    #[inline(always)]
+    fn add_halves(self, sum: Self::Words, pairs: Self::Words) -> Self::Words {
+        self.dot2(sum, pairs, TWO_ONES)
+    }
 }
 
 impl Madd for V3 {
@@ -58,9 +73,13 @@ impl Madd for V3 {
     }
 
     #[inline(always)]
-    fn dot4(self, sum: __m256i, quads: __m256i, quad: i32) -> __m256i {
-        let pairs = self.avx2._mm256_maddubs_epi16(quads, self.avx._mm256_set1_epi32(quad));
-        self.dot2(sum, pairs, TWO_ONES)
+    fn pairs(self, quads: __m256i, quad: i32) -> __m256i {
+        self.avx2._mm256_maddubs_epi16(quads, self.avx._mm256_set1_epi32(quad))
+    }
+
+    #[inline(always)]
+    fn add_pairs(self, a: __m256i, b: __m256i) -> __m256i {
+        self.avx2._mm256_add_epi16(a, b)
     }
 }
 
@@ -86,9 +105,13 @@ impl Madd for V4 {
     }
 
     #[inline(always)]
-    fn dot4(self, sum: __m512i, quads: __m512i, quad: i32) -> __m512i {
-        let pairs = self.avx512bw._mm512_maddubs_epi16(quads, self.avx512f._mm512_set1_epi32(quad));
-        self.dot2(sum, pairs, TWO_ONES)
+    fn pairs(self, quads: __m512i, quad: i32) -> __m512i {
+        self.avx512bw._mm512_maddubs_epi16(quads, self.avx512f._mm512_set1_epi32(quad))
+    }
+
+    #[inline(always)]
+    fn add_pairs(self, a: __m512i, b: __m512i) -> __m512i {
+        self.avx512bw._mm512_add_epi16(a, b)
     }
 }
 
@@ -115,10 +138,15 @@ impl Madd for Emulated {
         std::array::from_fn(|lane| sum[lane].wrapping_add(dot(pairs[lane])))
     }
 
-    fn dot4(self, sum: [i32; 16], quads: [i32; 16], quad: i32) -> [i32; 16] {
+    fn pairs(self, quads: [i32; 16], quad: i32) -> [i32; 16] {
         let (bytes, signed): ([[u8; 2]; 32], [[i8; 2]; 2]) = (bytemuck::cast(quads), bytemuck::cast(quad));
         let product = |i: usize, j: usize| i16::from(bytes[i][j]) * i16::from(signed[i % 2][j]);
         let pairs: [i16; 32] = std::array::from_fn(|i| product(i, 0).saturating_add(product(i, 1)));
-        self.dot2(sum, bytemuck::cast(pairs), TWO_ONES)
+        bytemuck::cast(pairs)
+    }
+
+    fn add_pairs(self, a: [i32; 16], b: [i32; 16]) -> [i32; 16] {
+        let [a, b]: [[i16; 32]; 2] = bytemuck::cast([a, b]);
+        bytemuck::cast::<[i16; 32], _>(std::array::from_fn(|i| a[i].wrapping_add(b[i])))
     }
 }

@@ -300,6 +300,18 @@ mod tests {
     }
 
     #[test]
+    fn two_words_near_the_limit_of_their_sum_are_exact() {
+        // Four codes of one sum in 16 bits, among so many small ones that the block is split by twos.
+        let codes = [-128, -127, -65, -64, -33, -32, -1, 0, 1, 32, 33, 64, 65, 127];
+        let corpus = [[127; 256], [-128; 256], std::array::from_fn(|i| if i % 4 == 0 { 127 } else { -128 })];
+        for (a, b, c) in codes.iter().flat_map(|&a| codes.iter().flat_map(move |&b| codes.map(|c| (a, b, c))))
+        {
+            let rows = codes.map(|d| [&[a, b, 1, 1, c, d][..], &[1; 250]].concat());
+            check(&rows.concat(), &corpus.concat(), 256);
+        }
+    }
+
+    #[test]
     fn a_row_may_be_set_again_after_a_product() {
         for level in Level::all() {
             let (mut left, right) = (ByteRows::pack(&[1; 8], 4), panels(&[1; 4], 4));

@@ -4,6 +4,9 @@
 //! three instructions, where [`narrow`] takes four. A pair of codes with |a + b| ≤ 128 cannot saturate, because
 //! 255 · 128 < 2¹⁵, and quantised rows have few others. So each block is [`Split`] once into such pairs and a sparse rest,
 //! whose products are added afterwards.
+//!
+//! Likewise two such pairs can be added in 16 bits if their positive codes sum to at most 128, and their negative ones to
+//! at least −128. Rows of seven bits nearly always allow that, and eight products then take five instructions.
 
 use bytemuck::Zeroable;
 
@@ -15,6 +18,9 @@ use crate::simd::stream::prefetch;
 /// If more than one word in this many has a rest, widening is faster.
 const WORDS_PER_REST: usize = 5;
 
+/// If more than one word in this many has a rest, adding two words in 16 bits does not pay.
+const WORDS_PER_REST_OF_TWO: usize = 16;
+
 /// Bytes of four columns of a panel.
 const QUAD_BYTES: usize = 4 * SIDE;
 
@@ -25,6 +31,8 @@ pub(super) struct Split {
     codes: AlignedBuf<i8>,
     /// By word and then by row, so that an addition rarely waits for the one before.
     rests: Vec<Rest>,
+    /// Whether the products of two words may be added in 16 bits.
+    is_by_twos: bool,
 }
 
 /// Four codes to be added to one word of one row.
@@ -45,19 +53,42 @@ impl Split {
             let kept = (i16::from(a) + i16::from(b)).clamp(-128, 128) - i16::from(a);
             *out = [a, kept as i8];
         }
+        let mut by_twos = codes.clone();
+        for halves in by_twos.as_chunks_mut::<2>().0.as_chunks_mut::<4>().0 {
+            *halves = [halves[0], halves[1], beside(halves[0], halves[2]), beside(halves[1], halves[3])];
+        }
+        Self::with(block, by_twos, true).or_else(|| Self::with(block, codes, false))
+    }
+
+    /// These codes, and what they lack of the block.
+    fn with(block: Block<'_>, codes: AlignedBuf<i8>, is_by_twos: bool) -> Option<Self> {
         let (whole, kept) = (block.codes.as_chunks::<4>().0, codes.as_chunks::<4>().0);
         let (words, mut rests) = (block.dim.div_ceil(4), Vec::new());
+        let most = block.rows * words / if is_by_twos { WORDS_PER_REST_OF_TWO } else { WORDS_PER_REST };
         for word in 0..words {
             for row in 0..block.rows {
                 let at = row * block.stride / 4 + word;
                 if whole[at] != kept[at] {
                     let rest: [i8; 4] = std::array::from_fn(|i| whole[at][i] - kept[at][i]);
+                    let saturates = |&[a, b]: &[i8; 2]| (i16::from(a) + i16::from(b)).abs() > 128;
+                    if rests.len() == most || rest.as_chunks().0.iter().any(saturates) {
+                        return None;
+                    }
                     rests.push(Rest { row: row as u8, word: word as u16, codes: bytemuck::cast(rest) });
                 }
             }
         }
-        (rests.len() * WORDS_PER_REST <= block.rows * words).then_some(Self { codes, rests })
+        Some(Self { codes, rests, is_by_twos })
     }
+}
+
+/// As much of the second pair as may be added to the first in 16 bits.
+#[inline(always)]
+fn beside(first: [i8; 2], second: [i8; 2]) -> [i8; 2] {
+    let ([a, b], [c, d]) = (first.map(i16::from), second.map(i16::from));
+    let (low, high) = (-128 - a.min(0) - b.min(0), 128 - a.max(0) - b.max(0));
+    let c = c.max(low).min(high);
+    [c as i8, d.max(low - c.min(0)).min(high - c.max(0)) as i8]
 }
 
 /// The arguments of [`times`], for a token's `vectorize`. As that is a call, the loops are compiled once for each level and
@@ -83,13 +114,18 @@ impl<S: Madd> pulp::NullaryFnOnce for Times<'_, S> {
 pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut Dots) {
     // A single row waits for memory either way.
     let split = if left.rows > 1 { left.split.get_or_init(|| Split::of(left)).as_ref() } else { None };
-    let Some(Split { codes, rests }) = split else { return narrow::times(simd, left, panel, dots) };
+    let Some(Split { codes, rests, is_by_twos }) = split else {
+        return narrow::times(simd, left, panel, dots);
+    };
     // Panels start on a cache line, so they can be read as vectors in place.
-    let vectors: &[[S::Words; 2]] = bytemuck::cast_slice(&panel[..left.dim.next_multiple_of(4) * SIDE]);
+    let vectors: &[[S::Words; 2]] =
+        bytemuck::cast_slice(&panel[..left.dim.next_multiple_of(if *is_by_twos { 8 } else { 4 }) * SIDE]);
     // As many rows at a time as leave their sums in registers.
-    match S::LANES {
-        8 => in_steps::<S, 4>(simd, Block { codes, ..left }, vectors, dots),
-        _ => in_steps::<S, 8>(simd, Block { codes, ..left }, vectors, dots),
+    match (S::LANES, is_by_twos) {
+        (8, false) => in_steps::<S, 4, 1>(simd, Block { codes, ..left }, vectors, dots),
+        (8, true) => in_steps::<S, 4, 2>(simd, Block { codes, ..left }, vectors, dots),
+        (_, false) => in_steps::<S, 8, 1>(simd, Block { codes, ..left }, vectors, dots),
+        (_, true) => in_steps::<S, 8, 2>(simd, Block { codes, ..left }, vectors, dots),
     }
     let words: &[[i32; SIDE]] = bytemuck::cast_slice(panel);
     for rest in rests {
@@ -103,7 +139,12 @@ pub(super) fn times<S: Madd>(simd: S, left: Block<'_>, panel: &[u8], dots: &mut 
 
 /// `R` rows at a time, a divisor of 32, and then the others: k-means tries about nine rows in each pass.
 #[inline(always)]
-fn in_steps<S: Madd, const R: usize>(simd: S, left: Block<'_>, vectors: &[[S::Words; 2]], dots: &mut Dots) {
+fn in_steps<S: Madd, const R: usize, const W: usize>(
+    simd: S,
+    left: Block<'_>,
+    vectors: &[[S::Words; 2]],
+    dots: &mut Dots,
+) {
     let (steps, bytes) = (left.rows.div_ceil(R), size_of_val(vectors));
     for (number, first) in (0..left.rows).step_by(R).enumerate() {
         // With few rows memory sets the pace, so every step fetches its share of the next panel.
@@ -113,10 +154,10 @@ fn in_steps<S: Madd, const R: usize>(simd: S, left: Block<'_>, vectors: &[[S::Wo
             Ahead { start: AHEAD, pace: QUAD_BYTES }
         };
         match left.rows - first {
-            1 => step::<S, 1>(simd, left, first, vectors, ahead, dots),
-            2 => step::<S, 2>(simd, left, first, vectors, ahead, dots),
-            3 => step::<S, 3>(simd, left, first, vectors, ahead, dots),
-            _ => step::<S, R>(simd, left, first, vectors, ahead, dots),
+            1 => step::<S, 1, W>(simd, left, first, vectors, ahead, dots),
+            2 => step::<S, 2, W>(simd, left, first, vectors, ahead, dots),
+            3 => step::<S, 3, W>(simd, left, first, vectors, ahead, dots),
+            _ => step::<S, R, W>(simd, left, first, vectors, ahead, dots),
         }
     }
 }
@@ -128,10 +169,10 @@ struct Ahead {
     pace: usize,
 }
 
-/// `R` rows from `first` on, with two vectors of the panel at a time. Rows after the last are the block's padding.
+/// `R` rows from `first` on, with two vectors of `W` words of the panel at a time. Rows after the last are the block's padding.
 #[inline(always)]
 #[expect(clippy::needless_range_loop, reason = "indices of registers")]
-fn step<S: Madd, const R: usize>(
+fn step<S: Madd, const R: usize, const W: usize>(
     simd: S,
     left: Block<'_>,
     first: usize,
@@ -140,23 +181,34 @@ fn step<S: Madd, const R: usize>(
     dots: &mut Dots,
 ) {
     let parts = SIDE / (2 * S::LANES);
-    let rows = left.words::<R>(first, vectors.len() / parts);
+    let steps = vectors.chunks_exact(W * parts);
+    let mut rows: [&[[i32; W]]; R] = [&[]; R];
+    for (row, words) in rows.iter_mut().zip(left.words::<R>(first, vectors.len() / parts)) {
+        *row = &words.as_chunks().0[..steps.len()];
+    }
     for part in 0..parts {
         let mut sums = [[S::Words::zeroed(); 2]; R];
         for r in 0..R {
             sums[r] = [load::<S>(&left.starts[first + r], 0); 2];
         }
         let mut wanted = ahead.start + part * ahead.pace / 2;
-        for (q, quad) in vectors.chunks_exact(parts).enumerate() {
-            let panel = quad[part];
-            prefetch(&vectors[0], wanted);
-            if S::LANES == 16 {
-                prefetch(&vectors[0], wanted + ahead.pace / 2);
+        for (q, quads) in (0..steps.len()).zip(steps.clone()) {
+            let mut panel = [[S::Words::zeroed(); 2]; W];
+            for w in 0..W {
+                panel[w] = quads[w * parts + part];
+                prefetch(&vectors[0], wanted);
+                if S::LANES == 16 {
+                    prefetch(&vectors[0], wanted + ahead.pace / 2);
+                }
+                wanted += ahead.pace;
             }
-            wanted += ahead.pace;
             for r in 0..R {
                 for v in 0..2 {
-                    sums[r][v] = simd.dot4(sums[r][v], panel[v], rows[r][q]);
+                    let mut pairs = simd.pairs(panel[0][v], rows[r][q][0]);
+                    for w in 1..W {
+                        pairs = simd.add_pairs(pairs, simd.pairs(panel[w][v], rows[r][q][w]));
+                    }
+                    sums[r][v] = simd.add_halves(sums[r][v], pairs);
                 }
             }
         }
