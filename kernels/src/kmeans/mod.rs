@@ -28,7 +28,7 @@ pub(crate) use nearest::{nearest, quick_squared_distance};
 pub use options::{KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows};
 #[cfg(feature = "gpu")]
 pub(crate) use seeding::trials;
-pub(crate) use seeding::{BLOCK, TASK, Weight, potentials, seed_rows};
+pub(crate) use seeding::{BLOCK, TASK, Weight, potential, potentials, seed_rows};
 pub(crate) use sparse::SparsePoints;
 
 use crate::types::Watch;
@@ -78,7 +78,7 @@ pub(crate) trait Points {
     );
 
     /// [`distances`](Self::distances) for a caller that keeps only the candidate with the least total of `sums`. One
-    /// that provably has a greater total may be given infinite distances.
+    /// that provably has a greater total may be given infinite sums and no distances.
     fn distances_of_best(
         &self,
         candidates: &[usize],

@@ -98,18 +98,24 @@ pub(crate) fn trials(k: usize) -> usize {
 /// The sum of D² over the rows of one task, should a candidate be chosen: Σ of the lesser of `nearest` and the
 /// candidate's `distances`. Rows are added lane by lane, then lanes in ascending order.
 #[inline(always)] // so that it is compiled for the level of the caller
-pub(crate) fn potentials<W: Weight>(nearest: &[W], distances: &[W], sums: &mut [W::Sum]) {
+pub(crate) fn potential<W: Weight>(nearest: &[W], distances: &[W], trial: usize, trials: usize) -> W::Sum {
     let ((nearest, _), (distances, _)) = (nearest.as_chunks::<BLOCK>(), distances.as_chunks::<BLOCK>());
+    let mut lanes = [W::Sum::default(); BLOCK];
+    for (block, nearest) in nearest.iter().enumerate() {
+        let distances = &distances[block * trials + trial];
+        for lane in 0..BLOCK {
+            lanes[lane] = W::add(lanes[lane], lesser(nearest[lane], distances[lane]));
+        }
+    }
+    lanes.into_iter().fold(W::Sum::default(), W::join)
+}
+
+/// [`potential`] for every candidate.
+#[inline(always)]
+pub(crate) fn potentials<W: Weight>(nearest: &[W], distances: &[W], sums: &mut [W::Sum]) {
     let trials = sums.len();
     for (trial, sum) in sums.iter_mut().enumerate() {
-        let mut lanes = [W::Sum::default(); BLOCK];
-        for (block, nearest) in nearest.iter().enumerate() {
-            let distances = &distances[block * trials + trial];
-            for lane in 0..BLOCK {
-                lanes[lane] = W::add(lanes[lane], lesser(nearest[lane], distances[lane]));
-            }
-        }
-        *sum = lanes.into_iter().fold(W::Sum::default(), W::join);
+        *sum = potential(nearest, distances, trial, trials);
     }
 }
 

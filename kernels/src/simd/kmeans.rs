@@ -19,7 +19,7 @@ use self::assign::Assign;
 use self::seeds::Seeds;
 use super::nearest::{BytePoints, Frame};
 use super::stream::prefetch_lines;
-use super::tile::DIM_LIMIT;
+use super::tile::{DIM_LIMIT, SEVEN_BITS};
 use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, Weight, fit, potentials};
 use crate::platform::isa::Level;
 use crate::types::{DenseView, KernelError, Watch};
@@ -38,6 +38,12 @@ pub(crate) fn kmeans(
 ) -> Result<KMeans, KernelError> {
     let watch = Watch::claim();
     fit(&Rows::pack(level, DensePoints::new(*view, options.metric)?, watch), view.dim(), &options.into(), &[])
+}
+
+/// Seven-bit centroids make the products a fifth faster without VNNI, and leave more rows in doubt. That pays for rows that
+/// are neither short nor very long, if the products take most of the time.
+fn greatest_code(level: Level, dim: usize, products_dominate: bool) -> u8 {
+    if level.lacks_vnni() && products_dominate && (64..=2_048).contains(&dim) { SEVEN_BITS } else { 127 }
 }
 
 pub(crate) struct Rows<'a> {
@@ -101,14 +107,9 @@ impl Points for Rows<'_> {
     }
 
     fn distances_of_best(&self, candidates: &[usize], nearest: &[f32], out: &mut [f32], sums: &mut [f64]) {
-        let trials = candidates.len();
-        if trials == 1 || !Seeds::new(self, candidates).distances_of_best(nearest, out) {
-            return self.distances(candidates, nearest, out, sums);
+        if candidates.len() == 1 || !Seeds::new(self, candidates).distances_of_best(nearest, out, sums) {
+            self.distances(candidates, nearest, out, sums);
         }
-        let tasks = nearest.par_chunks(TASK).zip(out.par_chunks(TASK * trials));
-        tasks.zip(sums.par_chunks_exact_mut(trials)).for_each(|((nearest, distances), sums)| {
-            self.level.dispatch(Potentials { nearest, distances, sums });
-        });
     }
 
     fn assign(&self, centroids: &[f32]) -> Vec<u32> {

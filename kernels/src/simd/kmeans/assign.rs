@@ -4,6 +4,7 @@
 use pulp::{Simd, WithSimd};
 
 use super::float::{AssignPanel, Shortlist, TILE, tiles};
+use super::greatest_code;
 use crate::kmeans::{BLOCK, DensePoints, nearest};
 use crate::platform::isa::Level;
 use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found, Frame};
@@ -12,6 +13,9 @@ use crate::simd::tile::{DIM_LIMIT, SIDE};
 
 /// With this many candidates, and at least a third of the centroids, comparing a row with all of them is cheaper.
 const MANY: usize = 16;
+
+/// From this many centroids on, their products take most of the time of a round.
+const MANY_CENTROIDS: usize = 128;
 
 /// The centroids of one round.
 pub(super) struct Assign<'a> {
@@ -32,13 +36,14 @@ impl<'a> Assign<'a> {
         centroids: &'a [f32],
     ) -> Self {
         let rows = || centroids.chunks_exact(points.dim());
+        let most = greatest_code(level, points.dim(), rows().len() >= MANY_CENTROIDS);
         Self {
             level,
             points,
             centroids,
             scaled: centroids.iter().map(|&c| points.scaled(c)).collect(),
             tiles: tiles(points, rows()),
-            bytes: (points.dim() < DIM_LIMIT).then(|| ByteCentroids::round(frame, true, rows())),
+            bytes: (points.dim() < DIM_LIMIT).then(|| ByteCentroids::round_up_to(most, frame, true, rows())),
         }
     }
 

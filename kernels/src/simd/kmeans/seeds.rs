@@ -6,8 +6,9 @@ use std::ops::Range;
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use super::Rows;
-use crate::kmeans::{BLOCK, DensePoints, TASK};
+use super::{Rows, greatest_code};
+use crate::kmeans::{BLOCK, DensePoints, TASK, potential};
+use crate::platform::isa::compiled_for;
 use crate::simd::lanes::{DEPTH, Pairs, Parts, ROWS, transposed};
 use crate::simd::nearest::{ByteCentroids, BytePoints, Gain, perhaps_gains, perhaps_nearer};
 use crate::simd::stream::prefetch;
@@ -17,6 +18,8 @@ const LINES: usize = 16;
 /// Values of a cache line.
 const LINE: usize = 16;
 
+/// With so many candidates there are over 400 seeds, and each comes near few rows.
+const MANY_TRIALS: usize = 8;
 /// The share of the sum of D² by which a candidate must be behind to lose. An f64 sum of at most 2³² terms that are not
 /// negative is off by less than 2⁻²¹ of itself, and four such sums are compared.
 const MARGIN: f64 = 1.0 / (1 << 19) as f64;
@@ -34,25 +37,26 @@ pub(super) struct Seeds<'a> {
 impl<'a> Seeds<'a> {
     pub(super) fn new(rows: &'a Rows<'a>, candidates: &'a [usize]) -> Self {
         let centroids = || candidates.iter().map(|&row| rows.points.row(row));
-        let bytes = (!rows.bytes.is_empty()).then(|| ByteCentroids::round(&rows.frame, true, centroids()));
+        let most = greatest_code(rows.level, rows.points.dim(), candidates.len() >= MANY_TRIALS);
+        let bytes = (!rows.bytes.is_empty())
+            .then(|| ByteCentroids::round_up_to(most, &rows.frame, true, centroids()));
         let scaled = centroids().flatten().map(|&c| rows.points.scaled(c)).collect();
         Self { rows, trials: candidates.len(), scaled, bytes }
     }
 
-    /// Fills `out` for the candidates that may take the most off the sum of `nearest`, and leaves the others' distances
+    /// Fills `out` and `sums` for the candidates that may take the most off the sum of the D² so far, and makes the others' sums
     /// infinite. Returns `false`, and fills nothing, where the rows have no bytes.
     ///
     /// Candidates are computed in descending order of their bounds, until a bound is below a gain that is known.
-    pub(super) fn distances_of_best(&self, nearest: &[f32], out: &mut [f32]) -> bool {
+    pub(super) fn distances_of_best(&self, padded: &[f32], out: &mut [f32], sums: &mut [f64]) -> bool {
         let (Some(bytes), Rows { level, bytes: points, .. }) = (&self.bytes, self.rows) else { return false };
         let (trials, to_frame) = (self.trials, DensePoints::unscaled_square());
-        let nearest = &nearest[..self.rows.points.rows()];
-        let bound = |((nearest, points), out): ((&[f32], &BytePoints), &mut [f32])| {
-            out.fill(f32::INFINITY);
+        let nearest = &padded[..self.rows.points.rows()];
+        let bound = |(nearest, points): (&[f32], &BytePoints)| {
             let squares: Vec<f32> = nearest.iter().map(|&square| square * to_frame).collect();
             (perhaps_gains(*level, points, bytes, &squares), sum(nearest))
         };
-        let tasks = nearest.par_chunks(TASK).zip(points).zip(out.par_chunks_mut(TASK * trials));
+        let tasks = nearest.par_chunks(TASK).zip(points);
         let (gains, totals): (Vec<Vec<Gain>>, Vec<f64>) = tasks.map(bound).unzip();
         let margin = MARGIN * totals.iter().sum::<f64>();
         let most =
@@ -60,21 +64,32 @@ impl<'a> Seeds<'a> {
         let mut order: Vec<(usize, f64)> = (0..trials).map(|trial| (trial, most(trial))).collect();
         order.sort_by(|a, b| b.1.total_cmp(&a.1));
         let mut best = 0.0f64;
+        sums.fill(f64::INFINITY);
         for (trial, most) in order {
             // A bound that is no number rules nothing out.
             if most + margin < best {
                 continue;
             }
-            let gain = |(task, (out, gains)): (usize, (&mut [f32], &Vec<Gain>))| {
-                let near: Vec<_> = gains[trial].rows.iter().map(|&row| (row, trial as u32)).collect();
+            let tasks = padded.par_chunks(TASK).zip(out.par_chunks_mut(TASK * trials));
+            let tasks = tasks.zip(sums.par_chunks_exact_mut(trials)).enumerate();
+            let gains = tasks.map(|(task, ((nearest, out), sums))| {
+                let near: Vec<_> = gains[task][trial].rows.iter().map(|&row| (row, trial as u32)).collect();
+                out.as_chunks_mut().0[trial..]
+                    .iter_mut()
+                    .step_by(trials)
+                    .for_each(|block| *block = [f32::INFINITY; BLOCK]);
                 level.dispatch(Exact { seeds: self, first: task * TASK, near: &near, out: &mut *out });
+                sums[trial] = compiled_for(
+                    Some(*level),
+                    #[inline(always)]
+                    || potential(nearest, out, trial, trials),
+                );
                 let gain = |pair: &(u32, u32)| {
-                    let before = nearest[task * TASK + pair.0 as usize];
-                    (f64::from(before) - f64::from(out[slot(pair, trials)])).max(0.0)
+                    f64::from(nearest[pair.0 as usize]) - f64::from(out[slot(pair, trials)])
                 };
-                near.iter().map(gain).sum::<f64>()
-            };
-            best = best.max(out.par_chunks_mut(TASK * trials).zip(&gains).enumerate().map(gain).sum());
+                near.iter().map(|pair| gain(pair).max(0.0)).sum::<f64>()
+            });
+            best = best.max(gains.sum());
         }
         true
     }

@@ -7,6 +7,9 @@ use crate::simd::tile::{ByteRows, SIDE};
 /// Covers the roundings of a bound's own computation.
 const RAISE: f64 = 1.0 + 1.0 / (1 << 20) as f64;
 
+/// Adding it rounds to an integer, without the call that `round_ties_even` is before SSE4.1.
+const ROUNDER: f64 = (3_u64 << 51) as f64;
+
 /// Centroids, as the rows of a product.
 #[derive(Debug)]
 pub(crate) struct ByteCentroids {
@@ -84,6 +87,17 @@ impl ByteCentroids {
         euclidean: bool,
         centroids: impl ExactSizeIterator<Item = &'a [f32]>,
     ) -> Self {
+        Self::round_up_to(127, frame, euclidean, centroids)
+    }
+
+    /// The same with codes of at most this magnitude.
+    pub(crate) fn round_up_to<'a>(
+        most: u8,
+        frame: &Frame,
+        euclidean: bool,
+        centroids: impl ExactSizeIterator<Item = &'a [f32]>,
+    ) -> Self {
+        let most = f64::from(most);
         let dim = frame.centre().len();
         let sigma = frame.sigma();
         let padding = Centroid { offset: f32::NEG_INFINITY, ..Centroid::default() };
@@ -101,11 +115,11 @@ impl ByteCentroids {
                 (rounded.centroids[id], rounded.worst.fixed) = (Centroid::default(), f32::INFINITY);
                 continue;
             }
-            let scale = (greatest / 127.0) as f32;
+            let scale = (greatest / most) as f32;
             let inverse = if scale > 1e-30 { 1.0 / f64::from(scale) } else { 0.0 };
             let (mut square, mut lost) = (0.0, 0.0);
             for (code, a) in codes.iter_mut().zip(components) {
-                let nearest = (a * inverse).round_ties_even().clamp(-127.0, 127.0);
+                let nearest = ((a * inverse).clamp(-most, most) + ROUNDER) - ROUNDER;
                 *code = nearest as i8;
                 let rest = a - nearest * f64::from(scale);
                 square += a * a;
