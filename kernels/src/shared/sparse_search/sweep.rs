@@ -80,8 +80,8 @@ impl ByteColumn {
     }
 }
 
-/// Whether a search may use this filter. It needs a floor that the greatest cosines give: no threshold, which lets the
-/// other filter skip more; most rows allowed; and for dot products, rows of similar norms.
+/// Whether a search may use this filter. It needs a floor that a threshold or the greatest cosines give: most rows allowed,
+/// and for dot products, rows of similar norms.
 pub(super) fn suits(corpus: &SparseCorpus<'_>, goal: Goal<'_>) -> bool {
     let rows = corpus.rows().rows();
     let is_like_cosine = match goal.metric {
@@ -93,9 +93,30 @@ pub(super) fn suits(corpus: &SparseCorpus<'_>, goal: Goal<'_>) -> bool {
         (0..rows.div_ceil(32)).map(|word| mask.word(word).count_ones() as usize).sum()
     };
     is_like_cosine
-        && goal.threshold.is_none()
-        && (MIN_K..=rows / BLOCK / 2).contains(&goal.k)
+        && goal.k >= MIN_K
+        && (goal.threshold.is_some() || leaders(rows, goal.k) > 0)
         && goal.only.is_none_or(|mask| allowed(mask) >= rows / 2)
+}
+
+/// The blocks whose peaks set a floor: `k`, unless there are too few.
+const fn leaders(rows: usize, k: usize) -> usize {
+    if k <= rows / BLOCK / 2 { k } else { 0 }
+}
+
+/// The postings of a query, without those of the longest lists that this floor lets the other filter skip.
+fn needed_postings(corpus: &SparseCorpus<'_>, query: Row<'_>, bounds: &Bounds<'_>, floor: f64) -> usize {
+    let lists = query.0.iter().zip(query.1).map(|(&column, &value)| (corpus.list(column).len(), value));
+    let mut spare = bounds.budget(floor) / 4.0;
+    if spare <= 0.0 {
+        return lists.map(|list| list.0).sum();
+    }
+    let mut lists: Vec<_> = lists.collect();
+    lists.sort_unstable_by_key(|list| Reverse(list.0));
+    let is_skipped = |list: &&(usize, f32)| {
+        spare -= bounds.weight(list.1);
+        spare >= 0.0
+    };
+    lists.iter().skip_while(is_skipped).map(|list| list.0).sum()
 }
 
 /// The memory of one thread, allocated by its first sweep.
@@ -107,7 +128,7 @@ pub(super) struct Sweep {
 }
 
 impl Sweep {
-    /// Rows that include the `k` nearest, for a goal that [`suits`]. `None` if the other filter should find them.
+    /// Rows that include the wanted ones, for a goal that [`suits`]. `None` if the other filter should find them.
     pub(super) fn candidates(
         &mut self,
         level: Option<Level>,
@@ -116,19 +137,26 @@ impl Sweep {
         goal: Goal<'_>,
     ) -> Option<Vec<u32>> {
         let rows = corpus.rows().rows();
-        let postings: usize = query.0.iter().map(|&column| corpus.list(column).len()).sum();
-        if query.0.len() > MAX_LISTS || postings < least_postings(rows, goal.k).max(4 * goal.k) {
+        if query.0.len() > MAX_LISTS {
             return None;
         }
-        let bounds = Bounds::new(corpus, query, goal.metric);
+        let (bounds, leaders) = (Bounds::new(corpus, query, goal.metric), leaders(rows, goal.k));
+        let floor = bounds.floor(goal.threshold);
+        if needed_postings(corpus, query, &bounds, floor) < least_postings(rows, goal.k).max(4 * leaders)
+            || leaders == 0 && bounds.least_sum(floor) <= 0
+        {
+            return None;
+        }
         let (below, above) = self.add(level, corpus, query, bounds.norm);
         // A row with a lower sum cannot reach the floor.
         let least_sum = |floor| (bounds.least_sum(floor) >> DROPPED_BITS) - above;
-        let mut shortlist = Shortlist::new(goal.k, f64::NEG_INFINITY);
+        let mut shortlist = Shortlist::new(goal.k, floor);
         // The k blocks with the greatest sums come first: their peaks set nearly the final floor.
-        let kth = *self.peaks.select_nth_unstable_by_key(goal.k - 1, |&peak| Reverse(peak)).1 >> 32;
-        let (mut floor, mut least) = (shortlist.floor, 1);
-        let leading = self.peaks[..goal.k].iter().map(|&peak| (peak, kth.max(1)..i64::MAX));
+        let kth = leaders.checked_sub(1).map_or(i16::MAX.into(), |last| {
+            *self.peaks.select_nth_unstable_by_key(last, |&peak| Reverse(peak)).1 >> 32
+        });
+        let (mut floor, mut least) = (floor, least_sum(floor).max(1));
+        let leading = self.peaks[..leaders].iter().map(|&peak| (peak, kth.max(1)..i64::MAX));
         for (turn, (peak, wanted)) in
             leading.chain(self.peaks.iter().map(|&peak| (peak, 1..kth + 1))).enumerate()
         {
@@ -136,7 +164,7 @@ impl Sweep {
                 continue;
             }
             // In their second turn, the leading blocks offer only what they did not in their first.
-            let end = wanted.end - i64::from((goal.k..2 * goal.k).contains(&turn));
+            let end = wanted.end - i64::from((leaders..2 * leaders).contains(&turn));
             let (block, from) = (peak as u32 as usize, wanted.start.max(least) as i16);
             for (part, sums) in self.sums[block].as_chunks::<8>().0.iter().enumerate() {
                 if sums.iter().fold(false, |any, &sum| any | (sum >= from)) {
@@ -149,7 +177,7 @@ impl Sweep {
                     }
                 }
             }
-            if turn + 1 == goal.k {
+            if turn + 1 == leaders {
                 shortlist.prune();
             }
             if shortlist.floor > floor {

@@ -68,10 +68,12 @@ fn sweeps_lose_no_row() {
     for factors in [&[1.0][..], &[1.0, -1.0, 0.3], &[1.0, 1.0, 1.0, 1e30, 1e-30]] {
         let rows = text(mask.rows(), factors);
         let corpus = SparseCorpus::new(&rows, &Watch::default()).unwrap();
-        let (mut sweep, mut swept) = (Sweep::default(), 0);
-        for query in 0..42 {
+        let (mut sweep, mut swept) = (Sweep::default(), [0; 2]);
+        for query in 0..84 {
             let (metric, k) = ([SparseMetric::Cosine, SparseMetric::Dot][query % 2], [3, 10, 70][query % 3]);
-            let goal = Goal { metric, k, threshold: None, only: (query % 5 < 2).then_some(&mask) };
+            let threshold = (query >= 42).then(|| ["0.3", "20"][query % 2].parse().unwrap());
+            let k = if query >= 63 { usize::MAX } else { k };
+            let goal = Goal { metric, k, threshold, only: (query % 5 < 2).then_some(&mask) };
             let Some(found) = sweep.candidates(
                 Level::open(crate::CpuLevel::best()).filter(|_| query % 4 < 2),
                 &corpus,
@@ -83,13 +85,13 @@ fn sweeps_lose_no_row() {
             let all: Vec<u32> = (0..rows.rows() as u32).filter(|&row| goal.allows(row)).collect();
             let refiner = SparseRefiner::new(metric, &rows, rows.row(query));
             assert_eq!(
-                refiner.nearest(&found, k, None),
-                refiner.nearest(&all, k, None),
+                refiner.nearest(&found, k, threshold),
+                refiner.nearest(&all, k, threshold),
                 "{factors:?} {query}"
             );
-            swept += 1;
+            swept[usize::from(query >= 63)] += 1;
         }
-        assert!(swept > 8, "{factors:?}: {swept}");
+        assert!(swept[0] > 8 && swept[1] > 0, "{factors:?}: {swept:?}");
     }
 }
 
