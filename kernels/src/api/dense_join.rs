@@ -28,7 +28,7 @@ impl Kernels {
     ///
     /// Agreement: exact, with the scores of [`search_within`](Self::search_within). Cost: O(pairs · dim) at worst. A
     /// tight threshold is several times faster, because a few principal directions then rule out most pairs.
-    /// Distances in up to four dimensions use a [k-d tree](Self::dense_join_uses_tree). Runs on
+    /// Distances and cosines in up to four dimensions use a [k-d tree](Self::dense_join_uses_tree). Runs on
     /// the CPU, and holds at most about two bytes for each component and 200 for each row besides the result.
     ///
     /// ```
@@ -72,11 +72,11 @@ impl Kernels {
         let (start, pairs) = (Instant::now(), pairs.for_metric(metric));
         let flow = self.watched(|watch| {
             if pairs.count() == 0 {
-                return ControlFlow::Continue(());
+                return Ok(ControlFlow::Continue(()));
             }
             watch.begin(pairs.count());
             if self.dense_join_uses_tree(pairs, metric) {
-                return self.join_by_tree(pairs, threshold, sink);
+                return self.join_by_tree(pairs, metric, threshold, sink);
             }
             let prepare = |level| self.install(|| Join::new(level, pairs, metric, threshold, watch));
             let join = Level::open(self.level()).map(prepare);
@@ -98,10 +98,12 @@ impl Kernels {
                 if watch.is_cancelled() {
                     break;
                 }
-                batches.iter().filter(|batch| !batch.is_empty()).try_for_each(|batch| sink(batch))?;
+                if batches.iter().filter(|batch| !batch.is_empty()).any(|batch| sink(batch).is_break()) {
+                    return Ok(ControlFlow::Break(()));
+                }
             }
-            ControlFlow::Continue(())
-        })?;
+            Ok(ControlFlow::Continue(()))
+        })??;
         Ok(self.ran(flow, start))
     }
 
@@ -134,10 +136,11 @@ impl Kernels {
         self.run_watched(|backend, watch| {
             watch.begin(count as u64);
             let (level, mut all) = (Level::open(backend.level()), vec![0.0; count]);
-            // Each strip transposes all right rows, so strips are tall while every thread still gets several.
-            let tall = (pairs.left.rows() / (4 * self.threads())).min(STRIP_VALUES / pairs.left.dim().max(1));
-            let height = TASK_ROWS * (tall / TASK_ROWS).clamp(1, 4);
+            // Each strip transposes all right rows, so strips are tall while threads can still share them evenly.
             let is_mirrored = is_mirrored(pairs);
+            let strips = if is_mirrored { 4 * self.threads() } else { 4 * self.threads() - 3 };
+            let tall = (pairs.left.rows() / strips).min(STRIP_VALUES / pairs.left.dim().max(1));
+            let height = TASK_ROWS * tall.div_ceil(TASK_ROWS).clamp(1, 4);
             let strips = all.par_chunks_mut(height * pairs.right.rows().max(1));
             strips.enumerate().for_each(|(task, scores)| {
                 let first = task * height;

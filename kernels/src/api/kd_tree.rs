@@ -6,15 +6,15 @@ use super::Kernels;
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::run::{BackendKind, Run};
-use crate::shared::kd_tree::TreeSearch;
 use crate::shared::kd_tree::join::{self, TreeJoin};
+use crate::shared::kd_tree::{TreeSearch, cosine};
 use crate::types::{
-    DensePairs, Metric, Neighbor, ScoredPair, SearchRows, SearchSpec, SearchStats, Threshold,
+    DensePairs, KernelError, Metric, Neighbor, ScoredPair, SearchRows, SearchSpec, SearchStats, Threshold,
 };
 
 impl Kernels {
-    /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree: by distance, in up to four dimensions,
-    /// and among enough rows to repay building it. The result is the same either way.
+    /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree: by distance or cosine, in up to four
+    /// dimensions, and among enough rows to repay building it. The result is the same either way.
     #[must_use]
     pub fn dense_join_uses_tree(&self, pairs: DensePairs<'_>, metric: Metric) -> bool {
         self.kind() != BackendKind::Scalar && join::pays(pairs, metric)
@@ -23,11 +23,34 @@ impl Kernels {
     pub(super) fn join_by_tree(
         &self,
         pairs: DensePairs<'_>,
+        metric: Metric,
         threshold: Threshold,
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, KernelError> {
+        if metric == Metric::L2 {
+            return Ok(self.join_by_distance(pairs, threshold, sink));
+        }
+        let right = cosine::units(pairs.right, threshold);
+        let left = (!pairs.triangle).then(|| cosine::units(pairs.left, threshold));
+        let [left, right] =
+            [left.as_ref().unwrap_or(&right), &right].map(|units| pairs.right.view_of(units).into());
+        Ok(self.join_by_distance(
+            DensePairs { left, right, ..pairs },
+            cosine::radius(threshold)?,
+            &mut |close| {
+                let found = self.install(|| cosine::decide(pairs, threshold, close));
+                if found.is_empty() { ControlFlow::Continue(()) } else { sink(&found) }
+            },
+        ))
+    }
+
+    fn join_by_distance(
+        &self,
+        pairs: DensePairs<'_>,
+        radius: Threshold,
+        sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let mut join =
-            self.install(|| TreeJoin::new(Level::open(self.level()), pairs, threshold, &self.watch));
+        let mut join = self.install(|| TreeJoin::new(Level::open(self.level()), pairs, radius, &self.watch));
         while let Some(found) = self.install(|| join.as_mut()?.next_round()) {
             for batch in found.chunks(1 << 16).take_while(|_| !self.watch.is_cancelled()) {
                 sink(batch)?;

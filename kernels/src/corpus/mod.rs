@@ -46,8 +46,8 @@ impl<'a> Corpus<'a> {
     pub(crate) fn pack(level: Level, rows: SearchRows<'a>) -> Self {
         let watch = Watch::claim();
         watch.begin(rows.rows() as u64);
-        let packed =
-            (rows.dim() < DIM_LIMIT).then(|| CodedPanels::pack(level, rows, Picks::all(rows.rows()), &watch));
+        let packed = (rows.dim() < DIM_LIMIT)
+            .then(|| CodedPanels::pack(level, rows, Picks::all(rows.rows()), None, &watch));
         Self::new(rows, packed)
     }
 

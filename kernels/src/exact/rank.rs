@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::{Dyadic, Sum};
-use crate::types::{Goal, Metric, Neighbor, SearchRows, Threshold};
+use crate::types::{Goal, Metric, Neighbor, ScoredPair, SearchRows, Threshold};
 
 /// Unit roundoff of f64.
 const U: f64 = f64::EPSILON / 2.0;
@@ -150,7 +150,7 @@ impl<'a> Refiner<'a> {
                 order.select_nth_unstable_by(k, |a, b| nearer(a, b));
                 order.truncate(k);
             }
-            None => self.sort_by_score(&mut order),
+            None => order = self.sort_by_score(&order),
         }
         // The stable sort takes linear time where the rounded scores already gave the exact order.
         order.sort_by(|a, b| nearer(a, b));
@@ -158,13 +158,29 @@ impl<'a> Refiner<'a> {
         order.iter().map(|c| Neighbor { row: c.row, score: self.score(c, threshold) }).collect()
     }
 
-    /// Sorts by the rounded scores, nearest first, ties by the lower row.
-    fn sort_by_score(&self, candidates: &mut [&Candidate]) {
+    /// The candidates that are within the threshold, in their order, as pairs with the row `left`.
+    pub(crate) fn pairs_within(
+        &self,
+        left: u32,
+        candidates: impl IntoIterator<Item = Candidate>,
+        threshold: Threshold,
+    ) -> impl Iterator<Item = ScoredPair> {
+        let within = candidates.into_iter().filter(move |candidate| self.is_within(candidate, threshold));
+        within.map(move |c| ScoredPair { left, right: c.row, score: self.score(&c, Some(threshold)) })
+    }
+
+    /// Sorts by the leading bits of the rounded scores, nearest first. Ties keep their order.
+    fn sort_by_score<'c>(&self, candidates: &[&'c Candidate]) -> Vec<&'c Candidate> {
         let sign = if self.metric == Metric::L2 { 1.0 } else { -1.0 };
-        candidates.sort_by_cached_key(|candidate| {
+        // Plain integers sort fastest, so the place takes the low bits.
+        let places = candidates.len().next_power_of_two().cast_signed() as i64 - 1;
+        let key = |(place, candidate): (i64, &&Candidate)| {
             let bits = (sign * candidate.key.value).to_bits().cast_signed();
-            (bits ^ ((bits >> 63) & i64::MAX), candidate.row)
-        });
+            (bits ^ ((bits >> 63) & i64::MAX)) & !places | place
+        };
+        let mut keys: Vec<i64> = (0..).zip(candidates).map(key).collect();
+        keys.sort_unstable();
+        keys.into_iter().map(|key| candidates[(key & places) as usize]).collect()
     }
 
     /// Rows that have needed big integers so far.
@@ -295,15 +311,11 @@ impl<'a> Refiner<'a> {
 /// The cosine that a search returns, from a dot product and two squared norms: 0 if a vector is zero, 1 for equal ones.
 #[inline(always)]
 pub(crate) fn cosine_score(dot: f64, a: f64, b: f64) -> f64 {
+    // Rounding can step over ±1; the true value cannot. No branch is taken, so that loops over this vectorise.
+    let cosine = (dot / (a.sqrt() * b.sqrt())).clamp(-1.0, 1.0);
+    let cosine = if (dot == a) & (dot == b) { 1.0 } else { cosine };
     // A sum of squares is zero only if every square is.
-    if a == 0.0 || b == 0.0 {
-        0.0
-    } else if dot == a && dot == b {
-        1.0
-    } else {
-        // Rounding can step over ±1; the true value cannot.
-        (dot / (a.sqrt() * b.sqrt())).clamp(-1.0, 1.0)
-    }
+    if (a == 0.0) | (b == 0.0) { 0.0 } else { cosine }
 }
 
 /// The cosine with the bound that follows from the measured errors.

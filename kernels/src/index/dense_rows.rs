@@ -71,10 +71,7 @@ impl Dense {
     /// The greatest magnitude of any component.
     pub(super) fn greatest_magnitude(&self) -> f32 {
         self.with_dependent(|storage, derived| {
-            // Magnitudes order as their bits do; integers compare faster.
-            let of_row = |row: &[f32]| row.iter().fold(0, |greatest, x| x.abs().to_bits().max(greatest));
-            let greatest = || f32::from_bits(storage.view().iter().map(of_row).max().unwrap_or(0));
-            *derived.greatest_magnitude.get_or_init(greatest)
+            *derived.greatest_magnitude.get_or_init(|| SearchRows::from(storage.view()).greatest_magnitude())
         })
     }
 

@@ -1,43 +1,33 @@
 //! Joins the results of an index's segments for one query, in exact order.
 
 use super::{Hit, Index};
+use crate::exact::ScoreError;
 use crate::scalar;
 use crate::types::{DenseView, Metric, SearchSpec};
 
 /// One query, and how far the scores of its results can be from the exact ones.
-///
-/// # Error bound
-/// With u = 2⁻⁵³ and γ = 2(dim + 8)u, `Refiner::scored` shows that a cosine is off by at most γ + 4u, a distance by less
-/// than γ/2 of itself, and a dot product by γ/2 · Σ|qᵢxᵢ| ≤ γ/2 · ‖q‖₁ · max|xᵢ|. The bounds here are twice these or more,
-/// which covers their own rounding. They hold for clamped scores too: such a score is that of a nearer row, so the exact
-/// value lies between its own rounded score and the nearer row's exact one.
 pub(super) struct Merge<'a> {
     index: &'a Index,
     query: &'a [f32],
     spec: SearchSpec<'a>,
-    absolute: f64,
-    relative: f64,
+    error: ScoreError,
 }
 
 impl<'a> Merge<'a> {
     pub(super) fn new(index: &'a Index, query: &'a [f32], spec: SearchSpec<'a>) -> Self {
-        let slack = 2.0 * (query.len() + 12) as f64 * f64::EPSILON;
-        let (absolute, relative) = match spec.metric {
-            Metric::Cosine => (slack, 0.0),
-            Metric::L2 => (0.0, slack),
-            Metric::Dot => {
-                let segments = index.segments.list.iter();
-                let greatest = segments.map(|segment| segment.rows.greatest_magnitude()).fold(0.0, f32::max);
-                (slack * f64::from(greatest) * query.iter().map(|x| f64::from(x.abs())).sum::<f64>(), 0.0)
-            }
-        };
-        Self { index, query, spec, absolute, relative }
+        let segments = index.segments.list.iter();
+        let greatest = || segments.map(|segment| segment.rows.greatest_magnitude()).fold(0.0, f32::max);
+        Self { index, query, spec, error: ScoreError::new(spec.metric, query, greatest) }
     }
 
     /// A score that every row reaches that can still join `hits`; `None` while the list has room.
     pub(super) fn limit(&self, hits: &[Hit]) -> Option<f64> {
         let last = hits.last().filter(|_| Some(hits.len()) == self.spec.goal.k)?.score;
-        Some(if self.spec.metric == Metric::L2 { last + self.error(last) } else { last - self.error(last) })
+        Some(if self.spec.metric == Metric::L2 {
+            last + self.error.of(last)
+        } else {
+            last - self.error.of(last)
+        })
     }
 
     /// The wanted ones of two lists that are in exact order.
@@ -54,9 +44,8 @@ impl<'a> Merge<'a> {
             (i, j) = (i + usize::from(is_left), j + usize::from(!is_left));
         }
         let k = self.spec.goal.k.unwrap_or(usize::MAX);
-        let are_close = |a: f64, b: f64| (a - b).abs() <= self.error(a) + self.error(b);
         let mut joined = Vec::with_capacity(all.len());
-        for stretch in all.chunk_by(|a, b| are_close(a.0.score, b.0.score)) {
+        for stretch in all.chunk_by(|a, b| self.error.are_close(a.0.score, b.0.score)) {
             if joined.len() >= k {
                 break;
             }
@@ -69,10 +58,6 @@ impl<'a> Merge<'a> {
         joined.truncate(k);
         self.spec.metric.clamp_scores(joined.iter_mut().map(|hit| &mut hit.score));
         joined
-    }
-
-    fn error(&self, score: f64) -> f64 {
-        self.absolute + self.relative * score
     }
 
     /// Puts hits in exact order, ties by the lower id.

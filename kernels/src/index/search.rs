@@ -41,7 +41,7 @@ impl Index {
         wanted: Wanted,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
-        self.search_masked(kernels, queries.into(), spec, |segment| segment.mask(&mut None))
+        self.search_masked(kernels, queries.into(), spec, Segment::live)
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row.
@@ -69,7 +69,9 @@ impl Index {
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
-        self.search_masked(kernels, queries.into(), spec, |segment| segment.mask(&mut Some(&mut filter)))
+        self.search_masked(kernels, queries.into(), spec, |segment| {
+            Some(Cow::Owned(segment.passing(&mut filter)))
+        })
     }
 
     /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be absent.
@@ -100,7 +102,7 @@ impl Index {
         self.search_masked(kernels, queries.into(), SearchSpec::new(metric, k, threshold), |segment| {
             match only {
                 Some(ids) => Some(Cow::Owned(segment.mask_of(ids))),
-                None => segment.mask(&mut None),
+                None => segment.live(),
             }
         })
     }

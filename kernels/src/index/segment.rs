@@ -18,9 +18,6 @@ pub(super) trait Rows: 'static {
     fn shorten<'short, 'long: 'short>(row: Self::Row<'long>) -> Self::Row<'short>;
 }
 
-/// Which ids a search may return, if not all.
-pub(super) type Filter<'a> = Option<&'a mut dyn FnMut(u64) -> bool>;
-
 /// Rows in ascending order of id, so that a search's tie order (lower row) is the index's (lower id).
 pub(super) struct Segment<R> {
     ids: Vec<u64>,
@@ -83,14 +80,14 @@ impl<R: Rows> Segment<R> {
         mask
     }
 
-    /// The rows that a search may return: the live ones that pass the filter. `None` for all stored rows.
-    pub(super) fn mask(&self, filter: &mut Filter<'_>) -> Option<Cow<'_, RowMask>> {
-        let Some(passes) = filter else {
-            return (self.live_rows < self.ids.len()).then_some(Cow::Borrowed(&self.live));
-        };
-        Some(Cow::Owned(RowMask::from_fn(self.ids.len(), |row| {
-            self.live.allows(row) && passes(self.ids[row])
-        })))
+    /// The live rows; `None` if they are all stored rows.
+    pub(super) fn live(&self) -> Option<Cow<'_, RowMask>> {
+        (self.live_rows < self.ids.len()).then_some(Cow::Borrowed(&self.live))
+    }
+
+    /// The live rows whose ids pass a filter, which sees no others.
+    pub(super) fn passing(&self, passes: &mut impl FnMut(u64) -> bool) -> RowMask {
+        self.live.filtered(&self.ids, |&id| passes(id))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::exact::Refiner;
-use crate::types::{DensePairs, Goal, Metric, Neighbor, ScoredPair, Threshold, Watch};
+use crate::types::{DensePairs, Metric, ScoredPair, Threshold, Watch};
 
 /// The pairs within the threshold that have one of these left rows, in ascending order.
 pub(crate) fn pairs_of(
@@ -18,19 +18,8 @@ pub(crate) fn pairs_of(
     for left in rows.take_while(|_| !watch.is_cancelled()) {
         let refiner = Refiner::new(metric, pairs.right, pairs.left.row(left, &mut left_room));
         let partners = (pairs.first_partner(left)..pairs.right.rows()).take_while(|_| !watch.is_cancelled());
-        let candidates = partners.map(|right| refiner.candidate(right as u32, &mut right_room)).collect();
-        let goal = Goal { k: None, threshold: Some(threshold) };
-        found.extend(in_row_order(left, refiner.nearest(candidates, goal)));
+        let candidates = partners.map(|right| refiner.candidate(right as u32, &mut right_room));
+        found.extend(refiner.pairs_within(left as u32, candidates, threshold));
     }
     found
-}
-
-/// The neighbours of a left row as pairs, in ascending order.
-pub(crate) fn in_row_order(left: usize, mut neighbors: Vec<Neighbor>) -> impl Iterator<Item = ScoredPair> {
-    neighbors.sort_unstable_by_key(|neighbor| neighbor.row);
-    neighbors.into_iter().map(move |Neighbor { row, score }| ScoredPair {
-        left: left as u32,
-        right: row,
-        score,
-    })
 }

@@ -32,9 +32,14 @@ pub(crate) struct Strip<'a> {
 
 /// Computes the dot products, or squared distances, of a group of left rows with each lane of a panel.
 pub(crate) trait GroupSums {
-    /// The group is `[dimension][row]`, the panel `[band][dimension][lane]`. Must be `#[inline(always)]`, so that it is compiled for the level.
-    fn sums<const IS_L2: bool>(&self, group: &[[f64; GROUP]], panel: &[[f64; BAND]])
-    -> [[f64; LANES]; GROUP];
+    /// The group is `[dimension][row]`, the panel `[band][dimension][lane]`. Only the first `lanes` are needed. Must be
+    /// `#[inline(always)]`, so that it is compiled for the level.
+    fn sums<const IS_L2: bool>(
+        &self,
+        group: &[[f64; GROUP]],
+        panel: &[[f64; BAND]],
+        lanes: usize,
+    ) -> [[f64; LANES]; GROUP];
 }
 
 struct RowByRow;
@@ -45,6 +50,7 @@ impl GroupSums for RowByRow {
         &self,
         group: &[[f64; GROUP]],
         panel: &[[f64; BAND]],
+        _: usize,
     ) -> [[f64; LANES]; GROUP] {
         std::array::from_fn(|row| sums::<IS_L2>(group, row, panel))
     }
@@ -61,15 +67,12 @@ impl Strip<'_> {
         let (dim, width) = (right.dim(), right.rows());
         let height = scores.len() / width;
         let (mut groups, mut squares) = (vec![[0.0; GROUP]; height.div_ceil(GROUP) * dim], Vec::new());
-        let mut room = left.room();
-        for row in 0..height {
-            let values = left.row(first + row, &mut room);
-            squares.push(square(values));
-            for (column, &value) in groups[row / GROUP * dim..].iter_mut().zip(values) {
-                column[row % GROUP] = f64::from(value);
-            }
+        let mut rooms = [(); GROUP].map(|()| left.room());
+        for (number, start) in (first..first + height).step_by(GROUP).enumerate() {
+            squares.extend(side_by_side(left, start, &mut rooms, &mut groups[number * dim..][..dim]));
         }
-        let (mut panel, mut room) = (AlignedBuf::<f64>::zeroed(LANES * dim), right.room());
+        let (mut panel, mut rooms) =
+            (AlignedBuf::<f64>::zeroed(LANES * dim), [(); BAND].map(|()| right.room()));
         let panel = panel.as_chunks_mut::<BAND>().0;
         watch.advance((height * first_right) as u64);
         for start in (first_right..width).step_by(LANES) {
@@ -77,35 +80,35 @@ impl Strip<'_> {
                 return;
             }
             let (lanes, mut lane_squares) = (LANES.min(width - start), [0.0; LANES]);
-            for lane in 0..lanes {
-                for (column, &value) in
-                    panel[lane / BAND * dim..].iter_mut().zip(right.row(start + lane, &mut room))
-                {
-                    column[lane % BAND] = f64::from(value);
-                }
-            }
-            for at in 0..if metric == Metric::Cosine { dim } else { 0 } {
-                for (band, sums) in lane_squares.as_chunks_mut::<BAND>().0.iter_mut().enumerate() {
-                    for (sum, value) in sums.iter_mut().zip(panel[band * dim + at]) {
-                        *sum += value * value;
-                    }
-                }
+            for (band, squares) in
+                lane_squares.as_chunks_mut().0.iter_mut().enumerate().take(lanes.div_ceil(BAND))
+            {
+                *squares =
+                    side_by_side(right, start + band * BAND, &mut rooms, &mut panel[band * dim..][..dim]);
             }
             for (number, scores) in scores.chunks_mut(GROUP * width).enumerate() {
                 let (group, rows) = (&groups[number * dim..][..dim], GROUP.min(height - number * GROUP));
                 let sums = match metric {
-                    Metric::L2 => some_sums::<true>(&kernel, group, rows, panel),
-                    Metric::Dot | Metric::Cosine => some_sums::<false>(&kernel, group, rows, panel),
+                    Metric::L2 => some_sums::<true>(&kernel, group, (rows, lanes), panel),
+                    Metric::Dot | Metric::Cosine => some_sums::<false>(&kernel, group, (rows, lanes), panel),
                 };
                 for (row, sums) in sums.iter().enumerate().take(rows) {
                     let square = squares[number * GROUP + row];
-                    for (lane, score) in scores[row * width + start..][..lanes].iter_mut().enumerate() {
-                        *score = match metric {
-                            Metric::Dot => sums[lane],
-                            Metric::Cosine => cosine_score(sums[lane], square, lane_squares[lane]),
-                            Metric::L2 => sums[lane].sqrt(),
-                        };
+                    let mut sums = *sums;
+                    match metric {
+                        Metric::Dot => {}
+                        Metric::Cosine => {
+                            for (sum, other) in sums.iter_mut().zip(lane_squares) {
+                                *sum = cosine_score(*sum, square, other);
+                            }
+                        }
+                        Metric::L2 => {
+                            for sum in &mut sums {
+                                *sum = sum.sqrt();
+                            }
+                        }
                     }
+                    scores[row * width + start..][..lanes].copy_from_slice(&sums[..lanes]);
                 }
             }
             watch.advance((height * lanes) as u64);
@@ -118,11 +121,11 @@ impl Strip<'_> {
 fn some_sums<const IS_L2: bool>(
     kernel: &impl GroupSums,
     group: &[[f64; GROUP]],
-    rows: usize,
+    (rows, lanes): (usize, usize),
     panel: &[[f64; BAND]],
 ) -> [[f64; LANES]; GROUP] {
     if rows == GROUP {
-        return kernel.sums::<IS_L2>(group, panel);
+        return kernel.sums::<IS_L2>(group, panel, lanes);
     }
     let mut all = [[0.0; LANES]; GROUP];
     for (row, all) in all.iter_mut().enumerate().take(rows) {
@@ -146,8 +149,28 @@ fn sums<const IS_L2: bool>(group: &[[f64; GROUP]], row: usize, panel: &[[f64; BA
     sums
 }
 
-fn square(row: &[f32]) -> f64 {
-    row.iter().fold(0.0, |sum, &x| sum + f64::from(x) * f64::from(x))
+/// Writes `N` rows from `first` on as `[dimension][row]`, and returns their squared lengths. Behind the last row it repeats.
+#[inline(always)]
+fn side_by_side<const N: usize>(
+    rows: SearchRows<'_>,
+    first: usize,
+    rooms: &mut [Vec<f32>; N],
+    out: &mut [[f64; N]],
+) -> [f64; N] {
+    let mut values: [&[f32]; N] = [&[]; N];
+    for (lane, room) in rooms.iter_mut().enumerate() {
+        values[lane] = &rows.row((first + lane).min(rows.rows() - 1), room)[..out.len()];
+    }
+    let mut squares = [0.0; N];
+    for at in 0..out.len() {
+        let mut column = [0.0; N];
+        for lane in 0..N {
+            column[lane] = f64::from(values[lane][at]);
+            squares[lane] += column[lane] * column[lane];
+        }
+        out[at] = column;
+    }
+    squares
 }
 
 /// Whether both sides are the same rows, and long enough that copying a score is faster than computing it. No score

@@ -1,8 +1,8 @@
 //! f32 to 16-bit floating point and back in lanes.
 //!
 //! bfloat16 is the upper half of an f32, so it takes integer shifts on every level (the processor's own
-//! conversion takes denormals for zero and would disagree). For f16, AVX-512 converts by itself; other
-//! levels shift the exponent in integers and let one f32 addition or subtraction round or normalise.
+//! conversion takes denormals for zero and would disagree). For f16, x86-64 widens by itself and AVX-512 narrows too; elsewhere
+//! we shift the exponent in integers and let one f32 addition or subtraction round or normalise.
 
 use rayon::prelude::*;
 
@@ -65,7 +65,9 @@ pub(crate) fn widen_block(level: Level, kind: HalfKind, bits: &[u16], out: &mut 
     debug_assert_eq!(bits.len(), out.len());
     #[cfg(target_arch = "x86_64")]
     if let (HalfKind::F16, Some(token)) = (kind, level.avx512()) {
-        return token.vectorize(avx512::Widen { token, bits, out });
+        return token.vectorize(x86::Widen { token, bits, out });
+    } else if kind == HalfKind::F16 && x86::widen_by_f16c(bits, out) {
+        return;
     }
     level.dispatch(Widen { kind, bits, out });
 }
@@ -75,7 +77,7 @@ pub(crate) fn narrow_block(level: Level, kind: HalfKind, values: &[f32], out: &m
     debug_assert_eq!(values.len(), out.len());
     #[cfg(target_arch = "x86_64")]
     if let (HalfKind::F16, Some(token)) = (kind, level.avx512()) {
-        return token.vectorize(avx512::Narrow { token, values, out });
+        return token.vectorize(x86::Narrow { token, values, out });
     }
     level.dispatch(Narrow { kind, values, out });
 }
@@ -94,9 +96,7 @@ impl pulp::WithSimd for Widen<'_> {
         let values = self.out.iter_mut().zip(self.bits);
         match self.kind {
             HalfKind::F16 => values.for_each(|(out, &bits)| *out = widen_f16(bits)),
-            HalfKind::Bf16 => {
-                values.for_each(|(out, &bits)| *out = f32::from_bits(u32::from(bits) << 16));
-            }
+            HalfKind::Bf16 => values.for_each(|(out, &bits)| *out = widen_bf16(bits)),
         }
     }
 }
@@ -143,6 +143,11 @@ pub(super) fn widen_f16(bits: u16) -> f32 {
     f32::from_bits(magnitude | (bits & 0x8000) << 16)
 }
 
+#[inline(always)]
+pub(super) fn widen_bf16(bits: u16) -> f32 {
+    f32::from_bits(u32::from(bits) << 16)
+}
+
 /// The f16 nearest to a finite number, half to even.
 ///
 /// From 2⁻¹⁴ on the fraction loses its 13 low bits: adding 2¹² − 1, and 1 more where the last kept bit is
@@ -172,7 +177,7 @@ fn narrow_bf16(x: f32) -> u16 {
 }
 
 #[cfg(target_arch = "x86_64")]
-mod avx512;
+mod x86;
 
 #[cfg(test)]
 mod tests {

@@ -38,10 +38,13 @@ impl<S: Simd> GroupSums for Tiles<S> {
         &self,
         group: &[[f64; GROUP]],
         panel: &[[f64; BAND]],
+        lanes: usize,
     ) -> [[f64; LANES]; GROUP] {
         let (simd, minus_one) = (self.simd, self.simd.splat_f64s(self.minus_one));
         let mut all = [[0.0; LANES]; GROUP];
-        for first in (0..LANES / S::F64_LANES).step_by(VECTORS) {
+        for first in (0..lanes.div_ceil(S::F64_LANES)).step_by(VECTORS) {
+            // Hidden too, or the compiler keeps finished sums in the registers that the next ones need.
+            let first = std::hint::black_box(first);
             let mut sums = [[simd.splat_f64s(0.0); VECTORS]; GROUP];
             let lanes = [first * S::F64_LANES, (first + 1) * S::F64_LANES];
             let (a, b) = (&panel[lanes[0] / BAND * group.len()..], &panel[lanes[1] / BAND * group.len()..]);

@@ -5,10 +5,11 @@
 //! 2. [`refine`] takes a floor from the most promising rows, reads the others in f64, and drops more.
 //! 3. [`score`] computes the scores of the rest, sixteen rows side by side, and `exact::Refiner` orders them.
 //!
-//! Shortlists may differ between instruction sets and thread counts; the result cannot.
+//! A batch of queries among few rows, or one that wants a good part of them, skips the filters ([`direct`]). Shortlists may differ between instruction sets and thread counts; the result cannot.
 
 mod bounds;
 pub(crate) mod coded;
+mod direct;
 mod dots;
 mod fetch;
 mod float;
@@ -44,7 +45,9 @@ use crate::types::{
 
 /// From this many queries on, rows that are scanned only once are worth packing: coding a row takes about as long as
 /// this many f32 dot products.
-const MANY_QUERIES: usize = 64;
+const MANY_QUERIES: usize = 80;
+/// The same for rows whose codes only have to be gathered.
+const GATHERING_QUERIES: usize = 24;
 /// Up to this many queries a scan is limited by memory, so reading a quarter of the bytes beats the fastest products.
 const FEW_QUERIES: usize = 8;
 /// With fewer pairs of a query and a row, or fewer rows, the f32 scan ends before packing and coding the queries would.
@@ -89,6 +92,8 @@ pub(crate) fn search_with_stats(
     // An empty corpus may have any dimension.
     if spec.goal.k == Some(0) || is_negative_radius || search.picks().len() == 0 {
         answers.resize(queries.rows(), Vec::new());
+    } else if direct::pays(&search, queries.rows()) {
+        answers = direct::search(&search, queries);
     } else {
         let (batch, mut room) = (search.batch(), Vec::new());
         for first in (0..queries.rows()).step_by(batch).take_while(|_| !search.watch.is_cancelled()) {
@@ -153,7 +158,7 @@ struct Search<'a> {
     level: Level,
     rows: SearchRows<'a>,
     coded: Option<&'a CodedPanels>,
-    /// The rows that the mask allows, if the scans visit only those. `coded` is then `None`.
+    /// The rows that the mask allows, if the scans visit only those.
     listed: Option<Vec<u32>>,
     /// Its `k`, if any, is below the number of rows.
     spec: SearchSpec<'a>,
@@ -183,7 +188,7 @@ impl<'a> Search<'a> {
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
         let has_byte_queries = queries.are_integers();
         let listed = spec.only.filter(|mask| corpus.coded.is_none() || listing_pays(mask, queries.rows()));
-        let (coded, listed) = (corpus.coded.filter(|_| listed.is_none()), listed.map(RowMask::to_rows));
+        let (coded, listed) = (corpus.coded, listed.map(RowMask::to_rows));
         let (counts, met_non_finite) = Default::default();
         Self { level, rows, coded, listed, spec, has_byte_queries, counts, met_non_finite, watch }
     }
@@ -198,6 +203,11 @@ impl<'a> Search<'a> {
         self.spec.goal.threshold.map(Threshold::clamped)
     }
 
+    /// [`Query::limit`] of one of all queries.
+    fn limit(&self, query: usize) -> Option<f64> {
+        self.spec.limits.get(query).copied().flatten().or_else(|| self.threshold())
+    }
+
     /// Some of all queries. Those that are not stored as f32 are written to `room`.
     fn queries<'q>(
         &self,
@@ -205,9 +215,8 @@ impl<'a> Search<'a> {
         range: Range<usize>,
         room: &'q mut Vec<f32>,
     ) -> Vec<Query<'q>> {
-        let (values, threshold) = (fetch::rows(self.level, all, range.clone(), room), self.threshold());
-        let limit = |query: usize| self.spec.limits.get(query).copied().flatten().or(threshold);
-        range.zip(values).map(|(query, values)| Query { values, limit: limit(query) }).collect()
+        let values = fetch::rows(self.level, all, range.clone(), room);
+        range.zip(values).map(|(query, values)| Query { values, limit: self.limit(query) }).collect()
     }
 
     /// Queries that share one pass over the corpus: enough to pay for the pass, which costs more if it has to pack.
@@ -220,10 +229,10 @@ impl<'a> Search<'a> {
     /// The result for one batch of queries.
     fn answer(&self, queries: &[Query<'_>]) -> Vec<Vec<Neighbor>> {
         let answers = queries.iter().map(|query| self.answer_zero(query.values)).collect();
-        complete(answers, queries, |queries| self.scan(queries, true))
+        complete(answers, queries, |queries| self.scan(queries, queries.len() > FEW_QUERIES))
     }
 
-    /// The result by the faster of the two scans.
+    /// The result by the faster of the two scans. A wrong guess of a floor costs a second pass, which only a batch can repay.
     fn scan(&self, queries: &[Query<'_>], may_guess: bool) -> Vec<Vec<Neighbor>> {
         if self.int8_pays(queries.len()) {
             // Codes are padded to blocks of 64, and a row's terms take up to another block.
@@ -249,12 +258,17 @@ impl<'a> Search<'a> {
     fn by_int8(&self, queries: &[Query<'_>], piece: usize, may_guess: bool) -> Vec<Vec<Neighbor>> {
         let (picks, values) = (self.picks(), queries.iter().map(|query| query.values).collect::<Vec<_>>());
         let mut known: Vec<_> = queries.iter().map(|query| Some(self.shortlist(query.limit))).collect();
-        if let Some(packed) = self.coded {
+        if let (Some(packed), None) = (self.coded, &self.listed) {
             known = Scan::new(self, &values, packed, picks).run(known, may_guess);
         } else {
             for first in (0..picks.len()).step_by(piece) {
                 let picks = picks.part(first..first + piece);
-                let packed = CodedPanels::pack(self.level, self.rows, picks, &self.watch);
+                let packed = match self.coded {
+                    Some(all) => all.gather(self.level, self.rows, picks, self.spec.metric),
+                    None => {
+                        CodedPanels::pack(self.level, self.rows, picks, Some(self.spec.metric), &self.watch)
+                    }
+                };
                 if self.watch.is_cancelled() {
                     return Vec::new();
                 }
@@ -279,12 +293,15 @@ impl<'a> Search<'a> {
     fn int8_pays(&self, queries: usize) -> bool {
         // On x86-64 bytes are multiplied faster than f32 even without VNNI. NEON without `sdot` has only a plain loop.
         let multiplies_bytes = self.level.cpu_level() != CpuLevel::Neon;
-        match (self.coded, self.rows) {
+        match (self.coded.filter(|_| self.listed.is_none()), self.rows) {
             _ if self.rows.dim() >= DIM_LIMIT => false,
             (Some(_), SearchRows::F32(_)) => multiplies_bytes || queries <= FEW_QUERIES,
             (None, SearchRows::F32(_) | SearchRows::Half(_)) => {
                 let rows = self.picks().len();
-                let are_many = queries >= MANY_QUERIES && rows >= MANY_ROWS && queries * rows >= MANY_PAIRS;
+                let are_many = match self.coded {
+                    Some(_) => queries >= GATHERING_QUERIES,
+                    None => queries >= MANY_QUERIES && rows >= MANY_ROWS && queries * rows >= MANY_PAIRS,
+                };
                 multiplies_bytes && are_many
             }
             (Some(_), SearchRows::Half(_)) | (_, SearchRows::Bytes(_)) => true,
@@ -295,10 +312,10 @@ impl<'a> Search<'a> {
 /// Whether reading only the rows of a mask is faster than scanning every packed panel that has one of them.
 ///
 /// The unit of cost is one int8 product of two rows. Fetching a packed row takes about 8 and an f32 row about 32; a product
-/// in f32 takes 3, and packing a row 100.
+/// in f32 takes 3, and gathering the codes of a row 60.
 fn listing_pays(mask: &RowMask, queries: usize) -> bool {
     let ((rows, panels), queries) = (mask.counts(), queries.min(1_024));
-    rows * (32 + 3 * queries).min(100 + queries) < panels * SIDE * queries.max(8)
+    rows * (32 + 3 * queries).min(60 + queries) < panels * SIDE * queries.max(8)
 }
 
 /// Fills the missing answers with what `search` returns for their queries.

@@ -38,6 +38,19 @@ impl RowMask {
         mask
     }
 
+    /// The rows of the set whose items pass. There is one item for each row of the corpus.
+    pub(crate) fn filtered<T>(&self, items: &[T], mut passes: impl FnMut(&T) -> bool) -> Self {
+        let of_word = |(&word, items): (&u32, &[T])| match items.first_chunk::<WORD>() {
+            Some(items) if word == u32::MAX => {
+                (0..WORD).fold(0, |kept, bit| kept | u32::from(passes(&items[bit])) << bit)
+            }
+            _ => (0..)
+                .zip(items)
+                .fold(0, |kept, (bit, item)| kept | u32::from(word >> bit & 1 == 1 && passes(item)) << bit),
+        };
+        Self { rows: self.rows, words: self.words.iter().zip(items.chunks(WORD)).map(of_word).collect() }
+    }
+
     /// Adds a row.
     ///
     /// # Errors
@@ -95,6 +108,16 @@ impl RowMask {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_sees_each_row_of_the_set_once_and_in_order() {
+        let (mask, mut seen) = (RowMask::from_fn(100, |row| row != 40), Vec::new());
+        let even = mask.filtered(&(0..100).collect::<Vec<_>>(), |&row| {
+            seen.push(row);
+            row % 2 == 0
+        });
+        assert_eq!((seen, even), (mask.to_rows(), RowMask::from_fn(100, |row| row != 40 && row % 2 == 0)));
+    }
 
     #[test]
     fn holds_the_rows_it_was_given_and_no_others() {

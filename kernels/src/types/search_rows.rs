@@ -99,10 +99,26 @@ impl<'a> SearchRows<'a> {
         }
     }
 
-    /// Whether two rows are stored with the same bits.
+    /// The greatest magnitude of any component.
+    pub(crate) fn greatest_magnitude(&self) -> f32 {
+        let mut room = self.room();
+        // Magnitudes order as their bits do; integers compare faster.
+        let of_row =
+            |row| self.row(row, &mut room).iter().fold(0, |greatest, x| x.abs().to_bits().max(greatest));
+        f32::from_bits((0..self.rows()).map(of_row).max().unwrap_or(0))
+    }
+
+    /// Whether two rows are stored with the same bits, but for the signs of zeros.
     pub(crate) fn are_identical(&self, a: usize, b: usize) -> bool {
-        self.stored(a) == self.stored(b)
-            && !matches!(self, Self::Bytes(rows) if rows.scale(a) != rows.scale(b))
+        let has_same_bits = self.stored(a) == self.stored(b);
+        match self {
+            Self::F32(rows) => has_same_bits || rows.row(a) == rows.row(b),
+            Self::Half(_) => {
+                let [a, b]: [&[u16]; 2] = [a, b].map(|row| bytemuck::cast_slice(self.stored(row)));
+                has_same_bits || a.iter().zip(b).all(|(a, b)| a == b || (a | b) << 1 == 0)
+            }
+            Self::Bytes(rows) => has_same_bits && rows.scale(a) == rows.scale(b),
+        }
     }
 
     /// Some rows in f32, one after the other.

@@ -1,18 +1,20 @@
 //! Searches every segment of a sparse index and merges the results in exact order.
 
+use std::borrow::Cow;
 use std::time::Instant;
 
 use rayon::prelude::*;
 
 use super::SparseIndex;
+use super::rows::Sparse;
 use crate::api::Kernels;
 use crate::exact::SparseRefiner;
 use crate::index::Hit;
-use crate::index::segment::{Filter, Rows};
+use crate::index::segment::{Rows, Segment};
 use crate::run::{Run, RunInfo};
 use crate::shared::sparse_search::Goal;
 use crate::types::sparse_score::Row;
-use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
+use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold};
 
 impl SparseIndex {
     /// For each query the `k` nearest rows that meet the threshold, nearest first, ties by the lower id.
@@ -29,7 +31,7 @@ impl SparseIndex {
         k: Option<usize>,
         threshold: Option<Threshold>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), None)
+        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), Segment::live)
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row, before
@@ -46,15 +48,17 @@ impl SparseIndex {
         threshold: Option<Threshold>,
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), Some(&mut filter))
+        self.search_masked(kernels, queries, Goal::new(metric, k, threshold), |segment| {
+            Some(Cow::Owned(segment.passing(&mut filter)))
+        })
     }
 
-    fn search_masked(
-        &self,
+    fn search_masked<'s>(
+        &'s self,
         kernels: &Kernels,
         queries: &SparseBatch<'_>,
         goal: Goal<'_>,
-        mut filter: Filter<'_>,
+        mut mask: impl FnMut(&'s Segment<Sparse>) -> Option<Cow<'s, RowMask>>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let start = Instant::now();
         if queries.rows() > 0 {
@@ -62,7 +66,7 @@ impl SparseIndex {
         }
         let mut runs = Vec::with_capacity(self.segments.list.len());
         for segment in &self.segments.list {
-            let mask = segment.mask(&mut filter);
+            let mask = mask(segment);
             runs.push(segment.rows.search(kernels, queries, Goal { only: mask.as_deref(), ..goal })?);
         }
         merge_runs(kernels, &runs, queries.rows(), start, |query, found| {

@@ -22,6 +22,8 @@ const LEAST_ROWS: usize = 64;
 
 /// Whether a tree finds these pairs faster than a scan.
 pub(crate) fn pays(pairs: DensePairs<'_>, metric: Metric) -> bool {
+    // In one dimension every cosine is ±1 or 0.
+    let metric = if metric == Metric::Cosine && pairs.right.dim() > 1 { Metric::L2 } else { metric };
     suits(pairs.right, metric) && pairs.left.rows() >= MIN_QUERIES
 }
 

@@ -1,9 +1,10 @@
 //! Exact search and joins by distance in up to four dimensions, over a k-d tree (Bentley 1975).
 //!
 //! [`build`] splits the rows into nested boxes, [`walk`] visits those that a query can reach, and [`join`] lists pairs
-//! in order. The answers have the bytes of a scan.
+//! in order. Joins by [`cosine`] use it on unit vectors. The answers have the bytes of a scan.
 
 mod build;
+pub(crate) mod cosine;
 pub(crate) mod join;
 #[cfg(test)]
 mod tests;

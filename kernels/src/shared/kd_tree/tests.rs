@@ -64,6 +64,29 @@ fn searches_equal_the_scan() {
 }
 
 #[test]
+fn joins_by_cosine_equal_the_scan() {
+    let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
+    let check = |values: &[f32], dim: usize, thresholds: &[&str]| {
+        let rows = DenseView::new(values, values.len() / dim, dim).unwrap();
+        let others = DenseView::new(&values[..MIN_QUERIES * dim], MIN_QUERIES, dim).unwrap();
+        for pairs in [DensePairs::of(rows), DensePairs::between(others, rows).unwrap()] {
+            assert!(kernels.dense_join_uses_tree(pairs, Metric::Cosine));
+            for threshold in thresholds {
+                let join =
+                    |kernels: &Kernels| kernels.dense_join(pairs, Metric::Cosine, threshold.parse().unwrap());
+                assert!(join(&kernels).unwrap().value == join(&oracle).unwrap().value, "{dim}, {threshold}");
+            }
+        }
+    };
+    // The first row of a grid is zero.
+    check(&values("grid", MIN_ROWS, 3), 3, &["1", "0.99", "0", "1e-300", "2"]);
+    check(&values("scales", MIN_ROWS, 4), 4, &["0.9", "-0.5"]);
+    // The first two rows just reach the threshold, and rounding moves their unit vectors apart by 1.4 · 2⁻²⁴.
+    let pair = [91.0, 126.0, 94.0, 123.0];
+    check(&[&pair[..], &values("uniform", MIN_ROWS, 2)].concat(), 2, &["0.999633907314221"]);
+}
+
+#[test]
 fn joins_equal_the_scan() {
     let (kernels, oracle) = (kernels(), Kernels::scalar().unwrap());
     for (shape, dim) in SHAPES.into_iter().zip([3, 2, 1, 2, 4, 1, 2]) {

@@ -37,7 +37,7 @@ const LEAST: f64 = 1.0 / (1u128 << 99) as f64;
 const GREATEST: f64 = (1u128 << 125) as f64;
 
 /// What a row adds to the key and error of every query: K̂ = dot·scale + offset, within slack·‖q‖ + fixed.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct RowTerms {
     scale: f32,
     offset: f32,

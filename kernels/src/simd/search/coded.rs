@@ -45,17 +45,60 @@ pub(crate) struct CodedPanels {
 }
 
 impl CodedPanels {
-    /// Packs the picked rows; they become rows 0, 1, … Progress counts rows, which is little beside a search.
-    pub(crate) fn pack(level: Level, rows: SearchRows<'_>, picks: Picks<'_>, watch: &Watch) -> Self {
+    /// Packs the picked rows; they become rows 0, 1, … Naming the metric of the first search saves it a pass over the rows.
+    /// Progress counts rows, which is little beside a search.
+    pub(crate) fn pack(
+        level: Level,
+        rows: SearchRows<'_>,
+        picks: Picks<'_>,
+        metric: Option<Metric>,
+        watch: &Watch,
+    ) -> Self {
         let frame = Frame::find(level, rows, picks);
-        let (panels, coded) = BytePanels::pack_panels(picks.len(), rows.dim(), |panel, codes, depth| {
+        let basis = metric.map(|metric| Basis::new(&frame, rows.dim(), metric));
+        let (panels, known) = BytePanels::pack_panels(picks.len(), rows.dim(), |panel, codes, depth| {
             if watch.is_cancelled() {
-                return [Coded::UNKNOWN; SIDE];
+                return ([Coded::UNKNOWN; SIDE], None);
             }
             watch.advance(panel.len() as u64);
-            level.dispatch(EncodePanel { level, frame: &frame, rows, picks: picks.part(panel), codes, depth })
+            let picks = picks.part(panel);
+            let (heads, coded) =
+                level.dispatch(EncodePanel { level, frame: &frame, rows, picks, codes, depth });
+            (
+                coded,
+                basis.as_ref().map(|basis| Box::new(PanelTerms::new(basis, &heads[..picks.len()], &coded))),
+            )
         });
-        Self { frame, panels, coded, terms: Default::default() }
+        let (coded, terms): (_, Vec<_>) = known.into_iter().unzip();
+        let packed = Self { frame, panels, coded, terms: Default::default() };
+        if let (Some(metric), Some(terms)) = (metric, terms.into_iter().map(|terms| Some(*terms?)).collect())
+        {
+            packed.slot(metric).get_or_init(|| terms);
+        }
+        packed
+    }
+
+    /// The picked ones of these `rows`, as [`pack`](Self::pack) gives them but without coding them again. Only searches by
+    /// this metric are fast.
+    pub(super) fn gather(
+        &self,
+        level: Level,
+        rows: SearchRows<'_>,
+        picks: Picks<'_>,
+        metric: Metric,
+    ) -> Self {
+        let picked: Vec<usize> = picks.iter().collect();
+        let all = self.terms(level, rows, Picks::all(rows.rows()), metric);
+        let panel = |rows: &[usize]| {
+            let mut coded = [Coded::default(); SIDE];
+            coded.iter_mut().zip(rows).for_each(|(coded, row)| *coded = self.coded[row / SIDE][row % SIDE]);
+            (coded, PanelTerms::gather(metric, all, rows, &coded))
+        };
+        let (coded, terms) = picked.par_chunks(SIDE).map(panel).unzip();
+        let (frame, panels) = (self.frame.clone(), self.panels.gather(&picked));
+        let gathered = Self { frame, panels, coded, terms: Default::default() };
+        gathered.slot(metric).get_or_init(|| terms);
+        gathered
     }
 
     /// Bytes of memory that it takes.
@@ -73,11 +116,7 @@ impl CodedPanels {
         picks: Picks<'_>,
         metric: Metric,
     ) -> &[PanelTerms] {
-        let slot = match metric {
-            Metric::Dot => &self.terms[0],
-            Metric::Cosine => &self.terms[1],
-            Metric::L2 => &self.terms[2],
-        };
+        let slot = self.slot(metric);
         if let Some(known) = slot.get() {
             return known;
         }
@@ -90,6 +129,14 @@ impl CodedPanels {
         // Not under the lock: a thread that waits for its part of the work may take up another search of this corpus.
         let computed = self.coded.par_iter().enumerate().map(terms).collect();
         slot.get_or_init(|| computed)
+    }
+
+    const fn slot(&self, metric: Metric) -> &OnceLock<Vec<PanelTerms>> {
+        match metric {
+            Metric::Dot => &self.terms[0],
+            Metric::Cosine => &self.terms[1],
+            Metric::L2 => &self.terms[2],
+        }
     }
 }
 
@@ -131,25 +178,25 @@ struct EncodePanel<'a> {
 }
 
 impl WithSimd for EncodePanel<'_> {
-    type Output = [Coded; SIDE];
+    type Output = ([Head; SIDE], [Coded; SIDE]);
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) -> Self::Output {
         let Self { level, frame, rows, picks, codes, depth } = self;
         let (mut room, mut encoder) = (rows.room(), Encoder::new(frame, rows.dim(), Steps::UpTo(127.0)));
-        let mut all = [Coded::default(); SIDE];
-        for (at, (codes, coded)) in codes.chunks_exact_mut(depth).zip(&mut all).enumerate() {
+        let (mut heads, mut coded) = ([Head::default(); SIDE], [Coded::default(); SIDE]);
+        for (at, codes) in codes.chunks_exact_mut(depth).enumerate() {
             if matches!(picks, Picks::Listed(_)) && at + 1 < picks.len() {
                 fetch::prefetch_row(rows, picks.row(at + 1));
             }
             let row = picks.row(at);
             let codes = &mut codes[..rows.dim()];
-            *coded = match rows {
-                SearchRows::Bytes(bytes) => copy_codes(bytes, row, codes),
-                _ => encoder.encode(simd, fetch::row(level, rows, row, &mut room), codes).1,
+            (heads[at], coded[at]) = match rows {
+                SearchRows::Bytes(bytes) => (Head::default(), copy_codes(bytes, row, codes)),
+                _ => encoder.encode(simd, fetch::row(level, rows, row, &mut room), codes),
             };
         }
-        all
+        (heads, coded)
     }
 }
 

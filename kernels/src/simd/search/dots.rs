@@ -5,72 +5,60 @@
 
 use pulp::Simd;
 
-use crate::simd::rounding::AHEAD;
-use crate::simd::stream::prefetch;
-
 /// Queries of a bundle. Their components lie side by side, so one component of a row meets all of them.
 pub(super) const BUNDLE: usize = 32;
 /// Dimensions that a bundle sums before it adds to the total: bounds the depth, and a bundle's slice stays in L1.
 const CHUNK: usize = 128;
 
+/// Components of a row that are widened at a time: whole vectors on every level.
+const PART: usize = 16;
+
 /// The depth of every sum in this file, for rows of `dim` components on `lanes` lanes.
 pub(super) fn depth(dim: usize, lanes: usize) -> usize {
     let bundle = dim.min(CHUNK) + dim.div_ceil(CHUNK);
-    // One term of each vector and of the tail, two steps to join four sums, log₂(lanes) ≤ 4 to add the lanes.
+    // One term of each vector and of the tail, log₂(lanes) ≤ 4 to add the lanes, and two to spare. A tail that
+    // is summed by itself has fewer terms than a bundle's chunk.
     let row = dim / lanes + 1 + 2 + 4;
     bundle.max(row)
 }
 
-/// Σ xᵢ² of a row.
+/// Σ xᵢ² of `R` rows, and their dot products with a query of their length, in one pass. `widen` gives the value of an
+/// element, and must be `#[inline(always)]`.
 #[inline(always)]
-pub(super) fn squared_norm<S: Simd>(simd: S, row: &[f32]) -> f32 {
-    let (vectors, tail) = S::as_simd_f32s(row);
-    let tail = simd.partial_load_f32s(tail);
-    let mut sums = [simd.mul_f32s(tail, tail); 4];
-    sums[1..].fill(simd.splat_f32s(0.0));
-    // Four sums at once: one alone would wait for each addition before the next.
-    let (fours, rest) = vectors.as_chunks::<4>();
-    for four in fours {
-        for i in 0..4 {
-            sums[i] = simd.mul_add_f32s(four[i], four[i], sums[i]);
+pub(super) fn squares_and_dots<S: Simd, T: Copy, const R: usize>(
+    simd: S,
+    rows: [&[T]; R],
+    widen: impl Fn(T) -> f32,
+    query: &[f32],
+) -> [(f32, f32); R] {
+    let (parts, tail) = query.as_chunks::<PART>();
+    let (mut squares, mut dots) = ([simd.splat_f32s(0.0); R], [simd.splat_f32s(0.0); R]);
+    let mut elements: [&[[T; PART]]; R] = [&[]; R];
+    for r in 0..R {
+        elements[r] = &rows[r].as_chunks().0[..parts.len()];
+    }
+    for k in 0..parts.len() {
+        for r in 0..R {
+            let mut values = [0.0; PART];
+            for i in 0..PART {
+                values[i] = widen(elements[r][k][i]);
+            }
+            for (&x, &q) in S::as_simd_f32s(&values).0.iter().zip(S::as_simd_f32s(&parts[k]).0) {
+                squares[r] = simd.mul_add_f32s(x, x, squares[r]);
+                dots[r] = simd.mul_add_f32s(x, q, dots[r]);
+            }
         }
     }
-    for &x in rest {
-        sums[0] = simd.mul_add_f32s(x, x, sums[0]);
-    }
-    let [a, b, c, d] = sums;
-    simd.reduce_sum_f32s(simd.add_f32s(simd.add_f32s(a, b), simd.add_f32s(c, d)))
-}
-
-/// Σ xᵢ² of a row that comes from memory, and its dot product with a query of its length, in one pass.
-#[inline(always)]
-pub(super) fn square_and_dot<S: Simd>(simd: S, row: &[f32], query: &[f32]) -> (f32, f32) {
-    let ((vectors, tail), (query, query_tail)) = (S::as_simd_f32s(row), S::as_simd_f32s(query));
-    let (mut squares, mut dots) = ([simd.splat_f32s(0.0); 2], [simd.splat_f32s(0.0); 2]);
-    if !tail.is_empty() {
-        let tail = simd.partial_load_f32s(tail);
-        squares[0] = simd.mul_f32s(tail, tail);
-        dots[0] = simd.mul_f32s(tail, simd.partial_load_f32s(query_tail));
-    }
-    let ((twos, rest), (query_twos, query_rest)) = (vectors.as_chunks::<2>(), query.as_chunks::<2>());
-    for (x, q) in twos.iter().zip(query_twos) {
-        prefetch(x, AHEAD);
-        if S::F32_LANES == 16 {
-            prefetch(&x[1], AHEAD);
+    let mut both = [(0.0, 0.0); R];
+    for r in 0..R {
+        let (mut square, mut dot) = (0.0, 0.0);
+        for (&element, &q) in rows[r][parts.len() * PART..].iter().zip(tail) {
+            let x = widen(element);
+            (square, dot) = (x.mul_add(x, square), x.mul_add(q, dot));
         }
-        for i in 0..2 {
-            squares[i] = simd.mul_add_f32s(x[i], x[i], squares[i]);
-            dots[i] = simd.mul_add_f32s(x[i], q[i], dots[i]);
-        }
+        both[r] = (square + simd.reduce_sum_f32s(squares[r]), dot + simd.reduce_sum_f32s(dots[r]));
     }
-    for (&x, &q) in rest.iter().zip(query_rest) {
-        squares[0] = simd.mul_add_f32s(x, x, squares[0]);
-        dots[0] = simd.mul_add_f32s(x, q, dots[0]);
-    }
-    (
-        simd.reduce_sum_f32s(simd.add_f32s(squares[0], squares[1])),
-        simd.reduce_sum_f32s(simd.add_f32s(dots[0], dots[1])),
-    )
+    both
 }
 
 /// Dot products of one query with `R` rows of its length.

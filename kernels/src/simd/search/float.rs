@@ -4,6 +4,7 @@
 //! The corpus is cut into blocks that stay in L2 while a group of queries passes. Bundles of queries meet a row one
 //! component at a time; a few queries are taken one by one along the row.
 
+use std::convert::identity;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -15,7 +16,8 @@ use super::dots::{self, BUNDLE};
 use super::picks::spread;
 use super::shortlist::{self, Shortlist};
 use super::{Query, Search, count, fetch};
-use crate::types::{Neighbor, SearchRows};
+use crate::simd::half::{widen_bf16, widen_f16};
+use crate::types::{HalfKind, Neighbor, SearchRows};
 
 /// Queries that share one pass over the corpus: a multiple of [`BUNDLE`], few enough for their bundles to
 /// stay in cache.
@@ -26,6 +28,8 @@ const LEAST_BUNDLE: usize = BUNDLE / 2;
 const BLOCK_BYTES: usize = 128 << 10;
 /// The most rows of a block: shortlists are cut back only between blocks.
 const BLOCK_ROWS: usize = 2_048;
+/// Parts of a block that are read side by side: memory serves four streams a quarter faster than one.
+const STREAMS: usize = 4;
 /// Rows that one query meets at a time.
 const ROWS_AT_ONCE: usize = 8;
 
@@ -105,11 +109,12 @@ impl<'a> Group<'a> {
                     }
                     let index = order[index];
                     let rows = index * block..((index + 1) * block).min(rows);
+                    watch.advance((self.queries.len() * rows.len()) as u64);
+                    let shared = if self.queries.len() > 1 { rows.clone() } else { 0..0 };
                     let mut room = std::mem::take(&mut progress.room);
-                    let values = fetch::rows(level, corpus, picks.part(rows.clone()).iter(), &mut room);
+                    let values = fetch::rows(level, corpus, picks.part(shared).iter(), &mut room);
                     level.dispatch(ScanBlock { group: self, rows, values: &values, progress: &mut progress });
                     self.cut_back(&mut progress);
-                    watch.advance((self.queries.len() * values.len()) as u64);
                     progress.room = room;
                     progress
                 },
@@ -164,6 +169,7 @@ struct ScanBlock<'a> {
     group: &'a Group<'a>,
     /// Positions among the picked rows.
     rows: Range<usize>,
+    /// Empty for a single query, which takes the rows straight from the corpus.
     values: &'a [&'a [f32]],
     progress: &'a mut Progress,
 }
@@ -173,31 +179,13 @@ impl pulp::WithSimd for ScanBlock<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(mut self, simd: S) {
-        let Search { rows: corpus, spec, .. } = *self.group.search;
-        let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
-        self.progress.terms.clear();
-        self.progress.last_dots.clear();
         let Group { search, queries, in_bundles, .. } = *self.group;
         // The pass that fetches the rows from memory has time to spare for one query.
         let last = queries[in_bundles..].last();
-        // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
-        let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
-        // Plain loops: lane code inside a closure may be compiled without the level.
-        for (position, row) in self.rows.clone().zip(self.values) {
-            let square = if let Some(query) = last {
-                let (square, dot) = dots::square_and_dot(simd, row, query.values);
-                self.progress.last_dots.push(dot);
-                square
-            } else {
-                dots::squared_norm(simd, row)
-            };
-            if !shortlist::below(square, suspect) && !corpus.is_finite(search.picks().row(position)) {
-                return search.met_non_finite.store(true, Relaxed);
-            }
-            self.progress.terms.push(bounds::row_terms(spec.metric, epsilon, square, row));
+        if !self.first_pass(simd, last) {
+            return search.met_non_finite.store(true, Relaxed);
         }
-
-        for at in 0..self.progress.last_dots.len() {
+        for at in 0..if last.is_some() { self.rows.len() } else { 0 } {
             self.compare(queries.len() - 1, self.rows.start + at, self.progress.last_dots[at]);
         }
         for query in in_bundles..queries.len() - 1 {
@@ -213,6 +201,51 @@ impl pulp::WithSimd for ScanBlock<'_> {
 }
 
 impl ScanBlock<'_> {
+    /// Writes the terms of the rows and their dot products with a query. Returns whether all rows are finite.
+    #[inline(always)]
+    fn first_pass<S: Simd>(&mut self, simd: S, query: Option<&Query<'_>>) -> bool {
+        let Search { level, rows: corpus, spec, .. } = *self.group.search;
+        let epsilon = bounds::epsilon(corpus.dim(), dots::depth(corpus.dim(), S::F32_LANES));
+        let picks = self.group.search.picks().part(self.rows.clone());
+        // An f16 that is not finite may be widened to a number, but to none below 2¹⁶.
+        let suspect = if matches!(corpus, SearchRows::Half(_)) { (1u32 << 31) as f32 } else { f32::INFINITY };
+        let Progress { terms, last_dots, .. } = &mut *self.progress;
+        terms.resize(picks.len(), RowTerms::default());
+        last_dots.resize(picks.len(), 0.0);
+        let (mut rooms, apart) = ([(); STREAMS].map(|()| corpus.room()), picks.len().div_ceil(STREAMS));
+        // Plain loops: lane code inside a closure may be compiled without the level.
+        for first in 0..apart {
+            let places: [usize; STREAMS] =
+                std::array::from_fn(|stream| (first + stream * apart).min(picks.len() - 1));
+            let sums = if let (SearchRows::Half(half), [], Some(query)) = (corpus, self.values, query) {
+                let rows = places.map(|at| bytemuck::cast_slice(corpus.stored(picks.row(at))));
+                match half.kind() {
+                    HalfKind::F16 => dots::squares_and_dots(simd, rows, widen_f16, query.values),
+                    HalfKind::Bf16 => dots::squares_and_dots(simd, rows, widen_bf16, query.values),
+                }
+            } else {
+                let mut rows = [&[][..]; STREAMS];
+                for ((row, at), room) in rows.iter_mut().zip(places).zip(&mut rooms) {
+                    *row = match self.values.get(at) {
+                        Some(row) => row,
+                        None => fetch::row(level, corpus, picks.row(at), room),
+                    };
+                }
+                dots::squares_and_dots(simd, rows, identity, query.map_or(rows[0], |query| query.values))
+            };
+            for (at, (square, dot)) in places.into_iter().zip(sums) {
+                if !shortlist::below(square, suspect) && !corpus.is_finite(picks.row(at)) {
+                    return false;
+                }
+                // The values only tell a row of zeros from one whose squares underflow.
+                let row =
+                    if square == 0.0 { fetch::row(level, corpus, picks.row(at), &mut rooms[0]) } else { &[] };
+                (terms[at], last_dots[at]) = (bounds::row_terms(spec.metric, epsilon, square, row), dot);
+            }
+        }
+        true
+    }
+
     /// Offers the row at a position to one query, unless it is below the floor.
     #[inline(always)]
     fn compare(&mut self, query: usize, position: usize, dot: f32) {

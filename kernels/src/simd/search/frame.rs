@@ -36,7 +36,7 @@ const ITERATIONS: usize = 3;
 pub(super) type Head = [f64; MAX_DIRECTIONS];
 
 /// The dominant directions of a corpus, and the centre of its heads.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Frame {
     dim: usize,
     len: usize,

@@ -16,8 +16,8 @@ use std::ops::Range;
 use self::filter::{Basis, Coded};
 use self::space::{Space, sample};
 use super::{CorpusView, Search, fetch, wide};
+use crate::exact::Refiner;
 use crate::platform::isa::Level;
-use crate::scalar::dense_join::in_row_order;
 use crate::simd::tile::SIDE;
 use crate::types::{DensePairs, Metric, ScoredPair, SearchSpec, Threshold, Watch};
 
@@ -42,6 +42,7 @@ pub(crate) struct Join<'a> {
     left: Coded,
     /// Absent in a self-join.
     right: Option<Coded>,
+    threshold: Threshold,
     search: Search<'a>,
     watch: &'a Watch,
 }
@@ -78,7 +79,7 @@ impl<'a> Join<'a> {
         let corpus = CorpusView { rows: pairs.right, coded: None };
         let spec = SearchSpec::new(space.metric, None, Some(space.threshold));
         let search = Search::new(space.level, corpus, pairs.left, spec);
-        Self { pairs, left, right, search, watch: space.watch }
+        Self { pairs, left, right, threshold: space.threshold, search, watch: space.watch }
     }
 
     /// The pairs within the threshold that have one of these left rows, in ascending order. The rows start at a multiple
@@ -88,7 +89,9 @@ impl<'a> Join<'a> {
         for (left, candidates) in rows.clone().zip(self.candidates(rows)) {
             for candidates in candidates.chunks(SCORED_AT_ONCE).take_while(|_| !self.watch.is_cancelled()) {
                 let query = fetch::row(self.search.level, self.pairs.left, left, &mut room);
-                found.extend(in_row_order(left, self.search.rank(query, candidates)));
+                let refiner = Refiner::new(self.search.spec.metric, self.pairs.right, query);
+                let scored = self.search.score(&refiner, query, candidates);
+                found.extend(refiner.pairs_within(left as u32, scored, self.threshold));
             }
         }
         found

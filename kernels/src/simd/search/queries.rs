@@ -11,9 +11,9 @@ use super::terms::{Basis, Lanes};
 use crate::simd::tile::{ByteRows, SEVEN_BITS, SIDE};
 use crate::types::Metric;
 
-/// Seven-bit queries make the products up to a third faster without VNNI, and the error half as large again. That pays
+/// Seven-bit queries make the products at least a fifth faster without VNNI, and the error half as large again. That pays
 /// while few rows are wanted, and while the error, which grows with √dim, stays below the spread of the scores.
-const SEVEN_BIT_ROWS_PER_RESULT: usize = 1_024;
+const SEVEN_BIT_ROWS_PER_RESULT: usize = 256;
 const SEVEN_BIT_MAX_DIM: usize = 2_048;
 
 /// The terms of a block of queries, one lane each.
@@ -107,7 +107,7 @@ impl WithSimd for Prepare<'_> {
         let seven_bits_pay = search.level.lacks_vnni()
             && queries.len() > 1
             && dim <= SEVEN_BIT_MAX_DIM
-            && search.spec.goal.k.unwrap_or(1) <= search.rows.rows() / SEVEN_BIT_ROWS_PER_RESULT;
+            && search.spec.goal.k.unwrap_or(1) <= search.picks().len() / SEVEN_BIT_ROWS_PER_RESULT;
         let steps = if search.has_byte_queries && frame.len() == 0 {
             Steps::Integers
         } else if seven_bits_pay {

@@ -41,6 +41,7 @@ impl Search<'_> {
     /// A crowded list made short during the int8 scan; `None` if the f32 scan would be faster.
     pub(super) fn cut_back(&self, query: &[f32], mut list: Shortlist) -> Option<Shortlist> {
         let (budget, before) = (self.budget(&list), list.len());
+        list.compact();
         let (best, others) = self.take_best(&mut list);
         self.reread(query, &best, &mut list);
         self.reread_within(query, others, &mut list, budget)?;
@@ -72,8 +73,8 @@ impl Search<'_> {
         let keys = scored.iter().map(|candidate| refiner.nearness(candidate));
         list.raise_floor(keys.map(|key| enclose(key.value, key.bound).0));
         others.retain(|entry| !below(entry.upper, list.floor()));
-        let rest = if others.len() <= best.len() {
-            // Scoring a row costs about as much as filtering it, so the filter pays only if it drops most.
+        let rest = if (ROWS / 2..=best.len()).contains(&others.len()) {
+            // Scoring sixteen rows costs about as much as filtering them, so the filter pays only if it drops most.
             count(&self.counts.candidates, others.len());
             others.iter().map(|entry| entry.row).collect()
         } else {
@@ -84,7 +85,7 @@ impl Search<'_> {
         Some(self.order(&refiner, scored))
     }
 
-    /// Removes the doubtful rows from a list, and returns those with the best estimates and the others. The best set a
+    /// Removes the doubtful rows from a compacted list, and returns those with the best estimates and the others. The best set a
     /// floor close to the final one, below which most of the others need not be read.
     fn take_best(&self, list: &mut Shortlist) -> (Vec<Entry>, Vec<Entry>) {
         let mut doubtful = list.take_doubtful();

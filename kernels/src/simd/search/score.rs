@@ -12,7 +12,7 @@ use super::refine::Probe;
 use super::{Search, count, fetch, wide};
 use crate::exact::{Candidate, Refiner};
 use crate::platform::isa::Level;
-use crate::simd::lanes::{DEPTH, ROWS, transposed};
+use crate::simd::lanes::{DEPTH, Lanes, ROWS, transposed};
 use crate::simd::stream::prefetch;
 use crate::types::{Metric, Neighbor};
 
@@ -67,10 +67,12 @@ impl WithSimd for Score<'_> {
         let mut candidates = Vec::with_capacity(self.rows.len());
         let mut following = self.rows.chunks(ROWS).skip(1);
         for rows in self.rows.chunks(ROWS) {
-            let mut next: [&[u8]; ROWS] = [&[]; ROWS];
-            for (next, &row) in next.iter_mut().zip(following.next().unwrap_or_default()) {
-                *next = corpus.stored(row as usize);
+            let pace = corpus.stored(rows[0] as usize).len() * DEPTH / corpus.dim().max(1);
+            let (mut starts, following) = ([&0; ROWS], following.next().unwrap_or_default());
+            for (start, &row) in starts.iter_mut().zip(following) {
+                *start = corpus.stored(row as usize).first().unwrap_or(&0);
             }
+            let next = Next { rows: &starts[..following.len()], pace };
             let values = fetch::rows(level, corpus, rows.iter().map(|&row| row as usize), &mut room);
             // Unused lanes repeat the last row.
             let lanes = std::array::from_fn(|lane| values[lane.min(values.len() - 1)]);
@@ -95,6 +97,12 @@ impl WithSimd for Score<'_> {
     }
 }
 
+/// The first bytes of the rows that are scored next, and the bytes that [`DEPTH`] of their components take.
+struct Next<'a> {
+    rows: &'a [&'a u8],
+    pace: usize,
+}
+
 /// The two sums that [`Refiner::scored`] takes, for each row. Products of two f32 are exact in f64, so fusing them with
 /// the addition changes no bit. Zeros after the last dimension change none either, because no sum is ever −0.
 ///
@@ -105,47 +113,58 @@ fn ordered_sums<S: Simd, const IS_L2: bool>(
     level: Level,
     query: &[f64],
     rows: &[&[f32]; ROWS],
-    next: &[&[u8]; ROWS],
+    next: &Next<'_>,
 ) -> [[f64; ROWS]; 2] {
-    let dim = rows[0].len();
-    let mut rests = [[0.0; DEPTH]; ROWS];
+    let (dim, query) = (rows[0].len(), query.as_chunks::<DEPTH>().0);
+    let mut parts: [&[[f32; DEPTH]]; ROWS] = [&[]; ROWS];
+    for (parts, row) in parts.iter_mut().zip(rows) {
+        *parts = &row.as_chunks().0[..dim / DEPTH];
+    }
+    // No instruction set has fewer than two lanes; vectors beyond the sixteenth lane stay unused.
+    let mut sums = [[simd.splat_f64s(0.0); ROWS / 2]; 2];
+    for (index, query) in query[..dim / DEPTH].iter().enumerate() {
+        let mut part = [&parts[0][index]; ROWS];
+        for lane in 0..ROWS {
+            part[lane] = &parts[lane][index];
+        }
+        for &row in next.rows {
+            prefetch(row, index * next.pace);
+        }
+        add_part::<S, IS_L2>(simd, query, &transposed(level, part), &mut sums);
+    }
     if !dim.is_multiple_of(DEPTH) {
+        let mut rests = [[0.0; DEPTH]; ROWS];
         for (rest, row) in rests.iter_mut().zip(rows) {
             rest[..dim % DEPTH].copy_from_slice(row.as_chunks::<DEPTH>().1);
         }
-    }
-    // No instruction set has fewer than two lanes; vectors beyond the sixteenth lane stay unused.
-    let (mut sums, mut squares) = ([simd.splat_f64s(0.0); ROWS / 2], [simd.splat_f64s(0.0); ROWS / 2]);
-    let mut widened = [[0.0; ROWS]; DEPTH];
-    for (index, query) in query.as_chunks::<DEPTH>().0.iter().enumerate().take(dim.div_ceil(DEPTH)) {
-        for next in next {
-            if let Some(line) = next.get(index * size_of::<[f32; DEPTH]>()) {
-                prefetch(line, 0);
-            }
-        }
-        let mut part = rests.each_ref();
-        if index < dim / DEPTH {
-            for lane in 0..ROWS {
-                part[lane] = &rows[lane].as_chunks().0[index];
-            }
-        }
-        wide::widen(transposed(level, part).as_flattened(), widened.as_flattened_mut());
-        for (&q, lanes) in query.iter().zip(&widened) {
-            let (q, lanes) = (simd.splat_f64s(q), S::as_simd_f64s(lanes).0);
-            for v in 0..ROWS / S::F64_LANES {
-                if IS_L2 {
-                    let difference = simd.sub_f64s(q, lanes[v]);
-                    sums[v] = simd.add_f64s(sums[v], simd.mul_f64s(difference, difference));
-                } else {
-                    sums[v] = simd.mul_add_f64s(q, lanes[v], sums[v]);
-                    squares[v] = simd.mul_add_f64s(lanes[v], lanes[v], squares[v]);
-                }
-            }
-        }
+        add_part::<S, IS_L2>(simd, &query[dim / DEPTH], &transposed(level, rests.each_ref()), &mut sums);
     }
     let mut both = [[0.0; ROWS]; 2];
-    for (out, vectors) in both.iter_mut().zip([sums, squares]) {
+    for (out, vectors) in both.iter_mut().zip(sums) {
         S::as_mut_simd_f64s(out).0.copy_from_slice(&vectors[..ROWS / S::F64_LANES]);
     }
     both
+}
+
+#[inline(always)]
+fn add_part<S: Simd, const IS_L2: bool>(
+    simd: S,
+    query: &[f64; DEPTH],
+    part: &Lanes,
+    [sums, squares]: &mut [[S::f64s; ROWS / 2]; 2],
+) {
+    for (&q, values) in query.iter().zip(part) {
+        let mut lanes = [0.0; ROWS];
+        wide::widen(values, &mut lanes);
+        let (q, lanes) = (simd.splat_f64s(q), S::as_simd_f64s(&lanes).0);
+        for v in 0..ROWS / S::F64_LANES {
+            if IS_L2 {
+                let difference = simd.sub_f64s(q, lanes[v]);
+                sums[v] = simd.add_f64s(sums[v], simd.mul_f64s(difference, difference));
+            } else {
+                sums[v] = simd.mul_add_f64s(q, lanes[v], sums[v]);
+                squares[v] = simd.mul_add_f64s(lanes[v], lanes[v], squares[v]);
+            }
+        }
+    }
 }

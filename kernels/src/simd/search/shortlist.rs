@@ -4,7 +4,10 @@
 //! which keeps its precision in f32 for very near rows. The f32 scan has keys of its own ([`bounds`](super::bounds)).
 
 /// For fewer neighbours, too few rows pass the certain floor for a guess to pay.
-const GUESS_FROM_K: usize = 256;
+const GUESS_FROM_K: usize = 48;
+
+/// Up to this `k` the floor rises with every row.
+const LEADERS: usize = 16;
 
 /// A row and the bounds of its key.
 #[derive(Debug, Clone, Copy)]
@@ -23,6 +26,8 @@ pub(super) struct Shortlist {
     k: Option<usize>,
     floor: f32,
     entries: Vec<Entry>,
+    /// For a small `k`, the greatest lower bounds of some of the entries, in descending order.
+    leaders: [f32; LEADERS],
     /// The length at which the floor is raised next.
     full: usize,
     /// The length above which a more precise stage should shorten the list.
@@ -39,7 +44,8 @@ impl Shortlist {
     /// An empty list; `floor` is what is known by now.
     pub(super) fn new(k: Option<usize>, floor: f32) -> Self {
         let (crowded, guessed) = (first_crowded(k), f32::NEG_INFINITY);
-        let mut list = Self { k, floor, entries: Vec::new(), full: 0, crowded, reread: 0, seen: 0, guessed };
+        let (entries, leaders) = (Vec::new(), [f32::NEG_INFINITY; LEADERS]);
+        let mut list = Self { k, floor, entries, leaders, full: 0, crowded, reread: 0, seen: 0, guessed };
         list.compact();
         list
     }
@@ -76,6 +82,16 @@ impl Shortlist {
         let known = lower.is_finite() && upper.is_finite();
         let (lower, upper) = if known { (lower, upper) } else { (f32::NEG_INFINITY, f32::INFINITY) };
         self.entries.push(Entry { row, lower, upper });
+        if let Some(k @ 1..=LEADERS) = self.k {
+            // An insertion without a branch. `min` and `max` would take further instructions for NaN.
+            let old = self.leaders;
+            for (at, leader) in self.leaders.iter_mut().enumerate() {
+                let before = if at == 0 { f32::INFINITY } else { old[at - 1] };
+                let entered = if before < lower { before } else { lower };
+                *leader = if old[at] > entered { old[at] } else { entered };
+            }
+            self.floor = self.floor.max(self.leaders[k - 1]);
+        }
         if self.entries.len() >= self.full {
             self.compact();
         }
@@ -103,6 +119,7 @@ impl Shortlist {
         let rank = (2.0 * share + 4.0 * share.sqrt()) as usize + 8;
         (before.leading_zeros() > self.seen.leading_zeros() && rank < k.min(self.entries.len())).then(|| {
             self.guessed = self.guessed.max(self.nth_greatest_lower(rank));
+            self.full = self.full.max(k.saturating_mul(3));
             self.guessed
         })
     }
@@ -117,7 +134,7 @@ impl Shortlist {
 
     /// Removes and returns the rows that more precision might rule out: all of them, unless only a threshold decides.
     pub(super) fn take_doubtful(&mut self) -> Vec<Entry> {
-        self.compact();
+        self.leaders.fill(f32::NEG_INFINITY);
         let (has_k, floor) = (self.k.is_some(), self.floor);
         let doubtful = self.entries.extract_if(.., |entry| has_k || entry.lower < floor).collect();
         self.compact();
@@ -126,6 +143,7 @@ impl Shortlist {
 
     /// Keeps only those doubtful rows that `wanted` returns, given all of them. This ends any number of ties.
     pub(super) fn settle(&mut self, wanted: impl FnOnce(&[u32]) -> Vec<u32>) {
+        self.compact();
         let doubtful = self.take_doubtful();
         let mut kept = wanted(&doubtful.iter().map(|entry| entry.row).collect::<Vec<_>>());
         kept.sort_unstable();
@@ -147,12 +165,17 @@ impl Shortlist {
             self.full = usize::MAX;
             return;
         };
+        if k <= LEADERS {
+            self.drop_below_floor();
+        }
         if (1..=self.entries.len()).contains(&k) {
             self.floor = self.floor.max(self.nth_greatest_lower(k));
             self.drop_below_floor();
         }
         let len = self.entries.len().max(k);
-        self.full = len.saturating_add(len / 2 + 16);
+        // While a guess keeps rows out, the certain floor is not needed.
+        let growth = if self.guessed > self.floor { len.saturating_mul(2) } else { len / 2 };
+        self.full = len.saturating_add(growth).saturating_add(48);
     }
 
     /// Raises the floor, given lower bounds for the keys of rows that are kept outside the list.
@@ -210,4 +233,20 @@ pub(super) fn below(upper: f32, floor: f32) -> bool {
 pub(super) fn enclose(value: f64, error: f64) -> (f32, f32) {
     let error = error + (value.abs() + error) * f64::from(f32::EPSILON) + f64::from(f32::MIN_POSITIVE);
     ((value - error) as f32, (value + error) as f32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_that_is_offered_again_counts_once() {
+        let mut list = Shortlist::new(Some(2), f32::NEG_INFINITY);
+        list.offer(0, (1.0, 5.0));
+        list.offer(1, (0.0, 5.0));
+        assert_eq!((list.floor(), list.take_doubtful().len()), (0.0, 2));
+        list.offer(0, (3.0, 3.0));
+        list.offer(1, (0.5, 0.5));
+        assert_eq!((list.floor(), list.into_rows()), (0.5, vec![0, 1]));
+    }
 }

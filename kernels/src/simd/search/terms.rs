@@ -131,37 +131,60 @@ const SLACK: f32 = 1.0 / (1 << 20) as f32;
 impl PanelTerms {
     /// The terms of as many rows as there are `heads`.
     pub(super) fn new(basis: &Basis, heads: &[Head], coded: &[Coded; SIDE]) -> Self {
-        let mut panel = Self {
-            scale: Lanes::default(),
-            offset: Lanes::default(),
-            radius: Lanes::default(),
-            heads: vec![Lanes::default(); basis.directions].into(),
-            most_rest: 0.0,
-            most_length: 0.0,
-            most_radius: 0.0,
-            inverse: f32::INFINITY,
-        };
+        let mut panel = Self::zeroed(basis.directions);
         for (lane, (head, &coded)) in heads.iter().zip(coded).enumerate() {
             let Some(row) = basis.place(head, coded, &basis.centre) else {
                 panel.scale.0[lane] = f32::NAN;
                 continue;
             };
-            let (scale, radius) = (row.scale as f32, row.radius as f32);
-            panel.scale.0[lane] = scale;
+            panel.scale.0[lane] = row.scale as f32;
             panel.offset.0[lane] = if basis.metric == Metric::Dot { 0.0 } else { (-row.square / 2.0) as f32 };
-            panel.radius.0[lane] = radius;
+            panel.radius.0[lane] = row.radius as f32;
             for (lanes, coordinate) in panel.heads.iter_mut().zip(row.head) {
                 lanes.0[lane] = coordinate;
             }
-            panel.most_rest = panel.most_rest.max(scale * coded.rest);
-            panel.most_length = panel.most_length.max(scale * coded.length);
-            panel.most_radius = panel.most_radius.max(radius);
         }
-        let scales = &panel.scale.0;
-        if basis.metric == Metric::Dot && basis.directions == 0 && scales.iter().all(|&x| x == scales[0]) {
-            panel.inverse = 1.0 / scales[0];
+        panel.summarised(basis.metric, coded)
+    }
+
+    /// The terms of up to 32 `rows` of all panels.
+    pub(super) fn gather(metric: Metric, all: &[Self], rows: &[usize], coded: &[Coded; SIDE]) -> Self {
+        let mut panel = Self::zeroed(all[0].heads.len());
+        for (lane, row) in rows.iter().enumerate() {
+            let (from, place) = (&all[row / SIDE], row % SIDE);
+            panel.scale.0[lane] = from.scale.0[place];
+            panel.offset.0[lane] = from.offset.0[place];
+            panel.radius.0[lane] = from.radius.0[place];
+            panel.heads.iter_mut().zip(&from.heads).for_each(|(to, from)| to.0[lane] = from.0[place]);
         }
-        panel
+        panel.summarised(metric, coded)
+    }
+
+    fn zeroed(directions: usize) -> Self {
+        Self {
+            scale: Lanes::default(),
+            offset: Lanes::default(),
+            radius: Lanes::default(),
+            heads: vec![Lanes::default(); directions].into(),
+            most_rest: 0.0,
+            most_length: 0.0,
+            most_radius: 0.0,
+            inverse: f32::INFINITY,
+        }
+    }
+
+    /// Adds what holds for all rows. `max` passes over the NaN of a row without bounds.
+    fn summarised(mut self, metric: Metric, coded: &[Coded; SIDE]) -> Self {
+        let scales = &self.scale.0;
+        for ((scale, radius), coded) in scales.iter().zip(self.radius.0).zip(coded) {
+            self.most_rest = self.most_rest.max(scale * coded.rest);
+            self.most_length = self.most_length.max(scale * coded.length);
+            self.most_radius = self.most_radius.max(radius);
+        }
+        if metric == Metric::Dot && self.heads.is_empty() && scales.iter().all(|&x| x == scales[0]) {
+            self.inverse = 1.0 / scales[0];
+        }
+        self
     }
 
     /// Bytes that the terms of one panel take.

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use num_bigint::{BigInt, Sign};
 use proptest::prelude::*;
 
-use super::{SIDE, Search, search};
+use super::{SIDE, Search, direct, float, search};
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::scalar;
@@ -48,7 +48,7 @@ fn agreed_on(
     agreed_in(corpus.into(), queries.into(), options)
 }
 
-/// The same for any rows: every level, straight from the rows, packed, and packed a few rows at a time.
+/// The same for any rows: every level, as it chooses and by each scan, with the rows packed in one piece or in many.
 fn agreed_in(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,
@@ -72,6 +72,11 @@ fn agreed_in(
                     2 * SIDE,
                     true,
                 ));
+            }
+            let search = Search::new(level, lying.view(), queries, options.into());
+            got.push(float::search(&search, &search.queries(queries, 0..queries.rows(), &mut room)));
+            if corpus.dim() > 0 && search.picks().len() > 0 {
+                got.push(direct::search(&search, queries));
             }
         }
         for (way, got) in got.iter().enumerate() {

@@ -147,6 +147,20 @@ impl BytePanels {
         Self { rows, dim, depth, codes }
     }
 
+    /// A copy of some rows.
+    pub(crate) fn gather(&self, rows: &[usize]) -> Self {
+        let mut gathered = Self::zeroed(rows.len(), self.dim);
+        let panels = gathered.codes.par_chunks_exact_mut(self.panel_bytes().max(1));
+        panels.zip(rows.par_chunks(SIDE)).for_each(|(out, rows)| {
+            let out: &mut [[u32; SIDE]] = bytemuck::cast_slice_mut(out);
+            for (lane, row) in (0..SIDE).zip(rows) {
+                let from: &[[u32; SIDE]] = bytemuck::cast_slice(self.panel(row / SIDE));
+                out.iter_mut().zip(from).for_each(|(out, from)| out[lane] = from[row % SIDE]);
+            }
+        });
+        gathered
+    }
+
     /// Writes one panel from 32 rows of [`depth`](Self::depth) codes, zeros behind the dimension and the
     /// last row.
     pub(crate) fn set_panel(&mut self, panel: usize, codes: &[i8]) {

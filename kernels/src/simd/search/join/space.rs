@@ -41,7 +41,9 @@ impl<'a> Space<'a> {
         let (centre, gamma) = (wide::vector(dim), wide::gamma(dim));
         let mut space =
             Self { level, metric, threshold, watch, unit: 1.0, centre, centre_square: 0.0, gamma };
-        let vectors = space.sample(rows, (SAMPLE_VALUES / stride).clamp(1, SAMPLE_ROWS).min(rows.rows()));
+        // The medians of all rows would take a small join longer than its products.
+        let count = (rows.rows() / 16).clamp(15, SAMPLE_ROWS).min((SAMPLE_VALUES / stride).max(1));
+        let vectors = space.sample(rows, count.min(rows.rows()));
         for (column, centre) in space.centre[..dim].iter_mut().enumerate() {
             *centre = median(vectors[column..].iter().step_by(stride).copied().collect());
         }

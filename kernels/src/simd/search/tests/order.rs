@@ -109,3 +109,39 @@ fn rows_that_miss_a_limit_are_not_scored() {
         }
     }
 }
+
+#[test]
+fn a_batch_among_few_rows_needs_no_scan() {
+    let (rows, queries) = (noise(3_200, 4), noise(70, 5));
+    let mask = RowMask::from_fn(rows.len(), |row| row % 100 == 0);
+    let spec = SearchSpec { only: Some(&mask), ..SearchSpec::new(Metric::Cosine, Some(10), None) };
+    for stats in stats(view(&rows), view(&queries), spec) {
+        assert_eq!((stats.scored, stats.candidates, stats.f32_queries), (70 * 32, 0, 0), "{stats}");
+    }
+}
+
+#[test]
+fn gathered_codes_keep_their_heads_and_errors() {
+    // A common mean gives the rows heads, and their lengths differ by a factor of 64.
+    let mut rows = noise(6_000, 8);
+    for (index, row) in rows.iter_mut().enumerate() {
+        *row = row.map(|x| (x + 2.0) * (1 << (index % 7)) as f32);
+    }
+    let (queries, mask) = (noise(40, 9), RowMask::from_fn(rows.len(), |row| row % 9 == 4));
+    for metric in METRICS {
+        let spec = SearchSpec { only: Some(&mask), ..SearchSpec::new(metric, Some(5), None) };
+        for stats in stats(view(&rows), view(&queries), spec) {
+            assert!(stats.f32_queries == 0 && stats.candidates < 40 * 100, "{metric}: {stats}");
+        }
+    }
+}
+
+#[test]
+fn rows_of_signed_zeros_are_copies_of_each_other() {
+    let (rows, queries) = (noise(500, 10), noise(2, 11));
+    let zeros: Vec<Row> = rows.iter().map(|row| row.map(|x| x * 0.0)).collect();
+    let queries: Vec<Row> = queries.iter().map(|row| row.map(|x| x.powi(5))).collect();
+    for stats in stats(view(&zeros), view(&queries), SearchSpec::new(Metric::L2, Some(10), None)) {
+        assert_eq!(stats.exact, 0, "{stats}");
+    }
+}

@@ -1,12 +1,14 @@
-//! f16 by the processor's own conversions, sixteen values at a time.
+//! f16 by the processor's own conversions.
 //!
 //! Both respect denormals whatever the processor's modes are, and round as they are told.
+
+use std::arch::x86_64::_mm256_cvtph_ps;
 
 use pulp::x86::V4;
 
 use super::{narrow_f16, widen_f16};
 
-/// Values of one conversion.
+/// Values of one conversion with AVX-512.
 const LANES: usize = 16;
 /// Rounding half to even.
 const NEAREST: i32 = 0;
@@ -31,6 +33,28 @@ impl pulp::NullaryFnOnce for Widen<'_> {
             *out = widen_f16(bits);
         }
     }
+}
+
+/// Widens eight values at a time, or returns `false`. Processors with AVX2 have F16C, but a virtual machine may hide it.
+#[expect(unsafe_code, reason = "pulp has no wrapper for F16C")]
+pub(super) fn widen_by_f16c(bits: &[u16], out: &mut [f32]) -> bool {
+    #[target_feature(enable = "avx,f16c")]
+    fn widen(bits: &[u16], out: &mut [f32]) {
+        let ((bits, bits_tail), (out, out_tail)) = (bits.as_chunks::<8>(), out.as_chunks_mut::<8>());
+        for (out, &bits) in out.iter_mut().zip(bits) {
+            *out = bytemuck::cast(_mm256_cvtph_ps(bytemuck::cast(bits)));
+        }
+        for (out, &bits) in out_tail.iter_mut().zip(bits_tail) {
+            *out = widen_f16(bits);
+        }
+    }
+
+    let is_there = is_x86_feature_detected!("avx") && is_x86_feature_detected!("f16c");
+    if is_there {
+        // SAFETY: the processor has both features.
+        unsafe { widen(bits, out) };
+    }
+    is_there
 }
 
 pub(super) struct Narrow<'a> {
