@@ -140,7 +140,8 @@ fn lists_and_searches_give_what_one_chain_gives() {
         results.as_array().unwrap().iter().map(|result| result[name].clone()).collect()
     };
     // The last component of the second query is lost in an f64 sum, and decides the order all the same.
-    for head in [[2.0, 1.0, 1.0], [1.0, 0.0, 1e-30]] {
+    // Rounding gives multiples of the third rising cosines, which the merge must clamp.
+    for head in [[2.0, 1.0, 1.0], [1.0, 0.0, 1e-30], [1.0, 1.0, 1.0]] {
         for (metric, k) in [("cosine", 5), ("dot", 8), ("l2", 7), ("cosine", 50)] {
             let query = json!({"vector": vector(&head), "metric": metric, "k": k});
             let [merged, one] =
