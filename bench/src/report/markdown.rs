@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::cluster;
 use super::text::with_recall;
-use crate::record::names::{CLUSTER, KERNELS};
+use crate::record::names::{CLUSTER, KERNELS, full_name};
 use crate::record::ratios::{best_peer, time};
 use crate::record::{Case, Record};
 
@@ -27,7 +27,7 @@ pub fn markdown(record: &Record) -> String {
         let _ = writeln!(
             out,
             "| {} | {} | {} | {} {} | {} | {} |",
-            case.workload,
+            full_name(&case.workload),
             case.variant.replace('|', "\\|"),
             milliseconds(case),
             milliseconds(peer),
