@@ -201,7 +201,7 @@ impl Backend for ScalarBackend {
     }
 
     fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => scalar::conflict_matrix::conflict_matrix(job, thresholds),
             AnyComparison::Deltas(job) => scalar::conflict_matrix::conflict_matrix(job, thresholds),
         }
@@ -218,7 +218,7 @@ impl Backend for ScalarBackend {
     }
 
     fn conflict_counts(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictCounts {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => scalar::conflict_matrix::conflict_counts(job, thresholds),
             AnyComparison::Deltas(job) => scalar::conflict_matrix::conflict_counts(job, thresholds),
         }
@@ -230,7 +230,7 @@ impl Backend for ScalarBackend {
         thresholds: &Thresholds,
         sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
     ) -> ControlFlow<()> {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => scalar::conflict_matrix::conflict_rows(job, thresholds, sink),
             AnyComparison::Deltas(job) => scalar::conflict_matrix::conflict_rows(job, thresholds, sink),
         }
@@ -336,7 +336,7 @@ impl Backend for SimdBackend {
     }
 
     fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => simd::conflict_matrix::conflict_matrix(self.level, job, thresholds),
             AnyComparison::Deltas(job) => simd::conflict_matrix::conflict_matrix(self.level, job, thresholds),
         }
@@ -351,7 +351,7 @@ impl Backend for SimdBackend {
     }
 
     fn conflict_counts(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictCounts {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => simd::conflict_matrix::conflict_counts(self.level, job, thresholds),
             AnyComparison::Deltas(job) => simd::conflict_matrix::conflict_counts(self.level, job, thresholds),
         }
@@ -363,7 +363,7 @@ impl Backend for SimdBackend {
         thresholds: &Thresholds,
         sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
     ) -> ControlFlow<()> {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => {
                 simd::conflict_matrix::conflict_rows(self.level, job, thresholds, sink)
             }
@@ -386,7 +386,7 @@ impl Backend for SimdBackend {
     }
 
     fn explain_conflicts(&self, input: &ConflictInput<'_>) -> Option<Explanation> {
-        Some(match &input.0 {
+        Some(match &input.comparison {
             AnyComparison::Sparse(job) => simd::conflict_matrix::explain(self.level, job),
             AnyComparison::Deltas(job) => simd::conflict_matrix::explain(self.level, job),
         })

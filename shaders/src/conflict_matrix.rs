@@ -85,7 +85,7 @@ pub const LIST: Entry = Entry { name: "conflict_matrix", workgroup: [8, 8, 1] };
 /// The shader for rows stored one after the other: chunk c of row r is at r · `row_chunks` + c.
 pub const SHADER: Shader = Shader {
     name: "conflict_matrix",
-    source: compose!("wide", "chunks_by_row", "conflict_matrix"),
+    source: compose!("wide", "chunks_by_row", "pairs", "conflict_matrix"),
     entries: &[LIST],
     bindings: &[
         Binding::uniform::<Job>("job"),
@@ -101,6 +101,6 @@ pub const SHADER: Shader = Shader {
 /// The shader for rows stored in groups of [`INTERLEAVED`], each by chunk and then by row.
 pub const COALESCED: Shader = Shader {
     name: "conflict_matrix_coalesced",
-    source: compose!("wide", "chunks_interleaved", "conflict_matrix"),
+    source: compose!("wide", "chunks_interleaved", "pairs", "conflict_matrix"),
     ..SHADER
 };

@@ -19,7 +19,7 @@
 //! | [`kmeans`], [`kmeans_seeding`], [`all_pairs`] | rows [by four](tile) | rows [by tile](tile) |
 //! | [`search`] | rows by four, and a [`search::Job`] | rows by tile with heads, and a [`search::Pass`] |
 //!
-//! [`nearest`], [`int8`] and [`sparse_join`] have one form each, which is in [`COALESCED_SHADERS`].
+//! [`nearest`], [`int8`], [`sparse_join`] and [`pair_sums`] have one form each, which is in [`COALESCED_SHADERS`].
 #![forbid(unsafe_code)]
 
 pub mod all_pairs;
@@ -28,6 +28,7 @@ pub mod int8;
 pub mod kmeans;
 pub mod kmeans_seeding;
 pub mod nearest;
+pub mod pair_sums;
 pub mod search;
 pub mod sparse_join;
 pub mod tile;
@@ -102,6 +103,7 @@ pub const COALESCED_SHADERS: &[&Shader] = &[
     &nearest::SHADER,
     &int8::SHADER,
     &sparse_join::SHADER,
+    &pair_sums::SHADER,
 ];
 
 /// A hash of all sources (FNV-1a, 64 bits), so that a calibration is discarded when the kernels change.

@@ -18,6 +18,7 @@ mod search;
 mod selection;
 mod sparse_join;
 mod together;
+mod verified;
 mod wrong_answers;
 
 use std::sync::{Arc, OnceLock};

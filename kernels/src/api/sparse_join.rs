@@ -181,7 +181,7 @@ impl Kernels {
         thresholds: &Thresholds,
     ) -> Result<Run<Vec<ConflictPair>>, KernelError> {
         self.run_watched(|backend, watch| {
-            let filtered = Level::open(self.level()).and_then(|level| match &input.0 {
+            let filtered = Level::open(self.level()).and_then(|level| match &input.comparison {
                 AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, watch),
                 AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, watch),
             });

@@ -4,7 +4,10 @@ use crate::exact::{Comparison, ExactRows};
 use crate::types::{DeltaBatch, KernelError, KeySets, SparseBatch, Vectors};
 
 /// Batches to be compared pair by pair, checked: dimensions agree and there is one key set a row.
-pub struct ConflictInput<'a>(pub(crate) AnyComparison<'a>);
+pub struct ConflictInput<'a> {
+    pub(crate) comparison: AnyComparison<'a>,
+    is_verified: bool,
+}
 
 /// The comparison by kind of rows. Both kinds run the same generic kernel.
 pub(crate) enum AnyComparison<'a> {
@@ -13,6 +16,10 @@ pub(crate) enum AnyComparison<'a> {
 }
 
 impl<'a> ConflictInput<'a> {
+    const fn new(comparison: AnyComparison<'a>) -> Self {
+        Self { comparison, is_verified: false }
+    }
+
     /// All pairs i < j of one batch. `keys: None` means that no two rows share a key.
     ///
     /// # Errors
@@ -25,7 +32,7 @@ impl<'a> ConflictInput<'a> {
     /// The same for keys that were checked.
     pub(crate) fn triangle(vectors: Vectors<'a>, keys: Option<&'a KeySets>) -> Self {
         let keys = keys.map(|keys| (keys, keys));
-        Self(match vectors {
+        Self::new(match vectors {
             Vectors::Sparse(rows) => {
                 AnyComparison::Sparse(Comparison { left: rows, right: rows, triangle: true, keys })
             }
@@ -53,18 +60,34 @@ impl<'a> ConflictInput<'a> {
         check_keys(keys.map(|(_, keys)| keys), right)?;
         match (left, right) {
             (Vectors::Sparse(left), Vectors::Sparse(right)) => {
-                Ok(Self(AnyComparison::Sparse(Comparison { left, right, triangle: false, keys })))
+                Ok(Self::new(AnyComparison::Sparse(Comparison { left, right, triangle: false, keys })))
             }
             (Vectors::Deltas(left), Vectors::Deltas(right)) => {
-                Ok(Self(AnyComparison::Deltas(Comparison { left, right, triangle: false, keys })))
+                Ok(Self::new(AnyComparison::Deltas(Comparison { left, right, triangle: false, keys })))
             }
             _ => Err(KernelError::MixedVectors),
         }
     }
 
+    /// The same pairs, for a result that must not depend on a device even if it is faulty.
+    ///
+    /// A GPU normally leaves out the pairs that it finds orthogonal, and only its products are checked. Here it returns the
+    /// sums of every pair, which the CPU checks and compares itself. That costs 8 bytes a pair, so it pays only for long
+    /// rows. Without an accelerator nothing changes.
+    #[must_use]
+    pub const fn verified(self) -> Self {
+        Self { is_verified: true, ..self }
+    }
+
+    /// Whether it is [`verified`](Self::verified). An accelerator that cannot do that must decline the call.
+    #[must_use]
+    pub const fn is_verified(&self) -> bool {
+        self.is_verified
+    }
+
     /// Bytes of the rows that need not be sent to a device.
     pub(crate) fn bytes_on_device(&self) -> usize {
-        match &self.0 {
+        match &self.comparison {
             AnyComparison::Deltas(job) if job.triangle => job.left.bytes_on_device(),
             AnyComparison::Deltas(job) => job.left.bytes_on_device() + job.right.bytes_on_device(),
             AnyComparison::Sparse(_) => 0,
@@ -77,7 +100,7 @@ impl<'a> ConflictInput<'a> {
             let right = if job.triangle { 0 } else { job.right.indices().len() };
             (job.left.rows(), job.left.indices().len() + right)
         }
-        match &self.0 {
+        match &self.comparison {
             AnyComparison::Sparse(job) => size(job),
             AnyComparison::Deltas(job) => size(job),
         }
@@ -86,7 +109,7 @@ impl<'a> ConflictInput<'a> {
 
 impl std::fmt::Debug for ConflictInput<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (kind, left, right, triangle) = match &self.0 {
+        let (kind, left, right, triangle) = match &self.comparison {
             AnyComparison::Sparse(job) => ("sparse", job.left.rows(), job.right.rows(), job.triangle),
             AnyComparison::Deltas(job) => ("deltas", job.left.rows(), job.right.rows(), job.triangle),
         };

@@ -46,7 +46,8 @@ impl Accelerator for Gpu {
         thresholds: &Thresholds,
     ) -> Result<Vec<ConflictList>, Fallback> {
         let jobs = conflict_matrix::for_gpu(self.options().least_pairs, inputs)?;
-        self.answer(|gpu| conflict_matrix::conflict_matrices(gpu, &jobs, thresholds))
+        let is_verified = inputs.iter().any(ConflictInput::is_verified);
+        self.answer(|gpu| conflict_matrix::conflict_matrices(gpu, &jobs, thresholds, is_verified))
     }
 
     fn cosine_conflicts(

@@ -108,6 +108,18 @@ pub(super) fn decisive(rows: CodedRows<'_>, row: usize, question: &PairQuery<'_>
     Row { reach, root, positions, weights: [0; 2] }
 }
 
+/// The kernel's test of a pair. Whatever the sums are, as long as |dot| < 2⁵¹, nothing overflows.
+#[inline]
+pub(super) fn is_orthogonal(
+    (dot, shared): (i64, u32),
+    left: &Row,
+    right: &Row,
+    structural_factor: u32,
+) -> bool {
+    let is_wide = dot.unsigned_abs() << 13 < u64::from(left.reach) * u64::from(right.root);
+    is_wide & (u64::from(shared) * u64::from(structural_factor) < u64::from(left.positions + right.positions))
+}
+
 /// What the kernel multiplies shared positions by.
 pub(super) fn structural_factor(question: &PairQuery<'_>) -> u32 {
     10_000 + question.structural.map_or(0, |s| s.ten_thousandths().unsigned_abs())

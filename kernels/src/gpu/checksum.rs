@@ -11,7 +11,8 @@
 //! multiple of 2¹⁶. Only errors that are multiples of 2³² cannot be seen, and no sum of a kernel is as large as that.
 //! Errors in several parts of one pair cancel in w with probability 2⁻³² or less times the like power of two.
 //!
-//! What is decided from these sums, and written, is not covered: that is for the known answers and the counts.
+//! What is decided from these sums, and written, is not covered: that is for the known answers and the counts, or for
+//! [`verified`](super::verified) calls.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -39,7 +40,7 @@ pub(super) fn draw_columns(rows: usize) -> Vec<[u32; 2]> {
 }
 
 /// Seeded by the standard library's own source of unpredictable numbers; none of them reaches a result.
-fn draws() -> ChaCha8Rng {
+pub(super) fn draws() -> ChaCha8Rng {
     let mut seed = [0; 32];
     for word in seed.as_chunks_mut::<8>().0 {
         *word = RandomState::new().hash_one(0u8).to_le_bytes();

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use rayon::prelude::*;
-use tensor_shaders::conflict_matrix::INTERLEAVED;
+use tensor_shaders::conflict_matrix::{INTERLEAVED, Job};
 
 use crate::exact::SquaredNorm;
 use crate::types::{ByteView, DeltaBatch};
@@ -28,6 +28,10 @@ pub(super) struct Component {
 }
 
 impl Component {
+    pub(super) fn code(self) -> i64 {
+        i64::from(self.high) * 256 + i64::from(self.low)
+    }
+
     fn of_code(position: u32, code: i16) -> Self {
         // −32,639 ≤ code ≤ 32,639: what the low digit leaves is a multiple of 256 in −32,768..=32,512.
         #[expect(clippy::cast_possible_truncation, reason = "the low byte is meant")]
@@ -108,6 +112,18 @@ impl Layout {
 
     pub(super) const fn row_bytes(self) -> usize {
         self.row_chunks() * CHUNK
+    }
+
+    /// Products of 16 bytes that a pair takes.
+    pub(super) fn products(self) -> u64 {
+        (self.code_chunks * self.planes * self.planes + self.bit_chunks).max(1) as u64
+    }
+
+    /// What a job says of the layout.
+    pub(super) fn job(self) -> Job {
+        let [row_chunks, planes, code_chunks, bit_chunks] =
+            [self.row_chunks(), self.planes, self.code_chunks, self.bit_chunks].map(|count| count as u32);
+        Job { row_chunks, planes, code_chunks, bit_chunks, ..Job::default() }
     }
 
     /// Some rows as they lie on the device, filled up to whole groups of interleaved rows.

@@ -1,10 +1,10 @@
-//! Conflict classes of all pairs of deltas. The device filters out provably orthogonal pairs and the CPU classifies the
-//! rest.
+//! Conflict classes of all pairs of deltas. A filter leaves out provably orthogonal pairs and the CPU classifies the
+//! rest. The filter runs on the device or, if the call is [`verified`], on the CPU with the device's sums.
 //!
 //! A pair of non-zero deltas is orthogonal if and only if |cos| < orthogonal and Jaccard < structural: of the rules
 //! before the sixth, 2, 3 and 5 need a Jaccard index at or above structural (1 for the first two), and 4 a cosine at
 //! or above conflict, which lies above orthogonal. (With the Jaccard rule off, the cosines of rules 2 and 3 are
-//! at or above orthogonal in magnitude.) Both are what the device asks. Pairs with a zero delta are
+//! at or above orthogonal in magnitude.) Both are what the filter asks. Pairs with a zero delta are
 //! decided by their keys, which the device does not know.
 //!
 //! What is asked at once, as of the deltas of a block among themselves and beside earlier ones, is one submission.
@@ -16,6 +16,7 @@ use super::candidates::{PairQuery, candidates};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
+use super::verified;
 use crate::exact::{AnyComparison, Comparison, ConflictInput, ExactRows, with_zero_rows};
 use crate::run::Fallback;
 use crate::scalar::conflict_matrix::ExactClassifier;
@@ -28,7 +29,7 @@ pub(super) fn for_gpu<'a, 'b>(
     least_pairs: u64,
     inputs: &'b [ConflictInput<'a>],
 ) -> Result<Vec<&'b Comparison<'a, DeltaBatch>>, Fallback> {
-    let job = |input: &'b ConflictInput<'a>| match &input.0 {
+    let job = |input: &'b ConflictInput<'a>| match &input.comparison {
         AnyComparison::Deltas(job) => Ok(job),
         // f32 rows have no exact planes of bytes.
         AnyComparison::Sparse(_) => Err(Fallback::NoVersion),
@@ -51,9 +52,11 @@ pub(super) fn conflict_matrices(
     gpu: &Gpu,
     jobs: &[&Comparison<'_, DeltaBatch>],
     thresholds: &Thresholds,
+    is_verified: bool,
 ) -> Result<Vec<ConflictList>, Fault> {
     let questions: Vec<_> = jobs.iter().map(|job| question(job, thresholds)).collect();
-    let candidates = candidates(gpu, &questions)?;
+    let candidates =
+        if is_verified { verified::candidates(gpu, &questions)? } else { candidates(gpu, &questions)? };
     Ok(jobs.iter().zip(candidates).map(|(job, candidates)| judged(job, &candidates, thresholds)).collect())
 }
 

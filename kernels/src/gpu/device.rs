@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tensor_shaders::tile::SIDE;
+use tensor_shaders::{MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES};
 
 use super::adapters::{Adapter, found, instance};
 use super::fault::Fault;
@@ -120,6 +121,22 @@ fn list(adapters: &[Adapter]) -> String {
     adapters.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
+/// What the kernels use, and buffers as large as the adapter has them. For graphics, whatever it offers will do.
+fn required_limits(offered: &wgpu::Limits) -> wgpu::Limits {
+    let usual = wgpu::Limits::defaults();
+    wgpu::Limits {
+        max_buffer_size: offered.max_buffer_size,
+        max_storage_buffer_binding_size: offered.max_storage_buffer_binding_size,
+        // One binding is the uniform.
+        max_storage_buffers_per_shader_stage: MAX_BINDINGS as u32 - 1,
+        max_compute_invocations_per_workgroup: MAX_INVOCATIONS,
+        max_compute_workgroup_size_x: MAX_INVOCATIONS,
+        max_compute_workgroup_storage_size: MAX_SHARED_BYTES,
+        max_compute_workgroups_per_dimension: usual.max_compute_workgroups_per_dimension,
+        ..usual.or_worse_values_from(offered)
+    }
+}
+
 impl Gpu {
     /// Opens an adapter by its number and runs known-answer tests on it.
     ///
@@ -133,12 +150,12 @@ impl Gpu {
             return Err(OpenError::NoSuchAdapter { number, adapters });
         }
         let (described, adapter) = found.swap_remove(number);
-        let limits = wgpu::Limits {
-            max_buffer_size: adapter.limits().max_buffer_size,
-            max_storage_buffer_binding_size: adapter.limits().max_storage_buffer_binding_size,
-            ..wgpu::Limits::defaults()
+        let descriptor = wgpu::DeviceDescriptor {
+            required_limits: required_limits(&adapter.limits()),
+            // Otherwise wgpu takes memory in blocks of up to 256 MiB, which no limit of ours counts.
+            memory_hints: wgpu::MemoryHints::MemoryUsage,
+            ..Default::default()
         };
-        let descriptor = wgpu::DeviceDescriptor { required_limits: limits, ..Default::default() };
         let (device, queue) = pollster::block_on(adapter.request_device(&descriptor))
             .map_err(|error| OpenError::Refused { adapter: described.clone(), reason: error.to_string() })?;
         let gpu = Self::new(described, device, queue, options);
@@ -231,6 +248,13 @@ impl Gpu {
 
     pub(super) fn timeout(&self) -> Duration {
         *self.timeout.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The fault of a submission that took too long. Dropping a queue waits for its work without a limit, so this one is
+    /// never dropped.
+    pub(super) fn timed_out(&self, timeout: Duration) -> Fault {
+        std::mem::forget(self.queue.clone());
+        Fault::Timeout(timeout)
     }
 
     pub(super) const fn options(&self) -> &Options {
@@ -361,5 +385,24 @@ impl fmt::Debug for Options {
             .field("list_entries", list_entries)
             .field("work", work)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_adapter_needs_only_what_the_kernels_use() {
+        let small = wgpu::Limits {
+            max_texture_dimension_2d: 1_024,
+            max_color_attachments: 1,
+            min_storage_buffer_offset_alignment: 1_024,
+            max_storage_buffers_per_shader_stage: 7,
+            ..wgpu::Limits::defaults()
+        };
+        assert!(required_limits(&small).check_limits(&small));
+        let too_small = wgpu::Limits { max_compute_invocations_per_workgroup: 128, ..small };
+        assert!(!required_limits(&too_small).check_limits(&too_small));
     }
 }

@@ -3,7 +3,7 @@
 //! Asked with the very kernels and tiles of production, at dimensions and numbers of rows that fill no chunk and no
 //! workgroup, with the extreme digits in every place, and with sums above 2²⁴, where f32 stops counting.
 
-use super::candidates::{PairQuery, candidates, decisive, structural_factor};
+use super::candidates::{PairQuery, candidates, decisive, is_orthogonal, structural_factor};
 use super::coded_rows::CodedRows;
 use super::device::Gpu;
 use super::fault::Fault;
@@ -81,17 +81,16 @@ fn surely_orthogonal(question: &PairQuery<'_>, i: usize, j: usize) -> bool {
     let dense = |rows: CodedRows<'_>, row| {
         let mut dense = vec![0i64; rows.dim()];
         for component in rows.components(row) {
-            dense[component.position] = i64::from(component.high) * 256 + i64::from(component.low);
+            dense[component.position] = component.code();
         }
         dense
     };
     let (left, right) = (dense(question.left, i), dense(question.right, j));
     let dot: i64 = left.iter().zip(&right).map(|(x, y)| x * y).sum();
-    let shared = left.iter().zip(&right).filter(|&(&x, &y)| x != 0 && y != 0).count() as u64;
+    let shared = left.iter().zip(&right).filter(|&(&x, &y)| x != 0 && y != 0).count() as u32;
     let (l, r) = (decisive(question.left, i, question), decisive(question.right, j, question));
     let shared = if question.structural.is_some() { shared } else { 0 };
-    u128::from(dot.unsigned_abs()) << 13 < u128::from(l.reach) * u128::from(r.root)
-        && shared * u64::from(structural_factor(question)) < u64::from(l.positions) + u64::from(r.positions)
+    is_orthogonal((dot, shared), &l, &r, structural_factor(question))
 }
 
 /// Codes in −32,768..=32,639 of which the first rows are the extremes and the others are scattered.

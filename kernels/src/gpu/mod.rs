@@ -5,7 +5,7 @@
 //! checksums and a sample of 16 rows. Three checks guard against missing candidates: known-answer tests
 //! (`known_answers.rs`, `first_use.rs`) on opening or first use, random checksums of every run (`checksum.rs`,
 //! `tile_rows.rs`), and counts of the work done and written. The CPU also computes every int8 code and the code of every
-//! delta itself. After any fault the result is discarded and the CPU computes. The [`Gpu`] is then disabled
+//! delta itself, and makes every comparison of a [verified](crate::ConflictInput::verified) call. After any fault the result is discarded and the CPU computes. The [`Gpu`] is then disabled
 //! permanently, unless it ran out of memory for the first time. A program opens one and shares it.
 //!
 //! ```no_run
@@ -40,6 +40,7 @@
 //! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, submissions |
 //! | `coded_rows.rs`, `resident_rows.rs` | rows as int8 planes, and rows cached on the device |
 //! | `candidates.rs`, `regions.rs`, `checksum.rs` | candidate pairs by region, and the checksum of each row |
+//! | `verified.rs`, `verifier.rs` | the same pairs from sums that the CPU checks and compares, for the ledger's verdicts |
 //! | `tile_rows.rs` | rows of bytes and of bits, and checksums of whole runs |
 //! | `pair_lists.rs`, `unit_rows.rs` | lists of the pairs above a threshold; directions as rows of bytes |
 //! | `sparse_join.rs`, `check_regions.rs` | the operations on those lists |
@@ -79,6 +80,8 @@ mod submit;
 mod tests;
 mod tile_rows;
 mod unit_rows;
+mod verified;
+mod verifier;
 
 pub use adapters::{Adapter, AdapterKind, adapters};
 pub use device::{Gpu, OpenError, Options};

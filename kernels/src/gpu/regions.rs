@@ -38,7 +38,8 @@ pub(super) struct Region {
 impl Region {
     /// All regions of a question, none of more work than one submission may make.
     pub(super) fn all(question: usize, upload: &Upload<'_>) -> Vec<Self> {
-        let side = usize::try_from((upload.gpu.work() / products(upload)).isqrt()).unwrap_or(usize::MAX);
+        let side =
+            usize::try_from((upload.gpu.work() / upload.layout().products()).isqrt()).unwrap_or(usize::MAX);
         let side = (side / SIDE * SIDE).clamp(SIDE, STRIP_ROWS);
         let mut regions = Vec::new();
         for (l, left) in upload.left.rows.strips.iter().enumerate() {
@@ -75,17 +76,12 @@ impl Region {
     }
 }
 
-/// Products of 16 bytes that a pair takes.
-fn products(upload: &Upload<'_>) -> u64 {
-    let Layout { planes, code_chunks, bit_chunks } = upload.layout();
-    (code_chunks * planes * planes + bit_chunks).max(1) as u64
-}
-
 /// How many regions, from the last on, are one submission's work; at least one.
 pub(super) fn at_once(gpu: &Gpu, uploads: &[Upload<'_>], regions: &[Region]) -> usize {
     let mut work = 0;
     let fits = |region: &&Region| {
-        work += (region.left.len() * region.right.len()) as u64 * products(&uploads[region.question]);
+        work +=
+            (region.left.len() * region.right.len()) as u64 * uploads[region.question].layout().products();
         work <= gpu.work()
     };
     regions.iter().rev().take(MOST_REGIONS).take_while(fits).count().max(1)
@@ -236,23 +232,19 @@ fn job(upload: &Upload<'_>, region: &Region, capacity: usize) -> Job {
     let (left, right) =
         (&upload.left.rows.strips[region.strips.0], &upload.right().rows.strips[region.strips.1]);
     let [mix_middle, mix_low, mix_shared] = upload.mix;
-    let Layout { planes, code_chunks, bit_chunks } = upload.layout();
     Job {
         left_first: word(region.left.start - left.rows.start),
         left_rows: word(region.left.len()),
         right_first: word(region.right.start - right.rows.start),
         right_rows: word(region.right.len()),
-        row_chunks: word(Layout::of(upload.question.left).row_chunks()),
-        planes: word(planes),
-        code_chunks: word(code_chunks),
-        bit_chunks: word(bit_chunks),
+        bit_chunks: word(upload.layout().bit_chunks),
         triangle: u32::from(upload.question.triangle && region.strips.0 == region.strips.1),
         structural_factor: structural_factor(upload.question),
         capacity: word(capacity),
         mix_middle,
         mix_low,
         mix_shared,
-        unused: [0; 2],
+        ..Layout::of(upload.question.left).job()
     }
 }
 

@@ -13,6 +13,7 @@ use super::coded_rows::{CodedRows, Layout};
 use super::device::Gpu;
 use super::fault::Fault;
 use super::memory::{Kept, Lease};
+use super::verifier::Verifier;
 
 /// Rows of a strip.
 pub(super) const STRIP_ROWS: usize = 1 << 13;
@@ -25,6 +26,7 @@ pub(super) struct ResidentRows {
     /// Two weights for each row.
     pub(super) columns: Vec<[u32; 2]>,
     sums: OnceLock<Sums>,
+    verifier: OnceLock<Verifier>,
     /// Their share of the memory that batches may keep.
     kept: Option<Kept>,
 }
@@ -65,7 +67,18 @@ impl ResidentRows {
         let strips = (0..rows.rows()).step_by(strip_rows).map(strip).collect::<Result<Vec<_>, _>>()?;
         // Where there is no room, they are sent again another time.
         let kept = gpu.memory().keep(strips.iter().map(|strip| strip.codes.size()).sum()).ok();
-        Ok(Self { strips, columns: draw_columns(rows.rows()), sums: OnceLock::new(), kept })
+        Ok(Self {
+            strips,
+            columns: draw_columns(rows.rows()),
+            sums: OnceLock::new(),
+            verifier: OnceLock::new(),
+            kept,
+        })
+    }
+
+    /// What checks the sums of pairs with these rows.
+    pub(super) fn verifier(&self, rows: CodedRows<'_>) -> &Verifier {
+        self.verifier.get_or_init(|| Verifier::new(rows))
     }
 
     /// The weighted sums of these rows.

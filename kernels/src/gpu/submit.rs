@@ -125,7 +125,7 @@ impl Gpu {
         };
         match poll(Some(submission))? {
             Ok(_) => Ok(()),
-            Err(wgpu::PollError::Timeout) => Err(Fault::Timeout(timeout)),
+            Err(wgpu::PollError::Timeout) => Err(self.timed_out(timeout)),
             // A lost device drops submissions silently, and reports its loss only in a poll for those that it took.
             Err(error @ wgpu::PollError::WrongSubmissionIndex(..)) => {
                 poll(None).and(Err(Fault::Refused(error.to_string())))
@@ -153,7 +153,7 @@ impl Gpu {
                 self.still_there()?;
                 return Err(Fault::Refused(error.to_string()));
             }
-            Err(_) => return Err(Fault::Timeout(timeout)),
+            Err(_) => return Err(self.timed_out(timeout)),
         }
         let view = slice.get_mapped_range().map_err(|error| Fault::Refused(error.to_string()))?;
         let values = bytemuck::pod_collect_to_vec(&view);

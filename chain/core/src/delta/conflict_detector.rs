@@ -1,6 +1,7 @@
 //! Detects conflicts between caller-supplied deltas, using the kernels.
 //!
-//! All comparisons for a block go into one kernel call, so a GPU needs only one submission.
+//! All comparisons for a block go into one kernel call, so a GPU needs only one submission. The calls are
+//! [verified](ConflictInput::verified): a faulty GPU must not lose a conflict.
 //!
 //! For supplied deltas, keys are not passed to the kernels, because `apply::validate` already rejects key conflicts. The
 //! vectors alone decide, so no pair is ever `Identical`, `Opposite` or `Ambiguous`. Additions to one key are classified
@@ -61,9 +62,9 @@ impl DeltaConflictDetector {
             return Ok(Default::default());
         }
         let (batch, left) = (self.pack(deltas)?, self.pack(left)?);
-        let mut inputs = vec![ConflictInput::all_pairs((&batch).into(), None)?];
+        let mut inputs = vec![ConflictInput::all_pairs((&batch).into(), None)?.verified()];
         for right in right {
-            inputs.push(ConflictInput::cross((&left).into(), right.as_ref().into(), None)?);
+            inputs.push(ConflictInput::cross((&left).into(), right.as_ref().into(), None)?.verified());
         }
         let _span = kernel_span("conflict_matrix", batch.rows() + left.rows());
         let lists = self.kernels.conflict_matrices(&inputs, &self.thresholds).value;
@@ -101,6 +102,7 @@ impl DeltaConflictDetector {
         }
         let inputs = packed.iter().map(|((left, left_keys), (right, right_keys))| {
             ConflictInput::cross(left.into(), right.into(), Some((left_keys, right_keys)))
+                .map(ConflictInput::verified)
         });
         let inputs = inputs.collect::<Result<Vec<_>, _>>()?;
         let _span = kernel_span("conflict_matrix", pairs.iter().map(|[left, _]| left.len()).sum());
@@ -143,7 +145,51 @@ pub(crate) fn similarity(a: &DeltaVector, b: &DeltaVector) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tensor_kernels::SparseVec;
+    use std::sync::Arc;
+    use tensor_kernels::{Accelerator, Fallback, Opened, Request, SparseVec};
+
+    /// Finds no conflict unless the call is verified, which it declines.
+    #[derive(Debug)]
+    struct Faulty;
+
+    impl Accelerator for Faulty {
+        fn name(&self) -> String {
+            "faulty".to_owned()
+        }
+
+        fn accepts(&self, _: &Request<'_>) -> Result<(), Fallback> {
+            Ok(())
+        }
+
+        fn open(&self) -> Result<Opened, Fallback> {
+            Err(Fallback::Absent)
+        }
+
+        fn conflict_matrices(
+            &self,
+            inputs: &[ConflictInput<'_>],
+            thresholds: &Thresholds,
+        ) -> Result<Vec<ConflictList>, Fallback> {
+            if inputs.iter().all(ConflictInput::is_verified) {
+                return Err(Fallback::NoVersion);
+            }
+            let none = DeltaBatch::pack(2, [&delta(&[1.0, 0.0])]).unwrap();
+            let none =
+                Kernels::scalar().unwrap().conflict_matrix((&none).into(), None, thresholds).unwrap().value;
+            Ok(vec![none; inputs.len()])
+        }
+    }
+
+    #[test]
+    fn no_verdict_rests_on_the_comparisons_of_a_device() {
+        let kernels = Kernels::scalar().unwrap().with_accelerator(Arc::new(Faulty));
+        let detector = DeltaConflictDetector::new(kernels, Thresholds::default(), 2);
+        let (a, b) = (delta(&[1.0, 0.5]), delta(&[1.0, 0.4]));
+        assert_eq!(detector.conflicts_within(&[&a, &b]).unwrap(), [(0, 1)]);
+        assert_eq!(detector.first_conflict(&a, &[&b]).unwrap(), Some(0));
+        assert_eq!(detector.classes_on_one_key(&[[vec![&a], vec![&b]]]).unwrap()[0].pairs().len(), 1);
+        assert_eq!(detector.kernels.asked()[&("conflict_matrix", Some(Fallback::NoVersion))], 3);
+    }
 
     fn delta(dense: &[f32]) -> DeltaVector {
         DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap()

@@ -16,6 +16,8 @@ const PASSED_OVER: f64 = 16.0;
 const CODING: f64 = 64.0;
 /// Bytes sent and read for each row whenever that filter runs, apart from its codes.
 const FILTER_BYTES: (f64, f64) = (20.0, 64.0);
+/// The 8 bytes of a verified pair, and as much again for the time that checking them takes: an estimate.
+const VERIFIED_BYTES: f64 = 16.0;
 
 /// The size of a request. Units are products of components; only their ratio to the calibrated ones matters.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -38,6 +40,8 @@ pub struct Work {
 #[derive(Debug, Clone, Copy)]
 struct Sides {
     pairs: f64,
+    /// Left rows times right rows.
+    rectangle: f64,
     rows: f64,
     dim: f64,
     /// Pairs of entries that meet if positions are spread evenly.
@@ -103,8 +107,17 @@ impl Work {
     /// Of several comparisons at once, which are one submission.
     fn conflict_matrices(inputs: &[ConflictInput<'_>]) -> Self {
         let none = Self::conflict_matrix(Sides::new((0, 0), (0, 0), 0, true));
+        let is_verified = inputs.iter().any(ConflictInput::is_verified);
         let of = |input: &ConflictInput<'_>| {
-            Self::conflict_matrix(Sides::of_input(input)).without_sending(input.bytes_on_device())
+            let sides = Sides::of_input(input);
+            let work = Self::conflict_matrix(sides).without_sending(input.bytes_on_device());
+            // The device then computes both halves of a triangle.
+            let pairs = sides.rectangle;
+            if is_verified {
+                Self { gpu: pairs * sides.dim, down: pairs * VERIFIED_BYTES, ..work }
+            } else {
+                work
+            }
         };
         inputs.iter().map(of).fold(none, |all, one| Self {
             cpu: all.cpu + one.cpu,
@@ -229,6 +242,7 @@ impl Sides {
         let half = if is_triangle { 0.5 } else { 1.0 };
         Self {
             pairs: half * left * right,
+            rectangle: left * right,
             rows: if is_triangle { left } else { left + right },
             dim,
             meetings: half * entries.0 as f64 * entries.1 as f64 / dim.max(1.0),
@@ -236,7 +250,7 @@ impl Sides {
     }
 
     fn of_input(input: &ConflictInput<'_>) -> Self {
-        match &input.0 {
+        match &input.comparison {
             AnyComparison::Sparse(job) => Self::new(
                 (job.left.rows(), job.right.rows()),
                 (job.left.nnz(), job.right.nnz()),
