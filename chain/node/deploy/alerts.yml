@@ -126,7 +126,7 @@ groups:
         annotations: { summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.instance }} are errors" }
       - alert: TensorchainDeviceFaults
         expr: >-
-          increase(tensorchain_kernel_fallback_total{reason!~"no_version|too_wide|too_few|slower|not_ready|absent"}[5m]) > 0
+          increase(tensorchain_kernel_fallback_total{reason!~"no_version|too_wide|too_few|slower|not_ready|absent|out_of_memory"}[5m]) > 0
         labels: { severity: warning }
         annotations: { summary: "the GPU of {{ $labels.instance }} failed ({{ $labels.reason }}); it fell back to the CPU" }
       - alert: TensorchainFewDescriptors

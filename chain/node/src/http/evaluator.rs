@@ -242,11 +242,12 @@ impl Measure {
     }
 }
 
-/// How often the CPU computed because something went wrong, not because it was the better choice.
+/// How often the CPU computed because something went wrong, not because it was the better choice. Work that does not
+/// fit the device is routine; a device that is given up for lack of memory counts as quarantined from its next call on.
 fn faults(fallbacks: &Fallbacks) -> u64 {
     let chosen = |reason: &Fallback| {
-        use Fallback::{Absent, NoVersion, NotReady, Slower, TooFew, TooWide};
-        matches!(reason, NoVersion | TooWide | TooFew | Slower | NotReady | Absent)
+        use Fallback::{Absent, NoVersion, NotReady, OutOfMemory, Slower, TooFew, TooWide};
+        matches!(reason, NoVersion | TooWide | TooFew | Slower | NotReady | Absent | OutOfMemory)
     };
     let faults = fallbacks.iter().filter(|((_, reason), _)| reason.as_ref().is_some_and(|r| !chosen(r)));
     faults.map(|(_, count)| count).sum()
@@ -356,6 +357,12 @@ impl SlidingWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn work_that_is_too_large_for_the_device_is_no_fault() {
+        let counts = [(None, 1), (Some(Fallback::OutOfMemory), 10), (Some(Fallback::Quarantined), 100)];
+        assert_eq!(faults(&counts.map(|(reason, count)| (("search", reason), count)).into()), 100);
+    }
 
     /// Each value, and the band it is in, with the bounds that are the default.
     #[test]
