@@ -29,16 +29,16 @@ pub(crate) fn prefetch<T>(level: Option<Level>, at: &T, ahead: usize) {
     }
 }
 
-/// Adds ⌊byte · factor / 256⌋ of one block of each column to 64 sums, and returns the greatest. The low bytes of a block
+/// Adds ⌊byte · factor / 256⌋ of one block of each column to 64 sums, and returns them with the greatest. The low bytes of a block
 /// belong to the first 32 sums and the high bytes to the others, so that none has to change lanes.
 #[inline(always)]
 #[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
 pub(crate) fn add_bytes(
     level: Option<Level>,
-    sums: &mut [i16; 64],
+    sums: &[i16; 64],
     columns: &[(&[[u16; 32]], u16)],
     block: usize,
-) -> i16 {
+) -> ([i16; 64], i16) {
     #[cfg(target_arch = "x86_64")]
     if let Some(simd) = avx2(level) {
         let (f, high) = (simd.avx2, simd.avx._mm256_set1_epi16(-256));
@@ -52,7 +52,6 @@ pub(crate) fn add_bytes(
                 totals[at + 2] = f._mm256_add_epi16(totals[at + 2], f._mm256_mulhi_epu16(high, factor));
             }
         }
-        *sums = cast(totals);
         let [a, b, c, d] = totals;
         let most = f._mm256_max_epi16(f._mm256_max_epi16(a, b), f._mm256_max_epi16(c, d));
         let most = simd
@@ -60,7 +59,10 @@ pub(crate) fn add_bytes(
             ._mm_max_epi16(simd.avx._mm256_castsi256_si128(most), f._mm256_extracti128_si256::<1>(most));
         // Flipping the 15 low bits turns the greatest signed number into the least unsigned one.
         let flipped = simd.sse2._mm_xor_si128(most, simd.sse2._mm_set1_epi16(i16::MAX));
-        return simd.sse2._mm_cvtsi128_si32(simd.sse4_1._mm_minpos_epu16(flipped)) as i16 ^ i16::MAX;
+        return (
+            cast(totals),
+            simd.sse2._mm_cvtsi128_si32(simd.sse4_1._mm_minpos_epu16(flipped)) as i16 ^ i16::MAX,
+        );
     }
     let mut totals: [u16x8; 8] = cast(*sums);
     for &(codes, factor) in columns {
@@ -70,8 +72,8 @@ pub(crate) fn add_bytes(
             totals[at + 4] += u16x8::mul_keep_high(codes & u16x8::splat(0xFF00), factor);
         }
     }
-    *sums = cast(totals);
-    cast::<_, [i16x8; 8]>(totals).into_iter().fold(i16x8::splat(i16::MIN), i16x8::max).reduce_max()
+    let most = cast::<_, [i16x8; 8]>(totals).into_iter().fold(i16x8::splat(i16::MIN), i16x8::max);
+    (cast(totals), most.reduce_max())
 }
 
 /// Writes the squared distances of the 32 points from `start` on, summed in ascending dimension. Returns a bit for each one

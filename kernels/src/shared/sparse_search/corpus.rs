@@ -30,7 +30,7 @@ pub(super) struct Posting {
 /// Sparse rows with their inverted lists, built by [`Kernels::sparse_corpus`](crate::Kernels::sparse_corpus).
 ///
 /// It takes 8 bytes for each stored value (12 while it is built), up to 17 for each row, and 10 more for each row and
-/// searching thread. A search may add up to three quarters of a byte for each value.
+/// searching thread. A search may add up to two bytes for each value.
 /// Columns take 4 bytes each or, if they outnumber the values, 8 for each one in use.
 pub struct SparseCorpus<'a> {
     rows: &'a SparseBatch<'a>,

@@ -22,6 +22,7 @@ pub use self::corpus::SparseCorpus;
 use self::scan::Scan;
 use crate::exact::SparseRefiner;
 use crate::platform::isa::Level;
+use crate::platform::vectors::prefetch;
 use crate::types::{KernelError, Neighbor, RowMask, SparseBatch, SparseMetric, Threshold, Watch};
 
 /// Queries in one task.
@@ -76,6 +77,12 @@ pub(crate) fn search(
                 let query = queries.row(query);
                 let swept = if may_sweep { sweep.candidates(level, corpus, query, goal) } else { None };
                 let rows = swept.unwrap_or_else(|| Scan::new(corpus, accumulator, query, goal).candidates());
+                for &row in rows.iter().take(4 * BLOCK) {
+                    // The rows lie far apart; asked for together, they arrive together.
+                    let (columns, values) = corpus.rows().row(row as usize);
+                    columns.first().inspect(|&first| prefetch(level, first, 0));
+                    values.first().inspect(|&first| prefetch(level, first, 0));
+                }
                 *result = SparseRefiner::new(metric, corpus.rows(), query).nearest(&rows, k, threshold);
                 watch.advance(1);
             }

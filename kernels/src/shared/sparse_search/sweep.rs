@@ -13,8 +13,12 @@
 //!
 //! So with n lists, and e = Σ (f/512 + 1/2) over the byte columns, the true sum is between sum − e and sum + e + n. As
 //! f ≤ 16,449 and n ≤ [`MAX_LISTS`], no sum leaves ±(2¹⁴ + 34·256), which fits an i16.
+//!
+//! If k allowed rows have a sum of at least s, a row whose sum is below s − (2e + n) − 2 has a lower cosine than all of them:
+//! `epsilon` is less than one unit. Blocks of such rows are not even stored.
 
 use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use super::Goal;
 use super::bounds::{Bounds, FRACTION_BITS, fixed};
@@ -61,7 +65,7 @@ pub(super) struct ByteColumn {
 }
 
 impl ByteColumn {
-    /// The longest lists, in at most three quarters of a byte for each stored value.
+    /// The longest lists, in at most two bytes for each stored value.
     pub(super) fn of(rows: usize, starts: &[u32], postings: &[Posting]) -> Vec<Self> {
         let lists = starts.windows(2).map(|list| (list[0], &postings[list[0] as usize..list[1] as usize]));
         let mut lists: Vec<_> = lists.filter(|(_, list)| list.len() > rows / BYTES_FROM).collect();
@@ -76,7 +80,7 @@ impl ByteColumn {
             }
             Some(Self { start, greatest, codes })
         };
-        lists.into_iter().filter_map(column).take(postings.len() / 4 * 3 / rows).collect()
+        lists.into_iter().filter_map(column).take(2 * postings.len() / rows).collect()
     }
 }
 
@@ -122,8 +126,9 @@ fn needed_postings(corpus: &SparseCorpus<'_>, query: Row<'_>, bounds: &Bounds<'_
 /// The memory of one thread, allocated by its first sweep.
 #[derive(Default)]
 pub(super) struct Sweep {
-    sums: Vec<[i16; BLOCK]>,
-    /// Each block's number, below its greatest sum.
+    /// The blocks that may hold a wanted row: their numbers and their sums.
+    blocks: Vec<(usize, [i16; BLOCK])>,
+    /// Each one's place among them, below its greatest sum.
     peaks: Vec<i64>,
 }
 
@@ -147,7 +152,11 @@ impl Sweep {
         {
             return None;
         }
-        let (below, above) = self.add(level, corpus, query, bounds.norm);
+        // Peaks are a floor only where every row competes, and by its cosine.
+        let rivals = if goal.metric == SparseMetric::Cosine && goal.only.is_none() { leaders } else { 0 };
+        let wanted = (bounds.least_sum(floor) >> DROPPED_BITS, rivals);
+        let (below, above) = self.add(level, corpus, query, bounds.norm, wanted);
+        let leaders = leaders.min(self.peaks.len());
         // A row with a lower sum cannot reach the floor.
         let least_sum = |floor| (bounds.least_sum(floor) >> DROPPED_BITS) - above;
         let mut shortlist = Shortlist::new(goal.k, floor);
@@ -165,8 +174,8 @@ impl Sweep {
             }
             // In their second turn, the leading blocks offer only what they did not in their first.
             let end = wanted.end - i64::from((leaders..2 * leaders).contains(&turn));
-            let (block, from) = (peak as u32 as usize, wanted.start.max(least) as i16);
-            for (part, sums) in self.sums[block].as_chunks::<8>().0.iter().enumerate() {
+            let ((block, sums), from) = (&self.blocks[peak as u32 as usize], wanted.start.max(least) as i16);
+            for (part, sums) in sums.as_chunks::<8>().0.iter().enumerate() {
                 if sums.iter().fold(false, |any, &sum| any | (sum >= from)) {
                     for (row, &sum) in (block * BLOCK + part * 8..).zip(sums) {
                         // Behind the last row all sums are 0.
@@ -189,15 +198,16 @@ impl Sweep {
         (least_sum(shortlist.floor) > 0).then(|| shortlist.entries.iter().map(|entry| entry.row).collect())
     }
 
-    /// Computes all sums and peaks. Returns how far the true sum of a row may be below and above its own.
+    /// Computes all sums. Keeps the blocks with a positive one that may truly reach `least`, and the best `rivals` rows unless
+    /// that is 0. Returns how far the true sum of a row may be below and above its own.
     pub(super) fn add(
         &mut self,
         level: Option<Level>,
         corpus: &SparseCorpus<'_>,
         query: Row<'_>,
         norm: f64,
+        (least, rivals): (i64, usize),
     ) -> (i64, i64) {
-        self.sums.resize(corpus.rows().rows().div_ceil(BLOCK), [0; BLOCK]);
         let (mut columns, mut lists, mut error) = (Vec::new(), Vec::with_capacity(query.0.len()), 0.0);
         for (&column, &value) in query.0.iter().zip(query.1) {
             let ((start, list), value) = (corpus.placed_list(column), i64::from(fixed(value, norm)));
@@ -212,10 +222,13 @@ impl Sweep {
                 None => lists.push((list, value)),
             }
         }
-        let mut sums = [[0; BLOCK]; STRETCH / BLOCK];
-        self.peaks.resize(self.sums.len(), 0);
-        let stretches = self.sums.chunks_mut(sums.len()).zip(self.peaks.chunks_mut(sums.len()));
-        for (first, (totals, peaks)) in (0..).step_by(sums.len()).zip(stretches) {
+        let below = error.ceil() as i64;
+        let above = below + i64::from(query.0.len() as u32);
+        let (mut least, mut best) = ((least - above).max(1), BinaryHeap::from(vec![Reverse(0); rivals]));
+        let (mut sums, blocks) = ([[0; BLOCK]; STRETCH / BLOCK], corpus.rows().rows().div_ceil(BLOCK));
+        self.blocks.clear();
+        self.peaks.clear();
+        for first in (0..blocks).step_by(sums.len()) {
             for (list, value) in &mut lists {
                 *list = add_postings(level, &mut sums, list, *value, first * BLOCK + STRETCH);
             }
@@ -223,21 +236,32 @@ impl Sweep {
                 level,
                 #[inline(always)]
                 || {
-                    for (at, (totals, peak)) in totals.iter_mut().zip(peaks).enumerate() {
-                        let greatest = add_bytes(level, &mut sums[at], &columns, first + at);
-                        *totals = std::mem::replace(&mut sums[at], [0; BLOCK]);
-                        *peak = i64::from(greatest) << 32 | i64::from((first + at) as u32);
+                    for (block, sums) in (first..blocks).zip(&mut sums) {
+                        let (totals, peak) = add_bytes(level, sums, &columns, block);
+                        *sums = [0; BLOCK];
+                        if i64::from(peak) < least {
+                            continue;
+                        }
+                        self.peaks.push(i64::from(peak) << 32 | i64::from(self.blocks.len() as u32));
+                        self.blocks.push((block, totals));
+                        if let Some(mut kth) = best.peek_mut().filter(|kth| peak > kth.0) {
+                            kth.0 = peak;
+                        }
+                        least =
+                            best.peek().map_or(least, |kth| least.max(i64::from(kth.0) - below - above - 2));
                     }
                 },
             );
         }
-        let error = error.ceil() as i64;
-        (error, error + i64::from(query.0.len() as u32))
+        (below, above)
     }
 
     #[cfg(test)]
     pub(super) fn sum(&self, row: usize) -> i64 {
-        self.sums.as_flattened()[row].into()
+        self.blocks
+            .iter()
+            .find(|(block, _)| *block == row / BLOCK)
+            .map_or(0, |(_, sums)| sums[row % BLOCK].into())
     }
 }
 

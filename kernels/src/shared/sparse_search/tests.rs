@@ -114,7 +114,7 @@ fn the_sums_of_a_sweep_reach_their_bounds_and_stay_within_them() {
     for (used, first) in [(0..1, 60), (2..34, 0)] {
         let (columns, ones): (Vec<u32>, Vec<f32>) = used.map(|column| (column, 1.0)).unzip();
         let (norm, mut sweep) = ((ones.len() as f64).sqrt(), Sweep::default());
-        let (below, above) = sweep.add(None, &corpus, (&columns, &ones), norm);
+        let (below, above) = sweep.add(None, &corpus, (&columns, &ones), norm, (0, 0));
         let errors = (0..rows.rows()).filter(|&row| (row < 60) == (first == 0)).map(|row| {
             f64::from(rows.row(row).1[0]) * norm / corpus.norms[row] * 16_384.0 - sweep.sum(row) as f64
         });
@@ -122,4 +122,32 @@ fn the_sums_of_a_sweep_reach_their_bounds_and_stay_within_them() {
         assert!((-below as f64..=-0.9 * below as f64).contains(&least), "{least} against {below}");
         assert!((0.9 * above as f64..=above as f64).contains(&most), "{most} against {above}");
     }
+}
+
+#[test]
+fn a_row_whose_sum_is_rounded_down_beats_earlier_ones_that_are_not() {
+    // Rows 0, 64 and 128 share one column with the query. The last row is nearer by a hair, but shares 32, and each of its
+    // terms loses most of a unit. The others only make the lists long.
+    let near = |rest: f32| (1..33).map(|column| (column, 1.0)).chain([(40, rest)]).collect::<Vec<_>>();
+    let row = |row: usize| match row {
+        0 | 64 | 128 => vec![(0, 1.0), (41, 0.01)],
+        1_999 => near(0.055),
+        _ if row % 2 == 1 => vec![(1 + (row as u32 / 2) % 32, 1.0), (42, 9.0)],
+        _ => Vec::new(),
+    };
+    let batch = |rows: Vec<Vec<(u32, f32)>>| {
+        let ends = rows.iter().scan(0, |end, row| Some(*end + row.len()).inspect(|next| *end = *next));
+        let indptr = [0].into_iter().chain(ends).collect();
+        let (columns, values) = rows.into_iter().flatten().unzip();
+        SparseBatch::new(DIM, indptr, columns, values).unwrap()
+    };
+    let rows = batch((0..2_000).map(row).collect());
+    let query =
+        batch(vec![[(0, 32f32.sqrt())].into_iter().chain((1..33).map(|column| (column, 1.0))).collect()]);
+    let corpus = SparseCorpus::new(&rows, &Watch::default()).unwrap();
+    let goal = Goal::new(SparseMetric::Cosine, Some(8), None);
+    let mut sweep = Sweep::default();
+    sweep.add(None, &corpus, query.row(0), 8.0, (0, 3));
+    assert!((1..sweep.sum(0) - 24).contains(&sweep.sum(1_999)), "{} and {}", sweep.sum(0), sweep.sum(1_999));
+    assert_eq!(search(None, &corpus, &query, 0..1, goal, &Watch::default()).unwrap()[0][0].row, 1_999);
 }
