@@ -108,16 +108,11 @@ impl<'a> TreeJoin<'a> {
         let size = (rows.len() / (4 * rayon::current_num_threads())).clamp(1, TASK);
         let found: Vec<Vec<ScoredPair>> = order.par_chunks(size).map(task).collect::<Option<_>>()?;
 
-        // A counting sort by the left row, whose pairs are already together and in order.
-        let mut starts = vec![0; rows.len() + 1];
-        found.iter().flatten().for_each(|pair| starts[pair.left as usize - rows.start + 1] += 1);
-        (1..starts.len()).for_each(|row| starts[row] += starts[row - 1]);
-        let mut sorted = vec![ScoredPair { left: 0, right: 0, score: 0.0 }; starts[rows.len()]];
-        for pair in found.into_iter().flatten() {
-            let next = &mut starts[pair.left as usize - rows.start];
-            sorted[*next] = pair;
-            *next += 1;
+        // The pairs of a left row are already together and in order.
+        let mut of_rows: Vec<&[ScoredPair]> = vec![&[]; rows.len()];
+        for pairs in found.iter().flat_map(|found| found.chunk_by(|a, b| a.left == b.left)) {
+            of_rows[pairs[0].left as usize - rows.start] = pairs;
         }
-        Some(sorted)
+        Some(of_rows.concat())
     }
 }

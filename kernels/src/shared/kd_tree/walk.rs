@@ -86,7 +86,7 @@ impl<'a> Walk<'a> {
     pub(super) fn within(&mut self, query: &Point, first: u32, visit: impl FnMut(Neighbor)) {
         self.collect(query, first);
         if self.is_inside() {
-            self.found.sort_unstable_by_key(|near| near.row);
+            sort_by_row(&mut self.found);
             self.roots().for_each(visit);
         } else {
             let mut found = self.refine(query);
@@ -236,6 +236,21 @@ impl<'a> Walk<'a> {
         }
         self.found.truncate(kept);
         self.prune_at = kept + kept / 2;
+    }
+}
+
+/// Rows are distinct, so each one's place is the number of lower ones. For few, counting beats a sort's wrong branches.
+fn sort_by_row(found: &mut [Neighbor]) {
+    if !(2..=FEW).contains(&found.len()) {
+        return found.sort_unstable_by_key(|near| near.row);
+    }
+    let (mut rows, mut scores) = ([u32::MAX; FEW], [0.0; FEW]);
+    for (at, near) in found.iter().enumerate() {
+        (rows[at], scores[at]) = (near.row, near.score);
+    }
+    for (row, score) in rows.into_iter().zip(scores).take(found.len()) {
+        found[rows.iter().map(|&other| u32::from(other < row)).sum::<u32>() as usize] =
+            Neighbor { row, score };
     }
 }
 
