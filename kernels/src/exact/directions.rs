@@ -80,17 +80,19 @@ fn rule_of(zero: bool, pair: &impl PairView, thresholds: &Thresholds) -> u8 {
     }
 }
 
-/// Σ aᵢbᵢ in f64, eight sums side by side: [`FloatPair`] allows any order.
+/// Σ aᵢbᵢ in f64, sixteen sums side by side: [`FloatPair`] allows any order.
 fn dot(a: &[f32], b: &[f32]) -> f64 {
-    let mut sums = [0.0; 8];
-    let ((a, a_tail), (b, b_tail)) = (a.as_chunks::<8>(), b.as_chunks::<8>());
+    let mut sums = [0.0; 16];
+    let ((a, a_tail), (b, b_tail)) = (a.as_chunks::<16>(), b.as_chunks::<16>());
     for (a, b) in a.iter().zip(b) {
         for (sum, (&a, &b)) in sums.iter_mut().zip(a.iter().zip(b)) {
             *sum += f64::from(a) * f64::from(b);
         }
     }
     let tail: f64 = a_tail.iter().zip(b_tail).map(|(&a, &b)| f64::from(a) * f64::from(b)).sum();
-    sums.iter().sum::<f64>() + tail
+    let quarters: [f64; 4] =
+        std::array::from_fn(|at| (sums[at] + sums[at + 4]) + (sums[at + 8] + sums[at + 12]));
+    quarters.iter().sum::<f64>() + tail
 }
 
 fn norm_of(values: &[f32]) -> SquaredNorm<f64> {

@@ -137,13 +137,13 @@ fn filtered<'a>(level: Level, rows: CosineRows<'a>, thresholds: &'a Thresholds) 
     match level {
         #[cfg(target_arch = "x86_64")]
         Level::Avx2(madd) | Level::AvxVnni(madd, _) if needs_units(level, rows) => {
-            through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
+            through(Units::new(madd, madd, level, rows, thresholds), level, rows, thresholds)
         }
         #[cfg(target_arch = "x86_64")]
         Level::Avx512(madd) | Level::CascadeLake(madd, _) | Level::Avx512Vnni(madd, _)
             if needs_units(level, rows) =>
         {
-            through(Units::new(madd, level, rows, thresholds), level, rows, thresholds)
+            through(Units::new(madd, *madd, level, rows, thresholds), level, rows, thresholds)
         }
         _ => through(Bytes::new(level, rows, thresholds), level, rows, thresholds),
     }

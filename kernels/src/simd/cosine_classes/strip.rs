@@ -7,6 +7,7 @@ use pulp::{Simd, WithSimd};
 
 use crate::exact::Directions;
 use crate::platform::isa::Level;
+use crate::simd::stream::prefetch_lines;
 use crate::simd::tile::{self, SIDE};
 use crate::types::{ClassShape, CosineRows, Rule, Thresholds, Watch};
 
@@ -42,15 +43,20 @@ pub(super) fn through<'a>(
     thresholds: &'a Thresholds,
 ) -> WriteStrip<'a> {
     let (shape, judge) = (ClassShape::new(rows.rows()), Directions::new(rows));
-    let scan = Scan { rows: rows.rows(), shape, judge, thresholds };
+    let scan = Scan { of: rows, rows: rows.rows(), shape, judge, thresholds };
     Box::new(move |blocks, rules, watch| {
         let _tiles = tile::prepare(level);
-        level.dispatch(Pass { filter: &filter, strip: Strip { scan: &scan, blocks, rules }, watch });
+        level.dispatch(Pass {
+            filter: &filter,
+            strip: Strip { scan: &scan, blocks, rules, open: Vec::new() },
+            watch,
+        });
     })
 }
 
 /// What all strips share.
 struct Scan<'a> {
+    of: CosineRows<'a>,
     rows: usize,
     shape: ClassShape,
     judge: Directions<'a>,
@@ -62,14 +68,27 @@ pub(super) struct Strip<'a> {
     scan: &'a Scan<'a>,
     blocks: Range<usize>,
     rules: &'a mut [u8],
+    /// The open pairs of the last tile. They wait for the products of the next, while their rows are fetched.
+    open: Vec<(usize, usize)>,
 }
 
 impl Strip<'_> {
     #[inline(always)]
     pub(super) fn tile(&mut self, block: usize, panel: usize) -> Tile<'_> {
+        if !self.open.is_empty() {
+            self.judge();
+        }
         let shape = self.scan.shape;
         let corner = shape.start(block) - shape.start(self.blocks.start) + (panel - block) * SIDE;
-        Tile { scan: self.scan, block, panel, rules: &mut self.rules[corner..] }
+        Tile { scan: self.scan, block, panel, rules: &mut self.rules[corner..], open: &mut self.open }
+    }
+
+    #[inline(never)]
+    fn judge(&mut self) {
+        let (scan, first) = (self.scan, self.scan.shape.start(self.blocks.start));
+        for (i, j) in self.open.drain(..) {
+            self.rules[scan.shape.position(i, j) - first] = scan.judge.rule(i, j, scan.thresholds);
+        }
     }
 }
 
@@ -92,6 +111,7 @@ impl<F: Filter> WithSimd for Pass<'_, F> {
             }
             watch.advance((strip.blocks.len() * together.min(panels - start) * SIDE * SIDE) as u64);
         }
+        strip.judge();
     }
 }
 
@@ -102,6 +122,7 @@ pub(super) struct Tile<'a> {
     pub(super) panel: usize,
     /// The tile's first row begins here.
     rules: &'a mut [u8],
+    open: &'a mut Vec<(usize, usize)>,
 }
 
 impl Tile<'_> {
@@ -131,34 +152,29 @@ impl Tile<'_> {
         open.iter().map(|&open| usize::from(open)).sum()
     }
 
-    /// Judges the open pairs.
+    /// Leaves the open pairs to exact refinement.
     #[inline(never)]
     pub(super) fn judge(&mut self) {
-        let Self { scan, panel, .. } = *self;
-        for (lane, row) in self.rows() {
-            let (words, _) = self.row(lane).as_chunks_mut::<8>();
+        let (scan, first_row) = (self.scan, self.block * SIDE);
+        for (i, rules) in
+            (first_row..scan.rows).take(SIDE).zip(self.rules.chunks(scan.shape.width(self.block)))
+        {
+            let (words, _) = rules[..SIDE].as_chunks::<8>();
             if words.iter().fold(0, |open, word| open | open_of(word)) == 0 {
                 continue;
             }
-            for (first, word) in (panel * SIDE..).step_by(8).zip(words) {
+            for (first, word) in (self.panel * SIDE..).step_by(8).zip(words) {
                 let mut open = open_of(word);
                 while open != 0 {
-                    let place = open.trailing_zeros() as usize / 8;
+                    let j = first + open.trailing_zeros() as usize / 8;
                     open &= open - 1;
-                    word[place] = scan.judge.rule(row, first + place, scan.thresholds);
+                    self.open.push((i, j));
+                    if let CosineRows::F32(rows) = scan.of {
+                        [i, j].into_iter().for_each(|row| prefetch_lines(rows.row(row)));
+                    }
                 }
             }
         }
-    }
-
-    /// Lane and number of each row that exists.
-    fn rows(&self) -> impl Iterator<Item = (usize, usize)> + use<> {
-        let first = self.block * SIDE;
-        (first..self.scan.rows.min(first + SIDE)).enumerate()
-    }
-
-    fn row(&mut self, lane: usize) -> &mut [u8] {
-        &mut self.rules[lane * self.scan.shape.width(self.block)..][..SIDE]
     }
 }
 

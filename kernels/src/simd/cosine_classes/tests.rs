@@ -16,7 +16,8 @@ fn check(values: &[f32], dim: usize, thresholds: &Thresholds) {
             ("bytes", through(Bytes::new(level, rows, thresholds), level, rows, thresholds)),
             #[cfg(target_arch = "x86_64")]
             ("wide units", {
-                let units = Units::new(crate::simd::tile::madd::Emulated, level, rows, thresholds);
+                let avx2 = pulp::x86::V3::try_new().unwrap();
+                let units = Units::new(crate::simd::tile::madd::Emulated, avx2, level, rows, thresholds);
                 through(units, level, rows, thresholds)
             }),
         ];

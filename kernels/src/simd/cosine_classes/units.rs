@@ -12,9 +12,11 @@
 //! side. All this is computed in f64, which no square of an f32 leaves: S·a/‖a‖, r and K times a threshold are each off
 //! by less than 2^-20, and 2^-10 is added for them. A row of zeros has c = 0 and the cosine 0.
 
+use std::arch::x86_64::__m256i;
 use std::ops::Range;
 
-use bytemuck::Zeroable;
+use bytemuck::{Zeroable, cast};
+use pulp::x86::V3;
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
@@ -27,7 +29,7 @@ use crate::types::{CosineRows, Thresholds};
 
 /// S.
 const ONE: f64 = 32_500.0;
-const SHIFT: u32 = 15;
+const SHIFT: i32 = 15;
 /// What the bound has besides the two r.
 const ROUNDINGS: f64 = 1.0 + 1.0 / 1_024.0;
 /// Adding it rounds to an integer, and leaves that integer's two's complement in the low bits.
@@ -40,6 +42,7 @@ const BAND: usize = 2;
 /// All rows as codes, two to a word, padded to whole blocks.
 pub(super) struct Units<M> {
     madd: M,
+    avx2: V3,
     /// Words of a row.
     depth: usize,
     /// `[row][word]`.
@@ -53,7 +56,7 @@ pub(super) struct Units<M> {
 }
 
 impl<M: Madd> Units<M> {
-    pub(super) fn new(madd: M, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
+    pub(super) fn new(madd: M, avx2: V3, level: Level, of: CosineRows<'_>, thresholds: &Thresholds) -> Self {
         let (depth, width) = (of.dim().next_multiple_of(PADDED) / 2, BAND * M::LANES);
         let [mut rows, mut panels] =
             [(); 2].map(|()| AlignedBuf::zeroed(of.rows().next_multiple_of(SIDE) * depth));
@@ -72,7 +75,7 @@ impl<M: Madd> Units<M> {
         let rests = rests.collect();
         let cuts = [thresholds.orthogonal, thresholds.conflict];
         let cuts = cuts.map(|cut| cut.to_f64() * ONE * ONE / f64::from(1 << SHIFT));
-        Self { madd, depth, rows, panels, rests, cuts }
+        Self { madd, avx2, depth, rows, panels, rests, cuts }
     }
 
     #[inline(always)]
@@ -131,7 +134,7 @@ impl<M: Madd> Filter for Units<M> {
             let mut tile = strip.tile(block, panel);
             if tile.write(
                 #[inline(always)]
-                |lane| rules(&dots.0[lane], near),
+                |lane| rules(self.avx2, &dots.0[lane], near),
             ) > 0
             {
                 tile.judge();
@@ -157,19 +160,35 @@ impl Near {
 
 /// Of one row with a panel. The threshold of conflicts is not below that of orthogonal pairs.
 #[inline(always)]
-fn rules(dots: &[i32; SIDE], [orthogonal, conflict]: [Near; 2]) -> [u8; SIDE] {
-    let mut rules = [0; SIDE];
-    for (rule, dot) in rules.iter_mut().zip(dots) {
-        // It fits; to clamp it is what the processor's instruction does.
-        let cosine = (dot >> SHIFT).clamp(i16::MIN.into(), i16::MAX.into()) as i16;
-        let magnitude = cosine.wrapping_abs();
-        let signed = if cosine < 0 { OPPOSITE } else { SAME };
-        let is_between = (magnitude > orthogonal.greatest) & (magnitude < conflict.least);
-        *rule = if is_between { OTHERWISE } else { OPEN };
-        *rule = if magnitude < orthogonal.least { ORTHOGONAL } else { *rule };
-        *rule = if magnitude > conflict.greatest { signed } else { *rule };
+fn rules(simd: V3, dots: &[i32; SIDE], [orthogonal, conflict]: [Near; 2]) -> [u8; SIDE] {
+    let (f, dots): (_, [[__m256i; 2]; 2]) = (simd.avx2, cast(*dots));
+    // For each half, whether a pair is orthogonal, beyond that, below a conflict, or in conflict; and its sign.
+    let mut tests = [[__m256i::zeroed(); 5]; 2];
+    let [a, b, c, d] = [orthogonal.least, orthogonal.greatest, conflict.least, conflict.greatest];
+    for (tests, [low, high]) in tests.iter_mut().zip(dots) {
+        let (low, high) = (f._mm256_srai_epi32::<SHIFT>(low), f._mm256_srai_epi32::<SHIFT>(high));
+        let cosine = f._mm256_packs_epi32(low, high);
+        let magnitude = f._mm256_abs_epi16(cosine);
+        *tests = [
+            f._mm256_cmpgt_epi16(cast([a; 16]), magnitude),
+            f._mm256_cmpgt_epi16(magnitude, cast([b; 16])),
+            f._mm256_cmpgt_epi16(cast([c; 16]), magnitude),
+            f._mm256_cmpgt_epi16(magnitude, cast([d; 16])),
+            cosine,
+        ];
     }
-    rules
+    let [mut bytes, high] = tests;
+    for (bytes, high) in bytes.iter_mut().zip(high) {
+        *bytes = f._mm256_packs_epi16(*bytes, high);
+    }
+    let [is_orthogonal, is_beyond, is_below, is_conflict, sign] = bytes;
+    let signed = f._mm256_blendv_epi8(cast([SAME; SIDE]), cast([OPPOSITE; SIDE]), sign);
+    let is_between = f._mm256_and_si256(is_beyond, is_below);
+    let rules = f._mm256_blendv_epi8(cast([OPEN; SIDE]), cast([OTHERWISE; SIDE]), is_between);
+    let rules = f._mm256_blendv_epi8(rules, cast([ORTHOGONAL; SIDE]), is_orthogonal);
+    let rules = f._mm256_blendv_epi8(rules, signed, is_conflict);
+    // Packing works in each half of a vector by itself.
+    cast(f._mm256_permutevar8x32_epi32(rules, cast([0, 4, 1, 5, 2, 6, 3, 7])))
 }
 
 /// Writes the codes of the block that begins with row `first`, and says their greatest r.
