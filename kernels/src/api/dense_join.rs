@@ -6,6 +6,7 @@ use std::time::Instant;
 use rayon::prelude::*;
 
 use super::Kernels;
+use crate::platform::aligned::zeroed_vec;
 use crate::platform::isa::Level;
 use crate::run::Run;
 use crate::shared::score_matrix::{Strip, is_mirrored, mirror};
@@ -135,7 +136,7 @@ impl Kernels {
         }
         self.run_watched(|backend, watch| {
             watch.begin(count as u64);
-            let (level, mut all) = (Level::open(backend.level()), vec![0.0; count]);
+            let (level, mut all) = (Level::open(backend.level()), zeroed_vec(count));
             // Each strip transposes all right rows, so strips are tall while threads can still share them evenly.
             let is_mirrored = is_mirrored(pairs);
             let strips = if is_mirrored { 4 * self.threads() } else { 4 * self.threads() - 3 };

@@ -57,6 +57,25 @@ impl<T: Pod> AlignedBuf<T> {
     }
 }
 
+/// Zeros for a result that the caller will own. A large one asks for huge pages, which take far fewer faults to fill.
+pub(crate) fn zeroed_vec(len: usize) -> Vec<f64> {
+    let values = vec![0.0; len];
+    #[cfg(all(target_arch = "x86_64", target_os = "linux"))]
+    {
+        const HUGE_PAGE: usize = 2 << 20;
+        let skipped = values.as_ptr().addr().wrapping_neg() % HUGE_PAGE;
+        let bytes = size_of_val(&values[..]).saturating_sub(skipped) / HUGE_PAGE * HUGE_PAGE;
+        if bytes > 0 {
+            let start = values.as_ptr().cast_mut().wrapping_byte_add(skipped).cast();
+            // SAFETY: these are whole pages inside the vector, and the advice changes neither their contents nor who
+            // may use them.
+            #[expect(unsafe_code, reason = "no library advises on memory from the allocator")]
+            let _ = unsafe { libc::madvise(start, bytes, libc::MADV_HUGEPAGE) };
+        }
+    }
+    values
+}
+
 impl<T: Pod> std::ops::Deref for AlignedBuf<T> {
     type Target = [T];
 
