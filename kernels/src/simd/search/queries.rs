@@ -13,7 +13,8 @@ use crate::types::Metric;
 
 /// Seven-bit queries make the products at least a fifth faster without VNNI, and the error half as large again. That pays
 /// while few rows are wanted, and while the error, which grows with √dim, stays below the spread of the scores.
-const SEVEN_BIT_ROWS_PER_RESULT: usize = 256;
+/// Scores lie closer together where the rows have no dominant directions: the first figure is for those.
+const SEVEN_BIT_ROWS_PER_RESULT: [usize; 2] = [1_024, 256];
 const SEVEN_BIT_MAX_DIM: usize = 2_048;
 
 /// The terms of a block of queries, one lane each.
@@ -107,7 +108,8 @@ impl WithSimd for Prepare<'_> {
         let seven_bits_pay = search.level.lacks_vnni()
             && queries.len() > 1
             && dim <= SEVEN_BIT_MAX_DIM
-            && search.spec.goal.k.unwrap_or(1) <= search.picks().len() / SEVEN_BIT_ROWS_PER_RESULT;
+            && search.spec.goal.k.unwrap_or(1)
+                <= search.picks().len() / SEVEN_BIT_ROWS_PER_RESULT[usize::from(frame.len() > 0)];
         let steps = if search.has_byte_queries && frame.len() == 0 {
             Steps::Integers
         } else if seven_bits_pay {

@@ -18,11 +18,11 @@ use super::{FEW_QUERIES, Search};
 use crate::simd::tile::{ByteRows, Dots, SIDE, Sink, products};
 
 /// Bytes of the panels that stay in the L2 cache while all queries pass.
-const GROUP_BYTES: usize = 512 << 10;
+const GROUP_BYTES: usize = 256 << 10;
 /// The most panels of a group: shortlists are cut back only between groups.
 const GROUP_PANELS: usize = 64;
-/// Bytes of consecutive panels that are visited together: at least a few pages, and more where memory sets the pace.
-const RUN_BYTES: usize = 12 << 10;
+/// Bytes of consecutive panels that are visited together: enough for the processor to read ahead, and more where memory sets the pace.
+const RUN_BYTES: usize = 48 << 10;
 const RUN_BYTES_FOR_FEW: usize = 128 << 10;
 /// Fewer runs than this are no fair sample.
 const RUNS_BEFORE_GUESS: usize = 16;
