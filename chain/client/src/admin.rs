@@ -81,6 +81,25 @@ impl Admin {
         Ok(issued.ticket)
     }
 
+    /// Lists the tickets that can still be used, without their secrets.
+    ///
+    /// # Errors
+    /// No leader responds before the deadline, or the token is wrong.
+    pub async fn list_tickets(&self) -> Result<Vec<wire::TicketInfo>, ClientError> {
+        let request =
+            Request { token: Some(self.token.clone()), ..Request::read("/v1/admin/tickets".to_owned()) };
+        let list: wire::TicketList = self.client.json(&request).await?;
+        Ok(list.tickets)
+    }
+
+    /// Revokes a ticket, by the id that [`list_tickets`](Self::list_tickets) gives.
+    ///
+    /// # Errors
+    /// No usable ticket has this id; [`ClientError::Unknown`] if it may have been revoked.
+    pub async fn revoke_ticket(&self, id: &str) -> Result<(), ClientError> {
+        self.change("tickets/revoke", &json!({ "id": id })).await
+    }
+
     /// Adds a learner: a node that receives the log but does not vote.
     ///
     /// # Errors

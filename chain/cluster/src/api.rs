@@ -325,8 +325,8 @@ pub enum AdminError {
         /// The cause.
         reason: String,
     },
-    /// The join ticket is unknown, already used or expired.
-    #[error("the ticket has expired, was already used, or was not issued by this node")]
+    /// The join ticket is unknown, already used, revoked or expired.
+    #[error("the ticket has expired, was already used or revoked, or was not issued by this node")]
     TicketRefused,
     /// The operation timed out and may still complete.
     #[error("the outcome is unknown")]
@@ -411,7 +411,7 @@ impl fmt::Debug for Export {
 pub struct ReplicaStatistics {
     /// Number of leader changes it has seen.
     pub leader_changes: u64,
-    /// Number of leadership transfers it started because its disk was slow or full.
+    /// Number of leadership transfers it started because its disk was slow, full or damaged.
     pub handovers: u64,
     /// Number of writes queued and not yet proposed.
     pub writes_waiting: u64,
@@ -454,7 +454,7 @@ impl ReplicaStatistics {
     }
 }
 
-/// What a replica has found out about slow links and lost log entries.
+/// What a replica has found out about slow links, lost log entries and damaged blocks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Diagnosis {
@@ -470,6 +470,10 @@ pub struct Diagnosis {
     /// Whether a change of voters is between its two steps. Until the leader finishes it, a write needs a majority of
     /// the old voters as well as of the new.
     pub changing_voters: bool,
+    /// What is wrong with each damaged block that this node has found in its block log and not repaired yet.
+    pub damaged_blocks: Vec<String>,
+    /// Number of damaged blocks that it has repaired since it started.
+    pub repaired_blocks: u64,
 }
 
 impl Diagnosis {

@@ -49,6 +49,8 @@ pub enum ServiceId {
     Repair = 7,
     /// The Raft groups of the other shards, and requests to their replicas.
     Shard = 8,
+    /// Copies of single blocks, for a node whose own are damaged.
+    Blocks = 9,
 }
 
 /// The services of one node, by number.

@@ -16,6 +16,7 @@ const PREFIX: &str = "tensorchain1";
 /// Lower-case letters and digits without those that look like others (RFC 4648).
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 const CHECKSUM: Domain = Domain::new("join-ticket");
+const ID: Domain = Domain::new("join-ticket-id");
 const CHECKSUM_BYTES: usize = 8;
 
 /// Maximum number of nodes named in a ticket. Any one of them is enough to join.
@@ -79,6 +80,12 @@ impl Ticket {
         getrandom::fill(&mut secret).map_err(TicketError::Random)?;
         let ticket = Self { cluster, peers, secret, expires_unix_s };
         ticket.check().map(|()| ticket)
+    }
+
+    /// Twelve hexadecimal digits that name the ticket, and reveal nothing of its secret.
+    #[must_use]
+    pub fn id(&self) -> String {
+        ID.hash(&[&self.secret]).iter().take(6).map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
     }
 
     /// Encodes the ticket as text. Keep it secret: anyone who has it can join.

@@ -80,6 +80,8 @@ pub use model::changeset::{
     BEGIN_WINDOW, Changeset, ChangesetError, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS,
 };
 pub use model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
+#[doc(hidden)]
+pub use model::import_keys::{MAX_IMPORT_TAG_BYTES, check_import_keys};
 pub use model::operation::{
     IMPORT_KEY_PREFIX, MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, Transaction,
     TransactionError,

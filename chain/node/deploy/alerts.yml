@@ -62,6 +62,16 @@ groups:
         expr: tensorchain_raft_log_reverted == 1
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} has lost log entries that it acknowledged; replace the node" }
+      - alert: TensorchainBlocksDamaged
+        expr: tensorchain_blocks_damaged > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has damaged blocks that it cannot repair" }
+      - alert: TensorchainBlocksRepaired
+        # The second half sees a repair during the start, before the first scrape.
+        expr: increase(tensorchain_blocks_repaired_total[1h]) > 0 or (tensorchain_blocks_repaired_total > 0 unless tensorchain_blocks_repaired_total offset 1h > 0)
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has repaired damaged blocks; check its disk" }
       - alert: TensorchainRoundTripTooLong
         expr: max without (peer) (tensorchain_raft_round_trip_seconds) > 1.1 * tensorchain_raft_round_trip_limit_seconds
         for: 1m

@@ -30,6 +30,7 @@ pub mod progress;
 mod script;
 mod shard_exports;
 mod shard_files;
+mod snapshot_check;
 mod token_store;
 pub mod upstream;
 

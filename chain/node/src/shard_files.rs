@@ -11,8 +11,6 @@ use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Take};
 use std::path::Path;
 
-use tensor_chain::replicated::SnapshotHeader;
-use tensor_cluster::RestoreError;
 use tensor_shards::map::{MAX_SHARDS, ShardId};
 
 const MAGIC: &[u8] = b"TCSNAPSH";
@@ -22,8 +20,8 @@ const VERSION: u16 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Section {
     pub(crate) shard: ShardId,
-    offset: u64,
-    len: u64,
+    pub(crate) offset: u64,
+    pub(crate) len: u64,
 }
 
 /// What precedes the exports of shards 1 and up, which have these lengths.
@@ -69,16 +67,6 @@ impl Section {
         let mut file = File::open(file)?;
         file.seek(SeekFrom::Start(self.offset))?;
         Ok(BufReader::new(file).take(self.len))
-    }
-
-    /// Verifies the state and the length, like [`tensor_cluster::check_export`].
-    pub(crate) fn check(&self, file: &Path) -> Result<(), RestoreError> {
-        let mut export = self.open(file)?;
-        let expected = SnapshotHeader::check(&mut export)?.tip.ok_or(RestoreError::NoChain)?.log_len;
-        match export.limit() {
-            got if got == expected => Ok(()),
-            got => Err(RestoreError::Length { expected, got }),
-        }
     }
 }
 

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tensor_chain::{Height, NodeId, Parameters, TensorChain};
+use tensor_client::wire::TicketInfo;
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write, WriteResult,
 };
 use tensor_cluster::audit::Auditor;
-use tensor_cluster::forward::Forwarder;
+use tensor_cluster::forward::{Caller, Forwarder};
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::{InitError, VersionReport};
 use tensor_gossip::service::Gossip;
@@ -122,6 +123,30 @@ pub trait Upstream: Send + Sync + 'static {
     /// # Errors
     /// As [`administer`](Self::administer).
     fn issue_ticket(&self, valid_for: Duration) -> Result<String, AdminError>;
+
+    /// Like [`issue_ticket`](Self::issue_ticket), for a ticket that is void once the issuer's token is revoked.
+    ///
+    /// # Errors
+    /// As [`administer`](Self::administer).
+    fn issue_ticket_for(&self, _issuer: Caller, valid_for: Duration) -> Result<String, AdminError> {
+        self.issue_ticket(valid_for)
+    }
+
+    /// Lists the tickets that can still be used. Only the leader can do this.
+    ///
+    /// # Errors
+    /// As [`administer`](Self::administer).
+    fn tickets(&self) -> Result<Vec<TicketInfo>, AdminError> {
+        Ok(Vec::new())
+    }
+
+    /// Revokes a ticket, and returns whether a usable one had this id. Only the leader can do this.
+    ///
+    /// # Errors
+    /// As [`administer`](Self::administer).
+    fn revoke_ticket(&self, _id: &str) -> Result<bool, AdminError> {
+        Ok(false)
+    }
 
     /// Exports a snapshot of everything applied on this node, with its blocks.
     fn export(&self) -> BoxFuture<'_, Result<Export, AdminError>>;

@@ -51,7 +51,9 @@ pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransitio
 pub use local_codebook::{LocalCodebook, LocalEntry};
 pub use members::{GossipMember, MemberState, Members, Partition};
 pub use merged::{InShard, KeyPage, MergedNearest, MergedSimilar, MergedTransactions};
-pub use node::{Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status};
+pub use node::{
+    Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status, TicketInfo, TicketList,
+};
 pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};

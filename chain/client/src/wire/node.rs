@@ -72,6 +72,44 @@ pub struct IssuedTicket {
     pub ticket: String,
 }
 
+/// A join ticket that can still be used, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct TicketInfo {
+    /// The id by which it is revoked.
+    pub id: String,
+    /// The name of the token that issued it; absent for the admin token in the nodes' settings.
+    pub issuer: Option<String>,
+    /// When it expires, in seconds since 1970.
+    pub expires_unix_s: u64,
+}
+
+impl TicketInfo {
+    /// Describes a ticket.
+    #[must_use]
+    pub const fn new(id: String, issuer: Option<String>, expires_unix_s: u64) -> Self {
+        Self { id, issuer, expires_unix_s }
+    }
+}
+
+/// A cluster's unused join tickets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct TicketList {
+    /// The tickets, in the order in which they expire.
+    pub tickets: Vec<TicketInfo>,
+}
+
+impl TicketList {
+    /// Lists these tickets.
+    #[must_use]
+    pub const fn new(tickets: Vec<TicketInfo>) -> Self {
+        Self { tickets }
+    }
+}
+
 /// A node and its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {

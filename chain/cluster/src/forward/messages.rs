@@ -223,7 +223,9 @@ fn encode_outcome(outcome: &WriteResult, writer: &mut Writer) {
         // Only an older member forwards what the cluster does not support, and it cannot decode that refusal.
         Err(
             error @ (WriteError::Submit(_)
-            | WriteError::Refused(Refusal::Rejected(_) | Refusal::ClusterTooOld { .. })),
+            | WriteError::Refused(
+                Refusal::Rejected(_) | Refusal::ClusterTooOld { .. } | Refusal::ImportKey { .. },
+            )),
         ) => {
             writer.u8(FAILED);
             encode_error(&error.clone().into(), writer);

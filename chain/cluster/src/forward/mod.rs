@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tensor_chain::replicated::check_supported;
+use tensor_chain::replicated::check_proposal;
 use tensor_chain::replicated::two_phase::{Step, StepOutcome};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -323,7 +323,7 @@ impl Forwarder {
             Ok(version) => version,
             Err(error) => return Ok(vec![Err(without_leader(error).into())]),
         };
-        let supported = |write: &Write| check_supported(&write.changeset, version);
+        let supported = |write: &Write| check_proposal(&write.changeset, version);
         let refusals = writes.iter().map_while(|write| supported(write).err());
         let refused: Vec<WriteResult> = refusals.map(|refusal| Err(refusal.into())).collect();
         if !refused.is_empty() {

@@ -30,7 +30,8 @@ pub struct ReplicaConfig {
     pub snapshot_every: u64,
     /// Also take a snapshot when the log has grown by this many bytes. Default 1 GiB.
     pub snapshot_every_bytes: u64,
-    /// Number of log entries before a snapshot to keep for lagging followers. Default 1,000.
+    /// Number of log entries before a snapshot to keep for lagging followers, as far as they fit in 32 MiB.
+    /// Default 1,000.
     pub keep_entries: u64,
     /// Checkpoint interval in blocks. Each node signs the blocks whose height is a multiple of it, and a
     /// block signed by a quorum is final. Nodes with different intervals have fewer checkpoints in common.
@@ -75,6 +76,14 @@ impl ReplicaConfig {
     #[cfg(feature = "simulation")]
     pub(super) fn planted(&self, bug: Planted) -> bool {
         self.simulated.as_ref().is_some_and(|simulated| simulated.planted == Some(bug))
+    }
+
+    pub(super) const fn is_simulated(&self) -> bool {
+        #[cfg(feature = "simulation")]
+        if self.simulated.is_some() {
+            return true;
+        }
+        false
     }
 
     pub(super) fn raft(&self) -> Result<Arc<Config>, ConfigError> {

@@ -1,6 +1,6 @@
 //! Counters and histograms that the parts of a replica share.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
@@ -14,6 +14,9 @@ pub(super) struct Counters {
     pub(super) batch_writes: Histogram,
     pub(super) leader_changes: AtomicU64,
     pub(super) handovers: AtomicU64,
+    pub(super) repaired_blocks: AtomicU64,
+    /// Whether the last attempt to repair the block log has left damage.
+    pub(super) stays_damaged: AtomicBool,
     /// When the leader was heard last.
     pub(super) leader_heard: Mutex<Option<Instant>>,
     /// Since when this node leads, if it does.
@@ -42,6 +45,8 @@ impl Default for Counters {
             batch_writes: Histogram::of_numbers(),
             leader_changes: AtomicU64::new(0),
             handovers: AtomicU64::new(0),
+            repaired_blocks: AtomicU64::new(0),
+            stays_damaged: AtomicBool::new(false),
             leader_heard: Mutex::default(),
             leads_since: Mutex::default(),
             voters_changed: Mutex::default(),

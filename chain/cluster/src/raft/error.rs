@@ -7,7 +7,8 @@ use std::fmt::Display;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use tensor_chain::ChainError;
+use tensor_chain::log::LogError;
+use tensor_chain::{ChainError, StoreError};
 
 /// Why a replica failed to start or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +35,12 @@ pub enum ReplicaError {
     /// Storage failed while the log was replayed at start-up.
     #[error(transparent)]
     Start(Arc<ReplicaError>),
+}
+
+/// Whether a read has met a damaged block, which may soon be repaired.
+pub(super) fn is_damaged_block(error: &ChainError) -> bool {
+    let ChainError::StorageError(error) = error else { return false };
+    matches!(**error, StoreError::Log(LogError::Corrupt { .. }) | StoreError::Value { .. })
 }
 
 /// The first failure of a replica's storage. Clones share it.

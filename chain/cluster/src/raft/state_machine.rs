@@ -2,23 +2,24 @@
 //!
 //! Applying does not sync. The Raft log is the source of truth until a snapshot has made everything up to its
 //! index durable, and the log is purged only below a snapshot. An error here does not reject the entry: it
-//! stops the node.
+//! stops the node, unless it comes from a damaged block that is repaired in time.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
+use tensor_chain::ChainError;
 use tensor_chain::replicated::{
     Electorate, LogEntry, MembershipChange, ReplicatedChain, ReplicatedEntry, Tokens,
 };
 use tokio::sync::watch;
 
 use crate::raft::counters::Counters;
-use crate::raft::error::{FirstFailure, ReplicaError};
+use crate::raft::error::{FirstFailure, ReplicaError, is_damaged_block};
 use crate::raft::log::durable_index::Durable;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::files::SnapshotFiles;
@@ -26,6 +27,10 @@ use crate::raft::snapshot::{Draft, Snapshots};
 use crate::raft::types::{
     Answer, Entry, LogId, Membership, Payload, RaftNode, SnapshotMeta, TypeConfig, log_id, position,
 };
+
+/// How long an entry that needs a damaged block waits for its repair, and how often it is tried meanwhile.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(20);
+const REPAIR_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) type ChainSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFiles>;
 
@@ -69,7 +74,22 @@ impl StateMachine {
         self.failure.keep(ReplicaError::Snapshot(error))
     }
 
-    fn apply_entry(&self, entry: Entry) -> io::Result<Answer> {
+    /// An entry reads all that it needs before it writes, so after a failed read it can be applied again.
+    async fn apply_or_wait(&self, entry: Entry) -> io::Result<Answer> {
+        let mut waited = Duration::ZERO;
+        loop {
+            let (machine, entry) = (self.clone(), entry.clone());
+            // The thread that drives this answers heartbeats, too, and the index may have to wait for its disk.
+            match blocking(move || machine.apply_entry(entry)).await?? {
+                Err(error) if is_damaged_block(&error) && waited < REPAIR_TIMEOUT => {}
+                applied => return applied.map_err(|error| self.failure.keep(error.into())),
+            }
+            tokio::time::sleep(REPAIR_PAUSE).await;
+            waited += REPAIR_PAUSE;
+        }
+    }
+
+    fn apply_entry(&self, entry: Entry) -> io::Result<Result<Answer, ChainError>> {
         let began = Instant::now();
         let position = position(&entry.log_id);
         let applied = match entry.payload {
@@ -101,7 +121,7 @@ impl StateMachine {
             }
         };
         self.counters.apply.took(began.elapsed());
-        applied.map_err(|error| self.failure.keep(error.into()))
+        Ok(applied)
     }
 }
 
@@ -142,9 +162,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             let (entry, responder) = entry?;
             self.durable.reach(entry.log_id.index(), &self.failure).await?;
-            let machine = self.clone();
-            // The thread that drives this answers heartbeats, too, and the index may have to wait for its disk.
-            let answer = blocking(move || machine.apply_entry(entry)).await??;
+            let answer = self.apply_or_wait(entry).await?;
             if let Some(responder) = responder {
                 responder.send(answer);
             }

@@ -12,12 +12,15 @@ use super::tree::Tree;
 use crate::apply::head::Rules;
 use crate::error::ChainError;
 use crate::model::block::BlockHeader;
+use crate::model::genesis::ChainParams;
 use crate::primitives::identity::{Identity, PublicIdentity};
 use crate::primitives::ids::{ChainId, Height, NodeId};
 use crate::primitives::merkle::leaf_hash;
+use crate::replicated::SnapshotTip;
 use crate::storage::dir::IDENTITY_FILE;
+use crate::storage::log::{CleanMarker, LogReader};
 use crate::verify::report::{VerifyDepth, VerifyReport};
-use crate::verify::{open_log, verify_log};
+use crate::verify::{open_log, verify_log, with_params};
 
 /// The result of [`audit_dir`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +65,33 @@ pub fn audit_dir(
     trusted: Option<&TrustedKeys>,
     checkpoint: Option<&SignedCheckpoint>,
 ) -> Result<DirAudit, AuditError> {
-    let (log, params) = open_log(dir.as_ref())?;
+    audit_log(open_log(dir.as_ref())?, depth, kernels, trusted, checkpoint)
+}
+
+/// Like [`audit_dir`], for the blocks that follow a snapshot in a file, from byte `offset` on. They must end at the
+/// snapshot's tip.
+///
+/// # Errors
+/// Same as [`audit_dir`].
+pub fn audit_snapshot_blocks(
+    (file, offset): (&Path, u64),
+    tip: SnapshotTip,
+    depth: VerifyDepth,
+    kernels: Kernels,
+    trusted: Option<&TrustedKeys>,
+    checkpoint: Option<&SignedCheckpoint>,
+) -> Result<DirAudit, AuditError> {
+    let end = CleanMarker { log_len: tip.log_len, tip: tip.height, tip_hash: tip.hash };
+    audit_log(with_params(LogReader::open_within(file, offset, end))?, depth, kernels, trusted, checkpoint)
+}
+
+fn audit_log(
+    (log, params): (LogReader, ChainParams),
+    depth: VerifyDepth,
+    kernels: Kernels,
+    trusted: Option<&TrustedKeys>,
+    checkpoint: Option<&SignedCheckpoint>,
+) -> Result<DirAudit, AuditError> {
     let (chain, head) = (params.chain_id, checkpoint.map(SignedCheckpoint::head));
     if let Some(trusted) = trusted {
         same_chain(chain, trusted.chain())?;

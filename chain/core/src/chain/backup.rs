@@ -18,9 +18,10 @@ impl TensorChain {
     /// Returns the height of the copy's last block.
     ///
     /// # Errors
-    /// The target directory is not empty, the log cannot be read, or an I/O error occurs on either side.
+    /// The target directory is not empty, the chain fails [`verify`](Self::verify), or an I/O error occurs on either side.
     pub fn backup(&self, to: impl AsRef<Path>) -> Result<Height, ChainError> {
-        self.ledger()?;
+        // The copy is checked against its checksums when it has been written.
+        self.verify()?;
         let log = self.store().log().ok_or(StoreError::NoLog)?;
         let dir = DataDir::open(to).map_err(StoreError::from)?;
         if holds_chain(dir.path()) {

@@ -47,12 +47,21 @@ impl TensorChain {
         }
         let waiting: Vec<&Changeset> = changesets.iter().collect();
         let mut outcomes = Vec::with_capacity(waiting.len());
-        while outcomes.len() < waiting.len() {
-            let next = outcomes.len();
-            match ledger.count_in_order(&waiting[next..]) {
-                Ok(count) => outcomes.extend(ledger.write(changesets[next..next + count].to_vec())),
-                Err(error) => outcomes.resize(waiting.len(), Err(error.into())),
+        let refused =
+            (0..).zip(changesets).filter_map(|(at, each)| Some((at, each.check_import_keys().err()?)));
+        for (end, refusal) in refused.map(|(at, refusal)| (at, Some(refusal))).chain([(waiting.len(), None)])
+        {
+            while outcomes.len() < end {
+                let next = outcomes.len();
+                match ledger.count_in_order(&waiting[next..end]) {
+                    Ok(count) => outcomes.extend(ledger.write(changesets[next..next + count].to_vec())),
+                    Err(error) => {
+                        outcomes.resize(waiting.len(), Err(error.into()));
+                        return Ok(outcomes);
+                    }
+                }
             }
+            outcomes.extend(refusal.map(|refusal| Err(refusal.into())));
         }
         Ok(outcomes)
     }

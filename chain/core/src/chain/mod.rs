@@ -324,6 +324,7 @@ impl TensorChain {
         if got > limit {
             return Err(ChainError::from(TransactionFailure::TooManyOperations { got, limit }).into());
         }
+        changeset.check_import_keys()?;
         running.ledger.rules().prepare(&changeset).map_err(ChainError::from)?;
         running.committer.commit(changeset, &*running.ledger)
     }

@@ -74,8 +74,8 @@ pub enum Rejection {
     /// [`Refusal`](crate::verdict::Refusal) that has no variant here, such as a broken rule of the contract.
     #[error(
         "the write was rejected and changed nothing, but the reason is not available here: this call cannot report \
-         a broken rule of the contract or a cluster version that is too low (the `_detailed` calls can), and a retry \
-         cannot report a reason that was too large to cache"
+         a broken rule of the contract, a reserved key or a cluster version that is too low (the `_detailed` calls \
+         can), and a retry cannot report a reason that was too large to cache"
     )]
     DetailsForgotten,
 }

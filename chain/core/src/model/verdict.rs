@@ -76,6 +76,14 @@ pub enum Refusal {
     /// It is part of a transaction across shards that was aborted.
     #[error(transparent)]
     Aborted(#[from] AbortCause),
+    /// It writes something other than an import's row counter under [`IMPORT_KEY_PREFIX`](crate::IMPORT_KEY_PREFIX).
+    #[error(
+        "the key {key:?} is reserved: keys that start with \"_import:\" hold only the row counters of imports"
+    )]
+    ImportKey {
+        /// The key.
+        key: String,
+    },
 }
 
 fn locked(key: Option<&str>) -> String {
@@ -135,6 +143,7 @@ impl Refusal {
             | Self::ContractRecord(_)
             | Self::ClusterTooOld { .. }
             | Self::Locked { .. }
+            | Self::ImportKey { .. }
             | Self::Aborted(_) => Rejection::DetailsForgotten,
         }
     }
@@ -178,6 +187,8 @@ impl Encode for Refusal {
                 writer.u8(ABORTED);
                 cause.encode(writer);
             }
+            // No session stores it, and only an older member forwards such a write.
+            Self::ImportKey { .. } => self.to_rejection().encode(writer),
         }
     }
 }

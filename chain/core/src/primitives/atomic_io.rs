@@ -6,7 +6,7 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
@@ -190,6 +190,15 @@ pub fn sync_dir(dir: &Path) -> Result<()> {
 
 /// Makes a directory and the missing ones above it, durably.
 pub(crate) fn create_dirs(dir: &Path) -> Result<()> {
+    create_dir_with_mode(dir, 0o777) // the umask takes away from it
+}
+
+/// Like [`create_dirs`], but only its owner may enter a new `dir`.
+pub(crate) fn create_private_dir(dir: &Path) -> Result<()> {
+    create_dir_with_mode(dir, 0o700)
+}
+
+fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
@@ -197,7 +206,7 @@ pub(crate) fn create_dirs(dir: &Path) -> Result<()> {
     if above != dir {
         create_dirs(above)?;
     }
-    match fs::create_dir(dir) {
+    match fs::DirBuilder::new().mode(mode).create(dir) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error.into()),
         _ => sync_dir(above),
     }

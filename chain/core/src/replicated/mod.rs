@@ -12,6 +12,10 @@ mod control;
 mod entry;
 mod finality;
 mod outcome;
+mod repair;
+#[cfg(test)]
+mod repair_tests;
+mod scrub;
 mod sessions;
 mod shard;
 mod snapshot;
@@ -25,6 +29,8 @@ pub use control::{ControlEntry, ControlOutcome, LogEntry};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
 pub use finality::{Electorate, Finality, VoterSet};
 pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
+#[doc(hidden)]
+pub use repair::{LogRepair, Repair};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use shard::{MAX_SHARD_MAP_BYTES, ShardInfo};
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader, SnapshotTip};
@@ -32,5 +38,6 @@ pub use tokens::{
     AccessRole, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal, Tokens, UnknownRole,
 };
 pub use version::{
-    FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_supported,
+    FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_proposal,
+    check_supported,
 };

@@ -211,7 +211,9 @@ impl ReplicatedChain {
         let position = self.applied()?;
         let tip = self.chain().ledger().ok().map(|ledger| ledger.tip());
         let tip = tip.map(|tip| {
-            let log_len = store.end_of(tip.height)?;
+            // Without reading the block if possible: it may be damaged, and a failed snapshot stops the node.
+            let at_tip = store.log().filter(|log| log.tip() == Some(tip.height));
+            let log_len = at_tip.map_or_else(|| store.end_of(tip.height), |log| Ok(log.end()))?;
             Ok::<_, StoreError>(SnapshotTip { height: tip.height, hash: tip.hash, log_len })
         });
         let membership = self.membership()?.unwrap_or_default();

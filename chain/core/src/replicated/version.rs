@@ -49,6 +49,14 @@ pub fn check_supported(changeset: &Changeset, cluster: u32) -> Result<(), Refusa
     }
 }
 
+/// Like [`check_supported`], with the checks that a changeset passes only before it is proposed.
+///
+/// # Errors
+/// [`ImportKey`](Refusal::ImportKey), or as [`check_supported`].
+pub fn check_proposal(changeset: &Changeset, cluster: u32) -> Result<(), Refusal> {
+    changeset.check_import_keys().and_then(|()| check_supported(changeset, cluster))
+}
+
 /// Accepts a version that a cluster can be raised to. The first is never written.
 pub(super) const fn check(version: u32) -> Result<u32, DecodeError> {
     if version > NODE_VERSION {

@@ -20,7 +20,9 @@ use std::time::Duration;
 
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
-use crate::primitives::atomic_io::{AtomicIoError, atomic_write, settle_dir, sweep_orphans};
+use crate::primitives::atomic_io::{
+    AtomicIoError, atomic_write, create_private_dir, settle_dir, sweep_orphans,
+};
 use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 
 /// Name of the file that marks a directory as a chain's data directory and gives its format.
@@ -87,7 +89,8 @@ pub enum DirError {
 }
 
 impl DataDir {
-    /// Opens and locks a data directory, creating it if needed. Removes temporary files left by a crash.
+    /// Opens and locks a data directory, creating it for its owner only (mode 700) if needed. Removes temporary
+    /// files left by a crash.
     ///
     /// # Errors
     /// The directory is locked, has an unknown format or holds unrelated files, or an I/O error occurs.
@@ -103,7 +106,7 @@ impl DataDir {
     pub fn open_timeout(path: impl AsRef<Path>, timeout: Duration) -> Result<Self, DirError> {
         let path = path.as_ref();
         let fail = |source| DirError::Io { dir: path.to_owned(), source };
-        settle_dir(path).map_err(fail)?;
+        create_private_dir(path).and_then(|()| settle_dir(path)).map_err(fail)?;
         // In this order: whoever is making a chain here at the moment writes `FORMAT` before all else.
         let is_used = holds_other_files(path).map_err(|error| fail(error.into()))?;
         if is_used && !path.join(FORMAT_FILE).exists() {

@@ -84,7 +84,12 @@ pub fn verify_dir_with(
 
 /// Opens the log of a data directory read-only.
 pub(crate) fn open_log(dir: &Path) -> Result<(LogReader, ChainParams), ChainError> {
-    let log = LogReader::open_read_only(dir).map_err(StoreError::from)?;
+    with_params(LogReader::open_read_only(dir))
+}
+
+/// A log that has just been opened, and its parameters.
+pub(crate) fn with_params(log: Result<LogReader, LogError>) -> Result<(LogReader, ChainParams), ChainError> {
+    let log = log.map_err(StoreError::from)?;
     let params = ChainParams::from_bytes(log.params()).map_err(StoreError::Params)?;
     Ok((log, params))
 }

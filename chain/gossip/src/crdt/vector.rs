@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tensor_chain::GlobalCodebook;
 use tensor_chain::encoding::{DecodeError, Reader, Writer};
 use tensor_chain::hash::Hash;
-use tensor_kernels::{DenseView, SparseVec, Wanted, wire};
+use tensor_kernels::{DenseView, Kernels, SparseVec, Wanted, wire};
 
 use super::{CrdtError, MAX_DIM};
 
@@ -29,6 +29,7 @@ pub struct Basis {
     rows: Vec<f32>,
     /// In their smallest wire encoding, which keeps a vector small where its centroid has to go with it.
     centroids: Vec<Arc<[u8]>>,
+    kernels: Option<Kernels>,
 }
 
 impl Basis {
@@ -42,7 +43,12 @@ impl Basis {
             .map(|centroid| wire::encode_within(&centroid, f32::MAX).bytes().into())
             .collect();
         let rows = codebook.iter().flat_map(|entry| entry.centroid).copied().collect();
-        Self { hash: codebook.hash(), codebook, rows, centroids }
+        Self { hash: codebook.hash(), codebook, rows, centroids, kernels: None }
+    }
+
+    /// The same basis, searched by these kernels.
+    pub(crate) fn with_kernels(self, kernels: Option<Kernels>) -> Self {
+        Self { kernels, ..self }
     }
 
     /// The codebook's epoch.
@@ -61,8 +67,8 @@ impl Basis {
     fn nearest(&self, values: &[f32]) -> Option<Centroid> {
         let rows = DenseView::new(&self.rows, self.codebook.len(), self.codebook.dimension()).ok()?;
         let query = DenseView::new(values, 1, values.len()).ok()?;
-        let found =
-            crate::kernels::shared().ok()?.search(rows, query, self.codebook.metric(), Wanted::Top(1));
+        let kernels = crate::kernels::or_fastest(self.kernels.as_ref()).ok()?;
+        let found = kernels.search(rows, query, self.codebook.metric(), Wanted::Top(1));
         self.centroid(found.ok()?.value.first()?.first()?.row.try_into().ok()?)
     }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use tensor_chain::GlobalCodebook;
 use tensor_cluster::api::{Member, Peer};
 use tensor_cluster::link::PeerLink;
+use tensor_kernels::Kernels;
 
 use super::GossipError;
 use crate::{members, repair};
@@ -78,6 +79,8 @@ pub struct Config {
     pub seed: Option<u64>,
     /// Uses the store on the async threads, so that a simulation needs no others. Default: false.
     pub inline_io: bool,
+    /// The kernels that round and search patterns. Default: the fastest of this machine, on all cores.
+    pub kernels: Option<Kernels>,
 }
 
 impl Config {
@@ -95,6 +98,7 @@ impl Config {
             repair: repair::Config::default(),
             seed: None,
             inline_io: false,
+            kernels: None,
         }
     }
 

@@ -92,7 +92,12 @@ impl Gossip {
         k: usize,
     ) -> Result<Vec<Neighbor>, GossipError> {
         let query = query.to_vec();
-        Ok(self.shared.blocking(move |shared| shared.store.nearest(&query, metric, k)).await??)
+        Ok(self
+            .shared
+            .blocking(move |shared| {
+                shared.store.nearest_with(shared.config.kernels.as_ref(), &query, metric, k)
+            })
+            .await??)
     }
 
     /// Up to `limit` pairs of patterns whose cosine is at least `at_least`, most similar first.
@@ -100,7 +105,12 @@ impl Gossip {
     /// # Errors
     /// See [`Store::duplicates`](store::Store::duplicates).
     pub async fn duplicates(&self, at_least: Decimal, limit: usize) -> Result<Vec<Duplicate>, GossipError> {
-        Ok(self.shared.blocking(move |shared| shared.store.duplicates(at_least, limit)).await??)
+        Ok(self
+            .shared
+            .blocking(move |shared| {
+                shared.store.duplicates_with(shared.config.kernels.as_ref(), at_least, limit)
+            })
+            .await??)
     }
 
     /// The first `limit` patterns with conflicting versions whose keys come after `after`, in order.

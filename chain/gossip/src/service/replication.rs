@@ -50,7 +50,8 @@ impl Shared {
         let mut known = lock(&self.codebook);
         let codebook = self.host.codebook();
         if known.as_ref().map(|(known, _)| Arc::as_ptr(known)) != codebook.as_ref().map(Arc::as_ptr) {
-            *known = codebook.map(|codebook| (Arc::clone(&codebook), Arc::new(Basis::new(codebook))));
+            let basis = |codebook| Arc::new(Basis::new(codebook).with_kernels(self.config.kernels.clone()));
+            *known = codebook.map(|codebook| (Arc::clone(&codebook), basis(codebook)));
             self.replicator.set_basis(known.as_ref().map(|(_, basis)| Arc::clone(basis)));
         }
         known.as_ref().map(|(_, basis)| Arc::clone(basis))

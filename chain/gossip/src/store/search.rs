@@ -80,6 +80,16 @@ impl Store {
     /// # Errors
     /// `k` or the query is invalid, or all patterns have another dimension.
     pub fn nearest(&self, query: &[f32], metric: Metric, k: usize) -> Result<Vec<Neighbor>, SearchError> {
+        self.nearest_with(None, query, metric, k)
+    }
+
+    pub(crate) fn nearest_with(
+        &self,
+        chosen: Option<&Kernels>,
+        query: &[f32],
+        metric: Metric,
+        k: usize,
+    ) -> Result<Vec<Neighbor>, SearchError> {
         check_limit(k)?;
         let rows = DenseView::new(query, 1, query.len())?;
         let patterns = Arc::clone(&self.read().patterns);
@@ -92,7 +102,7 @@ impl Store {
                 Err(SearchError::Dimension { got: query.len(), stored })
             };
         };
-        let hits = index.search(kernels()?, rows, metric, Wanted::Top(k))?.value;
+        let hits = index.search(kernels(chosen)?, rows, metric, Wanted::Top(k))?.value;
         Ok(hits
             .iter()
             .flatten()
@@ -105,6 +115,15 @@ impl Store {
     /// # Errors
     /// An argument is out of range, or there are more than [`MAX_COMPARED`] patterns.
     pub fn duplicates(&self, at_least: Decimal, limit: usize) -> Result<Vec<Duplicate>, SearchError> {
+        self.duplicates_with(None, at_least, limit)
+    }
+
+    pub(crate) fn duplicates_with(
+        &self,
+        chosen: Option<&Kernels>,
+        at_least: Decimal,
+        limit: usize,
+    ) -> Result<Vec<Duplicate>, SearchError> {
         check_limit(limit)?;
         if !(1..=10_000).contains(&at_least.ten_thousandths()) {
             return Err(SearchError::Threshold);
@@ -119,7 +138,8 @@ impl Store {
             for block in index.iter().collect::<Vec<_>>().chunks(QUERY_BLOCK) {
                 let values: Vec<f32> = block.iter().flat_map(|(_, row)| *row).copied().collect();
                 let rows = DenseView::new(&values, block.len(), index.dim())?;
-                let hits = index.search(kernels()?, rows, Metric::Cosine, Wanted::Within(at_least))?.value;
+                let hits =
+                    index.search(kernels(chosen)?, rows, Metric::Cosine, Wanted::Within(at_least))?.value;
                 for (&(id, _), hits) in block.iter().zip(hits) {
                     let left = indexes.key(id);
                     let pairs = hits.iter().map(|hit| (hit.score, left, indexes.key(hit.id)));
@@ -150,6 +170,6 @@ fn check_limit(limit: usize) -> Result<(), SearchError> {
     if (1..=MAX_RESULTS).contains(&limit) { Ok(()) } else { Err(SearchError::Limit(limit)) }
 }
 
-fn kernels() -> Result<&'static Kernels, SearchError> {
-    crate::kernels::shared().map_err(|error| SearchError::Index(error.to_string()))
+fn kernels(chosen: Option<&Kernels>) -> Result<&Kernels, SearchError> {
+    crate::kernels::or_fastest(chosen).map_err(|error| SearchError::Index(error.to_string()))
 }

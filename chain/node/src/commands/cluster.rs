@@ -10,7 +10,7 @@ use tensor_client::blocking::Node;
 use tensor_client::{Admin, AttemptError, ClientConfig, ClientError, wire};
 use tensor_shards::map::MAX_SHARDS;
 
-use super::{InitArgs, cluster_status, crdt, shards};
+use super::{InitArgs, cluster_status, crdt, shards, tickets};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::http::Token;
@@ -41,6 +41,13 @@ pub enum ClusterAction {
         /// How long the ticket is valid.
         #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
         valid_for: u64,
+    },
+    /// List the join tickets that can still be used, without their secrets.
+    Tickets,
+    /// Revoke a join ticket. Revoking the token that issued it does so too.
+    RevokeTicket {
+        /// Its id, from `cluster tickets`, or the ticket itself.
+        ticket: String,
     },
     /// Re-add a former member as a learner, or change a member's addresses. New nodes join with a ticket instead.
     AddLearner(PeerArgs),
@@ -171,10 +178,9 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
             let node = status_client(config)?;
             Ok(output::answer(config.output, &node.wait(node.client().members()).map_err(crdt::failure)?)?)
         }
-        ClusterAction::Ticket { valid_for } => {
-            let ticket = node.wait(admin()?.issue_ticket(valid_for))?;
-            Ok(output::answer(config.output, &Ticket { ticket })?)
-        }
+        ClusterAction::Ticket { valid_for } => tickets::issue(config, &node, &admin()?, valid_for),
+        ClusterAction::Tickets => tickets::list(config, &node, &admin()?),
+        ClusterAction::RevokeTicket { ticket } => tickets::revoke(config, &node, &admin()?, ticket),
         ClusterAction::AddLearner(PeerArgs { node: id, peer_address, http_address }) => {
             let peer = wire::Peer { node: member(config, &node, id)?, peer_address, http_address };
             done(config, "added", node.wait(admin()?.add_learner(&peer)))
@@ -264,15 +270,4 @@ impl fmt::Display for Done {
 fn done(config: &Config, what: &'static str, outcome: Result<(), ClientError>) -> Result<(), Failure> {
     outcome?;
     Ok(output::answer(config.output, &Done { done: what })?)
-}
-
-#[derive(Serialize)]
-struct Ticket {
-    ticket: String,
-}
-
-impl fmt::Display for Ticket {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.ticket)
-    }
 }

@@ -41,6 +41,7 @@ mod snapshot;
 mod source;
 pub(crate) mod sql;
 mod target;
+mod tickets;
 mod token;
 mod trust;
 pub(crate) mod tx;

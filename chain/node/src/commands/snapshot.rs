@@ -8,8 +8,11 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde::Serialize;
 use tensor_chain::atomic_io::AtomicWriter;
+use tensor_chain::audit::audit_snapshot_blocks;
+use tensor_chain::{VerifyDepth, VerifyReport};
 use tensor_client::{ClientConfig, ExportError};
-use tensor_cluster::RestoreError;
+use tensor_kernels::Kernels;
+use tensor_shards::map::ROOT;
 
 use super::cluster;
 use super::node::AddressArgs;
@@ -17,8 +20,8 @@ use crate::config::{Config, NodeConfig};
 use crate::crdt_files::{KeysCopied, SnapshotFile};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
-use crate::node::in_shard;
-use crate::node::restore::{of_snapshot, restore_from};
+use crate::node::restore::restore_from;
+use crate::progress::Progress;
 use crate::{device, output};
 
 /// How long a node may take until it begins to send: it writes a snapshot first.
@@ -30,8 +33,8 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(90);
 pub enum SnapshotAction {
     /// Save a point-in-time copy of the cluster: blocks, state, sessions and the CRDT store.
     ///
-    /// The cluster stays online. The file holds no private keys or node addresses: it lets its holder read the chain
-    /// and start a new cluster, but not join this one. Needs TENSORCHAIN_ADMIN_TOKEN.
+    /// The cluster stays online. The copy is verified before it replaces FILE. It holds no private keys or node
+    /// addresses: it lets its holder read the chain and start a new cluster, but not join this one. Needs TENSORCHAIN_ADMIN_TOKEN.
     Save {
         /// The file to write.
         file: PathBuf,
@@ -128,26 +131,47 @@ fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     let admin = cluster::admin(config, &node)?;
     // A node that is not there is not waited for so long.
     cluster::seen(config)?;
+    let kernels = device::open(config)?;
     let failed = |error| Failure::of_file(file, &error);
     let mut writer = AtomicWriter::private(file).map_err(failed)?;
     let _in_the_making = InTheMaking::new(writer.settle().map_err(failed)?);
     let mut writer = BufWriter::new(writer);
-    node.wait(admin.snapshot_to(stale, |part| writer.write_all(part)))?;
+    node.wait(admin.snapshot_to(stale, |part| writer.write_all(part))).map_err(|error| match error {
+        ExportError::Broken(_) => {
+            let hint = "a node breaks off at a damaged block, so see its log, then retry or ask another";
+            Failure::new(Exit::Failed, format!("{error}; {} was not written: {hint}", file.display()))
+        }
+        error => error.into(),
+    })?;
     let mut writer = writer.into_inner().map_err(IntoInnerError::into_error).map_err(ExportError::Io)?;
     // What is no snapshot would only be found when it is needed, and must not replace one that is.
     let written = writer.settle().map_err(failed)?;
-    let snapshot = SnapshotFile::open(written)?;
-    let (shards, crdt_keys) = (ShardCount::of(&snapshot), snapshot.store.keys());
-    for section in &snapshot.shards {
-        section.check(written).map_err(|error| in_shard(section.shard, &of_snapshot(file, error)))?;
-    }
-    let checked = tensor_cluster::check_export_at(written, snapshot.ledger_offset);
-    let tip = checked.and_then(|header| header.tip.ok_or(RestoreError::NoChain));
-    let tip = tip.map_err(|error| of_snapshot(file, error))?;
+    let (report, shards, crdt_keys) = check(config, written, &kernels).map_err(|failure| {
+        let message = failure.message().unwrap_or_default();
+        let message = message.replace(&written.display().to_string(), "the download");
+        Failure::new(failure.exit(), format!("{message}; {} was not written", file.display()))
+    })?;
     writer.commit().map_err(failed)?;
     let bytes = std::fs::metadata(file).map_err(ExportError::Io)?.len();
-    let (height, tip_hash) = (tip.height.0, tip.hash.to_string());
+    let (height, tip_hash) = (report.height.0, report.tip_hash.to_string());
     Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash, shards, crdt_keys })?)
+}
+
+/// Verifies every part of a file as `verify` does, and returns the report of shard 0.
+fn check(
+    config: &Config,
+    file: &Path,
+    kernels: &Kernels,
+) -> Result<(VerifyReport, ShardCount, KeysCopied), Failure> {
+    let _progress = Progress::spinner(config, "verifying");
+    let snapshot = SnapshotFile::open(file)?;
+    let check = |shard| {
+        snapshot.check(shard, |blocks, tip| {
+            audit_snapshot_blocks(blocks, tip, VerifyDepth::Links, kernels.clone(), None, None)
+        })
+    };
+    snapshot.shards.iter().try_for_each(|section| check(section.shard).map(drop))?;
+    Ok((check(ROOT)?.report, ShardCount::of(&snapshot), snapshot.store.keys()))
 }
 
 fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::audit::{DirAudit, audit_dir};
+use tensor_chain::audit::{DirAudit, audit_dir, audit_snapshot_blocks};
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
@@ -17,6 +17,7 @@ use super::trust::{TrustArgs, read_checkpoint};
 use super::verify_shards::{self, Misplaced, Outcomes};
 use crate::answers;
 use crate::config::{Config, Format};
+use crate::crdt_files::SnapshotFile;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
 use crate::node::in_shard;
@@ -100,7 +101,7 @@ impl fmt::Display for VerifiedShards<'_> {
 #[derive(Debug, Default, Args)]
 #[non_exhaustive]
 pub struct VerifyArgs {
-    /// The directory [default: the data directory].
+    /// The directory, or a file from `snapshot save` [default: the data directory].
     pub dir: Option<PathBuf>,
     /// Also replay every block, and check its conflict decisions and state root.
     #[arg(long)]
@@ -128,6 +129,17 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, "--quorum needs --checkpoint: a block has only one signer"));
     }
     let (trusted, checkpoint) = (keys.load()?, checkpoint.as_deref().map(read_checkpoint).transpose()?);
+    if let Some(file) = dir.as_deref().filter(|path| path.is_file()) {
+        let (kernels, trusted, checkpoint) = (device::open(config)?, trusted.as_ref(), checkpoint.as_ref());
+        let snapshot = SnapshotFile::open(file)?;
+        let verify_shard = |shard| {
+            let audit = snapshot.check(shard, |blocks, tip| {
+                audit_snapshot_blocks(blocks, tip, depth, kernels.clone(), trusted, checkpoint)
+            })?;
+            Ok(summarize(&audit, says, trusted.is_some(), checkpoint.map_or(0, |signed| signed.head().size)))
+        };
+        return verify_snapshot(config, &snapshot, (&with, checkpoint.is_some()), verify_shard);
+    }
     // `--shard` has already been applied to the data directory.
     let dir = &dir
         .map_or_else(|| config.data_dir.clone(), |dir| shard_dir(&dir, config.client.shard.unwrap_or(ROOT)));
@@ -168,6 +180,28 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     let message =
         format!("{keys} in the wrong shard: start the node, and run `tensorchain cluster repair-keys`");
     Err(Failure::new(Exit::Mismatch, message))
+}
+
+fn verify_snapshot(
+    config: &Config,
+    snapshot: &SnapshotFile<'_>,
+    (with, has_checkpoint): (&[PathBuf], bool),
+    verify_shard: impl Fn(ShardId) -> Result<Verified, Failure>,
+) -> Result<(), Failure> {
+    if !with.is_empty() {
+        return Err(Failure::new(Exit::Usage, "--with is for directories: a snapshot has all shards"));
+    }
+    if let Some(shard) = config.client.shard.or(snapshot.shards.is_empty().then_some(ROOT)) {
+        return Ok(output::answer(config.output, &verify_shard(shard)?)?);
+    }
+    if has_checkpoint {
+        return Err(Failure::new(Exit::Usage, "a checkpoint covers one shard: name it with --shard N"));
+    }
+    let shards = snapshot.shard_ids().map(|shard| Ok((shard, verify_shard(shard)?)));
+    let shards = &shards.collect::<Result<BTreeMap<_, _>, Failure>>()?;
+    let transactions = &Outcomes::skipped("restore the snapshot, and verify that directory");
+    let verified = VerifiedShards { root: shards.get(&ROOT), shards, transactions, misplaced_keys: None };
+    Ok(output::answer(config.output, &verified)?)
 }
 
 fn summarize(audit: &DirAudit, depth: &'static str, trusted: bool, checkpoint_blocks: u64) -> Verified {

@@ -84,6 +84,10 @@ pub(super) struct Misplaced {
 }
 
 impl Outcomes {
+    pub(super) fn skipped(reason: impl Into<String>) -> Self {
+        Self { skipped: Some(reason.into()), ..Self::default() }
+    }
+
     pub(super) fn knows_misplaced(&self) -> bool {
         self.skipped.is_none() && (self.unsaved_shards.is_empty() || !self.misplaced.is_empty())
     }
@@ -127,7 +131,7 @@ impl fmt::Display for Outcomes {
 pub(super) fn compare(holders: &Holders, kernels: &Kernels) -> Result<Outcomes, Failure> {
     let mut identities = BTreeMap::new();
     for data in holders.values().collect::<BTreeSet<_>>() {
-        let skipped = |reason| Ok(Outcomes { skipped: Some(reason), ..Outcomes::default() });
+        let skipped = |reason: String| Ok(Outcomes::skipped(reason));
         let dir = match DataDir::open(data) {
             Ok(dir) => dir,
             Err(DirError::Locked { .. }) => {

@@ -9,17 +9,19 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, TensorChain, Transaction};
+use tensor_client::Consistency;
 use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Operation, TxCommit};
 use tensor_kernels::{DeltaVector, SparseVec};
 
+use super::import::VALUE_PREFIX;
 use super::source;
 use super::vector_input::{self, read_vector};
-use crate::answers;
 use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
+use crate::{answers, notice};
 
 /// Arguments of `put`.
 #[derive(Debug, Default, Args)]
@@ -92,13 +94,28 @@ pub struct DeleteArgs {
 
 pub(super) fn delete(config: &Config, args: DeleteArgs) -> Result<(), Failure> {
     let DeleteArgs { key } = args;
-    match source::cluster(config)? {
-        Some(node) => acknowledge(config, &node.wait(node.client().located().delete(&key))?),
+    let value_key = format!("{VALUE_PREFIX}{key}");
+    // Only for the hint, so a read that fails does not fail the command.
+    let has_value = match source::cluster(config)? {
+        Some(node) => {
+            acknowledge(config, &node.wait(node.client().located().delete(&key))?)?;
+            let found = node.wait(node.client().get_with(&value_key, None, Consistency::Stale));
+            found.is_ok_and(|found| found.value.is_some())
+        }
         None => {
             let changeset = changeset(Transaction::Delete { key }, None)?;
-            commit(config, chain_dir::open(config)?, changeset)
+            let chain = chain_dir::open(config)?;
+            let has_value = chain.get(&value_key).is_ok_and(|value| value.is_some());
+            commit(config, chain, changeset).map(|()| has_value)?
         }
+    };
+    if has_value {
+        notice::info(
+            config,
+            format_args!("{value_key:?} stays; delete it too if `import` stored the row's value there"),
+        );
     }
+    Ok(())
 }
 
 /// Arguments of `cas`.

@@ -15,8 +15,10 @@ use tensor_gossip::service::{Gossip, GossipError};
 use tensor_shards::placement::PlacementError;
 use tokio::time::timeout;
 
+use super::auth::caller;
 use super::body::Json;
 use super::refusal::{AsProblem, Refusal};
+use super::request::Consistency;
 use super::service::Service;
 use crate::upstream::AdminRequest;
 
@@ -25,6 +27,11 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long it waits for the member's replicas to move. After that the client retries.
 const EVACUATION_TIMEOUT: Duration = Duration::from_secs(2);
 const RESUME_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The lifetime of a ticket above which it draws this warning.
+pub(crate) const LONG_TICKET_S: u64 = 7 * 24 * 3_600;
+pub(crate) const LONG_TICKET: &str =
+    "this join ticket is valid for more than a week, and whoever holds it can read all data";
 
 type Done = Result<StatusCode, Refusal>;
 
@@ -113,16 +120,55 @@ pub(super) struct JoinBody {
     peer: PeerBody,
 }
 
-/// Issues a join ticket for the first node that presents it before it expires. The issuing node must still be
-/// the leader then.
+/// Issues a join ticket for the first node that presents it before it expires. It is void once another node
+/// has led, or the token that issued it is revoked.
 #[utoipa::path(post, path = "/v1/admin/tickets", request_body = TicketBody,
     responses((status = 200, description = "The ticket", body = wire::IssuedTicket)))]
 pub(super) async fn issue_ticket(
     State(service): State<Arc<Service>>,
     Json(TicketBody { valid_for_s }): Json<TicketBody>,
 ) -> Result<axum::Json<wire::IssuedTicket>, Refusal> {
-    let ticket = service.upstream.issue_ticket(Duration::from_secs(valid_for_s))?;
+    let ticket = service.upstream.issue_ticket_for(caller(), Duration::from_secs(valid_for_s))?;
+    if valid_for_s > LONG_TICKET_S {
+        tracing::warn!(valid_for_s, "{LONG_TICKET}");
+    }
     Ok(axum::Json(wire::IssuedTicket { ticket }))
+}
+
+/// Lists the join tickets that can still be used, without their secrets. Only the leader has them.
+#[utoipa::path(get, path = "/v1/admin/tickets", responses(
+    (status = 200, description = "The tickets", body = wire::TicketList),
+    (status = 503, description = "No leader, or no quorum", body = wire::ProblemBody)))]
+pub(super) async fn list_tickets(
+    State(service): State<Arc<Service>>,
+) -> Result<axum::Json<wire::TicketList>, Refusal> {
+    // So that a deposed leader does not say that there are none.
+    service.read_point(Consistency::Linearizable).await?;
+    Ok(axum::Json(wire::TicketList::new(service.upstream.tickets()?)))
+}
+
+/// A request to revoke a join ticket.
+#[derive(Debug, Deserialize, utoipa::ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RevokeTicketBody {
+    /// The ticket's id.
+    id: String,
+}
+
+/// Revokes a join ticket.
+#[utoipa::path(post, path = "/v1/admin/tickets/revoke", request_body = RevokeTicketBody, responses(
+    (status = 204, description = "Done"),
+    (status = 409, description = "No usable ticket has this id", body = wire::ProblemBody)))]
+pub(super) async fn revoke_ticket(
+    State(service): State<Arc<Service>>,
+    Json(RevokeTicketBody { id }): Json<RevokeTicketBody>,
+) -> Done {
+    if !service.upstream.revoke_ticket(&id)? {
+        let reason = "no ticket has this id: it may have been used, or be void already".to_owned();
+        return Err(Problem::AdminRefused { reason }.into());
+    }
+    tracing::info!(id, "revoked a join ticket");
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Adds a node that presents a join ticket, as a learner.

@@ -37,6 +37,12 @@ pub(super) fn round_trip(diagnosis: &Diagnosis) -> Option<String> {
     ))
 }
 
+/// Names the first damaged block, and the remedy.
+pub(super) fn damaged_blocks(diagnosis: &Diagnosis) -> Option<String> {
+    let first = diagnosis.damaged_blocks.first()?;
+    Some(format!("damaged blocks: bring up a member that has sound copies, or replace this node; {first}"))
+}
+
 /// Names the members whose logs have reverted, and the remedy.
 pub(super) fn reverted_members(diagnosis: &Diagnosis) -> Option<String> {
     let nodes: Vec<_> =

@@ -24,6 +24,7 @@ const MEMORY: Duration = Duration::from_secs(60);
 enum Measure {
     QuorumMissing,
     LogReverted,
+    BlocksDamaged,
     Removed,
     MembersReverted,
     RoundTrip,
@@ -55,10 +56,11 @@ pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 pub(crate) const REMOVED_CHECK: &str = "removed";
 
 /// In order of importance.
-const MEASURES: [Measure; 23] = [
+const MEASURES: [Measure; 24] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::Removed,
+    Measure::BlocksDamaged,
     Measure::ShardsWithoutLeader,
     Measure::MembersReverted,
     Measure::RoundTrip,
@@ -111,6 +113,7 @@ impl Measure {
             Self::QuorumMissing => QUORUM_MISSING,
             Self::LogReverted => LOG_REVERTED_CHECK,
             Self::Removed => REMOVED_CHECK,
+            Self::BlocksDamaged => "blocks_damaged",
             Self::MembersReverted => "members_reverted",
             Self::RoundTrip => "round_trip_ratio",
             Self::ReplicationQueueDepth => "replication_queue_depth",
@@ -139,6 +142,7 @@ impl Measure {
             Self::QuorumMissing => "no leader is known, or it is out of contact",
             Self::Removed => "1 if the members refuse this node because it has been removed",
             Self::LogReverted => "1 if this node has lost log entries that it acknowledged",
+            Self::BlocksDamaged => "damaged blocks on this node that are not repaired yet",
             Self::MembersReverted => "members that have lost log entries which they acknowledged",
             Self::RoundTrip => "longest round trip to a voter, as a fraction of what the timing allows",
             Self::ReplicationQueueDepth => "committed entries not yet applied on this node",
@@ -166,6 +170,7 @@ impl Measure {
     fn advice(self, diagnosis: &Diagnosis) -> Option<String> {
         match self {
             Self::LogReverted => diagnosis.log_reverted.then(|| advice::LOG_REVERTED.to_owned()),
+            Self::BlocksDamaged => advice::damaged_blocks(diagnosis),
             Self::MembersReverted => advice::reverted_members(diagnosis),
             Self::RoundTrip => advice::round_trip(diagnosis),
             _ => None,
@@ -175,7 +180,7 @@ impl Measure {
     /// Where the bands begin, unless the configuration says otherwise.
     const fn bounds(self) -> Bounds {
         let (warning, critical) = match self {
-            Self::QuorumMissing | Self::LogReverted | Self::Removed => (1.0, 1.0),
+            Self::QuorumMissing | Self::LogReverted | Self::Removed | Self::BlocksDamaged => (1.0, 1.0),
             // The measurement includes the time that both nodes take to process the probe.
             Self::RoundTrip => (1.1, f64::INFINITY),
             Self::ReplicationQueueDepth => (1_000.0, 100_000.0),
@@ -211,6 +216,7 @@ impl Measure {
             Self::QuorumMissing => Some(f64::from(u8::from(!is_led(status, statistics)))),
             Self::Removed => seen.is_removed.then_some(1.0),
             Self::LogReverted => Some(f64::from(u8::from(seen.diagnosis.log_reverted))),
+            Self::BlocksDamaged => Some(seen.diagnosis.damaged_blocks.len() as f64),
             Self::MembersReverted => Some(seen.diagnosis.reverted_members.len() as f64),
             Self::RoundTrip => advice::round_trip_ratio(seen.diagnosis),
             Self::ReplicationQueueDepth => Some(behind(status.applied, status.committed) as f64),
@@ -361,10 +367,11 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 23] = [
+        let table: [(Measure, &[(f64, Band)]); 24] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
+            (Measure::BlocksDamaged, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::ShardsWithoutLeader, &[(0.0, Healthy), (1.0, Warning), (64.0, Warning)]),
             (Measure::MembersReverted, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),
             (Measure::RoundTrip, &[(1.09, Healthy), (1.1, Warning), (9.0, Warning)]),
@@ -400,8 +407,8 @@ mod tests {
     #[test]
     fn bounds_are_read_and_wrong_ones_are_named() {
         let limits: HealthLimits = "members_silent=2:3, wal_size_bytes=never:never".parse().unwrap();
-        assert_eq!(limits.0[9], Bounds { warning: 2.0, critical: 3.0 });
-        assert_eq!(limits.0[15], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
+        assert_eq!(limits.0[10], Bounds { warning: 2.0, critical: 3.0 });
+        assert_eq!(limits.0[16], Bounds { warning: f64::INFINITY, critical: f64::INFINITY });
         assert_eq!(limits.0[0], Measure::QuorumMissing.bounds());
         assert_eq!("".parse(), Ok(HealthLimits::default()));
         for (wrong, says) in [

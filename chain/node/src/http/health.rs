@@ -112,7 +112,7 @@ pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Respo
     let text = service.metrics.text(
         status,
         statistics,
-        service.upstream.diagnosis(),
+        service.diagnosis(),
         service.fallbacks(),
         contract,
         service.upstream.gossip(),

@@ -53,6 +53,7 @@ mod watch;
 mod write_timeout;
 
 pub use crate::upstream;
+pub(crate) use admin::{LONG_TICKET, LONG_TICKET_S};
 pub use config::{HttpConfig, Token};
 pub use evaluator::HealthLimits;
 pub(crate) use evaluator::REMOVED_CHECK;

@@ -39,6 +39,7 @@ use super::{
         crdt::search::nearest, crdt::search::duplicates, crdt::status::status, crdt::status::checkpoint,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
+        admin::list_tickets, admin::revoke_ticket,
         super::tokens::create, super::tokens::list, super::tokens::revoke,
         admin::snapshot, export::export, cluster::view,
     )

@@ -143,7 +143,7 @@ impl Service {
             commits: self.recent_commits.of(self.metrics.commits()),
             log_sync: self.recent_syncs.of(statistics.log_sync.clone()),
             statistics: &statistics,
-            diagnosis: &self.upstream.diagnosis(),
+            diagnosis: &self.diagnosis(),
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
             is_removed: self.upstream.is_removed(),
             refuses_stamps: self.upstream.gossip().map(Gossip::refuses_stamps),

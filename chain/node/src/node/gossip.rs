@@ -12,6 +12,7 @@ use tensor_cluster::transport::KnownNodes;
 use tensor_gossip::members;
 use tensor_gossip::service::{Config, Gossip, GossipError, Host, Links};
 use tensor_gossip::store::Store;
+use tensor_kernels::Kernels;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -48,9 +49,11 @@ impl ReplicaHost {
         identity: Arc<Identity>,
         store: Store,
         detector: members::Config,
+        kernels: Kernels,
     ) -> Result<Gossip, Failure> {
         let replica = &self.replica;
         let mut config = Config::new(self.advertised.peer().clone());
+        config.kernels = Some(kernels);
         config.probe_interval = detector.probe_interval();
         config.suspicion_timeout = Some(detector.suspicion_timeout());
         let links =

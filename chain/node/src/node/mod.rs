@@ -21,6 +21,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -185,7 +186,7 @@ impl Node {
             Transport::new(Arc::clone(&identity), cluster, known.clone(), TransportConfig::default());
         let chain = ChainConfig {
             chain_id: Some(cluster),
-            kernels: Some(kernels),
+            kernels: Some(kernels.clone()),
             ..ChainConfig::new("tensorchain")
         };
         let config = ReplicaConfig {
@@ -197,7 +198,8 @@ impl Node {
         let replica = Replica::start(config.clone(), Arc::new(transport.clone())).await?;
         let advertised = Advertised::load(&data_dir, &me, &replica).await;
         let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
-        let started = exposure.check_tokens(&replica).and_then(|()| host.start(identity, store, detector));
+        let started =
+            exposure.check_tokens(&replica).and_then(|()| host.start(identity, store, detector, kernels));
         let gossip = match started {
             Ok(gossip) => gossip,
             Err(refused) => {
@@ -349,6 +351,11 @@ fn prepare(dir: &Path, ticket: Option<&Ticket>) -> Result<(ChainId, Arc<Identity
     // Refused before anything of the cluster is put beside it.
     if holds_chain(dir) && !data_dir.replicated_path().exists() {
         return Err(StoreError::NotReplicated { dir: dir.to_owned() }.into());
+    }
+    // Access for the group is taken to be deliberate.
+    if dir.metadata().is_ok_and(|metadata| metadata.mode() & 0o005 != 0) {
+        let dir = dir.display();
+        tracing::warn!("every local user can read the data directory, without a token: run `chmod o= {dir}`");
     }
     let (cluster, identity) = cluster_id::of(&data_dir, ticket.map(|ticket| ticket.cluster))?;
     Ok((cluster, Arc::new(identity)))

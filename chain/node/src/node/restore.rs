@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use tensor_chain::atomic_io::{settle_dir, sync_dir};
@@ -108,8 +109,8 @@ fn in_dir(dir: &Path, error: impl Display) -> Failure {
 }
 
 fn begin(dir: &Path, verb: &str) -> Result<Building, Failure> {
+    Building::remove_abandoned(dir).map_err(|error| in_dir(dir, error))?;
     if let Some(name) = something_in(dir).map_err(|error| in_dir(dir, error))? {
-        // Perhaps left by an earlier attempt that was killed.
         let name = name.to_string_lossy();
         return Err(in_dir(
             dir,
@@ -142,22 +143,49 @@ fn something_in(dir: &Path) -> io::Result<Option<OsString>> {
 struct Building {
     path: PathBuf,
     _in_the_making: InTheMaking,
+    /// Tells it from one whose process was killed.
+    _lock: fs::File,
 }
 
 impl Building {
-    /// In the directory itself if there is one: it may be a volume, or all that this user may write.
-    fn of(dir: &Path) -> io::Result<Self> {
+    /// Where it is built, and how its name starts. In the directory itself if there is one: it may be a volume, or all
+    /// that this user may write.
+    fn place(dir: &Path) -> io::Result<(&Path, String)> {
         let name = dir.file_name().ok_or_else(|| io::Error::other("is not a valid directory name"))?;
         let parent = match dir.parent() {
             _ if dir.exists() => dir,
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
+        Ok((parent, format!(".{}.restoring-", name.to_string_lossy())))
+    }
+
+    fn of(dir: &Path) -> io::Result<Self> {
+        let (parent, prefix) = Self::place(dir)?;
         settle_dir(parent).map_err(io::Error::other)?;
-        let name = format!(".{}.restoring-{}", name.to_string_lossy(), std::process::id());
-        let path = parent.join(name);
-        fs::create_dir(&path)?;
-        Ok(Self { _in_the_making: InTheMaking::new(&path), path })
+        let path = parent.join(format!("{prefix}{}", std::process::id()));
+        fs::DirBuilder::new().mode(0o700).create(&path)?;
+        let (in_the_making, lock) = (InTheMaking::new(&path), fs::File::open(&path)?);
+        // Where directories cannot be locked, none is taken for abandoned either.
+        let _ = lock.try_lock();
+        Ok(Self { path, _in_the_making: in_the_making, _lock: lock })
+    }
+
+    /// Removes what earlier attempts left when they were killed.
+    fn remove_abandoned(dir: &Path) -> io::Result<()> {
+        let (parent, prefix) = Self::place(dir)?;
+        for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+            let name = entry.file_name();
+            let process = name.to_str().and_then(|name| name.strip_prefix(&prefix)?.parse::<u32>().ok());
+            if process.is_some()
+                && entry.file_type()?.is_dir()
+                && fs::File::open(entry.path()).is_ok_and(|lock| lock.try_lock().is_ok())
+            {
+                tracing::warn!(dir = %entry.path().display(), "removing what an interrupted attempt left");
+                fs::remove_dir_all(entry.path())?;
+            }
+        }
+        Ok(())
     }
 
     /// Puts it in its place for good.

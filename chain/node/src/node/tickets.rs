@@ -1,12 +1,15 @@
 //! The unused join tickets that this node has issued. They are kept only in memory, so a restart invalidates
-//! them.
+//! them. So does another leader, at which an admin could neither see nor revoke them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use tensor_chain::replicated::Tokens;
 use tensor_chain::{ChainId, NodeId};
+use tensor_client::wire::TicketInfo;
 use tensor_cluster::api::Peer;
+use tensor_cluster::forward::Caller;
 use tensor_cluster::ticket::{MAX_TICKET_PEERS, Ticket, TicketError};
 
 /// Most tickets at a time. The ones that would expire first make room.
@@ -20,6 +23,9 @@ pub(super) struct Tickets {
 
 #[derive(Debug)]
 struct Issued {
+    id: String,
+    issuer: Caller,
+    leadership: Leadership,
     /// When it ceases to be accepted.
     expires_unix_s: u64,
     /// The node that showed it first. It may show it again, as it may not have heard what became of its attempt; no other
@@ -27,13 +33,48 @@ struct Issued {
     shown_by: Option<NodeId>,
 }
 
+/// When a node led.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Leadership {
+    pub(super) term: u64,
+    /// The changes of leader that it has seen. Being elected again is none.
+    pub(super) changes: u64,
+}
+
 impl Tickets {
+    /// Forgets the tickets that have expired, whose token is gone, or since whose issue another node has led.
+    pub(super) fn usable(&self, tokens: &Tokens, now: Leadership) -> &Self {
+        self.lock().retain(|_, Issued { issuer, leadership, expires_unix_s, .. }| {
+            // The count may rise a moment after the term.
+            let has_led_since = leadership.term == now.term || leadership.changes == now.changes;
+            has_led_since && issuer.is_accepted(tokens) && now_s() < *expires_unix_s
+        });
+        self
+    }
+
+    /// The tickets, in the order in which they expire.
+    pub(super) fn list(&self, tokens: &Tokens) -> Vec<TicketInfo> {
+        let describe = |issued: &Issued| {
+            let token = tokens.list().iter().find(|token| issued.issuer == Caller::Token(token.hash));
+            TicketInfo::new(issued.id.clone(), token.map(|token| token.name.clone()), issued.expires_unix_s)
+        };
+        let mut list: Vec<_> = self.lock().values().map(describe).collect();
+        list.sort_by_key(|ticket| ticket.expires_unix_s);
+        list
+    }
+
+    /// Returns whether there was a ticket with this id.
+    pub(super) fn revoke(&self, id: &str) -> bool {
+        self.lock().extract_if(.., |_, issued| issued.id == id).count() > 0
+    }
+
     /// A new ticket that names these nodes.
     pub(super) fn issue(
         &self,
         cluster: ChainId,
         mut peers: Vec<Peer>,
         valid_for: Duration,
+        (issuer, leadership): (Caller, Leadership),
     ) -> Result<String, TicketError> {
         peers.truncate(MAX_TICKET_PEERS);
         let expires_unix_s = now_s().saturating_add(valid_for.as_secs());
@@ -44,7 +85,11 @@ impl Tickets {
             let first = issued.iter().min_by_key(|(_, issued)| issued.expires_unix_s);
             first.map(|(secret, _)| *secret).map(|secret| issued.remove(&secret));
         }
-        issued.insert(ticket.secret, Issued { expires_unix_s, shown_by: None });
+        issued.insert(
+            ticket.secret,
+            Issued { id: ticket.id(), issuer, leadership, expires_unix_s, shown_by: None },
+        );
+        tracing::info!(id = ticket.id(), expires_unix_s, "issued a join ticket");
         Ok(text)
     }
 
@@ -74,6 +119,7 @@ mod tests {
     use super::*;
 
     const NODE: NodeId = NodeId([7; 32]);
+    const ISSUER: (Caller, Leadership) = (Caller::Trusted, Leadership { term: 3, changes: 1 });
 
     fn peer() -> Peer {
         Peer { node: NodeId([1; 32]), peer_address: "a:1".to_owned(), http_address: "b:1".to_owned() }
@@ -83,7 +129,8 @@ mod tests {
     fn a_ticket_admits_one_node_in_time() {
         let tickets = Tickets::default();
         let issue = |seconds| {
-            let text = tickets.issue(ChainId([2; 32]), vec![peer()], Duration::from_secs(seconds)).unwrap();
+            let text =
+                tickets.issue(ChainId([2; 32]), vec![peer()], Duration::from_secs(seconds), ISSUER).unwrap();
             Ticket::decode(&text).unwrap()
         };
         let (ticket, expired) = (issue(60), issue(0));
@@ -99,10 +146,19 @@ mod tests {
     }
 
     #[test]
+    fn a_ticket_outlasts_an_election_but_not_another_leader() {
+        let (tickets, tokens) = (Tickets::default(), Tokens::default());
+        tickets.issue(ChainId([2; 32]), vec![peer()], Duration::from_secs(60), ISSUER).unwrap();
+        let left = |term, changes| tickets.usable(&tokens, Leadership { term, changes }).list(&tokens).len();
+        assert_eq!([left(3, 2), left(4, 1), left(5, 3)], [1, 1, 0]);
+    }
+
+    #[test]
     fn the_ticket_that_would_expire_first_makes_room() {
         let tickets = Tickets::default();
         let issue = |seconds| {
-            let text = tickets.issue(ChainId([2; 32]), vec![peer()], Duration::from_secs(seconds)).unwrap();
+            let text =
+                tickets.issue(ChainId([2; 32]), vec![peer()], Duration::from_secs(seconds), ISSUER).unwrap();
             Ticket::decode(&text).unwrap()
         };
         let (short, long) = (issue(100), issue(2_000_000));

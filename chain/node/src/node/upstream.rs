@@ -7,12 +7,13 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use tensor_chain::{ChainId, Height, NodeId, Parameters, TensorChain};
+use tensor_client::wire::TicketInfo;
 use tensor_cluster::api::{
     AdminError, Committed, Diagnosis, Export, Peer, ReadError, ReplicaStatistics, ReplicaStatus, SubmitError,
     Write, WriteResult,
 };
 use tensor_cluster::audit::Auditor;
-use tensor_cluster::forward::Forwarder;
+use tensor_cluster::forward::{Caller, Forwarder};
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::{InitError, Replica};
 use tensor_gossip::service::Gossip;
@@ -20,7 +21,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::changes::{self, SeenMembers};
-use super::tickets::Tickets;
+use super::tickets::{Leadership, Tickets};
 use crate::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
 
 /// The replica of this node.
@@ -72,10 +73,18 @@ impl ReplicaUpstream {
         if status.leads() { Ok(status) } else { Err(AdminError::NotLeader { leader: status.leader }) }
     }
 
+    fn leadership(&self) -> Leadership {
+        Leadership { term: self.replica.status().term, changes: self.replica.statistics().leader_changes }
+    }
+
+    fn usable_tickets(&self) -> &Tickets {
+        self.tickets.usable(&self.replica.tokens(), self.leadership())
+    }
+
     /// Whether a node may join with a ticket. One that is a member needs none: it may not have heard that it has joined.
     fn admits(&self, ticket: &Ticket, peer: &Peer) -> bool {
         let is_member = || self.replica.status().members.iter().any(|member| member.peer == *peer);
-        is_member() || self.tickets.show(ticket, peer.node)
+        is_member() || self.usable_tickets().show(ticket, peer.node)
     }
 }
 
@@ -183,11 +192,23 @@ impl Upstream for ReplicaUpstream {
     }
 
     fn issue_ticket(&self, valid_for: Duration) -> Result<String, AdminError> {
+        self.issue_ticket_for(Caller::Trusted, valid_for)
+    }
+
+    fn tickets(&self) -> Result<Vec<TicketInfo>, AdminError> {
+        self.leads().map(|_| self.usable_tickets().list(&self.replica.tokens()))
+    }
+
+    fn revoke_ticket(&self, id: &str) -> Result<bool, AdminError> {
+        self.leads().map(|_| self.usable_tickets().revoke(id))
+    }
+
+    fn issue_ticket_for(&self, issuer: Caller, valid_for: Duration) -> Result<String, AdminError> {
         let ReplicaStatus { node, members, .. } = self.leads()?;
         // The one that issues it first: it is the one to ask.
         let others = members.into_iter().map(|member| member.peer).filter(|peer| peer.node != node);
         let peers = [self.me.clone()].into_iter().chain(others).collect();
-        let issued = self.tickets.issue(self.cluster, peers, valid_for);
+        let issued = self.usable_tickets().issue(self.cluster, peers, valid_for, (issuer, self.leadership()));
         issued.map_err(|error| AdminError::TicketFailed { reason: error.to_string() })
     }
 

@@ -5,6 +5,7 @@
 
 mod audit;
 mod bad_input;
+mod block_repair;
 mod compatibility;
 mod conditions;
 mod crdt_commands;
@@ -35,6 +36,7 @@ mod shards;
 mod soak;
 mod strace;
 mod tokens;
+mod upkeep;
 mod vector_rules;
 mod vectors;
 

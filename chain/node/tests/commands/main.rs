@@ -13,6 +13,7 @@ mod deploy;
 mod directory;
 mod files;
 mod import;
+mod import_values;
 mod inputs;
 mod ledger;
 mod matching;

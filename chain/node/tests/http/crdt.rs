@@ -11,6 +11,7 @@ use tensor_cluster::api::{Member, Peer};
 use tensor_cluster::memory_link::MemoryNetwork;
 use tensor_gossip::service::{Config, Gossip, Host};
 use tensor_gossip::store::Store;
+use tensor_kernels::{Control, Kernels};
 
 use crate::raw::Answer;
 use crate::solo::{Mood, peer};
@@ -26,12 +27,17 @@ impl Host for Voters {
 
 /// Nodes with a ledger each, whose stores replicate to each other.
 fn gossiping<const N: usize>(network: &MemoryNetwork) -> [Node; N] {
+    gossiping_with(network, None)
+}
+
+fn gossiping_with<const N: usize>(network: &MemoryNetwork, kernels: Option<&Kernels>) -> [Node; N] {
     let identities: [_; N] = std::array::from_fn(|index| Arc::new(Identity::from_bytes(&[index as u8; 32])));
     let peer_of = |identity: &Arc<Identity>| Peer { node: identity.node_id(), ..peer("127.0.0.1:2") };
     let voters = Arc::new(Voters(identities.iter().map(peer_of).collect()));
     std::array::from_fn(|index| {
         let (node, identity) = (Node::start(), Arc::clone(&identities[index]));
         let mut config = Config::new(peer_of(&identity));
+        config.kernels = kernels.cloned();
         config.probe_interval = Duration::from_millis(100);
         config.repair_interval = Duration::from_millis(50);
         let (store, host) = (Store::in_memory(index as u64), Arc::clone(&voters));
@@ -192,6 +198,22 @@ fn the_client_counts_a_retry_once_and_searches_patterns() {
     assert!(runner.wait(client.crdt_duplicates(Some(0.01), Some(1))).unwrap().truncated);
     assert_eq!(runner.wait(client.members()).unwrap().members[0].state, MemberState::Healthy);
     assert_eq!(runner.wait(client.crdt_status()).unwrap().keys, 3);
+}
+
+#[test]
+fn patterns_are_searched_by_the_kernels_that_the_node_was_given() {
+    let control = Control::default();
+    let kernels = Kernels::scalar().unwrap().with_control(&control);
+    let [node] = gossiping_with(&MemoryNetwork::default(), Some(&kernels));
+    node.crdt_write("east", &pattern(&[1.0, 0.0], 0.5, "a"));
+    let runner = blocking::Node::new([node.url()], ClientConfig::default()).unwrap();
+    let searches = || {
+        let nearest = runner.wait(runner.client().crdt_nearest(&PatternQuery::new(&[0.0, 3.0], 1)));
+        [nearest.is_ok(), runner.wait(runner.client().crdt_duplicates(None, None)).is_ok()]
+    };
+    assert_eq!(searches(), [true; 2]);
+    control.cancel();
+    assert_eq!(searches(), [false; 2]);
 }
 
 #[test]

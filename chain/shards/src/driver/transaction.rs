@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tensor_chain::addition::{Merge, Step};
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::two_phase::{Part, TxId};
-use tensor_chain::{CODEBOOK_KEY, Changeset, ChangesetError};
+use tensor_chain::{CODEBOOK_KEY, Changeset, ChangesetError, check_import_keys};
 use tensor_cluster::api::{Committed, SessionRequest, SubmitError, WriteError};
 use tensor_cluster::forward::Denied;
 use tensor_kernels::DeltaVector;
@@ -107,6 +107,11 @@ impl Transaction {
         if let Some(got) = heights.map(<[_]>::len).filter(|&got| got != usize::from(count)) {
             return Err(CommitError::ForeignToken { got, expected: count });
         }
+        let operations = self.steps.iter().map(|step| match step {
+            Step::Write(operation) => (step.key(), Some(operation)),
+            _ => (step.key(), None),
+        });
+        check_import_keys(operations, self.delta.is_some()).map_err(WriteError::from)?;
         let is_everywhere = |key: &str| key == CODEBOOK_KEY || key == CONTRACT_KEY;
         let mut contents = BTreeMap::<ShardId, (BTreeSet<String>, Vec<Step>)>::new();
         for key in self.reads {

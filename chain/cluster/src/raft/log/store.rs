@@ -314,6 +314,18 @@ impl Hold {
         LogFigures { bytes: log.on_disk_size(), syncs: log.stat().flush_metrics.sync_batch_count }
     }
 
+    /// The last entry that must go for those up to `last` to fit in `bytes`. `None` if they fit, or cannot be read.
+    pub(in crate::raft) fn last_beyond(&self, last: u64, bytes: usize) -> Option<u64> {
+        let (log, mut left) = (self.log.upgrade()?, bytes);
+        for index in (0..=last).rev() {
+            let log = log.lock().unwrap_or_else(PoisonError::into_inner);
+            let (_, record) = log.read(index, index + 1).next()?.ok()?;
+            let Some(rest) = left.checked_sub(size(&record.payload)) else { return Some(index) };
+            left = rest;
+        }
+        None
+    }
+
     /// Writes what is noted as committed where no entry comes to take it along, until the log is closed: a node that has
     /// lost all others applies by it what they had agreed on.
     pub(in crate::raft) async fn flush_commit_index(self, every: Duration) {

@@ -291,7 +291,7 @@ impl Replica {
     /// Exports a snapshot of everything applied on this node, with its blocks. Needs no quorum.
     ///
     /// # Errors
-    /// The chain has no genesis block, I/O fails, the node has stopped, or the snapshot takes more than a
+    /// The chain has no genesis block or a damaged one, I/O fails, the node has stopped, or the snapshot takes more than a
     /// minute.
     pub async fn export(&self) -> Result<Export, AdminError> {
         let failed = |reason: String| AdminError::SnapshotFailed { reason };
@@ -311,8 +311,8 @@ impl Replica {
                 Err(error) => return Err(failed(error.to_string())),
             }
         }
-        let snapshots = Arc::clone(self.snapshots());
-        let export = tokio::task::spawn_blocking(move || snapshots.export()).await;
+        let (snapshots, chain) = (Arc::clone(self.snapshots()), Arc::clone(&self.inner.chain));
+        let export = tokio::task::spawn_blocking(move || snapshots.export(&chain)).await;
         match export.map_err(|error| failed(error.to_string()))? {
             Ok(export) => export.ok_or_else(nothing),
             Err(error) => Err(failed(error.to_string())),

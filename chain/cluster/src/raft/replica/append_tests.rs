@@ -76,13 +76,13 @@ async fn a_commit_of_a_later_term_commits_nothing() {
     follower.shutdown().await.unwrap();
 }
 
-async fn send_snapshot(to: &Replica, files: &SnapshotFiles) {
+async fn send_snapshot(from: &Replica, to: &Replica, files: &SnapshotFiles) {
     let Some(Response::Offer(held)) = call(to, Request::Offer { digest: files.digest().unwrap() }).await
     else {
         panic!("the offer was refused")
     };
     for (part, offset) in [(Part::State, held.state), (Part::Blocks, held.blocks)] {
-        let bytes = ChunkBytes(files.chunk(part, offset).unwrap());
+        let bytes = ChunkBytes(files.chunk(&from.inner.chain, part, offset).unwrap());
         assert!(call(to, Request::Chunk { part, offset, bytes }).await.is_some());
     }
 }
@@ -107,14 +107,14 @@ async fn a_snapshot_is_acknowledged_only_when_its_state_is_there() {
         });
         pause.await.unwrap();
         if repeated {
-            send_snapshot(&follower, &snapshot.snapshot).await;
+            send_snapshot(&source, &follower, &snapshot.snapshot).await;
             let first = call(&follower, Request::Install { vote: vote(term) });
             assert!(timeout(SILENCE, first).await.is_err());
         } else {
             let entries: Vec<_> = (0..=last.index()).map(|index| id(term, index)).collect();
             assert!(is_accepted(append(&follower, term, None, &entries, Some(last)).await));
         }
-        send_snapshot(&follower, &snapshot.snapshot).await;
+        send_snapshot(&source, &follower, &snapshot.snapshot).await;
         let mut install = pin!(call(&follower, Request::Install { vote: vote(term) }));
         assert!(timeout(SILENCE, &mut install).await.is_err(), "repeated: {repeated}");
         resume.send(()).unwrap();

@@ -17,6 +17,7 @@ pub(super) mod sharding;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod start;
+mod start_repair;
 mod statistics;
 pub(super) mod tokens;
 #[cfg(test)]

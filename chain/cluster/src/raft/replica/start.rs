@@ -13,7 +13,7 @@ use openraft::{Raft, ServerState};
 use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::replicated::two_phase::ShardId;
 use tensor_chain::{ChainError, Identity, StoreError, StoreOptions, TensorStore};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tracing::Instrument;
 
 use super::{Inner, Replica};
@@ -31,13 +31,14 @@ use crate::raft::read::coalesce::Coalescer;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::joining::Joining;
-use crate::raft::replica::truncation;
 use crate::raft::replica::version::{VersionService, Versions};
+use crate::raft::replica::{start_repair, truncation};
 use crate::raft::rpc::network::Network;
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::state_machine::StateMachine;
+use crate::raft::tasks::block_repair::{BlockService, Scrubber};
 use crate::raft::tasks::checkpoints::CheckpointSigner;
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::tasks::heartbeats::send_heartbeats;
@@ -52,6 +53,7 @@ use crate::raft::types::TypeConfig;
 const BEGIN_PAUSE: Duration = Duration::from_millis(10);
 
 /// What a further replica of a node takes from the first.
+#[derive(Clone)]
 struct Sibling {
     identity: Arc<Identity>,
     count: ShardId,
@@ -62,7 +64,7 @@ impl Replica {
     /// one.
     ///
     /// # Errors
-    /// The directory is locked or corrupt, or the configuration is invalid.
+    /// The directory is locked, or corrupt beyond what the other members can repair, or the configuration is invalid.
     pub fn start(
         config: ReplicaConfig,
         link: Arc<dyn PeerLink>,
@@ -95,6 +97,7 @@ impl Replica {
         let session_offset = session_offset(&config)?;
         let (counters, failure) = (Arc::<Counters>::default(), FirstFailure::default());
         let (opening, counting, first_failure) = (config.clone(), Arc::clone(&counters), failure.clone());
+        let known_id = sibling.as_ref().map(|sibling| sibling.identity.node_id());
         let open = move || -> Result<_, ReplicaError> {
             let shares = sibling.as_ref().map_or(1, |sibling| sibling.count.into());
             let is_sibling = sibling.is_some();
@@ -126,8 +129,20 @@ impl Replica {
                 joining.map_err(ReplicaError::Log)?,
             ))
         };
+        let lost = |error: JoinError| ReplicaError::Raft(error.to_string());
         let (node, chain, snapshots, log, genesis, joining) =
-            blocking(open).await.map_err(|error| ReplicaError::Raft(error.to_string()))??;
+            match blocking(open.clone()).await.map_err(lost)? {
+                Err(error) if start_repair::is_repairable(&error) => {
+                    tracing::error!(%error, "the block log is damaged");
+                    let me = known_id.or_else(|| start_repair::node_in(&config.dir));
+                    if let Err(cause) = start_repair::repair(&config.dir, me, &link, &counters).await {
+                        tracing::error!(cause, "cannot repair a damaged block");
+                        return Err(error);
+                    }
+                    blocking(open).await.map_err(lost)??
+                }
+                opened => opened?,
+            };
         Arc::make_mut(&mut raft_config).enable_elect = joining.is_none();
         let peer_timeout = config.timing.peer_timeout();
         let (hold, durable) = (log.hold(), log.durable());
@@ -136,6 +151,7 @@ impl Replica {
         let network = Network {
             link: Arc::clone(&link),
             node: node.into(),
+            chain: Arc::downgrade(&chain),
             peer_timeout,
             confirmations: Arc::clone(&confirmations),
             reverted: Arc::clone(&reverted),
@@ -162,6 +178,7 @@ impl Replica {
         tasks.spawn(stop_on_panic("proposer", proposing, raft.clone()));
         let services = Arc::<Services>::default();
         services.register(ServiceId::Version, Arc::new(VersionService));
+        services.register(ServiceId::Blocks, Arc::new(BlockService(Arc::downgrade(&chain))));
         let versions = Arc::new(Versions::new(&raft, &chain, &link, &confirmations, &config));
         tasks.spawn(stop_on_panic("cluster_version", Arc::clone(&versions).run(), raft.clone()));
         let beginning =
@@ -201,6 +218,17 @@ impl Replica {
         let transfer =
             LeaderTransfer { raft: raft.clone(), link: Arc::clone(&link), monitor: Arc::clone(&monitor) };
         tasks.spawn(stop_on_panic("leader_transfer", transfer.run(), raft.clone()));
+        // A simulated disk damages nothing, and rereading it every virtual second would take real time.
+        if !config.is_simulated() {
+            let scrubber = Scrubber {
+                raft: raft.clone(),
+                chain: Arc::clone(&chain),
+                link: Arc::clone(&link),
+                counters: Arc::clone(&counters),
+                every: config.look_every,
+            };
+            tasks.spawn(stop_on_panic("block_repair", scrubber.run(), raft.clone()));
+        }
         let tasks = tokio::sync::Mutex::new(tasks);
         Ok(Self {
             inner: Arc::new(Inner {
@@ -264,8 +292,7 @@ fn open_store(config: &ReplicaConfig, sibling: Option<Sibling>) -> Result<Tensor
 
 /// Random, except in a simulation, which must be a function of its seed.
 fn session_offset(config: &ReplicaConfig) -> Result<u64, ReplicaError> {
-    #[cfg(feature = "simulation")]
-    if config.simulated.is_some() {
+    if config.is_simulated() {
         return Ok(0);
     }
     let failed = |error| format!("cannot start in {}: no random numbers: {error}", config.dir.display());

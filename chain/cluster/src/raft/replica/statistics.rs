@@ -15,7 +15,7 @@ use crate::raft::replica::membership_checks::lag;
 use crate::raft::types::{Metrics, RaftNode};
 
 impl Replica {
-    /// Returns the measured round trips, and whose log has lost entries that it acknowledged.
+    /// Returns the measured round trips, whose log has lost entries that it acknowledged, and damaged blocks.
     #[must_use]
     pub fn diagnosis(&self) -> Diagnosis {
         let inner = &self.inner;
@@ -23,6 +23,8 @@ impl Replica {
         Diagnosis {
             timing: inner.config.timing,
             changing_voters,
+            damaged_blocks: inner.chain.damaged_records().into_values().collect(),
+            repaired_blocks: inner.counters.repaired_blocks.load(Ordering::Relaxed),
             round_trips: inner.round_trips.current(),
             log_reverted: inner.lost.exists(),
             reverted_members: inner.reverted.current(&self.raft().metrics().borrow_watched()),

@@ -100,8 +100,8 @@ fn snapshot(dir: &Path) -> (ReplicatedChain, Snapshots) {
 #[tokio::test]
 async fn a_snapshot_goes_on_where_the_connection_broke() {
     let (dir, to_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (_chain, own) = snapshot(dir.path());
-    let chain = open(to_dir.path());
+    let (sender, own) = snapshot(dir.path());
+    let (sender, chain) = (Arc::new(sender), open(to_dir.path()));
     let snapshots = Snapshots::open(to_dir.path(), &chain).unwrap();
     let link = Arc::new(Breaking { chain, snapshots, left: Mutex::new(0), chunks: Mutex::default() });
     let (node, peer_timeout) = (RaftNode::from(SENDER), Duration::from_secs(60));
@@ -110,6 +110,7 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let mut network = Network {
         link: Arc::<Breaking>::clone(&link),
         node,
+        chain: Arc::downgrade(&sender),
         peer_timeout,
         confirmations,
         reverted: Arc::default(),

@@ -1,7 +1,7 @@
 //! Submitting writes to the leader's queue, if the cluster version supports them.
 
 use tensor_chain::Changeset;
-use tensor_chain::replicated::{ReplicatedChain, check_supported};
+use tensor_chain::replicated::{ReplicatedChain, check_proposal, check_supported};
 use tokio::time::{Instant, timeout_at};
 
 use crate::api::{Committed, ReadError, SubmitError, Write, WriteResult, without_details};
@@ -52,7 +52,7 @@ impl Replica {
         }
         let mut refusals = Vec::with_capacity(writes.len());
         writes.retain(|write| {
-            let refusal = check_supported(&write.changeset, version).err();
+            let refusal = check_proposal(&write.changeset, version).err();
             let is_supported = refusal.is_none();
             refusals.push(refusal);
             is_supported

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt};
@@ -15,6 +15,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use tensor_chain::replicated::ReplicatedChain;
 use tracing::Instrument;
 
 use crate::api::Peer;
@@ -25,7 +26,7 @@ use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::piggyback::piggybacked;
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
-use crate::raft::snapshot::files::{Part, SnapshotFiles};
+use crate::raft::snapshot::files::{Part, SnapshotFiles, stopped};
 use crate::raft::state_machine::ChainSnapshot;
 use crate::raft::types::{Addresses, RaftNode, TypeConfig, Vote, peer};
 
@@ -35,6 +36,9 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause before the next attempt to reach a node that could not be.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// Pause after a snapshot could not be read.
+const READ_PAUSE: Duration = Duration::from_secs(1);
+
 type RpcError = RPCError<TypeConfig>;
 
 /// Makes a connection to each peer.
@@ -42,6 +46,8 @@ type RpcError = RPCError<TypeConfig>;
 pub(in crate::raft) struct Network {
     pub(in crate::raft) link: Arc<dyn PeerLink>,
     pub(in crate::raft) node: RaftNode,
+    /// Has the blocks of this node's snapshots.
+    pub(in crate::raft) chain: Weak<ReplicatedChain>,
     /// How long to wait for a follower's response.
     pub(in crate::raft) peer_timeout: Duration,
     pub(in crate::raft) confirmations: Arc<Confirmations>,
@@ -141,7 +147,11 @@ impl Connection {
         };
         for (part, mut offset) in [(Part::State, held.state), (Part::Blocks, held.blocks)] {
             loop {
-                let bytes = read(&files, move |files| files.chunk(part, offset)).await?;
+                let chain = Weak::clone(&self.network.chain);
+                let chunk = move |files: &SnapshotFiles| {
+                    files.chunk(chain.upgrade().ok_or_else(stopped)?.as_ref(), part, offset)
+                };
+                let bytes = read(&files, chunk).await?;
                 if bytes.is_empty() {
                     break;
                 }
@@ -171,8 +181,12 @@ async fn read<T: Send + 'static>(
     what: impl FnOnce(&SnapshotFiles) -> io::Result<T> + Send + 'static,
 ) -> Result<T, RpcError> {
     let files = Arc::clone(files);
-    let done = blocking(move || what(&files)).await.map_err(io::Error::other);
-    done.and_then(|read| read).map_err(|error| NetworkError::new(&error).into())
+    let done = blocking(move || what(&files)).await.map_err(io::Error::other).and_then(|read| read);
+    if done.is_err() {
+        // The library would try again at once, and a damaged block takes time to repair.
+        tokio::time::sleep(READ_PAUSE).await;
+    }
+    done.map_err(|error| NetworkError::new(&error).into())
 }
 
 fn other_answer() -> RpcError {

@@ -1,14 +1,14 @@
 //! The two files of a snapshot, and reading them in chunks.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{OnceLock, Weak};
 
 use tensor_chain::atomic_io::AtomicIoError;
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::replicated::{SNAPSHOT_DIGEST_BYTES, SnapshotError, SnapshotHeader};
+use tensor_chain::replicated::{ReplicatedChain, SNAPSHOT_DIGEST_BYTES, SnapshotError, SnapshotHeader};
 
 /// Most bytes that are sent at once.
 pub(in crate::raft) const CHUNK_BYTES: usize = 1 << 20;
@@ -18,15 +18,13 @@ pub(in crate::raft) type SnapshotDigest = [u8; SNAPSHOT_DIGEST_BYTES];
 
 pub(in crate::raft) const STATE: &str = "state";
 
-/// A snapshot: what it is of and where its two files are.
+/// A snapshot: what it is of and where its state is. Its blocks are the block log up to its tip.
 #[derive(Debug)]
 pub(in crate::raft) struct SnapshotFiles {
     pub(in crate::raft) header: SnapshotHeader,
     pub(in crate::raft) state: PathBuf,
     /// Opened when it is first read: then it can be read to its end, though a newer snapshot takes its place.
     pub(in crate::raft) opened: OnceLock<File>,
-    /// The file with the blocks; the part up to the tip belongs to the snapshot.
-    pub(in crate::raft) blocks: PathBuf,
     /// The directory in which it was received.
     pub(in crate::raft) received_in: Option<ReceivedDir>,
 }
@@ -63,8 +61,7 @@ impl Part {
 impl SnapshotFiles {
     /// One that lies whole in a directory of its own.
     pub(in crate::raft) fn received(header: SnapshotHeader, dir: ReceivedDir) -> Self {
-        let (state, blocks) = (dir.0.join(STATE), dir.0.join(LOG_FILE_NAME));
-        Self { header, state, opened: OnceLock::new(), blocks, received_in: Some(dir) }
+        Self { header, state: dir.0.join(STATE), opened: OnceLock::new(), received_in: Some(dir) }
     }
 
     fn state(&self) -> io::Result<&File> {
@@ -86,21 +83,59 @@ impl SnapshotFiles {
         Ok(digest)
     }
 
-    /// The bytes of a part from an offset on, at most [`CHUNK_BYTES`]; none at its end.
-    pub(in crate::raft) fn chunk(&self, part: Part, offset: u64) -> io::Result<Vec<u8>> {
-        let blocks;
-        let (file, len) = match (part, self.header.tip) {
-            (Part::State, _) => (self.state()?, self.state()?.metadata()?.len()),
-            (Part::Blocks, Some(tip)) => {
-                blocks = File::open(&self.blocks)?;
-                (&blocks, tip.log_len)
-            }
-            (Part::Blocks, None) => return Ok(Vec::new()),
-        };
-        let mut bytes = vec![0; len.saturating_sub(offset).min(CHUNK_BYTES as u64) as usize];
+    /// The bytes of a part from an offset on, at most [`CHUNK_BYTES`]; none at its end. The blocks are those of `chain`,
+    /// and are verified.
+    pub(in crate::raft) fn chunk(
+        &self,
+        chain: &ReplicatedChain,
+        part: Part,
+        offset: u64,
+    ) -> io::Result<Vec<u8>> {
+        if part == Part::Blocks {
+            return blocks_chunk(chain, offset, self.header.tip.map_or(0, |tip| tip.log_len));
+        }
+        let file = self.state()?;
+        let mut bytes =
+            vec![0; file.metadata()?.len().saturating_sub(offset).min(CHUNK_BYTES as u64) as usize];
         file.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
     }
+}
+
+fn blocks_chunk(chain: &ReplicatedChain, offset: u64, len: u64) -> io::Result<Vec<u8>> {
+    if offset >= len {
+        return Ok(Vec::new());
+    }
+    chain.read_log(offset..len.min(offset + CHUNK_BYTES as u64)).map_err(io::Error::other)
+}
+
+/// The first `len` bytes of a block log. Reading fails at a damaged block, or once the replica is gone.
+pub(in crate::raft) struct CheckedBlocks {
+    chain: Weak<ReplicatedChain>,
+    len: u64,
+    offset: u64,
+    chunk: io::Cursor<Vec<u8>>,
+}
+
+impl CheckedBlocks {
+    pub(in crate::raft) fn new(chain: Weak<ReplicatedChain>, len: u64) -> Self {
+        Self { chain, len, offset: 0, chunk: io::Cursor::default() }
+    }
+}
+
+impl Read for CheckedBlocks {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.chunk.position() == self.chunk.get_ref().len() as u64 {
+            let chain = self.chain.upgrade().ok_or_else(stopped)?;
+            self.chunk = io::Cursor::new(blocks_chunk(&chain, self.offset, self.len)?);
+            self.offset += self.chunk.get_ref().len() as u64;
+        }
+        self.chunk.read(buffer)
+    }
+}
+
+pub(in crate::raft) fn stopped() -> io::Error {
+    io::Error::other("the replica has stopped")
 }
 
 /// Whether the name of a path begins so.

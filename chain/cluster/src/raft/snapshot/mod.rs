@@ -15,15 +15,14 @@ pub(super) mod receiver;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans, sync_dir};
-use tensor_chain::log::LOG_FILE_NAME;
 use tensor_chain::replicated::{LogPosition, ReplicatedChain, SnapshotDraft, SnapshotHeader};
 
 use crate::api::Export;
-use crate::raft::snapshot::files::{STATE, SnapshotFiles, damaged, in_file};
+use crate::raft::snapshot::files::{CheckedBlocks, STATE, SnapshotFiles, damaged, in_file};
 use crate::raft::snapshot::receiver::Receiving;
 
 const INSTALLING: &str = "installing";
@@ -31,8 +30,6 @@ const INSTALLING: &str = "installing";
 /// The directory of snapshots of one node.
 #[derive(Debug)]
 pub(super) struct Snapshots {
-    /// The directory of the chain.
-    data_dir: PathBuf,
     dir: PathBuf,
     pub(super) receiving: Receiving,
 }
@@ -67,9 +64,10 @@ impl Snapshots {
         Ok(snapshots)
     }
 
-    fn of(data_dir: &Path) -> Self {
+    /// Like [`open`](Self::open), without checking or changing anything.
+    pub(super) fn of(data_dir: &Path) -> Self {
         let dir = data_dir.join("snapshot");
-        Self { data_dir: data_dir.to_owned(), receiving: Receiving::new(dir.clone()), dir }
+        Self { receiving: Receiving::new(dir.clone()), dir }
     }
 
     /// Checks every byte of the newest snapshot: it is what others are sent, and what this node began from.
@@ -91,7 +89,7 @@ impl Snapshots {
         let snapshot = chain.snapshot().map_err(io::Error::other)?;
         let header = snapshot.header().clone();
         let state = self.path_of(header.position);
-        Ok(Draft { files: self.own(header, state), snapshot })
+        Ok(Draft { files: Self::own(header, state), snapshot })
     }
 
     /// The newest snapshot.
@@ -104,20 +102,24 @@ impl Snapshots {
                 file => file?,
             };
             let header = SnapshotHeader::read(BufReader::new(file));
-            return Ok(Some(self.own(header.map_err(|error| in_file(&state, error))?, state)));
+            return Ok(Some(Self::own(header.map_err(|error| in_file(&state, error))?, state)));
         }
     }
 
     /// The newest snapshot and the blocks that it stands on as one run of bytes. `None` before the chain begins.
-    pub(super) fn export(&self) -> io::Result<Option<Export>> {
-        let Some(SnapshotFiles { header, state, blocks, .. }) = self.current()? else { return Ok(None) };
+    pub(super) fn export(&self, chain: &Arc<ReplicatedChain>) -> io::Result<Option<Export>> {
+        // Said now, while there is a response to say it in.
+        if let Some((_, damage)) = chain.damaged_records().pop_first() {
+            return Err(io::Error::other(format!("this node has a damaged block; ask another: {damage}")));
+        }
+        let Some(SnapshotFiles { header, state, .. }) = self.current()? else { return Ok(None) };
         let Some((position, tip)) = header.position.zip(header.tip) else { return Ok(None) };
         let state = File::open(state)?;
         Ok(Some(Export {
             log_index: position.index,
             height: tip.height,
             len: state.metadata()?.len() + tip.log_len,
-            bytes: Box::new(state.chain(File::open(blocks)?.take(tip.log_len))),
+            bytes: Box::new(state.chain(CheckedBlocks::new(Arc::downgrade(chain), tip.log_len))),
         }))
     }
 
@@ -167,9 +169,8 @@ impl Snapshots {
         self.remove_older()
     }
 
-    fn own(&self, header: SnapshotHeader, state: PathBuf) -> SnapshotFiles {
-        let blocks = self.data_dir.join(LOG_FILE_NAME);
-        SnapshotFiles { header, state, opened: OnceLock::new(), blocks, received_in: None }
+    const fn own(header: SnapshotHeader, state: PathBuf) -> SnapshotFiles {
+        SnapshotFiles { header, state, opened: OnceLock::new(), received_in: None }
     }
 
     fn path_of(&self, position: Option<LogPosition>) -> PathBuf {
@@ -223,6 +224,7 @@ mod tests {
     use std::os::unix::fs::MetadataExt;
     use tempfile::TempDir;
     use tensor_chain::NodeId;
+    use tensor_chain::log::LOG_FILE_NAME;
     use tensor_chain::replicated::{ReplicatedEntry, Write};
     use tensor_chain::{ChainConfig, Changeset, TensorStore, Transaction};
 
@@ -275,19 +277,23 @@ mod tests {
     }
 
     /// A node that was sent a snapshot and has installed it.
-    fn installed(dir: &Path, files: &SnapshotFiles) -> (ReplicatedChain, Snapshots) {
+    fn installed(dir: &Path, sent: (&ReplicatedChain, &SnapshotFiles)) -> (ReplicatedChain, Snapshots) {
         let ((chain, snapshots), from) = (follower(dir, &[]), NodeId([1; 32]));
-        send(files, (&chain, &snapshots), from);
+        send(sent, (&chain, &snapshots), from);
         snapshots.install(&chain, snapshots.receiving.received(&chain, from).unwrap()).unwrap();
         (chain, snapshots)
     }
 
     /// Sends the parts as the leader does.
-    fn send(files: &SnapshotFiles, (chain, to): (&ReplicatedChain, &Snapshots), from: NodeId) {
+    fn send(
+        (sender, files): (&ReplicatedChain, &SnapshotFiles),
+        (chain, to): (&ReplicatedChain, &Snapshots),
+        from: NodeId,
+    ) {
         let held = to.receiving.offered(chain, from, &files.digest().unwrap()).unwrap();
         for (part, mut offset) in [(Part::State, held.state), (Part::Blocks, held.blocks)] {
             loop {
-                let bytes = files.chunk(part, offset).unwrap();
+                let bytes = files.chunk(sender, part, offset).unwrap();
                 assert!(bytes.len() <= CHUNK_BYTES);
                 if bytes.is_empty() {
                     break;
@@ -302,7 +308,8 @@ mod tests {
     fn a_snapshot_is_sent_to_its_end_though_a_newer_one_takes_its_place() {
         let leader = Leader::new();
         let state = || {
-            let chunk = |number| leader.files.chunk(Part::State, number * CHUNK_BYTES as u64).unwrap();
+            let chunk =
+                |number| leader.files.chunk(&leader.chain, Part::State, number * CHUNK_BYTES as u64).unwrap();
             (0..).map(chunk).take_while(|chunk| !chunk.is_empty()).flatten().collect::<Vec<_>>()
         };
         let before = state();
@@ -338,10 +345,10 @@ mod tests {
             snapshots.receiving.offered(&chain, from, &[9; 32]).unwrap(),
             Held { state: 0, blocks: own_len }
         );
-        send(&files, (&chain, &snapshots), from);
+        send((&leader, &files), (&chain, &snapshots), from);
         let received = snapshots.receiving.received(&chain, from).unwrap();
         // One that came whole while the other is being installed waits for its own installation.
-        send(&files, (&chain, &snapshots), other);
+        send((&leader, &files), (&chain, &snapshots), other);
         let waiting = snapshots.receiving.received(&chain, other).unwrap();
         assert_eq!(
             snapshots.receiving.offered(&chain, other, &[9; 32]).unwrap(),
@@ -360,18 +367,18 @@ mod tests {
         let (shorter, early_own) = follower(early.path(), &log[..3]);
         let early_files = early_own.draft(&shorter).unwrap().finish().unwrap();
         let (chain, snapshots) = follower(dir.path(), &[]);
-        send(&early_files, (&chain, &snapshots), from);
+        send((&shorter, &early_files), (&chain, &snapshots), from);
         snapshots.install(&chain, snapshots.receiving.received(&chain, from).unwrap()).unwrap();
         assert_eq!(place(&chain), place(&shorter));
     }
 
     #[test]
     fn a_snapshot_takes_no_more_room_than_what_is_new() {
-        let Leader { dir: _kept, log, files, .. } = Leader::new();
+        let Leader { dir: _kept, chain: leader, log, files } = Leader::new();
         let dir = tempfile::tempdir().unwrap();
         let (chain, snapshots) = follower(dir.path(), &log[..8]);
         let from = NodeId([1; 32]);
-        send(&files, (&chain, &snapshots), from);
+        send((&leader, &files), (&chain, &snapshots), from);
         let received = fs::metadata(snapshots.receiving.received_from(from).join(LOG_FILE_NAME)).unwrap();
         let own = fs::metadata(dir.path().join(LOG_FILE_NAME)).unwrap();
         assert_eq!(received.len(), files.header.tip.unwrap().log_len);
@@ -392,7 +399,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let from = NodeId([1; 32]);
         let (chain, snapshots) = follower(dir.path(), &log[..1]);
-        send(&files, (&chain, &snapshots), from);
+        send((&leader, &files), (&chain, &snapshots), from);
         assert!(snapshots.receiving.receive(from, Part::Blocks, 5, b"x").is_err(), "a gap");
         let received = snapshots.receiving.received(&chain, from).unwrap();
         // The node died when a part of the blocks was there.
@@ -412,13 +419,13 @@ mod tests {
 
     #[test]
     fn what_an_installation_left_to_remove_is_removed_at_the_next_start() {
-        let Leader { dir: _kept, chain: leader, files, .. } = Leader::new();
+        let Leader { dir: source, chain: leader, files, .. } = Leader::new();
         let dir = tempfile::tempdir().unwrap();
-        let (chain, snapshots) = installed(dir.path(), &files);
+        let (chain, snapshots) = installed(dir.path(), (&leader, &files));
         // The node died when the state had its place and the blocks beside it were not removed.
         let installing = snapshots.dir.join(INSTALLING);
         fs::create_dir(&installing).unwrap();
-        fs::copy(&files.blocks, installing.join(LOG_FILE_NAME)).unwrap();
+        fs::copy(source.path().join(LOG_FILE_NAME), installing.join(LOG_FILE_NAME)).unwrap();
         drop((chain, snapshots));
 
         let chain = open(dir.path());
@@ -432,7 +439,7 @@ mod tests {
     fn a_snapshot_that_was_installed_is_not_installed_again_over_what_came_later() {
         let Leader { dir: _kept, chain: leader, files, .. } = Leader::new();
         let dir = tempfile::tempdir().unwrap();
-        let (chain, snapshots) = installed(dir.path(), &files);
+        let (chain, snapshots) = installed(dir.path(), (&leader, &files));
         let put = Transaction::Put { key: "later".to_owned(), data: vec![1] };
         let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
         let entry = ReplicatedEntry::Batch(leader.propose(vec![write], 0).unwrap().unwrap());
@@ -472,9 +479,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (chain, snapshots) = follower(dir.path(), &[]);
         let from = NodeId([1; 32]);
-        send(&files, (&chain, &snapshots), from);
+        send((&leader, &files), (&chain, &snapshots), from);
         let whole = |name: &str| {
-            send(&files, (&chain, &snapshots), from);
+            send((&leader, &files), (&chain, &snapshots), from);
             let file = snapshots.receiving.received_from(from).join(name);
             (fs::read(&file).unwrap(), file)
         };
@@ -492,7 +499,7 @@ mod tests {
                 assert!(snapshots.receiving.received(&chain, from).is_err(), "{name} byte {position}");
             }
         }
-        send(&files, (&chain, &snapshots), from);
+        send((&leader, &files), (&chain, &snapshots), from);
         assert_eq!(chain.applied().unwrap(), None);
         snapshots.install(&chain, snapshots.receiving.received(&chain, from).unwrap()).unwrap();
         assert_eq!(place(&chain), place(&leader));

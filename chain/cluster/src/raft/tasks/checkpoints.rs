@@ -12,6 +12,7 @@ use tensor_chain::replicated::{CheckpointVote, ReplicatedChain, ReplicatedEntry}
 
 use crate::link::{Channel, PeerLink};
 use crate::raft::command::Command;
+use crate::raft::error::is_damaged_block;
 use crate::raft::rpc::messages::{Request, Response};
 use crate::raft::rpc::network;
 use crate::raft::state_machine::StateMachine;
@@ -48,6 +49,7 @@ impl CheckpointSigner {
                 }
                 Ok(None) if applied.changed().await.is_ok() => {}
                 Ok(None) => return,
+                Err(error) if is_damaged_block(&error) => tokio::time::sleep(PAUSE).await,
                 Err(error) => return tracing::error!(%error, "cannot sign checkpoints"),
             }
         }

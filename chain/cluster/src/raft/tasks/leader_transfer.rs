@@ -1,4 +1,4 @@
-//! Transfers leadership to a healthy voter when the leader's disk is slow or full.
+//! Transfers leadership to a healthy voter when the leader's disk is slow or full, or has damage that it cannot repair.
 //!
 //! The voting rules are unchanged: a vote is granted if and only if the candidate's own vote is not lower and
 //! its log is not behind. Safety rests on these two tests. Health only decides which voter is asked to start
@@ -6,7 +6,8 @@
 //!
 //! A transfer costs an election, so it is rare. A leader first waits for a cooldown, and transfers only to a
 //! clearly healthier voter, and only if the other healthy voters form a quorum. If all nodes are degraded,
-//! nothing changes.
+//! nothing changes. A damaged leader waits less and needs only one healthy voter: it holds up no write as a follower,
+//! but as the leader it can bring no new member up to date.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -27,11 +28,14 @@ use crate::raft::rpc::messages::{HealthReport, Request, Response, SyncLatency};
 use crate::raft::rpc::network;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::state_machine::StateMachine;
+use crate::raft::tasks::block_repair::is_damaged;
 use crate::raft::tasks::health_monitor::HealthMonitor;
 use crate::raft::types::{Addresses, Metrics, RaftNode, TypeConfig, peer};
 
 /// Health-check intervals before a new leader may transfer, and between two attempts.
 const COOL_DOWN: u32 = 30;
+/// The same for a leader with a damaged block.
+const DAMAGED_COOL_DOWN: u32 = 3;
 /// A log is slow if a sync takes at least 1/`SLOW` of the interval between two looks.
 const SLOW: u32 = 2;
 /// A log is clearly faster than another that takes so many times as long.
@@ -56,6 +60,8 @@ struct Voter {
     matched: Option<u64>,
     /// `None` where it did not answer.
     report: Option<HealthReport>,
+    /// Whether it has a damaged block. Asked only by a leader that has one.
+    is_damaged: bool,
 }
 
 /// The leader's view of the cluster, which decides on a transfer.
@@ -64,6 +70,8 @@ struct ClusterView {
     /// From when on a log is slow.
     slow: Duration,
     own: HealthReport,
+    /// Whether the leader has a damaged block that it could not repair.
+    is_damaged: bool,
     /// The last entry of the leader's log, before it asked.
     last_log: Option<u64>,
     /// How long it has led, or since it asked somebody else to lead.
@@ -77,6 +85,7 @@ struct ClusterView {
 /// Why a leader is degraded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Degradation {
+    DamagedBlock,
     DiskFull,
     /// At the best of the last looks it took so long.
     SlowLog(Duration),
@@ -85,6 +94,7 @@ enum Degradation {
 impl fmt::Display for Degradation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::DamagedBlock => f.write_str("it has a damaged block"),
             Self::DiskFull => f.write_str("its disk is full"),
             Self::SlowLog(took) => write!(f, "its log syncs take {} ms", took.as_millis()),
         }
@@ -109,6 +119,7 @@ impl HealthReport {
     /// Whether it is far from what is wrong with another.
     fn clearly_lacks(&self, degradation: Degradation) -> bool {
         match degradation {
+            Degradation::DamagedBlock => true,
             Degradation::DiskFull => self.room == DiskHeadroom::Ample,
             Degradation::SlowLog(took) => {
                 self.sync.is_some_and(|sync| sync.worst.saturating_mul(CLEARLY) <= took)
@@ -121,19 +132,20 @@ impl ClusterView {
     /// Who should lead instead, and why: of those that are clearly better the one whose state is nearest to the
     /// leader's, then the one that has most, then the one with the lowest id. `nearness` is of the state at a height.
     fn heir(&self, nearness: impl Fn(Height) -> f64) -> Option<(NodeId, Degradation)> {
-        let degradation = self.own.degradation(self.slow)?;
+        let degradation =
+            self.is_damaged.then_some(Degradation::DamagedBlock).or(self.own.degradation(self.slow))?;
         if self.calm < self.cool_down {
             return None;
         }
         let end = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
         let caught_up = |index| end(self.last_log).saturating_sub(end(index)) <= MAX_LAG;
         let report = |voter: &Voter| {
-            let report = voter.report.filter(|report| report.is_healthy(self.slow))?;
+            let report = voter.report.filter(|report| report.is_healthy(self.slow) && !voter.is_damaged)?;
             (caught_up(voter.matched) && caught_up(report.applied)).then_some(report)
         };
         let well: Vec<_> = self.others.iter().filter_map(|voter| Some((voter, report(voter)?))).collect();
         // Otherwise every write would wait for this node as before, or for another that is no better.
-        if 2 * well.len() <= self.others.len() + 1 {
+        if !self.is_damaged && 2 * well.len() <= self.others.len() + 1 {
             return None;
         }
         let better = well.into_iter().filter(|(_, report)| report.clearly_lacks(degradation));
@@ -162,15 +174,19 @@ impl LeaderTransfer {
             if reign != leads {
                 (reign, since) = (leads, Instant::now());
             }
-            let (own, slow, cool_down) =
-                (self.monitor.report(&self.raft), every / SLOW, every.saturating_mul(COOL_DOWN));
+            let is_damaged = self.monitor.counters.stays_damaged.load(Ordering::Relaxed);
+            let cool_down = every.saturating_mul(if is_damaged { DAMAGED_COOL_DOWN } else { COOL_DOWN });
+            let (own, slow) = (self.monitor.report(&self.raft), every / SLOW);
             // Nobody is asked for nothing.
-            if leads.is_none() || since.elapsed() < cool_down || own.degradation(slow).is_none() {
+            if leads.is_none()
+                || since.elapsed() < cool_down
+                || !is_damaged && own.degradation(slow).is_none()
+            {
                 continue;
             }
-            let Some(others) = self.ask_others(&metrics).await else { continue };
+            let Some(others) = self.ask_others(&metrics, is_damaged).await else { continue };
             let (last_log, calm) = (metrics.last_log_index, since.elapsed());
-            let view = ClusterView { slow, own, last_log, calm, cool_down, others };
+            let view = ClusterView { slow, own, is_damaged, last_log, calm, cool_down, others };
             let chain = Arc::clone(self.monitor.chain.chain());
             let nearness = move |height| chain.nearness(height).unwrap_or(UNKNOWN_NEARNESS);
             let Ok(heir) = blocking(move || view.heir(nearness)).await else { return };
@@ -186,7 +202,7 @@ impl LeaderTransfer {
     }
 
     /// The other voters; `None` while who votes is being changed, or does not include this node.
-    async fn ask_others(&self, metrics: &Metrics) -> Option<Vec<Voter>> {
+    async fn ask_others(&self, metrics: &Metrics, about_damage: bool) -> Option<Vec<Voter>> {
         let members = metrics.membership_config.membership();
         let [voters] = members.get_joint_config().as_slice() else { return None };
         let matched = metrics.replication.as_ref().filter(|_| voters.contains(&metrics.id))?;
@@ -201,7 +217,8 @@ impl LeaderTransfer {
                     Ok(Response::HealthReport(report)) => Some(report),
                     _ => None,
                 };
-                Voter { node: node.into(), matched, report }
+                let is_damaged = about_damage && is_damaged(&self.link, &peer, deadline).await;
+                Voter { node: node.into(), matched, report, is_damaged }
             }
         };
         Some(join_all(others.map(ask)).await)
@@ -237,10 +254,12 @@ mod tests {
 
     /// A leader in this condition that has led for long, and others in theirs, numbered from 1.
     fn view<const N: usize>(own: HealthReport, others: [Option<HealthReport>; N]) -> ClusterView {
-        let voter = |(number, report)| Voter { node: node(number), matched: Some(100), report };
+        let voter =
+            |(number, report)| Voter { node: node(number), matched: Some(100), report, is_damaged: false };
         ClusterView {
             slow: SLOW,
             own,
+            is_damaged: false,
             last_log: Some(100),
             calm: COOL_DOWN,
             cool_down: COOL_DOWN,
@@ -273,6 +292,15 @@ mod tests {
             Degradation::SlowLog(Duration::from_millis(800))
         );
         assert_eq!(view(DISK_FULL, [Some(WELL); 2]).heir(near).unwrap().1, Degradation::DiskFull);
+    }
+
+    #[test]
+    fn a_damaged_leader_needs_one_voter_without_damage() {
+        let mut two = ClusterView { is_damaged: true, ..view(WELL, [Some(WELL); 2]) };
+        two.others[0].is_damaged = true;
+        assert_eq!(two.heir(near), Some((node(2), Degradation::DamagedBlock)));
+        two.others[1].is_damaged = true;
+        assert_eq!(heir(&two), None);
     }
 
     #[test]

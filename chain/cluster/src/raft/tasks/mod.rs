@@ -1,5 +1,6 @@
-//! Background loops: heartbeats, checkpoints, health checks, leadership transfer and the snapshot trigger.
+//! Background loops: heartbeats, checkpoints, health checks, block repair, leadership transfer and the snapshot trigger.
 
+pub(super) mod block_repair;
 pub(super) mod checkpoints;
 pub(super) mod health_monitor;
 pub(super) mod heartbeats;

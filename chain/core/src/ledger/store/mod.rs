@@ -6,7 +6,7 @@ mod options;
 mod tree;
 
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
@@ -171,6 +171,11 @@ impl TensorStore {
             Some(dir) => Some((dir.path().join(VECTORS), self.source != Source::StoppedNode)),
             None => self.read_only_dir.as_ref().map(|dir| (dir.join(VECTORS), false)),
         }
+    }
+
+    /// The directory that this store has locked.
+    pub(crate) fn locked_dir(&self) -> Option<&Path> {
+        self.dir.as_ref().map(DataDir::path)
     }
 
     pub(crate) const fn memory_shares(&self) -> usize {
@@ -349,7 +354,10 @@ impl TensorStore {
         let Some(log) = self.log() else { return Ok(None) };
         let Some(tip) = tip::get(&*self.index)? else { return Ok(None) };
         // The log has been checked when it was opened: an offset that cannot be read is not one of its own.
-        let Ok(frame) = log.read(tip.offset) else { return Ok(None) };
+        let Ok(frame) = log.read(tip.offset) else {
+            log.damaged().inspect(|damaged| damaged.forget(tip.offset));
+            return Ok(None);
+        };
         let block = blocks::decode(&frame)?;
         Ok((block.hash() == tip.hash).then_some((block, frame.end)))
     }

@@ -16,7 +16,7 @@ use super::frame::{
     FRAME_HEADER_BYTES, FrameHeader, MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES, file_header, start_of_part,
 };
 use super::reader::{FILE_NAME, LogReader, Tail};
-use super::{BlockBytes, BlockLog, CleanMarker, Damage, Frame, LogError, Poison, synced};
+use super::{BlockBytes, BlockLog, CleanMarker, Damage, DamagedRecords, Frame, LogError, Poison, synced};
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::ids::{BlockHash, Height};
 
@@ -43,6 +43,7 @@ pub struct FileLog {
     writer: Mutex<WriterState>,
     /// The end up to which all was synced last. Held while that is done; whoever appends does not wait for it.
     synced_to: Mutex<Option<u64>>,
+    damaged: DamagedRecords,
 }
 
 /// What only the one who appends needs.
@@ -192,6 +193,7 @@ impl FileLog {
             blocks: AtomicU64::new(next_height.0),
             writer: Mutex::new(WriterState { poison: None, marker, frame: Vec::new() }),
             synced_to: Mutex::default(),
+            damaged: DamagedRecords::default(),
         }
     }
 
@@ -299,6 +301,20 @@ impl FileLog {
         LogError::Corrupt { file: self.path.clone(), offset, height, reason }
     }
 
+    /// The frame at an offset that is `left` bytes before the end.
+    fn read_frame(&self, offset: u64, left: u64) -> Result<Frame, LogError> {
+        let mut header = [0; FRAME_HEADER_BYTES];
+        self.read_at(&mut header, offset)?;
+        let header = FrameHeader::parse(&header, offset).filter(|header| header.frame_len() <= left);
+        let header = header.ok_or_else(|| self.corrupt(offset, None, Damage::FrameHeader))?;
+        let mut payload = vec![0; header.payload_len];
+        self.read_at(&mut payload, offset + FRAME_HEADER_BYTES as u64)?;
+        if !header.fits(&payload) {
+            return Err(self.corrupt(offset, Some(header.height), Damage::Payload));
+        }
+        Ok(Frame { offset, end: offset + header.frame_len(), height: header.height, payload })
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> Result<(), LogError> {
         self.medium.read_exact_at(buffer, offset).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => self.corrupt(offset, None, Damage::Truncated),
@@ -312,8 +328,12 @@ impl BlockBytes for FileLog {
         let start = start_of_part(self.start..self.end(), offset, &range);
         let start = start.ok_or(LogError::NoSuchOffset { offset })?;
         let mut bytes = vec![0; range.len()];
-        self.read_at(&mut bytes, start)?;
+        self.read_at(&mut bytes, start).inspect_err(|error| self.damaged.note(offset, error))?;
         Ok(bytes)
+    }
+
+    fn damaged(&self) -> Option<&DamagedRecords> {
+        Some(&self.damaged)
     }
 }
 
@@ -355,16 +375,7 @@ impl BlockLog for FileLog {
         if offset < self.start || left == 0 {
             return Err(LogError::NoSuchOffset { offset });
         }
-        let mut header = [0; FRAME_HEADER_BYTES];
-        self.read_at(&mut header, offset)?;
-        let header = FrameHeader::parse(&header, offset).filter(|header| header.frame_len() <= left);
-        let header = header.ok_or_else(|| self.corrupt(offset, None, Damage::FrameHeader))?;
-        let mut payload = vec![0; header.payload_len];
-        self.read_at(&mut payload, offset + FRAME_HEADER_BYTES as u64)?;
-        if !header.fits(&payload) {
-            return Err(self.corrupt(offset, Some(header.height), Damage::Payload));
-        }
-        Ok(Frame { offset, end: offset + header.frame_len(), height: header.height, payload })
+        self.read_frame(offset, left).inspect_err(|error| self.damaged.note(offset, error))
     }
 
     fn start(&self) -> u64 {

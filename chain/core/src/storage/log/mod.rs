@@ -14,6 +14,7 @@ mod marker;
 mod memory;
 mod read_only;
 mod reader;
+pub(crate) mod records;
 pub(crate) mod synced;
 
 use std::fmt::Debug;
@@ -27,6 +28,8 @@ pub(crate) use marker::FILE_NAME as MARKER_FILE_NAME;
 pub use memory::MemoryLog;
 pub(crate) use read_only::ReadOnlyLog;
 pub use reader::{FILE_NAME as LOG_FILE_NAME, Frames, LogReader, Tail};
+#[doc(hidden)]
+pub use records::DamagedRecords;
 
 use crate::primitives::ids::{BlockHash, Height};
 
@@ -51,6 +54,12 @@ pub trait BlockBytes: Debug + Send + Sync {
     /// # Errors
     /// The range is not in the log, or an I/O error occurs.
     fn read_part(&self, offset: u64, range: Range<u32>) -> Result<Vec<u8>, LogError>;
+
+    /// Where the blocks that could not be read are noted, if this log can be repaired.
+    #[doc(hidden)]
+    fn damaged(&self) -> Option<&DamagedRecords> {
+        None
+    }
 }
 
 /// An append-only sequence of blocks. Reads can run concurrently with appends.

@@ -30,6 +30,8 @@ pub const FILE_NAME: &str = "blocks.log";
 pub struct LogReader {
     file: File,
     path: PathBuf,
+    /// Where in the file the log starts. Offsets count from there.
+    base: u64,
     params: Vec<u8>,
     start: u64,
     end: u64,
@@ -70,9 +72,26 @@ impl LogReader {
         let end = file.metadata().map_err(|error| LogError::io(&path, error))?.len();
         // A concurrent writer removes the marker before it appends. If the marker has changed, it says nothing of `end`.
         let marker = if marker.is_some() && CleanMarker::read(dir)? == marker { marker } else { None };
-        let params = read_params(&file, &path)?;
+        let params = read_params(&file, &path, 0)?;
         let start = (FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64;
-        Ok(Self { file, path, params, start, end, marker, synced })
+        Ok(Self { file, path, base: 0, params, start, end, marker, synced })
+    }
+
+    /// Opens the log that a snapshot file has from byte `base` on. It must be sound, and end as `expected` says.
+    pub(crate) fn open_within(path: &Path, base: u64, expected: CleanMarker) -> Result<Self, LogError> {
+        let file = File::open(path).map_err(|error| LogError::io(path, error))?;
+        let (params, end) = (read_params(&file, path, base)?, expected.log_len);
+        let start = ((FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64).min(end);
+        Ok(Self {
+            file,
+            path: path.to_owned(),
+            base,
+            params,
+            start,
+            end,
+            marker: Some(expected),
+            synced: None,
+        })
     }
 
     /// The parameters that the log was created with.
@@ -146,13 +165,14 @@ impl LogReader {
         let offset = offset.clamp(self.start, self.end.max(self.start));
         let mut header = [0; FRAME_HEADER_BYTES];
         // What cannot be read is read again as the first frame, and named.
-        let read = self.file.read_exact_at(&mut header, offset).ok();
+        let read = self.file.read_exact_at(&mut header, self.base + offset).ok();
         let first = read.and_then(|()| FrameHeader::parse(&header, offset));
         self.frames_at(offset, first.map_or(Height::GENESIS, |first| first.height))
     }
 
     fn frames_at(&self, offset: u64, height: Height) -> Frames<'_> {
-        let input = BufReader::with_capacity(READ_BYTES, FileFrom { file: &self.file, offset });
+        let from = FileFrom { file: &self.file, offset: self.base + offset };
+        let input = BufReader::with_capacity(READ_BYTES, from);
         Frames { log: self, input, offset, height, tail: None, done: false }
     }
 
@@ -170,16 +190,16 @@ impl BlockBytes for LogReader {
         let start = start_of_part(self.start..self.end, offset, &range);
         let start = start.ok_or(LogError::NoSuchOffset { offset })?;
         let mut bytes = vec![0; range.len()];
-        self.file.read_exact_at(&mut bytes, start).map_err(|error| self.io(error))?;
+        self.file.read_exact_at(&mut bytes, self.base + start).map_err(|error| self.io(error))?;
         Ok(bytes)
     }
 }
 
-fn read_params(file: &File, path: &Path) -> Result<Vec<u8>, LogError> {
+fn read_params(file: &File, path: &Path, base: u64) -> Result<Vec<u8>, LogError> {
     let corrupt =
         || LogError::Corrupt { file: path.to_owned(), offset: 0, height: None, reason: Damage::FileHeader };
-    let read = |buffer: &mut [u8], offset| {
-        file.read_exact_at(buffer, offset).map_err(|error| match error.kind() {
+    let read = |buffer: &mut [u8], offset: u64| {
+        file.read_exact_at(buffer, base + offset).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => corrupt(),
             _ => LogError::io(path, error),
         })
@@ -290,7 +310,7 @@ impl Frames<'_> {
 
     /// Whether a sound frame header stands anywhere from `from` on, of a height that could follow.
     fn finds_frame(&self, from: u64) -> Result<bool, LogError> {
-        let LogReader { file, end, .. } = self.log;
+        let LogReader { file, base, end, .. } = self.log;
         let highest = self.height.0.saturating_add((end - self.offset) / FRAME_HEADER_BYTES as u64);
         let is_frame = |(offset, bytes): (u64, &[u8])| {
             let header = bytes.first_chunk().filter(|header| header.starts_with(&FRAME_MAGIC));
@@ -302,7 +322,7 @@ impl Frames<'_> {
         while end.saturating_sub(offset) >= FRAME_HEADER_BYTES as u64 {
             let len = (end - offset).min(SEARCH_BYTES as u64);
             let read = &mut chunk[..len as usize]; // at most SEARCH_BYTES
-            file.read_exact_at(read, offset).map_err(|error| self.log.io(error))?;
+            file.read_exact_at(read, base + offset).map_err(|error| self.log.io(error))?;
             if (offset..).zip(read.windows(FRAME_HEADER_BYTES)).any(is_frame) {
                 return Ok(true);
             }

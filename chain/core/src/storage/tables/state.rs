@@ -158,10 +158,12 @@ impl State<'_> {
     fn read(&self, key: &str, height: Height, range: Range<u32>, crc: u32) -> Result<Vec<u8>, StoreError> {
         let offset = blocks::get(self.index, height)?.ok_or(StoreError::Misplaced { height })?;
         let bytes = self.blocks.read_part(offset, range)?;
-        match crc32c::crc32c(&bytes) == crc {
-            true => Ok(bytes),
-            false => Err(StoreError::Value { key: key.to_owned(), height }),
+        if crc32c::crc32c(&bytes) == crc {
+            return Ok(bytes);
         }
+        let error = StoreError::Value { key: key.to_owned(), height };
+        self.blocks.damaged().inspect(|damaged| damaged.note(offset, &error));
+        Err(error)
     }
 }
 

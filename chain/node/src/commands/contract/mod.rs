@@ -100,6 +100,7 @@ pub(super) fn run(config: &Config, action: ContractAction) -> Result<(), Failure
 
 fn add(config: &Config, rule: wire::Rule) -> Result<(), Failure> {
     let (name, mut before) = (rule.name.clone(), Vec::new());
+    let wants_only_vectors = rule.prefix.is_empty() && rule.subject != wire::Subject::Delta;
     if let Some(node) = source::cluster(config)? {
         let admin = cluster::admin(config, &node)?;
         before = node.wait(node.client().contract())?.rules;
@@ -117,6 +118,11 @@ fn add(config: &Config, rule: wire::Rule) -> Result<(), Failure> {
     }
     if before.iter().any(|old| old.name == name) {
         notice::info(config, format_args!("replaced the earlier rule {name:?}"));
+    }
+    if wants_only_vectors {
+        let warning = "the rule covers every key, so values that are not vectors are now refused, such as the texts \
+                       of `import`; --prefix narrows it";
+        notice::warning(config, warning);
     }
     Ok(())
 }

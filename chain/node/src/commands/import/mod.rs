@@ -7,6 +7,7 @@ mod batches;
 mod marker;
 mod sink;
 mod table;
+mod texts;
 
 use std::fmt;
 use std::ops::Range;
@@ -22,6 +23,7 @@ use self::batches::Batches;
 use self::marker::Marker;
 use self::sink::{Position, Sink};
 use self::table::Table;
+pub(super) use self::table::VALUE_PREFIX;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
@@ -53,6 +55,13 @@ pub struct ImportArgs {
     /// otherwise under value/KEY.
     #[arg(long, value_name = "NAME")]
     pub value_column: Option<String>,
+    /// Like --value-column, for several columns separated by commas. A value is a JSON object of their texts.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "value_column")]
+    pub value_columns: Vec<String>,
+    /// Take the values from this file, one for each vector: the lines of a .txt, or a .csv, .jsonl or .parquet.
+    /// --key-column and --value-column then name its columns.
+    #[arg(long, value_name = "FILE")]
+    pub texts: Option<PathBuf>,
     /// What the vectors become.
     #[arg(long = "as", value_name = "KIND", value_enum, default_value_t)]
     pub kind: ImportKind,
@@ -116,6 +125,9 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let sink = Sink::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
     let marker = Marker::new(fingerprint, table.rows(), sink.spread());
     let start = marker.read(&sink, args.again)?;
+    if let Err(failure) = sink.rules().and_then(|rules| table.check_rules(&rules, start.row)) {
+        return sink.close().and(Err(failure));
+    }
     let mut imported = Imported {
         file: args.file.display().to_string(),
         rows: table.rows(),

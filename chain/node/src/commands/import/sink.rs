@@ -1,9 +1,11 @@
 //! The directory or cluster that an import writes to.
 
-use tensor_chain::{Changeset, DEFAULT_EMBEDDING_DIM, Parameters, TensorChain, Transaction};
+use tensor_chain::{
+    Changeset, DEFAULT_EMBEDDING_DIM, MAX_IMPORT_TAG_BYTES, Parameters, TensorChain, Transaction,
+};
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, Problem, Tx, TxCommit};
+use tensor_client::wire::{Batch, Operation, Problem, Rule, Tx, TxCommit};
 use tensor_client::{ClientError, Session};
 use tensor_kernels::DeltaVector;
 use tensor_shards::map::tag_of;
@@ -12,10 +14,7 @@ use super::table::{Mode, Table};
 use crate::commands::source;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, notice};
-
-/// The longest tag that the marker's keys repeat.
-const MAX_TAG_BYTES: usize = 32;
+use crate::{answers, chain_dir, notice};
 
 #[expect(clippy::large_enum_variant, reason = "one a process, and never in a collection")]
 pub(super) enum Sink {
@@ -45,7 +44,7 @@ impl Spread {
         let state = node.wait(node.client().latest_state())?;
         let Some(token) = state.sharded_token() else { return Ok(Self::Unsharded) };
         let tag = tag_of(prefix);
-        if tag != prefix && (1..=MAX_TAG_BYTES).contains(&tag.len()) {
+        if tag != prefix && (1..=MAX_IMPORT_TAG_BYTES).contains(&tag.len()) {
             let tag = format!("{{{tag}}}");
             return Ok(Self::OneShard { shard: node.wait(node.client().route_key(&tag))?.shard, tag });
         }
@@ -55,7 +54,7 @@ impl Spread {
         // Each delta would be stored in the marker's shard too, and a series would have no order.
         let message = format!(
             "on a sharded cluster, deltas and series go into one shard: give --prefix a tag of at most \
-             {MAX_TAG_BYTES} bytes, such as '{{rates}}/'"
+             {MAX_IMPORT_TAG_BYTES} bytes, such as '{{rates}}/'"
         );
         Err(Failure::new(Exit::Usage, message))
     }
@@ -116,6 +115,18 @@ impl Sink {
                 let found = node.wait(node.client().get(key))?;
                 (found.value, found.height)
             }
+        })
+    }
+
+    /// The rules of the contract.
+    pub(super) fn rules(&self) -> Result<Vec<Rule>, Failure> {
+        Ok(match self {
+            Self::Dir(chain) => answers::contract(chain)?.rules,
+            Self::Cluster(node, ..) => match node.wait(node.client().contract()) {
+                // Clusters of release 0.1.0 have no contracts.
+                Err(ClientError::Refused(Problem::NoSuchRoute)) => Vec::new(),
+                contract => contract?.rules,
+            },
         })
     }
 

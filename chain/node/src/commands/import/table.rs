@@ -5,15 +5,17 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::num::NonZeroU32;
 
+use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::{
     CODEBOOK_KEY, IMPORT_KEY_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, MAX_EMBEDDING_DIM,
     MAX_KEY_BYTES, MAX_VALUE_BYTES, Transaction,
 };
+use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Rule, Subject};
 use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::{ImportArgs, ImportKind, marker};
+use super::{ImportArgs, ImportKind, marker, texts};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
@@ -21,7 +23,7 @@ use crate::notice;
 use crate::progress::Progress;
 
 /// Goes before a row's key to name its value, where the key itself holds the vector.
-const VALUE_PREFIX: &str = "value/";
+pub(in crate::commands) const VALUE_PREFIX: &str = "value/";
 /// A stored vector can hold every magnitude up to this, and a little more.
 const SAFE_MAGNITUDE: f32 = 2e9;
 /// Upper bounds in bytes: an operation's tag and lengths, its JSON syntax, and an f32 as text.
@@ -56,11 +58,20 @@ impl<'a> Table<'a> {
         let mut options = ReadOptions::default();
         options.column.clone_from(&args.column);
         options.columns.clone_from(&args.columns);
-        options.id_column.clone_from(&args.key_column);
-        options.value_column.clone_from(&args.value_column);
+        if args.texts.is_none() {
+            options.id_column.clone_from(&args.key_column);
+            options.value_column.clone_from(&args.value_column);
+        }
         let progress = Progress::spinner(config, "reading");
-        let loaded = load(&args.file, &options).map_err(unreadable)?;
+        let mut loaded = load(&args.file, &options).map_err(unreadable)?;
         drop(progress);
+        let is_value = |name: &&String| args.texts.is_none() && args.value_columns.contains(name);
+        if let Some(name) = loaded.columns.iter().find(is_value).filter(|_| args.columns.is_empty()) {
+            let message =
+                format!("the column `{name}` would also be part of the vectors: name theirs with --columns");
+            return Err(untouched(&Failure::new(Exit::Usage, message)));
+        }
+        texts::add(config, args, &mut loaded).map_err(|failure| untouched(&failure))?;
 
         let (file, rows, dim) = (args.file.display(), loaded.rows.rows(), loaded.rows.dim());
         let source = loaded.source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
@@ -107,6 +118,27 @@ impl<'a> Table<'a> {
              `--dim {dim} --preset dense`"
         );
         Err(untouched(&self.failure(0, reason)))
+    }
+
+    /// Refuses the rows from `first` on if one writes plain bytes to a key that a rule wants a vector in.
+    pub(super) fn check_rules(&self, rules: &[Rule], first: usize) -> Result<(), Failure> {
+        for Rule { name, prefix, .. } in rules.iter().filter(|rule| rule.subject != Subject::Delta) {
+            let value_key = |row| match self.mode() {
+                Mode::Deltas => Some((row, self.key(row))),
+                _ => self.value(row).map(|_| (row, format!("{VALUE_PREFIX}{}", self.key(row)))),
+            };
+            let columns =
+                self.column_keys.iter().filter(|_| first < self.rows()).map(|key| (first, key.clone()));
+            let mut keys = columns.chain((first..self.rows()).filter_map(value_key));
+            if let Some((row, key)) = keys.find(|(_, key)| key.starts_with(prefix)) {
+                let reason = format!(
+                    "{key:?} would hold a plain value, but the rule {name:?} allows only vectors there; give the \
+                     rule a --prefix that only the vectors' keys have"
+                );
+                return Err(untouched(&self.failure(row, reason)));
+            }
+        }
+        Ok(())
     }
 
     /// Checks every row, and returns a fingerprint of everything that the import writes.
@@ -345,7 +377,9 @@ fn check_key(key: &str) -> Result<(), String> {
     match key.len() {
         0 => Err("the key is empty".to_owned()),
         len if len > MAX_KEY_BYTES => Err(format!("the key has {len} bytes; the limit is {MAX_KEY_BYTES}")),
-        _ if key == CODEBOOK_KEY || key.starts_with(IMPORT_KEY_PREFIX) => {
+        _ if [CODEBOOK_KEY, CONTRACT_KEY, CRDT_CHECKPOINT_KEY].contains(&key)
+            || key.starts_with(IMPORT_KEY_PREFIX) =>
+        {
             Err(format!("the key {key:?} is reserved; change it or the --prefix"))
         }
         _ => Ok(()),

@@ -46,7 +46,7 @@ fn is_admin() -> bool {
 }
 
 /// The credential of the current request. None outside [`guard`].
-fn caller() -> Caller {
+pub(super) fn caller() -> Caller {
     WRITER.try_with(|(_, caller)| *caller).unwrap_or(Caller::Anonymous)
 }
 

@@ -86,7 +86,7 @@ impl Replica {
         out.counter(
             (
                 "raft_leadership_handovers",
-                "Leadership transfers started because this node's disk was slow or full",
+                "Leadership transfers started because this node's disk was slow, full or damaged",
             ),
             statistics.handovers,
         )?;
@@ -172,6 +172,14 @@ impl Replica {
                 "Time from a Raft log write until fsync returned, including queueing",
             ),
             &statistics.log_sync,
+        )?;
+        out.gauge(
+            ("blocks_damaged", "Damaged blocks that are not repaired yet, in all of this node's shards"),
+            self.diagnosis.damaged_blocks.len(),
+        )?;
+        out.counter(
+            ("blocks_repaired", "Damaged blocks that were replaced by sound copies"),
+            self.diagnosis.repaired_blocks,
         )?;
         out.counter(("wal_fsyncs", "Number of Raft log fsyncs"), statistics.log_syncs)?;
         out.gauge(("wal_size_bytes", "Size of the Raft log files"), statistics.log_bytes)?;

@@ -11,9 +11,10 @@ pub(super) mod status;
 
 use tensor_client::wire::Problem;
 use tensor_cluster::Replica;
+use tensor_cluster::api::Diagnosis;
 use tensor_shards::cut::CutError;
 use tensor_shards::groups::ShardError;
-use tensor_shards::map::ShardId;
+use tensor_shards::map::{ROOT, ShardId};
 use tensor_shards::placement::REPLICAS;
 
 use super::SILENT;
@@ -31,6 +32,18 @@ impl Service {
 
     pub(super) fn shard_count(&self) -> ShardId {
         self.upstream.sharding().map_or(1, |sharding| sharding.shards.count())
+    }
+
+    /// The diagnosis of shard 0, with the damaged and repaired blocks of all replicas on this node.
+    pub(super) fn diagnosis(&self) -> Diagnosis {
+        let mut diagnosis = self.upstream.diagnosis();
+        let hosted = self.sharded().map(|sharding| sharding.shards.hosted()).unwrap_or_default();
+        for (_, local) in hosted.iter().filter(|(shard, _)| **shard != ROOT) {
+            let other = local.replica().diagnosis();
+            diagnosis.damaged_blocks.extend(other.damaged_blocks);
+            diagnosis.repaired_blocks += other.repaired_blocks;
+        }
+        diagnosis
     }
 
     /// How many of the replicas that serve on this node hear no leader. `None` if the cluster has no shards.

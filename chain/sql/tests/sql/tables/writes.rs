@@ -52,7 +52,7 @@ async fn invalid_rows_are_refused() {
 #[tokio::test]
 async fn binary_values_and_the_chains_own_keys_survive() {
     let mut client = Client::new();
-    client.chain.put("_import:file", b"7".to_vec()).unwrap();
+    client.chain.put(format!("_import:{:032x}", 1), b"7".to_vec()).unwrap();
     client.chain.put("raw", vec![0xff, 0]).unwrap();
     let script = r"
         INSERT INTO kv VALUES ('bytes', '\x00'::bytea), ('text', '\x00') => INSERT 0 2
@@ -61,7 +61,7 @@ async fn binary_values_and_the_chains_own_keys_survive() {
         INSERT INTO kv VALUES ('text', '\xfe'::bytea) ON CONFLICT (key) DO UPDATE SET value = excluded.value RETURNING value::bytea => \xfe
         DELETE FROM kv => DELETE 3";
     client.check(script).await;
-    assert!(client.chain.get("_import:file").unwrap().is_some());
+    assert!(client.chain.get(&format!("_import:{:032x}", 1)).unwrap().is_some());
 }
 
 #[tokio::test]

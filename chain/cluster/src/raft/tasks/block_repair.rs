@@ -1,0 +1,196 @@
+//! Rereads the block log in the background, reports damage, and repairs it with copies from other members.
+//!
+//! A request to [`ServiceId::Blocks`] is an offset of the block log, as a little-endian u64. The response is the record
+//! that starts there; a node that lacks a sound one refuses, like a release without this service. The response to an empty
+//! request is one byte, which is 1 if the node knows of damage to its own log.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream, StreamExt};
+use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
+use tensor_chain::replicated::{LogRepair, Repair, ReplicatedChain};
+use tensor_chain::{Height, NodeId};
+use tokio::time::{sleep, timeout};
+
+use crate::api::Peer;
+use crate::link::{Channel, LinkError, MAX_FRAME_BYTES, PeerLink, PeerService};
+use crate::multiplexer::{ServiceId, ServiceLink};
+use crate::raft::counters::Counters;
+use crate::raft::runtime::blocking::blocking;
+use crate::raft::state_machine::StateMachine;
+use crate::raft::types::{TypeConfig, peer};
+
+/// How long a member may take to send one block.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Serves this node's blocks. It does not keep the directory in use.
+pub(in crate::raft) struct BlockService(pub(in crate::raft) Weak<ReplicatedChain>);
+
+impl PeerService for BlockService {
+    fn call(&self, _: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
+        let chain = Weak::clone(&self.0);
+        let respond = move || {
+            let chain = chain.upgrade()?;
+            if request.is_empty() {
+                return Some(vec![u8::from(!chain.damaged_records().is_empty())]);
+            }
+            let offset = u64::from_le_bytes(request[..].try_into().ok()?);
+            chain.read_record(offset).ok().filter(|record| record.len() <= MAX_FRAME_BYTES)
+        };
+        Box::pin(async { blocking(respond).await.ok()?.map(Bytes::from) })
+    }
+
+    fn stream(&self, _: NodeId, _: BoxStream<'static, Bytes>) -> BoxStream<'static, Bytes> {
+        stream::empty().boxed()
+    }
+}
+
+/// Whether a member says in time that its block log is damaged.
+pub(in crate::raft) async fn is_damaged(link: &Arc<dyn PeerLink>, member: &Peer, within: Duration) -> bool {
+    let link = ServiceLink { id: ServiceId::Blocks, link: Arc::clone(link) };
+    let response = timeout(within, link.call(member, Channel::Urgent, Bytes::new())).await;
+    matches!(response, Ok(Ok(response)) if response[..] == [1])
+}
+
+/// One attempt to repair a log.
+pub(in crate::raft) struct Attempt {
+    log: Arc<LogRepair>,
+    link: ServiceLink,
+    /// Those that have not failed to respond yet.
+    peers: Vec<Peer>,
+    counters: Arc<Counters>,
+}
+
+impl Attempt {
+    /// Attempts with different numbers ask different members first, so that no one's wrong copies can hold them up.
+    pub(in crate::raft) fn new(
+        log: Arc<LogRepair>,
+        link: &Arc<dyn PeerLink>,
+        (mut peers, number): (Vec<Peer>, usize),
+        counters: &Arc<Counters>,
+    ) -> Self {
+        let first = number.checked_rem(peers.len()).unwrap_or(0);
+        peers.rotate_left(first);
+        let link = ServiceLink { id: ServiceId::Blocks, link: Arc::clone(link) };
+        Self { log, link, peers, counters: Arc::clone(counters) }
+    }
+
+    /// Makes the record at an offset sound, after the damaged ones that directly follow it.
+    ///
+    /// # Errors
+    /// Why it stays damaged.
+    pub(in crate::raft) async fn repair(&mut self, offset: u64) -> Result<(), String> {
+        let mut open = vec![offset];
+        while let Some(offset) = open.pop() {
+            let (mut result, mut peers) = (self.mend(offset, None).await?, self.peers.clone().into_iter());
+            while result == Repair::NeedsCopy {
+                let peer = peers.next().ok_or("no other member has sent a sound copy")?;
+                if let Some(copy) = self.fetch(&peer, offset).await {
+                    result = self.mend(offset, Some(copy)).await?;
+                }
+            }
+            match result {
+                Repair::NextFirst(next) => open.extend([offset, next]),
+                Repair::Done => {
+                    self.counters.repaired_blocks.fetch_add(1, Ordering::Relaxed);
+                    tracing::warn!(offset, "repaired a damaged block; check this node's disk");
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn mend(&self, offset: u64, copy: Option<Bytes>) -> Result<Repair, String> {
+        let log = Arc::clone(&self.log);
+        let mended = blocking(move || log.mend(offset, copy.as_deref())).await;
+        mended.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+
+    async fn fetch(&mut self, from: &Peer, offset: u64) -> Option<Bytes> {
+        let request = Bytes::copy_from_slice(&offset.to_le_bytes());
+        match timeout(FETCH_TIMEOUT, self.link.call(from, Channel::Bulk, request)).await {
+            Ok(Ok(copy)) => return Some(copy),
+            Ok(Err(LinkError::Refused { .. })) => {}
+            _ => self.peers.retain(|peer| peer.node != from.node),
+        }
+        None
+    }
+}
+
+/// Keeps the block log of a running replica sound.
+pub(in crate::raft) struct Scrubber {
+    pub(in crate::raft) raft: Raft<TypeConfig, StateMachine>,
+    pub(in crate::raft) chain: Arc<ReplicatedChain>,
+    pub(in crate::raft) link: Arc<dyn PeerLink>,
+    pub(in crate::raft) counters: Arc<Counters>,
+    /// Time between two steps.
+    pub(in crate::raft) every: Duration,
+}
+
+impl Scrubber {
+    /// Runs until the replica stops.
+    pub(in crate::raft) async fn run(self) {
+        let (mut height, mut rest, mut is_failing) = (Height::GENESIS, 0_u64, false);
+        let mut reported = BTreeSet::new();
+        for number in 0.. {
+            sleep(self.every).await;
+            if self.raft.metrics().borrow_watched().running_state.is_err() {
+                return;
+            }
+            if rest > 0 {
+                rest -= 1;
+            } else if self.chain.has_begun() {
+                let chain = Arc::clone(&self.chain);
+                match blocking(move || chain.scrub(height)).await {
+                    Ok(Ok(next)) => ((height, rest), is_failing) = (next, false),
+                    Ok(Err(error)) if !is_failing => {
+                        is_failing = true;
+                        tracing::error!(%error, "cannot reread the block log");
+                    }
+                    _ => {}
+                }
+            }
+            reported = self.repair(number, &reported).await;
+            self.counters.stays_damaged.store(!reported.is_empty(), Ordering::Relaxed);
+        }
+    }
+
+    /// Tries to repair all known damage, and returns the offsets that stay damaged. Each is logged once.
+    async fn repair(&self, number: usize, reported: &BTreeSet<u64>) -> BTreeSet<u64> {
+        let (damaged, mut left) = (self.chain.damaged_records(), BTreeSet::new());
+        if damaged.is_empty() {
+            return left;
+        }
+        for (offset, error) in damaged.iter().filter(|(offset, _)| !reported.contains(offset)) {
+            tracing::error!(offset, error, "the block log is damaged");
+        }
+        let Ok(log) = self.chain.repair() else { return damaged.into_keys().collect() };
+        let mut attempt = Attempt::new(Arc::new(log), &self.link, (self.others(), number), &self.counters);
+        // From the last, whose hash is needed to check the one before it.
+        for offset in damaged.into_keys().rev() {
+            let Err(cause) = attempt.repair(offset).await else {
+                self.chain.mark_repaired(offset);
+                continue;
+            };
+            if !reported.contains(&offset) {
+                tracing::error!(offset, cause, "cannot repair a damaged block yet; retrying");
+            }
+            left.insert(offset);
+        }
+        left
+    }
+
+    fn others(&self) -> Vec<Peer> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let others = metrics.membership_config.membership().nodes().filter(|(node, _)| **node != metrics.id);
+        others.map(|(node, at)| peer(*node, at)).collect()
+    }
+}

@@ -1,0 +1,71 @@
+//! What may be written under [`IMPORT_KEY_PREFIX`]. Contracts and exports leave those keys out, so they must hold no data.
+//!
+//! This is checked before a changeset is proposed and never when it is applied, so older blocks keep their verdicts.
+
+use crate::model::changeset::Changeset;
+use crate::model::operation::{IMPORT_KEY_PREFIX, Transaction};
+use crate::model::verdict::Refusal;
+
+/// Hexadecimal digits of an import's fingerprint.
+const FINGERPRINT_DIGITS: usize = 32;
+/// The longest shard tag in the key of a counter, without its braces.
+#[doc(hidden)]
+pub const MAX_IMPORT_TAG_BYTES: usize = 32;
+
+impl Changeset {
+    /// Checks that it only deletes keys under [`IMPORT_KEY_PREFIX`] or writes an import's row counter, and that a supplied
+    /// delta belongs to some other key. Every commit does this.
+    ///
+    /// # Errors
+    /// [`ImportKey`](Refusal::ImportKey).
+    pub fn check_import_keys(&self) -> Result<(), Refusal> {
+        let operations = self.transactions().iter().map(|operation| (operation.key(), Some(operation)));
+        check_import_keys(operations, self.supplied_delta().is_some())
+    }
+}
+
+/// Like [`Changeset::check_import_keys`], for keys with their operations; `None` stands for an addition.
+///
+/// # Errors
+/// [`ImportKey`](Refusal::ImportKey).
+#[doc(hidden)]
+pub fn check_import_keys<'o>(
+    operations: impl Iterator<Item = (&'o str, Option<&'o Transaction>)>,
+    has_delta: bool,
+) -> Result<(), Refusal> {
+    let (mut reserved, mut has_other) = (None, false);
+    for (key, operation) in operations {
+        match key.strip_prefix(IMPORT_KEY_PREFIX) {
+            None => has_other = true,
+            Some(name) if operation.is_some_and(|operation| is_allowed(name, operation)) => {
+                reserved = Some(key)
+            }
+            Some(_) => return Err(Refusal::ImportKey { key: key.to_owned() }),
+        }
+    }
+    // No rule would see such a delta.
+    reserved
+        .filter(|_| has_delta && !has_other)
+        .map_or(Ok(()), |key| Err(Refusal::ImportKey { key: key.to_owned() }))
+}
+
+fn is_allowed(name: &str, operation: &Transaction) -> bool {
+    match operation {
+        Transaction::Delete { .. } => true,
+        Transaction::Embed { .. } => false,
+        Transaction::Put { data, .. }
+        | Transaction::Update { data, .. }
+        | Transaction::CompareAndSwap { new: data, .. } => {
+            let row = str::from_utf8(data).ok().and_then(|text| text.parse::<u64>().ok());
+            names_counter(name) && row.is_some_and(|row| row.to_string().as_bytes() == data)
+        }
+    }
+}
+
+/// A fingerprint, and perhaps a shard tag.
+fn names_counter(name: &str) -> bool {
+    let Some((fingerprint, rest)) = name.split_at_checked(FINGERPRINT_DIGITS) else { return false };
+    let tag = rest.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
+    fingerprint.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+        && (rest.is_empty() || tag.is_some_and(|tag| tag.len() <= MAX_IMPORT_TAG_BYTES))
+}

@@ -1,0 +1,120 @@
+//! Checked reads of the block log as it is stored: to find damage (scrubbing), and to send the log to others.
+//!
+//! Every read notes the records that fail, so that they can be [repaired](super::repair).
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::chain::ReplicatedChain;
+use crate::error::ChainError;
+use crate::primitives::ids::Height;
+use crate::storage::error::StoreError;
+use crate::storage::log::records::Records;
+use crate::storage::log::{DamagedRecords, LogError};
+use crate::storage::tables::blocks;
+
+/// A scrub reads the whole log in about this many steps, as far as [`STEP_BYTES`] allows.
+const STEPS: u64 = 86_400;
+/// Limits on the bytes of a step. The shards of a node divide the lower one between them.
+const STEP_BYTES: Range<u64> = 1 << 20..32 << 20;
+
+#[doc(hidden)]
+impl ReplicatedChain {
+    /// The records of the block log that could not be read and are not repaired yet: their offsets, and the errors.
+    #[must_use]
+    pub fn damaged_records(&self) -> BTreeMap<u64, String> {
+        self.damaged().map(|damaged| damaged.lock().clone()).unwrap_or_default()
+    }
+
+    /// Takes a record off that list.
+    pub fn mark_repaired(&self, offset: u64) {
+        self.damaged().inspect(|damaged| damaged.forget(offset));
+    }
+
+    /// Rereads some blocks from the disk, starting at a height, or at genesis if that is above the tip. Returns the
+    /// height to go on from, and how many steps to leave out because the blocks were large.
+    ///
+    /// # Errors
+    /// The log cannot be opened, or the index cannot be read. Damaged blocks are only noted.
+    pub fn scrub(&self, from: Height) -> Result<(Height, u64), ChainError> {
+        let (store, records, tip) = (self.chain().store(), self.records()?, self.chain().height());
+        let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
+        let budget = (store.log_len() / STEPS).clamp(least, STEP_BYTES.end);
+        let mut height = if from > tip { Height::GENESIS } else { from };
+        let start = self.offset_of(height)?;
+        records.evict(start, budget);
+        if height == Height::GENESIS {
+            drop(self.read_noting(&records, 0));
+        }
+        let mut offset = start;
+        while height <= tip && offset.saturating_sub(start) < budget {
+            height = Height(height.0 + 1); // at most the number of blocks
+            match self.read_noting(&records, offset) {
+                Ok(record) => offset += record.len() as u64,
+                Err(_) if height <= tip => offset = self.offset_of(height)?,
+                Err(_) => {}
+            }
+        }
+        Ok((height, (offset.saturating_sub(start) / budget).saturating_sub(1)))
+    }
+
+    /// A range of the block log's bytes. Every record that it touches is verified.
+    ///
+    /// # Errors
+    /// One of them is damaged, or the range goes beyond the log.
+    pub fn read_log(&self, range: Range<u64>) -> Result<Vec<u8>, ChainError> {
+        let (records, mut bytes) = (self.records()?, Vec::new());
+        if range.end > self.chain().store().log_len() {
+            return Err(StoreError::from(LogError::NoSuchOffset { offset: range.end }).into());
+        }
+        let mut offset = self.record_around(range.start)?;
+        while offset < range.end {
+            let record = self.read_noting(&records, offset)?;
+            let within = |at: u64| at.saturating_sub(offset).min(record.len() as u64) as usize;
+            bytes.extend_from_slice(&record[within(range.start.min(range.end))..within(range.end)]);
+            offset += record.len() as u64;
+        }
+        Ok(bytes)
+    }
+
+    /// The verified record that starts at an offset of the block log.
+    ///
+    /// # Errors
+    /// None of the applied blocks starts there, or it is damaged.
+    pub fn read_record(&self, offset: u64) -> Result<Vec<u8>, ChainError> {
+        if self.record_around(offset)? != offset {
+            return Err(StoreError::from(LogError::NoSuchOffset { offset }).into());
+        }
+        Ok(self.read_noting(&self.records()?, offset)?)
+    }
+
+    fn read_noting(&self, records: &Records, offset: u64) -> Result<Vec<u8>, StoreError> {
+        let note = |error: &LogError| self.damaged().into_iter().for_each(|list| list.note(offset, error));
+        Ok(records.read(offset).inspect_err(note)?)
+    }
+
+    /// The last offset, up to this one, at which the file header or an applied block starts.
+    fn record_around(&self, offset: u64) -> Result<u64, ChainError> {
+        let (mut heights, mut found) = (0..self.chain().ledger()?.tip().height.0.saturating_add(1), 0);
+        while !heights.is_empty() {
+            let middle = heights.start.midpoint(heights.end);
+            match self.offset_of(Height(middle))? {
+                start if start <= offset => (found, heights.start) = (start, middle + 1),
+                _ => heights.end = middle,
+            }
+        }
+        Ok(found)
+    }
+
+    fn offset_of(&self, height: Height) -> Result<u64, StoreError> {
+        blocks::get(self.chain().store().index(), height)?.ok_or(StoreError::Misplaced { height })
+    }
+
+    pub(super) fn records(&self) -> Result<Records, StoreError> {
+        Ok(Records::open(self.chain().store().locked_dir().ok_or(StoreError::NoLog)?)?)
+    }
+
+    fn damaged(&self) -> Option<&DamagedRecords> {
+        self.chain().store().log()?.damaged()
+    }
+}

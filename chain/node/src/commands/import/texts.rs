@@ -1,0 +1,64 @@
+//! Values and keys from a second file, and values from several columns.
+
+use std::path::Path;
+
+use serde_json::{Map, Value};
+use tensor_datasets::files::{Loaded, TextOptions, Texts, load_texts};
+
+use super::ImportArgs;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::counted;
+use crate::notice;
+
+/// Gives the rows what `--texts` and `--value-columns` name.
+pub(super) fn add(config: &Config, args: &ImportArgs, loaded: &mut Loaded) -> Result<(), Failure> {
+    if args.texts.is_none() && args.value_columns.is_empty() {
+        return Ok(());
+    }
+    let (file, rows) = (args.texts.as_deref().unwrap_or(&args.file), loaded.rows.rows());
+    let read = |column: Option<&String>| {
+        let texts = load(file, column, args.texts.as_ref().and(args.key_column.as_ref()))?;
+        if texts.texts.len() == rows {
+            return Ok(texts);
+        }
+        let (texts, rows) = (counted(texts.texts.len() as u64, "text"), counted(rows as u64, "vector"));
+        let message = format!("{} has {texts}, but {} has {rows}", file.display(), args.file.display());
+        Err(Failure::new(Exit::Failed, message))
+    };
+    let first = read(args.value_columns.first().or(args.value_column.as_ref()))?;
+    first
+        .warnings
+        .iter()
+        .for_each(|warning| notice::warning(config, format_args!("{}: {warning}", file.display())));
+    loaded.ids = first.ids.or(loaded.ids.take());
+    let mut columns = vec![first.texts];
+    for name in args.value_columns.iter().skip(1) {
+        columns.push(read(Some(name))?.texts);
+    }
+    let value = |row: usize| {
+        let mut texts = columns.iter_mut().map(|texts| std::mem::take(&mut texts[row]));
+        if args.value_columns.is_empty() {
+            return texts.next().unwrap_or_default().into_bytes();
+        }
+        let mut fields: Vec<_> = args.value_columns.iter().cloned().zip(texts.map(Value::String)).collect();
+        // The bytes are part of the fingerprint, so they must not depend on the kind of map.
+        fields.sort_by(|(left, _), (right, _)| left.cmp(right));
+        Value::Object(Map::from_iter(fields)).to_string().into_bytes()
+    };
+    loaded.values = Some((0..rows).map(value).collect());
+    Ok(())
+}
+
+fn load(file: &Path, column: Option<&String>, key_column: Option<&String>) -> Result<Texts, Failure> {
+    let mut options = TextOptions::default();
+    (options.column, options.id_column) = (column.cloned(), key_column.cloned());
+    load_texts(file, &options).map_err(|error| {
+        // The reader names the flags of `search`.
+        let failure = Failure::from(error);
+        let message = failure.message().unwrap_or_default().replace("--id-column", "--key-column");
+        let message =
+            message.replace("--text reads", "texts are read from").replace("--text", "--value-column");
+        Failure::new(failure.exit(), message)
+    })
+}

@@ -1,0 +1,65 @@
+//! Verifies the ledgers in a snapshot file where they are: each one's state, every block, and that the two agree.
+
+use std::fs::File;
+use std::io::{BufReader, Read, Seek, SeekFrom};
+use std::path::Path;
+
+use tensor_chain::audit::{AuditError, DirAudit};
+use tensor_chain::replicated::{SnapshotHeader, SnapshotTip};
+use tensor_cluster::RestoreError;
+use tensor_shards::map::{ROOT, ShardId};
+
+use crate::crdt_files::SnapshotFile;
+use crate::exit::{Exit, Failure};
+use crate::node::in_shard;
+use crate::node::restore::of_snapshot;
+
+impl SnapshotFile<'_> {
+    /// The shards in the file, ascending.
+    pub(crate) fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
+        [ROOT].into_iter().chain(self.shards.iter().map(|section| section.shard))
+    }
+
+    /// Verifies a shard's state, then has `audit` verify its blocks, given their place and the tip.
+    pub(crate) fn check(
+        &self,
+        shard: ShardId,
+        audit: impl FnOnce((&Path, u64), SnapshotTip) -> Result<DirAudit, AuditError>,
+    ) -> Result<DirAudit, Failure> {
+        let (offset, len) = match self.shards.iter().find(|section| section.shard == shard) {
+            Some(section) => (section.offset, Some(section.len)),
+            None if shard == ROOT => (self.ledger_offset, None),
+            None => {
+                return Err(Failure::new(
+                    Exit::Usage,
+                    format!("{} has no shard {shard}", self.path.display()),
+                ));
+            }
+        };
+        let state = check_state(self.path, offset, len).map_err(|error| of_snapshot(self.path, error));
+        let checked = state.and_then(|(blocks, tip)| {
+            audit((self.path, blocks), tip).map_err(|error| match Failure::from(error) {
+                // As in a restore: code 20 is for a data directory.
+                damage if damage.exit() == Exit::Corruption => {
+                    Failure::new(Exit::Mismatch, damage.message().unwrap_or_default())
+                }
+                failure => failure,
+            })
+        });
+        checked.map_err(|failure| if self.shards.is_empty() { failure } else { in_shard(shard, &failure) })
+    }
+}
+
+/// Verifies the state and the length of the export at `offset`, which has `len` bytes or else the rest of the file.
+/// Returns the offset of its blocks, and its tip.
+fn check_state(path: &Path, offset: u64, len: Option<u64>) -> Result<(u64, SnapshotTip), RestoreError> {
+    let mut file = File::open(path)?;
+    let len = len.unwrap_or(file.metadata()?.len().saturating_sub(offset));
+    file.seek(SeekFrom::Start(offset))?;
+    let mut export = BufReader::new(file).take(len);
+    let tip = SnapshotHeader::check(&mut export)?.tip.ok_or(RestoreError::NoChain)?;
+    match export.limit() {
+        got if got == tip.log_len => Ok((offset + (len - got), tip)),
+        got => Err(RestoreError::Length { expected: tip.log_len, got }),
+    }
+}
