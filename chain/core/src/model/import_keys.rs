@@ -69,3 +69,31 @@ fn names_counter(name: &str) -> bool {
     fingerprint.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
         && (rest.is_empty() || tag.is_some_and(|tag| tag.len() <= MAX_IMPORT_TAG_BYTES))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replicated::{LogPosition, ReplicatedChain, ReplicatedEntry, Write};
+    use crate::{ChainConfig, Identity, TensorChain, TensorStore};
+
+    fn put(key: &str) -> Changeset {
+        Changeset::single(Transaction::Put { key: key.to_owned(), data: b"text".to_vec() }).unwrap()
+    }
+
+    #[test]
+    fn no_commit_writes_such_a_key_but_a_block_that_has_one_stays_valid() {
+        let chain = TensorChain::new(TensorStore::new(), "test");
+        chain.initialize().unwrap();
+        let outcomes = chain.commit_changesets(&["a", "_import:x", "b", "_import:y"].map(put)).unwrap();
+        assert_eq!(outcomes.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true, false]);
+        assert!(chain.new_block().changeset(put("_import:x")).build().is_err());
+
+        let store = TensorStore::replicated(Identity::generate().unwrap());
+        let old = ReplicatedChain::open(store, ChainConfig::default()).unwrap();
+        old.apply(LogPosition { term: 1, index: 1 }, &old.genesis_entry().unwrap()).unwrap();
+        let batch = old.propose(vec![Write { changeset: put("_import:x"), session: None }], 0);
+        let entry = ReplicatedEntry::Batch(batch.unwrap().unwrap());
+        old.apply(LogPosition { term: 1, index: 2 }, &entry).unwrap();
+        assert_eq!(old.chain().verify_full().unwrap().transactions, 1);
+    }
+}
