@@ -4,6 +4,9 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
+// The instrumented libraries call into libFuzzer.
+use libfuzzer_sys as _;
+
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for (target, check, seeds) in tensor_fuzz::seeds::all(&root.join("../../datasets/tests/fixtures"))? {

@@ -4,6 +4,7 @@
 mod members;
 mod peer_seeds;
 pub mod seeds;
+mod two_phase;
 
 use std::path::PathBuf;
 
@@ -25,6 +26,7 @@ use tensor_gossip::store::{Checkpoint, Store, check_export};
 use tensor_kernels::{DeltaSum, DeltaVector, Index, SparseIndex, wire};
 
 pub use members::members;
+pub use two_phase::two_phase;
 
 /// Parquet is left out: its decoder is a library's, which is known to panic and to trust declared lengths.
 const ARRAYS: [&str; 9] = ["npy", "npz", "safetensors", "fbin", "ibin", "u8bin", "fvecs", "ivecs", "bvecs"];

@@ -99,6 +99,7 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
         ("tables", super::tables, tables.map(Vec::from).into()),
         ("blocks", super::blocks, blocks),
         ("changesets", super::changesets, changesets),
+        ("two_phase", super::two_phase, super::two_phase::seeds()),
         ("vectors", super::vectors, vectors),
         ("snapshots", super::snapshots, vec![snapshot, header]),
         ("tickets", super::tickets, vec![ticket.encode()?.into_bytes(), ticket.to_bytes()]),
