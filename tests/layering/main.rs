@@ -177,6 +177,7 @@ fn what_every_node_must_agree_on_knows_no_float_clock_or_map_order() {
         "replicated/entry.rs",
         "replicated/finality.rs",
         "replicated/outcome.rs",
+        "replicated/routing.rs",
         "replicated/sessions.rs",
         "replicated/shard.rs",
         "replicated/tokens.rs",

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::{self, BoxStream, FuturesUnordered, StreamExt};
-use tensor_chain::audit::{AuditError, BlockTree, HeadSignature, TreeHead, Unsigned, VerifierKey};
+use tensor_chain::audit::{AuditError, BlockTree, HeadSignature, Layout, TreeHead, Unsigned, VerifierKey};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{ChainError, NodeId, PublicIdentity, TensorChain};
 use tokio::sync::Mutex;
@@ -158,6 +158,13 @@ impl Auditor {
             )
         });
         Ok(join_all(keys).await)
+    }
+
+    /// Which keys the chain holds; `None` while an empty cluster can still be given shards.
+    #[must_use]
+    pub fn layout(&self) -> Option<Layout> {
+        let shard = self.replica.replicated().settled_shard()?;
+        Layout::shard(shard.number, shard.count)
     }
 
     async fn collect(&self, head: &TreeHead) -> Result<Vec<HeadSignature>, AuditorError> {

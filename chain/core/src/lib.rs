@@ -70,6 +70,7 @@ pub use delta::merge::manager::{
 };
 pub use delta::merge::{MergeRejection, MergeResult, RejectedPair};
 pub use error::{ApplyError, ChainError, CommitError, TransactionFailure, WorkspaceState};
+pub use ledger::read_limits::ReadLimits;
 pub use ledger::store::{StoreOptions, TensorStore};
 pub use model::block::{
     BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, ProposerSignature, RejectedDigest, Stamp, Tip,

@@ -34,7 +34,7 @@ pub enum Statement {
         /// The height of its last write and its value; `None` if it is absent.
         value: Option<(Height, Vec<u8>)>,
     },
-    /// Operations on a key that the block contains. The key may have been written again since.
+    /// Operations on a key that the block contains. The key may have been written again since, even in that block.
     Write {
         /// The key.
         key: String,
@@ -82,12 +82,15 @@ impl BlockProof {
         &self.checkpoint
     }
 
-    /// Checks the proof and the signatures of its checkpoint, and returns what it shows.
+    /// Checks the proof and the signatures of its checkpoint, and returns what it shows. Unless the keys have a
+    /// [layout](TrustedKeys::layout), that holds for their chain only.
     ///
     /// # Errors
-    /// As [`SignedCheckpoint::verify`] and [`check_hashes`](Self::check_hashes).
+    /// The key belongs to another shard. Otherwise as [`SignedCheckpoint::verify`] and [`check_hashes`](Self::check_hashes).
     pub fn verify(&self, trusted: &TrustedKeys) -> Result<Statement, AuditError> {
         self.checkpoint.verify(trusted)?;
+        let (Evidence::Value { key, .. } | Evidence::Write { key, .. }) = &self.evidence;
+        trusted.layout().map_or(Ok(()), |layout| layout.check(key))?;
         self.check_hashes()
     }
 

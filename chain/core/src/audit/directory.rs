@@ -111,8 +111,19 @@ pub fn audit_dir(
 /// # Errors
 /// The directory has no log or no key, or they cannot be read.
 pub fn directory_key(dir: impl AsRef<Path>) -> Result<(Identity, VerifierKey), AuditError> {
+    replica_key(&dir, &dir)
+}
+
+/// As [`directory_key`], for a shard's replica in `dir`, which signs with the key in its node's directory.
+///
+/// # Errors
+/// As [`directory_key`].
+pub fn replica_key(
+    node_dir: impl AsRef<Path>,
+    dir: impl AsRef<Path>,
+) -> Result<(Identity, VerifierKey), AuditError> {
     let (_, params) = open_log(dir.as_ref())?;
-    let file = dir.as_ref().join(IDENTITY_FILE);
+    let file = node_dir.as_ref().join(IDENTITY_FILE);
     if !file.exists() {
         return Err(AuditError::NoKey { file });
     }

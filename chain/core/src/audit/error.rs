@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use super::layout::Layout;
 use crate::error::ChainError;
 use crate::primitives::ids::{ChainId, Height, NodeId};
+use crate::replicated::two_phase::ShardId;
 
 /// Why a proof or a checkpoint cannot be made, read or trusted.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -49,6 +51,16 @@ pub enum AuditError {
         got: ChainId,
         /// The chain of the trusted keys, or of the checkpoint that is compared with.
         expected: ChainId,
+    },
+    /// The chain is a shard that does not hold the key.
+    #[error("key {key:?} belongs to shard {owner}, but this chain is {chain}")]
+    OtherShard {
+        /// The key.
+        key: String,
+        /// The shard that holds it.
+        owner: ShardId,
+        /// What the chain is.
+        chain: Layout,
     },
     /// A signature line names a trusted key, but that key did not sign this checkpoint.
     #[error("the checkpoint has an invalid signature of node {node}")]

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::error::{AuditError, same_chain};
+use super::layout::Layout;
 use super::text::{from_base64, origin, parse_origin, to_base64};
 use crate::primitives::hash::sha256;
 use crate::primitives::identity::PublicIdentity;
@@ -11,6 +12,8 @@ use crate::primitives::ids::{ChainId, NodeId};
 
 /// The signature type of Ed25519 in a signed note.
 const ED25519: u8 = 0x01;
+/// Starts the line that has a key file's version. It is a comment to programs that know only version 1.
+const VERSION_PREFIX: &str = "tensor-chain/keys@";
 
 /// A node's public key for one chain. As text it is `ORIGIN+KEY_ID+BASE64`, which other tools for signed notes read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,12 +82,14 @@ impl FromStr for VerifierKey {
 
 /// The keys that an auditor trusts for one chain, and how many of them must sign a checkpoint.
 ///
-/// As text it is one [`VerifierKey`] per line. Empty lines and lines that start with `#` are ignored.
+/// As text it is one [`VerifierKey`] per line. Version 2 also has a line such as `# tensor-chain/keys@v2 shard 2 of 3`,
+/// with the chain's [`Layout`]. Empty lines and other lines that start with `#` are ignored. Files can be concatenated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustedKeys {
     chain: ChainId,
     keys: Vec<VerifierKey>,
     quorum: usize,
+    layout: Option<Layout>,
 }
 
 impl TrustedKeys {
@@ -98,7 +103,27 @@ impl TrustedKeys {
         keys.iter().try_for_each(|key| same_chain(key.chain, chain))?;
         keys.sort_by_key(VerifierKey::node);
         keys.dedup();
-        Ok(Self { chain, quorum: keys.len() / 2 + 1, keys })
+        Ok(Self { chain, quorum: keys.len() / 2 + 1, keys, layout: None })
+    }
+
+    /// States which keys the chain holds, so that a proof about any other is refused.
+    ///
+    /// # Errors
+    /// Another layout has been stated.
+    pub fn with_layout(self, layout: Layout) -> Result<Self, AuditError> {
+        match self.layout.filter(|&stated| stated != layout) {
+            Some(stated) => {
+                Err(AuditError::format("list of keys", format!("it says both `{stated}` and `{layout}`")))
+            }
+            None => Ok(Self { layout: Some(layout), ..self }),
+        }
+    }
+
+    /// Which keys the chain holds. If that is `None`, as in version 1, a proof holds for this chain only: the chain may
+    /// be a shard, and a key that it lacks may have a value in another.
+    #[must_use]
+    pub const fn layout(&self) -> Option<Layout> {
+        self.layout
     }
 
     /// Requires `quorum` signatures instead of a majority.
@@ -135,13 +160,33 @@ impl FromStr for TrustedKeys {
     type Err = AuditError;
 
     fn from_str(text: &str) -> Result<Self, AuditError> {
-        let mut keys: Vec<VerifierKey> = Vec::new();
+        let (mut keys, mut layouts) = (Vec::new(), Vec::new());
         for (number, line) in (1_u64..).zip(text.lines().map(str::trim)) {
-            if !line.is_empty() && !line.starts_with('#') {
-                let at_line = |error| AuditError::format("list of keys", format!("line {number}: {error}"));
+            let at_line = |error| AuditError::format("list of keys", format!("line {number}: {error}"));
+            if let Some(comment) = line.strip_prefix('#') {
+                let versioned = comment.trim_start().strip_prefix(VERSION_PREFIX);
+                layouts.extend(versioned.map(parse_layout).transpose().map_err(at_line)?);
+            } else if !line.is_empty() {
                 keys.push(line.parse::<VerifierKey>().map_err(at_line)?);
             }
         }
-        Self::new(keys)
+        layouts.into_iter().try_fold(Self::new(keys)?, Self::with_layout)
+    }
+}
+
+impl Layout {
+    /// The line that states this layout in a key file, without its line ending.
+    #[must_use]
+    pub fn key_file_line(self) -> String {
+        format!("# {VERSION_PREFIX}v2 {self}")
+    }
+}
+
+fn parse_layout(versioned: &str) -> Result<Layout, AuditError> {
+    match versioned.split_once(' ').unwrap_or((versioned, "")) {
+        ("v2", layout) => layout.parse(),
+        (version, _) => {
+            Err(AuditError::format("version", format!("{version:?}; this program reads up to v2")))
+        }
     }
 }

@@ -6,7 +6,7 @@
 //! checkpoint extends another. All three are text: write them with `Display` and read them with `FromStr`.
 //!
 //! ```
-//! use tensor_chain::audit::{BlockProof, BlockTree, Statement, TrustedKeys, VerifierKey};
+//! use tensor_chain::audit::{BlockProof, BlockTree, Layout, Statement, TrustedKeys, VerifierKey};
 //! use tensor_chain::{TensorChain, TensorStore};
 //! let chain = TensorChain::new(TensorStore::new(), "node1");
 //! chain.initialize()?;
@@ -16,8 +16,9 @@
 //! let file = tree.prove_value(&chain, "k")?.sign(identity).to_string();
 //! let extension = tree.prove_extension(&chain, old.head().size)?.sign(identity);
 //!
-//! // The auditor has the public key.
+//! // The auditor has the public key, and knows that the chain is no shard.
 //! let trusted = TrustedKeys::new([VerifierKey::new(chain.params()?.chain_id, identity.public())])?;
+//! let trusted = trusted.with_layout(Layout::UNSHARDED)?;
 //! let value = Some((receipt.height, b"value".to_vec()));
 //! assert_eq!(file.parse::<BlockProof>()?.verify(&trusted)?, Statement::Value { key: "k".into(), value });
 //! extension.verify(old.head(), &trusted)?;
@@ -31,6 +32,7 @@ mod consistency;
 mod directory;
 mod error;
 mod keys;
+mod layout;
 mod text;
 mod tree;
 
@@ -38,6 +40,7 @@ pub use block_proof::{BlockProof, Statement};
 pub use block_tree::{BlockTree, Unsigned};
 pub use checkpoint::{HeadSignature, SignedCheckpoint, TreeHead};
 pub use consistency::ConsistencyProof;
-pub use directory::{DirAudit, Signer, audit_dir, directory_key};
+pub use directory::{DirAudit, Signer, audit_dir, directory_key, replica_key};
 pub use error::AuditError;
 pub use keys::{TrustedKeys, VerifierKey};
+pub use layout::Layout;

@@ -2,6 +2,7 @@
 
 mod background_worker;
 pub(crate) mod group_commit;
+pub(crate) mod read_limits;
 pub(crate) mod recovery;
 pub(crate) mod store;
 

@@ -12,6 +12,7 @@ use crate::apply::active_codebook::{self, ActiveCodebook, CODEBOOK_KEY};
 use crate::chain::TensorChain;
 use crate::codebook::GlobalCodebook;
 use crate::error::ChainError;
+use crate::ledger::read_limits;
 use crate::model::block::Block;
 use crate::primitives::ids::Height;
 
@@ -98,6 +99,7 @@ impl TensorChain {
         for height in (start.0..=end.0).map(Height) {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
             if let Some((book, code)) = code(&block)? {
+                read_limits::charge(|| size_of::<BlockDrift>())?;
                 let error = book.error(code, &block.header.delta);
                 blocks.extend(error.map(|error| BlockDrift { height, error }));
             }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::chain::TensorChain;
 use crate::error::ChainError;
-use crate::ledger::Ledger;
+use crate::ledger::{Ledger, read_limits};
 use crate::model::operation::Transaction;
 use crate::primitives::ids::Height;
 use crate::storage::tables::{history, state};
@@ -63,6 +63,7 @@ impl<'l> Listing<'l> {
     fn page(&self, after: Option<&str>, limit: usize, step: Method<'l>) -> Result<Vec<String>, ChainError> {
         let (mut page, mut after) = (Vec::new(), after.map(str::to_owned));
         while page.len() < limit {
+            read_limits::check()?;
             let Step { keys, end } = step(self, after.as_deref(), limit)?;
             page.extend(keys);
             after = end;
@@ -106,6 +107,7 @@ impl<'l> Listing<'l> {
         let store = self.ledger.store();
         let mut existing = Vec::new();
         for key in keys {
+            read_limits::check()?;
             // In this order: if the key has not been written since, the first lookup saw the state at the height.
             let exists_now = store.state()?.has(&key)?;
             let existed = if history::last_write(store.index(), &key)? <= Some(self.height) {

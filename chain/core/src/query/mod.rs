@@ -18,7 +18,7 @@ use tensor_kernels::DeltaVector;
 
 use crate::chain::TensorChain;
 use crate::error::ChainError;
-use crate::ledger::Ledger;
+use crate::ledger::{Ledger, read_limits};
 use crate::model::block::Block;
 use crate::model::operation::Transaction;
 use crate::primitives::encoding::Decode;
@@ -37,6 +37,7 @@ impl TensorChain {
     /// # Errors
     /// The chain is not initialized, or storage cannot be read.
     pub fn get_block(&self, height: Height) -> Result<Option<Block>, ChainError> {
+        read_limits::check()?;
         let ledger = self.ledger()?;
         if height > ledger.tip().height {
             return Ok(None);

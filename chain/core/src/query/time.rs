@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use super::MAX_HISTORY_PER_CALL;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
+use crate::ledger::read_limits;
 use crate::model::addition::Addition;
 use crate::model::block::Block;
 use crate::model::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
@@ -97,6 +98,7 @@ impl TensorChain {
 
     /// A block that the index is known to have.
     fn stored_block(&self, height: Height) -> Result<Block, ChainError> {
+        read_limits::check()?;
         Ok(self.ledger()?.store().block(height)?.ok_or(StoreError::Misplaced { height })?)
     }
 }

@@ -16,6 +16,7 @@ use super::sessions::{self, FIRST_OFFSET_ID};
 use super::two_phase::{MAX_SHARDS, ShardId};
 use crate::error::ChainError;
 use crate::primitives::encoding::{DecodeError, Reader, Writer};
+use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, Space};
 
@@ -77,6 +78,17 @@ impl ReplicatedChain {
     #[must_use]
     pub fn shard(&self) -> Option<ShardInfo> {
         self.control().sharding.info
+    }
+
+    /// The number of this chain and the number of shards, which is 1 in an unsharded cluster. `None` while that may
+    /// still change: until a chain's first write it can become a shard, and a snapshot's blocks arrive before its rows.
+    #[must_use]
+    pub fn settled_shard(&self) -> Option<ShardInfo> {
+        self.shard().or_else(|| {
+            let has_writes = self.has_begun() && self.shard_status().height > Height::GENESIS;
+            // Read again: the rest of a snapshot may have been installed meanwhile.
+            self.shard().or(has_writes.then_some(ShardInfo { number: 0, count: 1 }))
+        })
     }
 
     /// The epoch and the bytes of the shard map. Only shard 0 has one.

@@ -48,6 +48,12 @@ impl Label {
         }
     }
 
+    /// The bytes of a copy of its keys, or of the JSON for them if that is longer.
+    pub(super) fn result_bytes(&self) -> usize {
+        let escaped = |key: &str| key.bytes().filter(u8::is_ascii_control).count() * r"u0000".len();
+        self.keys().iter().map(|key| size_of::<String>() + key.len() + escaped(key)).sum()
+    }
+
     pub(super) fn encode(&self, writer: &mut Writer) {
         self.height().encode(writer);
         match self {

@@ -20,8 +20,8 @@ use self::label::{Kind, Label};
 use self::part::{Filter, Part, Span};
 use self::rank::{Query, Values};
 use crate::error::ChainError;
-use crate::ledger::Ledger;
 use crate::ledger::store::TensorStore;
+use crate::ledger::{Ledger, read_limits};
 use crate::primitives::ids::Height;
 use crate::primitives::kernels::kernel_span;
 use crate::storage::error::StoreError;
@@ -38,6 +38,8 @@ const SEAL_BYTES: usize = 64 << 20;
 const FIRST_SEAL_BYTES: usize = 1 << 20;
 /// What reading a block costs besides its changesets, in bytes.
 const BLOCK_BYTES: usize = 2 << 10;
+/// Components that a search copies to rank them, unless its k needs more. Ties can make every row a candidate.
+const RANKED_AT_ONCE: usize = 1 << 20;
 
 /// The indexes of one chain. Creating it reads nothing.
 #[derive(Debug)]
@@ -84,16 +86,21 @@ impl VectorIndex {
         }
         let parts = self.tracks[kind as usize].up_to(ledger, *filter.heights.end())?;
         let _span = kernel_span("search", parts.iter().map(|part| part.labels.len()).sum());
-        let at_once = (BATCH_WEIGHT / query.vector.len()).max(query.k.saturating_mul(2));
+        let at_once = (RANKED_AT_ONCE / query.vector.len()).max(query.k.saturating_mul(2));
         let mut found = Vec::new();
         for part in parts.iter() {
-            let rows = part.candidates(query, filter)?.into_iter();
-            found.extend(rows.filter_map(|row| Some((&part.labels[row], part.values(row)?))));
-            if found.len() > at_once {
-                found = rank(query, &mut found)?.into_iter().map(|(at, _)| found[at]).collect();
+            read_limits::check()?;
+            for row in part.candidates(query, filter)? {
+                found.extend(part.values(row).map(|values| (&part.labels[row], values)));
+                if found.len() > at_once {
+                    read_limits::check()?;
+                    found = rank(query, &mut found)?.into_iter().map(|(at, _)| found[at]).collect();
+                }
             }
         }
-        Ok(rank(query, &mut found)?.into_iter().map(|(at, score)| (found[at].0.clone(), score)).collect())
+        let ranked = rank(query, &mut found)?;
+        read_limits::charge(|| ranked.iter().map(|&(at, _)| found[at].0.result_bytes()).sum())?;
+        Ok(ranked.into_iter().map(|(at, score)| (found[at].0.clone(), score)).collect())
     }
 }
 

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tensor_chain::audit::{
-    AuditError, BlockProof, BlockTree, ConsistencyProof, DirAudit, SignedCheckpoint, Statement, TrustedKeys,
-    VerifierKey, audit_dir,
+    AuditError, BlockProof, BlockTree, ConsistencyProof, DirAudit, Layout, SignedCheckpoint, Statement,
+    TrustedKeys, VerifierKey, audit_dir,
 };
 use tensor_chain::{
     Block, ChainConfig, ChainId, Changeset, Height, Identity, TensorChain, TensorStore, VerifyDepth, merkle,
@@ -224,4 +224,50 @@ fn proofs_of_version_1_verify_and_a_later_version_is_named() {
     assert!(later.unwrap_err().to_string().contains("version 2"));
     let later = read("extension.proof").replace("@v1", "@v2").parse::<ConsistencyProof>();
     assert!(later.unwrap_err().to_string().contains("@v1"));
+}
+
+#[test]
+fn with_a_layout_only_the_owner_of_a_key_proves_anything_about_it() {
+    let (chain, mut tree) = (history(1, &["a"]), BlockTree::new());
+    let mut proofs = vec![("k", tree.prove_write(&chain, "k", Height(1)).unwrap().sign(&identity(1)))];
+    for key in
+        ["k", "alice", "x{k}", tensor_chain::CODEBOOK_KEY, tensor_chain::contract::CONTRACT_KEY, "_import:0"]
+    {
+        proofs.push((key, tree.prove_value(&chain, key).unwrap().sign(&identity(1))));
+    }
+    for (key, proof) in proofs {
+        for count in [1, 2, 3, 64] {
+            let proves = |&number: &u16| {
+                let layout = Layout::shard(number, count).unwrap();
+                proof.verify(&trusting(&[1]).with_layout(layout).unwrap()).is_ok()
+            };
+            let owners: Vec<_> = (0..count).filter(proves).collect();
+            assert_eq!(owners, [tensor_chain::replicated::shard_of(key, count)], "{key}");
+        }
+    }
+}
+
+/// The file is never regenerated.
+#[test]
+fn key_files_of_version_2_are_read_and_doubtful_ones_refused() {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures");
+    let read = |name: &str| std::fs::read_to_string(fixtures.join(name)).unwrap();
+    let (old, new) = (read("proofs-v1/keys.txt"), read("keys-v2/unsharded.txt"));
+    let layout = |text: &str| text.parse::<TrustedKeys>().map(|trusted| trusted.layout());
+    assert_eq!(layout(&old).unwrap(), None);
+    for text in [new.clone(), new.replace('\n', "\r\n"), format!("{old}{new}{new}")] {
+        assert_eq!(layout(&text).unwrap(), Some(Layout::UNSHARDED));
+    }
+    read("proofs-v1/absence.tlog-proof")
+        .parse::<BlockProof>()
+        .unwrap()
+        .verify(&new.parse().unwrap())
+        .unwrap();
+    let shard = read("keys-v2/shard.txt");
+    assert_eq!(layout(&shard).unwrap(), Layout::shard(2, 3));
+    assert!(layout(&format!("{shard}{new}")).unwrap_err().to_string().contains("says both"));
+    assert!(layout(&new.replace("@v2", "@v3")).unwrap_err().to_string().contains("v3"));
+    for wrong in ["shard 3 of 3", "shard 0 of 1", "shard 0 of 65", "shard 02 of 3", "shard", ""] {
+        assert!(layout(&new.replace("unsharded", wrong)).is_err(), "{wrong}");
+    }
 }

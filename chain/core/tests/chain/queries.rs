@@ -187,3 +187,24 @@ proptest! {
         prop_assert!(matches!(chain.get_at("key0", above), Err(ChainError::BlockNotFound(_))));
     }
 }
+
+#[test]
+fn queries_within_cancelled_limits_stop_and_later_ones_do_not() {
+    let chain = crate::common::chain();
+    chain.put("k", "v").unwrap();
+    let queries = || {
+        let similar = chain.similar(&tensor_kernels::SparseVec::zero(128), 1).is_ok();
+        let drift = chain.drift(Height(0), Height(1)).is_ok();
+        [
+            similar,
+            drift,
+            chain.list_at("", None, 9, Height(0)).is_ok(),
+            chain.history_page("k", Height(0)).is_ok(),
+        ]
+    };
+    let limits = tensor_chain::ReadLimits::new(usize::MAX);
+    assert_eq!(limits.run(queries), [true; 4]);
+    limits.cancel();
+    assert_eq!(limits.run(queries), [false; 4]);
+    assert_eq!(queries(), [true; 4]);
+}

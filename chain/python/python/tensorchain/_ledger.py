@@ -205,6 +205,10 @@ class Ledger:
         """Returns the keys that sign proofs: the directory's, or one for each voter."""
         return self._store.public_keys()
 
+    def key_file(self) -> str:
+        """Returns the same keys as `tensorchain keys` does: with a line that says which shard they sign, if any."""
+        return self._store.key_file()
+
     def close(self) -> None:
         """Releases the directory or the connections. This also happens on garbage collection and at exit."""
         self._close()
@@ -257,13 +261,14 @@ def verify_proof(proof: str, key: str, trust: str | Iterable[str]) -> Proven:
     """Checks a proof from `Ledger.prove` offline, and returns what it shows about `key`.
 
     `trust` holds the public keys, as a list or one per line. A majority of them must have signed.
+    Prefer `Ledger.key_file`: with bare keys the result holds for that chain only, which may be the wrong shard.
 
     Raises:
         ValueError: The proof is altered, is about another key, or lacks the signatures.
 
     >>> ledger = Ledger(None)
     >>> _ = ledger.put("balance", "70")
-    >>> verify_proof(ledger.prove("balance"), "balance", trust=ledger.public_keys())
+    >>> verify_proof(ledger.prove("balance"), "balance", trust=ledger.key_file())
     Proven(value=b'70', height=1)
     """
     return Proven(*_native.verify_proof(proof, key, trust if isinstance(trust, str) else "\n".join(trust)))

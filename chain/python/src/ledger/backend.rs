@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use pyo3::prelude::*;
+use tensor_chain::audit::Layout;
 use tensor_client::wire::{OperationName, WriteBatch};
 use tensor_kernels::Metric;
 
@@ -44,6 +45,7 @@ pub(super) trait Backend: Send + Sync {
     /// One page of a key's history, and the height at which the next begins.
     fn history(&self, key: &str, from: u64) -> PyResult<(Vec<Change>, Option<u64>)>;
     fn prove(&self, key: &str) -> PyResult<String>;
-    fn public_keys(&self) -> PyResult<Vec<String>>;
+    /// The keys, and the chain's layout, if that is known.
+    fn public_keys(&self) -> PyResult<(Vec<String>, Option<Layout>)>;
     fn close(self: Arc<Self>) -> PyResult<()>;
 }

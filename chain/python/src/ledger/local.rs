@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
-use tensor_chain::audit::{BlockTree, VerifierKey};
+use tensor_chain::audit::{BlockTree, Layout, VerifierKey};
 use tensor_chain::{ChainConfig, DeltaQuery, Height, NearestQuery, Parameters, TensorChain, TensorStore};
 use tensor_client::wire::{OperationName, Refused, WriteBatch};
 use tensor_kernels::{Kernels, Metric};
@@ -138,10 +138,10 @@ impl Backend for Local {
         Ok(proof.sign(identity).to_string())
     }
 
-    fn public_keys(&self) -> PyResult<Vec<String>> {
+    fn public_keys(&self) -> PyResult<(Vec<String>, Option<Layout>)> {
         let chain_id = self.chain.params().map_err(of_chain)?.chain_id;
         let identity = self.chain.store().identity().map_err(of_chain)?;
-        Ok(vec![VerifierKey::new(chain_id, identity.public()).to_string()])
+        Ok((vec![VerifierKey::new(chain_id, identity.public()).to_string()], Some(Layout::UNSHARDED)))
     }
 
     fn close(self: Arc<Self>) -> PyResult<()> {

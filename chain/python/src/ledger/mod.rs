@@ -13,7 +13,7 @@ use std::time::Duration;
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
-use tensor_chain::audit::{BlockProof, Statement, TrustedKeys};
+use tensor_chain::audit::{BlockProof, Layout, Statement, TrustedKeys};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_client::text::Data;
 use tensor_client::wire::{Vector, WriteBatch, WriteOperation, parse_vector};
@@ -206,7 +206,12 @@ impl Store {
     }
 
     fn public_keys(&self, py: Python<'_>) -> PyResult<Vec<String>> {
-        self.call(py, |backend| backend.public_keys())
+        Ok(self.call(py, |backend| backend.public_keys())?.0)
+    }
+
+    fn key_file(&self, py: Python<'_>) -> PyResult<String> {
+        let (keys, layout) = self.call(py, |backend| backend.public_keys())?;
+        Ok(layout.map(Layout::key_file_line).into_iter().chain(keys).map(|line| line + "\n").collect())
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use pyo3::exceptions::{PyConnectionError, PyOSError};
 use pyo3::prelude::*;
+use tensor_chain::audit::Layout;
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
 use tensor_client::wire::{DeltaQuery, InShard, NearestQuery, TimedChange, Tx, TxCommit, WriteBatch};
@@ -141,11 +142,16 @@ impl Backend for Remote {
         Ok(self.wait(self.client().prove_value(key))?.to_string())
     }
 
-    fn public_keys(&self) -> PyResult<Vec<String>> {
+    fn public_keys(&self) -> PyResult<(Vec<String>, Option<Layout>)> {
         // A shorter list would lower the majority that a proof needs.
         let missing = |node| PyConnectionError::new_err(format!("voter {node} did not respond with its key"));
-        let voters = self.wait(self.client().voter_keys())?.keys.into_iter();
-        voters.map(|voter| voter.key.ok_or_else(|| missing(voter.node))).collect()
+        let voters = self.wait(self.client().voter_keys())?;
+        let keys = voters.keys.into_iter().map(|voter| voter.key.ok_or_else(|| missing(voter.node)));
+        let layout = voters.layout.map(|layout| layout.parse::<Layout>()).transpose();
+        Ok((
+            keys.collect::<PyResult<_>>()?,
+            layout.map_err(|error| PyConnectionError::new_err(error.to_string()))?,
+        ))
     }
 
     fn close(self: Arc<Self>) -> PyResult<()> {

@@ -5,36 +5,12 @@ mod shard_map;
 use tensor_chain::ChainId;
 use tensor_chain::hash::sha256;
 pub use tensor_chain::replicated::two_phase::{MAX_SHARDS, ShardId};
+pub use tensor_chain::replicated::{shard_of, tag_of};
 
 pub use self::shard_map::{MAX_VOTERS, MapError, ShardMap};
 
 /// The shard that holds the map, the tokens and the list of nodes. Every node is a member of it.
 pub const ROOT: ShardId = 0;
-
-/// Returns the part of a key that decides its shard: the text between the first `{` and the next `}`, or the
-/// whole key if there is no such text.
-///
-/// ```
-/// use tensor_shards::map::tag_of;
-/// assert_eq!(tag_of("user:{42}:name"), "42");
-/// assert_eq!(tag_of("user:42"), "user:42");
-/// ```
-#[must_use]
-pub fn tag_of(key: &str) -> &str {
-    let tag = key.split_once('{').and_then(|(_, rest)| rest.split_once('}')).map(|(tag, _)| tag);
-    tag.filter(|tag| !tag.is_empty()).unwrap_or(key)
-}
-
-/// Returns the shard of a key among `count` shards: the first eight bytes of the SHA-256 of [its tag](tag_of),
-/// as a big-endian number, modulo `count`.
-#[must_use]
-pub fn shard_of(key: &str, count: ShardId) -> ShardId {
-    if count <= 1 {
-        return ROOT;
-    }
-    let [a, b, c, d, e, f, g, h, ..] = sha256(&[tag_of(key).as_bytes()]);
-    (u64::from_be_bytes([a, b, c, d, e, f, g, h]) % u64::from(count)) as ShardId // below `count`
-}
 
 /// Returns the id of a shard's chain. Each has its own, so a signature for one shard is void in the others.
 #[must_use]

@@ -10,6 +10,7 @@ use crate::apply::active_codebook::CODEBOOK_KEY;
 use crate::chain::TensorChain;
 use crate::codebook::by_prefix::PrefixCodebooks;
 use crate::error::ChainError;
+use crate::ledger::read_limits;
 use crate::model::block::Block;
 use crate::model::operation::IMPORT_KEY_PREFIX;
 use crate::primitives::ids::Height;
@@ -41,7 +42,7 @@ impl TensorChain {
     /// # Errors
     /// The chain has no codebook, or storage cannot be read.
     pub fn local_codebook(&self, prefix: &str) -> Result<LocalReport, Error> {
-        self.with_local_codebooks(|locals| locals.report(prefix))
+        read_limits::unlimited(|| self.with_local_codebooks(|locals| locals.report(prefix)))
     }
 
     fn with_local_codebooks<T>(&self, read: impl FnOnce(&PrefixCodebooks) -> T) -> Result<T, Error> {

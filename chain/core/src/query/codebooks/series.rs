@@ -5,6 +5,7 @@ use super::{Error, Errors, Scanned, Scope};
 use crate::chain::TensorChain;
 use crate::codebook::GlobalCodebook;
 use crate::codebook::fit::Quantizer;
+use crate::ledger::read_limits;
 use crate::primitives::ids::Height;
 
 /// Maximum points of a [`DriftSeries`].
@@ -85,6 +86,8 @@ impl TensorChain {
         self.scan(&scanned, |height, vectors| {
             let errors = quantizer.fit(vectors)?.into_iter().map(|fit| Errors::one(fit.error));
             let errors = errors.fold(Errors::default(), Errors::merge);
+            // With its mean and the two prefix sums of that.
+            read_limits::charge(|| size_of::<DriftPoint>() + 3 * size_of::<f64>())?;
             blocks.push(DriftPoint { from: height, to: height, errors });
             Ok(())
         })?;

@@ -244,3 +244,19 @@ fn ended_transactions_are_listed_in_pages_and_a_forgotten_one_cannot_run_again()
     assert_eq!(shard.prepare(&tx(2), writes("k", "twice")), aborted(AbortCause::TooOld));
     assert_eq!(shard.prepare(&tx(5), writes("k", "next")), YES);
 }
+
+#[test]
+fn a_prepared_write_is_in_no_proof_until_it_commits() {
+    let (shard, tx) = (Shard::new(1), Tx::new(TxId([1; 16]), [0, 1], 1));
+    let prepared = shard.prepare(&tx, Part::Write(Changeset::single(put("k", "v")).unwrap()));
+    assert!(matches!(prepared, StepOutcome::Prepared { .. }));
+    let chain = shard.node.chain();
+    let proven = || {
+        let proof = chain.prove("k").unwrap();
+        let has_value = proof.verify(&proof.header().hash(), "k").unwrap().is_some();
+        (has_value, tensor_chain::audit::BlockTree::new().prove_write(chain, "k", chain.height()).is_ok())
+    };
+    assert_eq!(proven(), (false, false));
+    shard.end(&tx, Decision::Commit { votes: [0, 1].into() });
+    assert_eq!(proven(), (true, true));
+}
