@@ -30,6 +30,16 @@ groups:
         annotations:
           summary: "shard {{ $labels.shard }} on {{ $labels.instance }} has {{ $value }} entries to apply"
           description: "Check the node's disk and CPU."
+      - alert: TensorchainShardFinalityStalls
+        # 1000 is the default of checkpoint_every; change both together.
+        expr: >-
+          tensorchain_shard_height{shard!="0"} - tensorchain_shard_finalized_height >= 1000
+          and changes(tensorchain_shard_finalized_height[5m]) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "no quorum has signed the last {{ $value }} blocks of shard {{ $labels.shard }}"
+          description: "A majority of its voters must run, with the same checkpoint_every."
       - alert: TensorchainTransactionStuck
         expr: tensorchain_transaction_oldest_prepared_seconds > 30
         for: 1m

@@ -108,6 +108,14 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has written no snapshot for {{ $value }} entries" }
+      - alert: TensorchainFinalityStalls
+        # 1000 is the default of checkpoint_every; change both together.
+        expr: >-
+          tensorchain_chain_height - tensorchain_chain_finalized_height >= 1000
+          and changes(tensorchain_chain_finalized_height[5m]) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "no quorum has signed the last {{ $value }} blocks of {{ $labels.instance }}" }
       - alert: TensorchainWritesWait
         expr: tensorchain_write_queue_ratio > 0.5
         for: 1m
@@ -117,6 +125,10 @@ groups:
         expr: increase(tensorchain_http_connections_refused_total[5m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} refuses connections: too many are open" }
+      - alert: TensorchainCertificateExpires
+        expr: (tensorchain_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 14
+        labels: { severity: warning }
+        annotations: { summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanize }} days" }
       - alert: TensorchainServerErrors
         expr: >-
           sum by (instance) (rate(tensorchain_http_requests_total{status=~"5.."}[5m]))

@@ -65,6 +65,18 @@ pub fn open(config: &Config) -> Result<TensorChain, Failure> {
 /// As [`open`]; exit 2 if the directory has several shards and none is chosen.
 pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
     let dir = &config.data_dir;
+    require_one_chain(config)?;
+    if !holds_chain(dir) || !is_read_only(dir) {
+        return open(config);
+    }
+    notice::detail(config, format_args!("{} is read-only: building an index in memory", dir.display()));
+    let kernels = device::open(config)?;
+    chain_in(TensorStore::open_read_only(dir)?, kernels, None)
+}
+
+/// Refuses a directory with several shards unless one is chosen.
+pub(crate) fn require_one_chain(config: &Config) -> Result<(), Failure> {
+    let dir = &config.data_dir;
     if config.client.shard.is_none() && dir.join(SHARDS_DIR).is_dir() && holds_chain(dir) {
         let message = format!(
             "{} belongs to a sharded cluster: choose one shard with --shard, or use --endpoint for all",
@@ -72,12 +84,13 @@ pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
         );
         return Err(Failure::new(Exit::Usage, message));
     }
-    if !holds_chain(dir) || !is_read_only(dir) {
-        return open(config);
-    }
-    notice::detail(config, format_args!("{} is read-only: building an index in memory", dir.display()));
-    let kernels = device::open(config)?;
-    chain_in(TensorStore::open_read_only(dir)?, kernels, None)
+    Ok(())
+}
+
+/// The directory that the user named. `--shard` makes the data directory that of a replica, two levels below.
+pub(crate) fn node_dir(config: &Config) -> &Path {
+    let levels = if config.client.shard.is_some_and(|shard| shard > 0) { 2 } else { 0 };
+    config.data_dir.ancestors().nth(levels).unwrap_or(&config.data_dir)
 }
 
 /// Closes a chain cleanly, so that the next open also detects damage to the last block.

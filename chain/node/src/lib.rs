@@ -28,6 +28,7 @@ mod notice;
 pub mod output;
 pub mod progress;
 mod script;
+mod shard_count;
 mod shard_exports;
 mod shard_files;
 mod token_store;

@@ -4,9 +4,14 @@
 //! trace level logs the duration of each.
 
 use std::fmt::{self, Debug};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::os::fd::{AsFd, OwnedFd};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
+use std::thread::JoinHandle;
 
+use nix::unistd::dup2_stderr;
 use serde_json::{Map, Value};
 use tensor_chain::NodeId;
 use tensor_cluster::{LIBRARY_NOISE, LIBRARY_TARGET};
@@ -25,6 +30,8 @@ use crate::config::{Config, LogFormat};
 /// The node that this process runs, and its term: a line of another library would not name them.
 static NODE: OnceLock<NodeId> = OnceLock::new();
 static TERM: AtomicU64 = AtomicU64::new(0);
+/// Whether the JSON log has been started.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
 
 /// Starts logging at the level that `-v` and `-q` ask for: warnings by default.
 pub fn start(config: &Config) {
@@ -46,16 +53,54 @@ pub fn start(config: &Config) {
     let builder = tracing_subscriber::fmt()
         .with_max_level(level)
         .with_span_events(spans)
-        .with_writer(std::io::stderr)
+        .with_writer(io::stderr)
         // It would say on stderr that stderr takes nothing, and panic.
         .log_internal_errors(false)
         .with_target(false);
     match config.log_format {
         LogFormat::Text => builder.with_ansi(false).finish().with(targets).init(),
         LogFormat::Json => {
+            // A descriptor of its own, which `capture_stderr` leaves alone.
+            let Ok(stderr) = io::stderr().as_fd().try_clone_to_owned() else { return };
+            let builder = builder.with_writer(Mutex::new(File::from(stderr)));
             builder.event_format(JsonLines).finish().with(targets).init();
+            IS_JSON.store(true, Ordering::Relaxed);
             // Else a panic would be text among the lines.
             std::panic::set_hook(Box::new(|panic| tracing::error!(%panic, "a thread panicked")));
+        }
+    }
+}
+
+/// While this exists, whatever a library prints to stderr becomes an event of the JSON log.
+///
+/// It is not kept for a node's whole life, because the last words of a process that aborts would be lost in the pipe.
+pub(crate) struct Capture {
+    stderr: OwnedFd,
+    reader: Option<JoinHandle<()>>,
+}
+
+/// Starts a [`Capture`] if the log is JSON.
+pub(crate) fn capture_stderr() -> Option<Capture> {
+    let start = || -> io::Result<Capture> {
+        let (stderr, (printed, pipe)) = (io::stderr().as_fd().try_clone_to_owned()?, io::pipe()?);
+        let relay = move || {
+            for line in BufReader::new(printed).split(b'\n').map_while(Result::ok) {
+                tracing::warn!(target: "stderr", "{}", String::from_utf8_lossy(&line));
+            }
+        };
+        let reader = std::thread::Builder::new().name("stderr".to_owned()).spawn(relay)?;
+        dup2_stderr(pipe)?;
+        Ok(Capture { stderr, reader: Some(reader) })
+    };
+    let started = IS_JSON.load(Ordering::Relaxed).then(start)?;
+    started.inspect_err(|error| tracing::warn!(%error, "libraries may print plain lines into this log")).ok()
+}
+
+impl Drop for Capture {
+    fn drop(&mut self) {
+        // This closes the pipe, so the reader ends after its last line.
+        if let (Ok(()), Some(reader)) = (dup2_stderr(&self.stderr), self.reader.take()) {
+            let _ = reader.join();
         }
     }
 }

@@ -4,24 +4,25 @@ use std::fmt;
 
 use serde::Serialize;
 use tensor_chain::TensorChain;
-use tensor_chain::audit::{AuditError, BlockTree, SignedCheckpoint, Unsigned, directory_key};
+use tensor_chain::audit::{AuditError, BlockTree, Layout, SignedCheckpoint, Unsigned, replica_key};
 use tensor_client::{Client, ClientError, wire};
 
 use super::source::{self, Source};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
+use crate::{chain_dir, notice, output, shard_count};
 
 #[derive(Serialize)]
 #[serde(transparent)]
-struct KeyList(wire::SignerKeys);
+struct KeyList {
+    list: wire::SignerKeys,
+    #[serde(skip)]
+    file: String,
+}
 
 impl fmt::Display for KeyList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.keys.iter().try_for_each(|signer| match &signer.key {
-            Some(key) => writeln!(f, "# node {}\n{}", signer.node.escape_debug(), key.escape_debug()),
-            None => writeln!(f, "# node {} did not respond", signer.node.escape_debug()),
-        })
+        f.write_str(&self.file)
     }
 }
 
@@ -29,12 +30,18 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
     let list = match source::cluster(config)? {
         Some(node) => node.wait(node.client().voter_keys())?,
         None => {
-            let (_, key) = directory_key(&config.data_dir)?;
-            wire::SignerKeys::new(&[(key.node(), Some(key))])
+            chain_dir::require_one_chain(config)?;
+            let (_, key) = replica_key(chain_dir::node_dir(config), &config.data_dir)?;
+            wire::SignerKeys::new(&[(key.node(), Some(key))]).with_layout(layout(config))
         }
     };
+    if list.layout.is_none() {
+        let why = "the node has not said whether its cluster has shards, so these keys prove an absence for this \
+                   chain only; get them again once it runs this version and the cluster has a write";
+        notice::info(config, format_args!("{why}"));
+    }
     let (voters, missing) = (list.keys.len(), list.keys.iter().filter(|signer| signer.key.is_none()).count());
-    output::answer(config.output, &KeyList(list))?;
+    output::answer(config.output, &KeyList { file: list.key_file()?, list })?;
     if missing > 0 {
         let message = format!(
             "{missing} of {voters} voters did not send their key; add it with `tensorchain keys --data-dir` on that node"
@@ -42,6 +49,11 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Degraded, message));
     }
     Ok(())
+}
+
+/// The layout of the chain in the data directory, if that is known.
+pub(super) fn layout(config: &Config) -> Option<Layout> {
+    shard_count::layout(chain_dir::node_dir(config), config.client.shard.unwrap_or(0))
 }
 
 pub(super) fn checkpoint(config: &Config) -> Result<(), Failure> {
@@ -58,7 +70,7 @@ pub(super) fn signed<T>(
     let source = Source::open(config)?;
     let signed = match &source {
         // Not the store's key: a store that is opened without one makes up a key that nobody trusts.
-        Source::Dir(chain) => directory_key(&config.data_dir)
+        Source::Dir(chain) => replica_key(chain_dir::node_dir(config), &config.data_dir)
             .and_then(|(identity, _)| Ok(Ok(from_dir(&mut BlockTree::new(), chain)?.sign(&identity)))),
         Source::Cluster(node) => Ok(node.wait(from_cluster(node.client()))),
     };

@@ -13,11 +13,10 @@ use tokio::time::timeout;
 use super::join;
 use super::relocation::{self, RelocationArgs};
 use crate::config::{ApiArgs, ApiSettings, Config, NodeConfig};
-use crate::device;
 use crate::exit::{Exit, Failure};
 use crate::http::{Security, Tls};
 use crate::node::{Node, NodeOptions, service_manager};
-use crate::output;
+use crate::{device, logging, output};
 
 /// How long a node may take to stop.
 const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(20);
@@ -118,8 +117,10 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     let join = join::ticket(args.node.join.as_deref(), args.join_file.as_deref())?;
     let (args, moved) = (args.node, args.relocation);
     let security = security(&config.api)?;
+    // Graphics drivers print to stderr while they load.
+    let capture = logging::capture_stderr();
     let kernels = device::open(config)?;
-    let measuring = device::measure_in_background(&kernels);
+    let measuring = device::measure_and_then(&kernels, move || drop(capture));
     let NodeConfig {
         listen_peer,
         listen_http,
@@ -179,9 +180,10 @@ fn network_threads() -> usize {
 }
 
 /// Threads for disk access and queries. Tokio starts another whenever none is idle, and under steady load none stays idle
-/// long enough to end, so without a limit a busy machine collects hundreds. Long searches take at most 18 of them.
+/// long enough to end, so without a limit a busy machine collects hundreds. The API's limits keep its
+/// requests to 75 of them, so that Raft always finds one.
 fn blocking_threads() -> usize {
-    32 + 4 * network_threads()
+    96 + 4 * network_threads()
 }
 
 async fn serve(

@@ -106,7 +106,7 @@ pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), F
         C::Info => !on_cluster,
         C::Tx(args) => on_cluster && !args.is_list(),
         C::Put(_) | C::Delete(_) | C::Cas(_) | C::Add(_) | C::Codebook(_) => on_cluster,
-        C::Prove(_) | C::Keys | C::Checkpoint => on_cluster,
+        C::Prove(_) | C::Keys | C::Checkpoint => true,
         _ => false,
     };
     if !applies {

@@ -29,12 +29,13 @@ impl TrustArgs {
         if self.trust.is_empty() {
             return Ok(None);
         }
-        let mut keys = Vec::new();
-        for source in &self.trust {
-            keys.extend_from_slice(read_keys(source)?.keys());
-        }
+        let files = self.trust.iter().map(|source| read_keys(source)).collect::<Result<Vec<_>, _>>()?;
         let usage = |flag: &str, error: AuditError| Failure::new(Exit::Usage, format!("{flag}: {error}"));
-        let trusted = TrustedKeys::new(keys).map_err(|error| usage("--trust", error))?;
+        let trusted = TrustedKeys::new(files.iter().flat_map(TrustedKeys::keys).copied())
+            .and_then(|all| {
+                files.iter().filter_map(TrustedKeys::layout).try_fold(all, TrustedKeys::with_layout)
+            })
+            .map_err(|error| usage("--trust", error))?;
         let quorum = self.quorum.unwrap_or(trusted.quorum());
         trusted.with_quorum(quorum).map(Some).map_err(|error| usage("--quorum", error))
     }
@@ -47,7 +48,7 @@ fn read_keys(source: &Path) -> Result<TrustedKeys, Failure> {
     };
     // As `keys --output json` prints them.
     let text = match serde_json::from_str::<wire::SignerKeys>(&text) {
-        Ok(list) => list.keys.into_iter().filter_map(|signer| signer.key).collect::<Vec<_>>().join("\n"),
+        Ok(list) => list.key_file().map_err(|error| in_file(Exit::Usage, source, error))?,
         Err(_) => text,
     };
     text.parse::<TrustedKeys>().map_err(|error| in_file(Exit::Usage, source, error))

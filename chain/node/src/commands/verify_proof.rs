@@ -7,9 +7,10 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::audit::{BlockProof, ConsistencyProof, SignedCheckpoint, Statement, TreeHead, TrustedKeys};
 use tensor_chain::encoding::Decode;
-use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, Transaction};
+use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, MAX_EMBED_DIM, Transaction};
 use tensor_client::text::{Data, unhex};
 use tensor_client::wire::{self, OperationName};
+use tensor_kernels::DeltaVector;
 
 use super::trust::{TrustArgs, in_file, read_checkpoint, read_document};
 use crate::config::Config;
@@ -38,6 +39,11 @@ pub struct VerifyProofArgs {
 struct Proven {
     /// Whether the result rests on a trusted key or hash, and not only on the file itself.
     trusted: bool,
+    /// `unsharded` or `shard N of M`, if the trusted keys say so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    layout: Option<String>,
+    /// Whether the claim is about a key, and nothing shows that this chain is the one that holds it.
+    this_chain_only: bool,
     #[serde(flatten)]
     claim: Claim,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,8 +57,8 @@ enum Claim {
         key: String,
         block_hash: String,
         block_height: u64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        value: Option<Data>,
+        #[serde(flatten)]
+        value: Option<Value>,
         #[serde(skip_serializing_if = "Option::is_none")]
         written_at: Option<u64>,
     },
@@ -71,8 +77,34 @@ enum Claim {
 #[derive(Serialize)]
 struct Written {
     operation: OperationName,
+    #[serde(flatten)]
+    value: Option<Value>,
+}
+
+#[derive(Serialize)]
+struct Value {
+    value: Data,
+    /// The components, if the bytes are those of a vector.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<Data>,
+    vector: Option<Vec<f32>>,
+}
+
+impl Value {
+    fn of(bytes: &[u8], may_be_vector: bool) -> Self {
+        let vector = DeltaVector::from_bytes(bytes)
+            .ok()
+            .filter(|vector| may_be_vector && vector.dim() <= MAX_EMBED_DIM);
+        Self { value: Data::of(bytes), vector: vector.map(|vector| vector.to_sparse().to_dense()) }
+    }
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.vector {
+            Some(vector) => f.write_str(&serde_json::to_string(vector).map_err(|_| fmt::Error)?),
+            None => self.value.fmt(f),
+        }
+    }
 }
 
 /// The checkpoint of a proof.
@@ -96,6 +128,11 @@ impl fmt::Display for Proven {
                     (Some(value), Some(height)) => {
                         writeln!(f, "{key:?} = {value}, written in block {height}")?
                     }
+                    _ if self.this_chain_only && self.trusted => writeln!(
+                        f,
+                        "{key:?} has no value in this chain only: if the chain is a shard, another may hold the \
+                         key; to rule that out, --trust a new file from `tensorchain keys`"
+                    )?,
                     _ => writeln!(f, "{key:?} has no value")?,
                 }
             }
@@ -115,6 +152,9 @@ impl fmt::Display for Proven {
         }
         if let Some(Checked { origin, size, signers, .. }) = &self.checkpoint {
             writeln!(f, "checkpoint of {size} blocks of {origin}")?;
+            self.layout
+                .iter()
+                .try_for_each(|layout| writeln!(f, "the trusted keys say that this chain is {layout}"))?;
             signers.iter().try_for_each(|node| writeln!(f, "signed by trusted node {node}"))?;
         }
         match (self.trusted, &self.checkpoint) {
@@ -146,7 +186,10 @@ pub(super) fn run(config: &Config, args: VerifyProofArgs) -> Result<(), Failure>
         None => check_checkpoint(&text, hash, trusted.as_ref()),
     };
     let (claim, checkpoint) = checked.map_err(|error| in_file(Exit::Mismatch, &args.file, error))?;
-    let proven = Proven { trusted: trusted.is_some() || hash.is_some(), claim, checkpoint };
+    let layout = trusted.as_ref().and_then(TrustedKeys::layout).map(|layout| layout.to_string());
+    let this_chain_only = layout.is_none() && matches!(claim, Claim::Value { .. } | Claim::Write { .. });
+    let proven =
+        Proven { trusted: trusted.is_some() || hash.is_some(), layout, this_chain_only, claim, checkpoint };
     Ok(output::answer(config.output, &proven)?)
 }
 
@@ -173,7 +216,8 @@ fn check_block_proof(text: &str, hash: Option<BlockHash>, trusted: Option<&Trust
     if let Some(expected) = hash.filter(|&expected| expected != got) {
         return Err(KeyProofError::OtherBlock { got, expected }.into());
     }
-    let claim = claim(proof.header(), proof.check_hashes()?)?;
+    let statement = trusted.map_or_else(|| proof.check_hashes(), |trusted| proof.verify(trusted))?;
+    let claim = claim(proof.header(), statement)?;
     match (hash, trusted) {
         // A block hash says nothing about the checkpoint above the block.
         (Some(_), None) => Ok((claim, None)),
@@ -206,7 +250,10 @@ fn claim(header: &BlockHeader, statement: Statement) -> Result<Claim, &'static s
     let (block_hash, block_height) = (header.hash().to_string(), header.height.0);
     match statement {
         Statement::Value { key, value } => {
-            let (written_at, value) = value.map(|(height, value)| (height.0, Data::of(&value))).unzip();
+            // The state root covers a value's bytes but not its kind. Plain text is shown as text.
+            let is_text = |bytes| str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control));
+            let shown = value.as_ref().map(|(height, value)| (height.0, Value::of(value, !is_text(value))));
+            let (written_at, value) = shown.unzip();
             Ok(Claim::Value { key, block_hash, block_height, value, written_at })
         }
         Statement::Write { key, operations } => Ok(Claim::Write {
@@ -221,5 +268,6 @@ fn claim(header: &BlockHeader, statement: Statement) -> Result<Claim, &'static s
 
 fn written(transaction: &Transaction) -> Written {
     let (operation, _) = OperationName::of(transaction);
-    Written { operation, value: transaction.written().map(|value| Data::of(&value)) }
+    let is_vector = matches!(transaction, Transaction::Embed { .. });
+    Written { operation, value: transaction.written().map(|value| Value::of(&value, is_vector)) }
 }

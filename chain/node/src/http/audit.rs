@@ -19,7 +19,7 @@ use super::service::Service;
 #[serde(deny_unknown_fields)]
 pub(super) struct NoParams {}
 
-/// Returns the public keys of the voters, in the form that `--trust` takes.
+/// Returns the public keys of the voters and whether the chain is a shard, in the form that `--trust` takes.
 #[utoipa::path(get, path = "/v1/audit/keys", operation_id = "audit_keys", responses(
     (status = 200, description = "The voters and their keys", body = wire::SignerKeys),
     (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
@@ -28,8 +28,8 @@ pub(super) async fn keys(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,
 ) -> Result<Json<wire::SignerKeys>, Refusal> {
-    let keys = auditor(&service).await?.voter_keys().await?;
-    Ok(Json(wire::SignerKeys::new(&keys)))
+    let auditor = auditor(&service).await?;
+    Ok(Json(wire::SignerKeys::new(&auditor.voter_keys().await?).with_layout(auditor.layout())))
 }
 
 /// Returns a checkpoint of all blocks, signed by a quorum of the voters (c2sp.org/tlog-checkpoint).

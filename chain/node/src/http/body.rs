@@ -10,8 +10,10 @@ use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use tensor_chain::MAX_VALUE_BYTES;
 use tensor_client::wire::Problem;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
+use super::auth::is_writer;
 use super::refusal::Refusal;
 use super::service::Service;
 
@@ -56,38 +58,82 @@ impl<T: DeserializeOwned, const LIMIT: usize> FromRequest<Arc<Service>> for Json
     }
 }
 
-/// The body of a request, all of it.
-pub(super) async fn receive(request: Request, service: &Service, limit: usize) -> Result<Vec<u8>, Refusal> {
-    let too_large = || Refusal(Problem::TooLarge { what: "body".to_owned(), limit: limit as u64 });
-    let declared = request.headers().get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-    if declared.is_some_and(|length: u64| length > limit as u64) {
-        return Err(too_large());
-    }
-    let deadline = service.config.body_deadline;
-    let received = timeout(deadline, collect(request.into_body(), service, limit)).await;
-    let late = || Problem::BodyTimeout { limit_ms: deadline.as_millis().try_into().unwrap_or(u64::MAX) };
-    received.map_err(|_| late())??.ok_or_else(too_large)
+/// A body that [`receive_ahead`] has read.
+#[derive(Clone)]
+struct Received(Vec<u8>);
+
+/// Reads a JSON body before its handler runs. Returns its room in the budget.
+pub(super) async fn receive_ahead<'s>(
+    request: &mut Request,
+    service: &'s Service,
+) -> Result<Room<'s>, Refusal> {
+    let (bytes, room) = receive_in_room(request, service, MAX_JSON_BYTES).await?;
+    request.extensions_mut().insert(Received(bytes));
+    Ok(room)
 }
 
-/// The body, or `None` if it is too long.
-async fn collect(mut body: Body, service: &Service, limit: usize) -> Result<Option<Vec<u8>>, Refusal> {
-    // Given back when the body is complete or given up.
-    let mut room = Vec::new();
-    let mut bytes = Vec::new();
+/// What [`receive_ahead`] has read.
+pub(super) fn received(request: &Request) -> &[u8] {
+    request.extensions().get().map_or(&[], |Received(bytes)| bytes)
+}
+
+/// The body of a request, all of it.
+pub(super) async fn receive(
+    mut request: Request,
+    service: &Service,
+    limit: usize,
+) -> Result<Vec<u8>, Refusal> {
+    match request.extensions_mut().remove() {
+        Some(Received(bytes)) if bytes.len() > limit => Err(too_large(limit)),
+        Some(Received(bytes)) => Ok(bytes),
+        None => Ok(receive_in_room(&mut request, service, limit).await?.0),
+    }
+}
+
+/// A body's share of the budget.
+type Room<'s> = Option<SemaphorePermit<'s>>;
+
+async fn receive_in_room<'s>(
+    request: &mut Request,
+    service: &'s Service,
+    limit: usize,
+) -> Result<(Vec<u8>, Room<'s>), Refusal> {
+    let declared = request.headers().get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
+    if declared.is_some_and(|length: u64| length > limit as u64) {
+        return Err(too_large(limit));
+    }
+    let budget = if is_writer() { &service.incoming_bytes } else { &service.incoming_query_bytes };
+    let deadline = service.config.body_deadline;
+    let received = timeout(deadline, collect(std::mem::take(request.body_mut()), budget, limit)).await;
+    let late = || Problem::BodyTimeout { limit_ms: deadline.as_millis().try_into().unwrap_or(u64::MAX) };
+    received.map_err(|_| late())?
+}
+
+async fn collect(mut body: Body, budget: &Semaphore, limit: usize) -> Result<(Vec<u8>, Room<'_>), Refusal> {
+    let (mut bytes, mut room): (_, Room<'_>) = (Vec::new(), None);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| invalid("body", error.to_string()))?;
         let Ok(data) = frame.into_data() else { continue };
         if data.len() > limit - bytes.len() {
-            return Ok(None);
+            return Err(too_large(limit));
         }
         // What little everyone may hold takes no room: those who hold much must not keep out all others.
         let small = SMALL_BYTES.saturating_sub(bytes.len()).min(data.len());
         // A chunk is no longer than the limit of a body, which fits.
         let len = u32::try_from(data.len() - small).map_err(|_| Problem::Busy)?;
-        room.push(service.incoming_bytes.try_acquire_many(len).map_err(|_| Problem::Busy)?);
+        // One permit for the whole body, which may come in a million chunks.
+        let more = budget.try_acquire_many(len).map_err(|_| Problem::Busy)?;
+        match &mut room {
+            Some(room) => room.merge(more),
+            None => room = Some(more),
+        }
         bytes.extend_from_slice(&data);
     }
-    Ok(Some(bytes))
+    Ok((bytes, room))
+}
+
+fn too_large(limit: usize) -> Refusal {
+    Refusal(Problem::TooLarge { what: "body".to_owned(), limit: limit as u64 })
 }
 
 /// A parser's message quotes the offending value, which may be the whole body. Its end says what was expected, and where.

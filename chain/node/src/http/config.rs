@@ -37,13 +37,13 @@ pub struct HttpConfig {
     pub shutdown_deadline: Duration,
     /// Maximum size of one request's headers. Default 32 KiB.
     pub max_header_bytes: usize,
-    /// Maximum bytes of request bodies in flight over all connections. Small bodies are exempt. Default 64
-    /// MiB.
+    /// Maximum bytes of the bodies of writes in flight over all connections. Other requests share half as much. Small
+    /// bodies are exempt. Default 64 MiB.
     pub max_incoming_bytes: usize,
     /// Maximum bytes of read responses in flight over all connections. Small responses are exempt. Default
-    /// 256 MiB.
+    /// 128 MiB.
     pub max_outgoing_bytes: usize,
-    /// Maximum concurrent lookups. Further ones are queued. Default 64.
+    /// Maximum concurrent lookups of reads, and as many of writes. Further ones are queued. Default 8.
     pub max_lookups: usize,
     /// Maximum concurrent scans of the whole chain, as for drift. Further ones get a 429. Default 2.
     pub max_searches: usize,
@@ -65,8 +65,8 @@ impl Default for HttpConfig {
             shutdown_deadline: Duration::from_secs(10),
             max_header_bytes: 32 << 10,
             max_incoming_bytes: 64 << 20,
-            max_outgoing_bytes: 256 << 20,
-            max_lookups: 64,
+            max_outgoing_bytes: 128 << 20,
+            max_lookups: 8,
             max_searches: 2,
         }
     }

@@ -13,7 +13,7 @@ use super::body::Json;
 use super::kv;
 use super::refusal::{AsProblem, Refusal, of_write};
 use super::request::{Consistency, Params, RuleName, invalid};
-use super::search::{ReadParams, as_of, search_results};
+use super::search::{ReadParams, as_of};
 use super::service::Service;
 use crate::answers::{self, QueryError};
 
@@ -92,7 +92,7 @@ pub(super) async fn check(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(params.consistency).await?;
     let check = service.search(move |chain| answers::check_contract(chain, &query)).await?;
-    Ok(search_results(&service, point, check))
+    Ok(as_of(point, check))
 }
 
 impl AsProblem for QueryError {

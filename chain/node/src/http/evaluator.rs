@@ -38,6 +38,7 @@ enum Measure {
     EntriesSinceSnapshot,
     WalSize,
     HttpConnections,
+    CertificateUsed,
     CrdtStampsRefused,
     KernelFaults,
     MembersFailed,
@@ -55,7 +56,7 @@ pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 pub(crate) const REMOVED_CHECK: &str = "removed";
 
 /// In order of importance.
-const MEASURES: [Measure; 23] = [
+const MEASURES: [Measure; 24] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::Removed,
@@ -73,6 +74,7 @@ const MEASURES: [Measure; 23] = [
     Measure::EntriesSinceSnapshot,
     Measure::WalSize,
     Measure::HttpConnections,
+    Measure::CertificateUsed,
     Measure::CrdtStampsRefused,
     Measure::KernelFaults,
     Measure::MembersFailed,
@@ -97,6 +99,8 @@ pub(super) struct Seen<'s> {
     pub(super) log_sync: Distribution,
     /// Share of the connections that may be open.
     pub(super) connections: f64,
+    /// Share of the certificate's lifetime that has passed; `None` without TLS.
+    pub(super) certificate_used: Option<f64>,
     pub(super) fallbacks: &'s Fallbacks,
     /// Gossip's view, if the node has one.
     pub(super) members: Option<View>,
@@ -124,6 +128,7 @@ impl Measure {
             Self::EntriesSinceSnapshot => "entries_since_snapshot",
             Self::WalSize => "wal_size_bytes",
             Self::HttpConnections => "http_connections_ratio",
+            Self::CertificateUsed => "certificate_used_ratio",
             Self::CrdtStampsRefused => "crdt_stamps_refused",
             Self::KernelFaults => "kernel_faults",
             Self::MembersFailed => "members_failed",
@@ -152,6 +157,7 @@ impl Measure {
             Self::EntriesSinceSnapshot => "log entries since the last snapshot, replayed after a restart",
             Self::WalSize => "size of the Raft log files",
             Self::HttpConnections => "fraction of the connection limit in use",
+            Self::CertificateUsed => "fraction of the TLS certificate's lifetime that has passed",
             Self::CrdtStampsRefused => "1 if CRDT updates were refused in the last minute; check the clocks",
             Self::KernelFaults => "CPU fallbacks caused by a device fault",
             Self::MembersFailed => "members that gossip has declared failed",
@@ -193,6 +199,7 @@ impl Measure {
             Self::EntriesSinceSnapshot => (100_000.0, f64::INFINITY),
             Self::WalSize => (8_589_934_592.0, f64::INFINITY), // 8 GiB
             Self::HttpConnections => (0.8, 1.0),
+            Self::CertificateUsed => (super::tls::OVERDUE, 1.0),
             // The node still serves the other shards.
             Self::ShardsWithoutLeader => (1.0, f64::INFINITY),
             Self::ShardsDegraded | Self::VotersChanging => (1.0, f64::INFINITY),
@@ -230,6 +237,7 @@ impl Measure {
             Self::WalSize => Some(statistics.log_bytes as f64),
             Self::CrdtStampsRefused => seen.refuses_stamps.map(|refuses| f64::from(u8::from(refuses))),
             Self::HttpConnections => Some(seen.connections),
+            Self::CertificateUsed => seen.certificate_used,
             Self::ShardsWithoutLeader => seen.shards_without_leader.map(|count| count as f64),
             Self::ShardsDegraded => seen.shards_degraded.map(|count| count as f64),
             Self::VotersChanging => Some(f64::from(u8::from(seen.diagnosis.changing_voters))),
@@ -361,7 +369,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 23] = [
+        let table: [(Measure, &[(f64, Band)]); 24] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
@@ -382,6 +390,7 @@ mod tests {
             (Measure::EntriesSinceSnapshot, &[(99_999.0, Healthy), (1e5, Warning), (1e9, Warning)]),
             (Measure::WalSize, &[(1e9, Healthy), (8_589_934_592.0, Warning), (1e15, Warning)]),
             (Measure::HttpConnections, &[(0.7, Healthy), (0.8, Warning), (1.0, Critical)]),
+            (Measure::CertificateUsed, &[(0.89, Healthy), (0.9, Warning), (1.0, Critical)]),
             (Measure::CrdtStampsRefused, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::KernelFaults, &[(0.0, Healthy), (1.0, Warning)]),
             (Measure::MembersFailed, &[(0.0, Healthy), (1.0, Warning), (9.0, Warning)]),

@@ -21,7 +21,7 @@ use super::service::Service;
 use super::shards::dispatch::lacks_state;
 
 /// What `/metrics` is written in.
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+pub(super) const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Liveness probe: succeeds as long as the process serves requests.
 #[utoipa::path(get, path = "/livez", responses((status = 200, description = "The process is alive", body = str)))]
@@ -69,7 +69,7 @@ pub(super) fn removed() -> Response {
 }
 
 /// The node cannot follow a leader, and this code makes clients try another one.
-fn cannot_follow(why: &str) -> Response {
+pub(super) fn cannot_follow(why: &str) -> Response {
     let mut body = wire::ProblemBody::from(Problem::NoLeader);
     why.clone_into(&mut body.error.message);
     (StatusCode::SERVICE_UNAVAILABLE, Answer(body)).into_response()
@@ -104,7 +104,8 @@ pub(super) async fn health(State(service): State<Arc<Service>>) -> Response {
 }
 
 /// Returns the node's metrics, for Prometheus.
-#[utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str)))]
+#[utoipa::path(get, path = "/metrics", responses((status = 200, description = "OpenMetrics text", body = str,
+    content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8")))]
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Response, Refusal> {
     let (status, statistics) = (service.upstream.status(), service.upstream.statistics());
     // A new node has no chain yet.

@@ -11,10 +11,11 @@ use tensor_chain::{Changeset, Transaction};
 use tensor_client::wire::{self, Operation, Problem, Refused};
 use tensor_cluster::api::{Applied, Write};
 
+use super::admission::{self, Lane};
 use super::auth::Written;
 use super::body::{Json, Raw};
 use super::conditional;
-use super::ledger::keys::{self, KeyRange, MAX_PAGE};
+use super::ledger::keys::{self, KeyRange, KeyRead, MAX_PAGE};
 use super::ledger::{Past, View};
 use super::preconditions::{Fingerprint, Preconditions};
 use super::refusal::{Refusal, of_write};
@@ -57,10 +58,24 @@ pub(super) async fn get(
     Params(GetParams { consistency, at }): Params<GetParams>,
     preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    let read = keys::read(&service, &key, &View { shard, at, consistency }, false).await?;
-    let point = read.point;
-    let (written, value) = read.found().ok_or(Problem::NoValue { key, height: point.height.0 })?;
-    tagged(point, Fingerprint::of(&value).tag(written), &preconditions, value)
+    let view = View { shard, at, consistency };
+    let answer = |read: KeyRead| {
+        let (point, height) = (read.point, read.point.height.0);
+        let (written, value) = read.found().ok_or_else(|| Problem::NoValue { key: key.clone(), height })?;
+        tagged(point, Fingerprint::of(&value).tag(written), &preconditions, value)
+    };
+    let read = keys::read(&service, &key, &view, false).await?;
+    if read.value.len() <= admission::SMALL_BYTES {
+        return answer(read);
+    }
+    service.detour_point_reads();
+    if let Some(_place) = service.lanes.try_enter(Lane::Main) {
+        return admission::off_network(|| answer(read));
+    }
+    // Those who wait hold no value.
+    drop(read);
+    let again = async { answer(keys::read(&service, &key, &view, false).await?) };
+    Box::pin(service.lanes.run(Lane::Main, 1, again)).await?
 }
 
 /// The response to a read of a value with this entity tag, under the request's conditions.

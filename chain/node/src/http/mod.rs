@@ -7,6 +7,7 @@
 pub mod server;
 
 mod admin;
+mod admission;
 mod advice;
 mod audit;
 mod auth;
@@ -43,6 +44,7 @@ mod security;
 mod service;
 mod shards;
 mod sql;
+mod starting;
 mod statuses;
 mod tls;
 mod tokens;

@@ -1,5 +1,7 @@
 //! The OpenAPI document, derived from the handlers and the JSON types.
 
+use std::sync::LazyLock;
+
 use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -80,7 +82,8 @@ fn add_shard_parameters(document: &mut Value) {
 /// Returns this OpenAPI document.
 #[utoipa::path(get, path = "/openapi.json", responses((status = 200, description = "OpenAPI", body = Object)))]
 pub(super) async fn serve() -> Result<Response, Refusal> {
-    let document = document().map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
+    static DOCUMENT: LazyLock<Result<String, serde_json::Error>> = LazyLock::new(document);
+    let document = DOCUMENT.as_deref().map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
     Ok(([(CONTENT_TYPE, "application/json")], document).into_response())
 }
 
@@ -129,6 +132,17 @@ mod tests {
                     "{id}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn metrics_have_their_content_type_and_sql_errors_need_no_results() {
+        let paths = &parsed()["paths"];
+        let content = &paths["/metrics"]["get"]["responses"]["200"]["content"];
+        assert!(content[health::OPEN_METRICS].is_object(), "{content}");
+        for status in ["400", "403", "503"] {
+            let references = references(&paths["/v1/sql"]["post"]["responses"][status]);
+            assert_eq!(references, ["#/components/schemas/SqlResponse", "#/components/schemas/ProblemBody"]);
         }
     }
 

@@ -13,18 +13,29 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::refusal::Refusal;
 
 /// Answers that are no longer always find room: there are only so many connections.
-const SMALL_BYTES: u64 = 16 << 10;
+pub(super) const SMALL_BYTES: u64 = 16 << 10;
 
 /// The answer to a question, if there is room for it until its client has taken it.
-pub(super) fn hold(bytes: &Arc<Semaphore>, response: Response) -> Response {
-    let Some(len) = response.body().size_hint().exact().filter(|len| *len > SMALL_BYTES) else {
-        return response;
-    };
+pub(super) fn hold(bytes: &Arc<Semaphore>, mut response: Response) -> Response {
+    let len = response.body().size_hint().exact().filter(|len| *len > SMALL_BYTES);
+    let Some(len) = len.filter(|_| response.extensions().get::<IsHeld>().is_none()) else { return response };
     let room = u32::try_from(len).ok().and_then(|len| Arc::clone(bytes).try_acquire_many_owned(len).ok());
     match room {
-        Some(room) => response.map(|body| Body::new(Held { body, room: Arc::new(room) })),
+        Some(room) => {
+            response.extensions_mut().insert(IsHeld);
+            response.map(|body| Body::new(Held { body, room: Arc::new(room) }))
+        }
         None => Refusal(Problem::Busy).into_response(),
     }
+}
+
+/// Marks a response that has its room.
+#[derive(Clone)]
+struct IsHeld;
+
+/// Bytes that give their room back when they have been written.
+pub(super) fn in_room(bytes: Bytes, room: OwnedSemaphorePermit) -> Bytes {
+    Bytes::from_owner(HeldBytes { bytes, _room: Arc::new(room) })
 }
 
 /// A body that gives its room back when its bytes are gone: the server takes them from it at once and keeps them until they

@@ -18,7 +18,7 @@ use super::request::Segment;
 use super::service::Service;
 use super::shards::dispatch::{self, Scope};
 use super::{
-    admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, openapi, outgoing,
+    admin, admission, audit, batch, cluster, codebook, contract, crdt, export, health, kv, openapi, outgoing,
     preconditions, search, vectors, watch,
 };
 use super::{shards, tokens, transactions};
@@ -146,7 +146,8 @@ impl Router {
         let handle = |request| async move {
             match checked {
                 Ok(shard) => {
-                    dispatch::call(service, (path, scope, shard), handler, request).instrument(span).await
+                    let call = |request| dispatch::call(service, (path, scope, shard), handler, request);
+                    admission::admit(service, path, request, call).instrument(span).await
                 }
                 Err(refusal) => refusal.into_response(),
             }

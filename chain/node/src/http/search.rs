@@ -18,7 +18,7 @@ use super::request::{Consistency, HeightPath, Key, Params, invalid};
 use super::service::{ReadPoint, Service};
 use super::shards::dispatch::Named;
 use super::shards::needs_shard;
-use super::{kv, outgoing, vectors};
+use super::{kv, vectors};
 use crate::answers;
 
 /// Most blocks of one answer to a search.
@@ -36,15 +36,6 @@ pub(super) struct ReadParams {
 /// An answer, and the applied state that it reflects at least.
 pub(super) fn as_of(point: impl Into<Option<ReadPoint>>, answer: impl Serialize) -> Response {
     kv::as_read_at(point, Answer(answer))
-}
-
-/// The response to a posted search. Its keys can make it large, so it counts against the budget for responses.
-pub(super) fn search_results(
-    service: &Service,
-    point: impl Into<Option<ReadPoint>>,
-    results: impl Serialize,
-) -> Response {
-    outgoing::hold(&service.outgoing_bytes, as_of(point, results))
 }
 
 /// Returns a proof of a key's value or absence, which can be verified with only a block hash.
@@ -231,13 +222,13 @@ pub(super) async fn similar_to_vector(
                     .await?;
             let mut similar = wire::MergedTransactions::default();
             similar.transactions = found.results;
-            return Ok(search_results(&service, found.point, similar));
+            return Ok(as_of(found.point, similar));
         }
         let among = Among::Blocks { except: None };
         let found = search::in_shards(ledger, vector.to_dense(), k.min(MAX_NEAR), among, &view).await?;
         let mut similar = wire::MergedSimilar::default();
         similar.blocks = found.results;
-        return Ok(search_results(&service, found.point, similar));
+        return Ok(as_of(found.point, similar));
     }
     let point = service.read_point(params.consistency).await?;
     let results = service.search_index(move |chain| match by {
@@ -250,7 +241,7 @@ pub(super) async fn similar_to_vector(
             .map_err(VectorError::Chain),
     });
     let results = results.await?;
-    Ok(search_results(&service, point, results))
+    Ok(as_of(point, results))
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]

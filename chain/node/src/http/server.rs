@@ -45,7 +45,13 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// How often the sliding windows advance.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long to wait when the system has no socket to give: trying again at once would only burn a core.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// The size of a connection's buffers, unless its headers may be larger. hyper's default is six times as much.
+const BUFFER_BYTES: usize = 64 << 10;
+/// How long a closed connection waits for more of a request that was answered early.
+const LINGER_IDLE: Duration = Duration::from_secs(1);
+/// How long it does so in all.
+const LINGER_TOTAL: Duration = Duration::from_secs(10);
 
 /// Why the server could not listen.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +78,7 @@ pub enum BindError {
 /// An HTTP server that is bound but not yet serving.
 #[derive(Debug)]
 pub struct Server {
-    listener: TcpListener,
+    listener: Arc<TcpListener>,
     address: SocketAddr,
     config: HttpConfig,
     security: Security,
@@ -115,7 +121,7 @@ impl Server {
         let (listener, address) = listen(address).await?;
         let postgres;
         (postgres, sql.listen) = OptionFuture::from(sql.listen.map(listen)).await.transpose()?.unzip();
-        Ok(Self { listener, address, config, security, sql, postgres })
+        Ok(Self { listener: Arc::new(listener), address, config, security, sql, postgres })
     }
 
     /// Returns the bound address for the Postgres protocol, if there is one.
@@ -128,6 +134,12 @@ impl Server {
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Answers `/livez`, and everything else with a 503, until the result is dropped.
+    pub(crate) fn answer_while_starting(&self) -> JoinSet<()> {
+        let acceptor = self.security.tls.as_ref().map(Tls::acceptor);
+        JoinSet::from_iter([super::starting::serve(Arc::clone(&self.listener), acceptor)])
     }
 
     /// Serves until `stop` is set or its sender is dropped. Then stops accepting, lets requests in flight
@@ -253,7 +265,7 @@ async fn accept(
 }
 
 /// Completes the TLS handshake. A client that sends plain HTTP is told so in plain HTTP.
-async fn handshake(
+pub(super) async fn handshake(
     stream: TcpStream,
     acceptor: &TlsAcceptor,
     write_timeout: Duration,
@@ -269,7 +281,7 @@ async fn handshake(
 }
 
 async fn serve_connection(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
     config: &HttpConfig,
     router: &Router,
     mut stop: watch::Receiver<bool>,
@@ -278,21 +290,35 @@ async fn serve_connection(
     builder
         .timer(TokioTimer::new())
         .header_read_timeout(config.header_deadline)
+        .max_buf_size(BUFFER_BYTES.max(config.max_header_bytes))
         .max_headers(MAX_HEADERS)
         .max_header_size(config.max_header_bytes);
-    let io = TokioIo::new(stream);
     let answers = service_fn(|request| router.answer(request).map(Ok::<_, Infallible>));
-    let mut connection = std::pin::pin!(builder.serve_connection(io, answers));
-    let served = tokio::select! {
-        served = connection.as_mut() => served,
-        () = stopped(&mut stop) => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
+    let served = {
+        let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(&mut stream), answers));
+        tokio::select! {
+            served = connection.as_mut() => served,
+            () = stopped(&mut stop) => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
         }
     };
-    if let Err(error) = served {
-        tracing::debug!(%error, "a connection ended early");
+    match served {
+        Ok(()) => tokio::select! {
+            () = linger(stream) => {}
+            () = stopped(&mut stop) => {}
+        },
+        Err(error) => tracing::debug!(%error, "a connection ended early"),
     }
+}
+
+/// Discards what the client still sends. Closing a socket with unread bytes resets the connection, and a client that
+/// sends its whole request first would then miss the response that refused it.
+pub(super) async fn linger(mut stream: impl AsyncRead + Unpin) {
+    let mut rest = vec![0; 16 << 10];
+    let discard = async { while let Ok(Ok(1..)) = timeout(LINGER_IDLE, stream.read(&mut rest)).await {} };
+    let _ = timeout(LINGER_TOTAL, discard).await;
 }
 
 /// Tells a connection over the limit to retry later.

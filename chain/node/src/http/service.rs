@@ -6,20 +6,24 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tensor_chain::{ChainError, Height, TensorChain};
+use tensor_chain::{ChainError, Height, ReadLimits, TensorChain};
 use tensor_client::wire::{Health, Problem};
 use tensor_cluster::api::ReplicaStatus;
 use tensor_gossip::service::Gossip;
 use tensor_kernels::Kernels;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, watch};
 
+use super::admission::Lanes;
+use super::auth::is_writer;
 use super::config::HttpConfig;
 use super::evaluator::{Seen, SlidingWindow};
 use super::metrics::{Fallbacks, Metrics};
 use super::refusal::{AsProblem, Refusal};
-use super::request::Consistency;
+use super::request::{Consistency, invalid};
 use super::security::Security;
 use super::sql::{Sessions, SqlConfig};
+use super::tls::Tls;
+use super::watch::SharedBlocks;
 use crate::upstream::Upstream;
 
 /// The state of the router.
@@ -33,14 +37,21 @@ pub(super) struct Service {
     pub(super) metrics: Metrics,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) started: Instant,
-    /// One permit a byte of a body that is on its way in.
+    tls: Option<Tls>,
+    pub(super) lanes: Lanes,
+    pub(super) shared_blocks: SharedBlocks,
+    /// One permit a byte of a write's body that is on its way in.
     pub(super) incoming_bytes: Semaphore,
+    /// The same for other requests, so that readers cannot keep writes out.
+    pub(super) incoming_query_bytes: Semaphore,
     /// One permit a byte of an answer that is on its way out.
     pub(super) outgoing_bytes: Arc<Semaphore>,
     pub(super) sql: Sessions,
     recent_commits: SlidingWindow,
     recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
+    /// The lookups that writes need.
+    write_lookups: Arc<Semaphore>,
     searches: Arc<Semaphore>,
     /// One permit for each search of the vector index that runs.
     index_searches: Arc<Semaphore>,
@@ -62,6 +73,12 @@ const DETOURS: u32 = 256;
 const INDEX_SEARCHES: usize = 16;
 /// Searches of the vector index that run or wait. Further ones get a 429.
 const INDEX_QUEUE: usize = 1_024;
+/// How long a query may run.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
+/// Most bytes of the keys that a search of the vector index returns.
+const SEARCH_BYTES: usize = 8 << 20;
+/// Most bytes that a scan keeps of its blocks.
+const SCAN_BYTES: usize = 128 << 20;
 
 /// Which applied state a read saw.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -86,6 +103,7 @@ impl Service {
         Self {
             metrics: Metrics::new(&config, sql.listen.is_some())
                 .with_forwarder(upstream.forwarder())
+                .with_certificate(security.tls.as_ref())
                 .with_shards(upstream.sharding()),
             upstream,
             is_exposed: security.is_exposed(config.listen) || sql.exposed_address().is_some(),
@@ -95,9 +113,14 @@ impl Service {
             started: Instant::now(),
             recent_commits: SlidingWindow::new(),
             recent_syncs: SlidingWindow::new(),
+            tls: security.tls.clone(),
+            lanes: Lanes::new(),
+            shared_blocks: SharedBlocks::default(),
             incoming_bytes: Semaphore::new(config.max_incoming_bytes),
+            incoming_query_bytes: Semaphore::new(config.max_incoming_bytes / 2),
             outgoing_bytes: Arc::new(Semaphore::new(config.max_outgoing_bytes)),
             lookups: Arc::new(Semaphore::new(config.max_lookups)),
+            write_lookups: Arc::new(Semaphore::new(config.max_lookups)),
             searches: Arc::new(Semaphore::new(config.max_searches)),
             index_searches: Arc::new(Semaphore::new(INDEX_SEARCHES)),
             index_queue: Semaphore::new(INDEX_QUEUE),
@@ -111,6 +134,7 @@ impl Service {
     /// The state for reads of one shard's replica. It shares this node's limits on blocking work.
     pub(super) fn for_replica(&self, upstream: Arc<dyn Upstream>) -> Self {
         Self {
+            lanes: self.lanes.clone(),
             lookups: Arc::clone(&self.lookups),
             searches: Arc::clone(&self.searches),
             index_searches: Arc::clone(&self.index_searches),
@@ -145,6 +169,7 @@ impl Service {
             statistics: &statistics,
             diagnosis: &self.upstream.diagnosis(),
             connections: self.metrics.connections.get() as f64 / self.config.max_connections.max(1) as f64,
+            certificate_used: self.tls.as_ref().and_then(Tls::validity).map(|validity| validity.used()),
             is_removed: self.upstream.is_removed(),
             refuses_stamps: self.upstream.gossip().map(Gossip::refuses_stamps),
             members: self.upstream.gossip().map(Gossip::members),
@@ -168,8 +193,9 @@ impl Service {
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, ChainError> + Send + 'static,
     ) -> Result<T, Refusal> {
-        let turn = Arc::clone(&self.lookups).acquire_owned().await.map_err(|_| Problem::Stopping)?;
-        self.ask(turn, question).await
+        let lookups = if is_writer() { &self.write_lookups } else { &self.lookups };
+        let turn = Arc::clone(lookups).acquire_owned().await.map_err(|_| Problem::Stopping)?;
+        self.ask(turn, SCAN_BYTES, question).await
     }
 
     /// Runs a point read inline, since a thread hand-off costs more than the read. After a slow read, the
@@ -184,9 +210,14 @@ impl Service {
         let began = Instant::now();
         let answer = question(&self.upstream.chain());
         if began.elapsed() >= SLOW {
-            self.detours.store(DETOURS, Relaxed);
+            self.detour_point_reads();
         }
         Ok(answer?)
+    }
+
+    /// Sends the next point reads to another thread.
+    pub(super) fn detour_point_reads(&self) {
+        self.detours.store(DETOURS, Relaxed);
     }
 
     /// Asks the chain something that reads much of it; refused while others do.
@@ -194,7 +225,7 @@ impl Service {
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
-        self.ask(self.search_turn()?, question).await
+        self.ask(self.search_turn()?, SCAN_BYTES, question).await
     }
 
     /// The permit for a long search, unless too many are running.
@@ -216,24 +247,40 @@ impl Service {
     ) -> Result<T, Refusal> {
         let (_queued, turn) = self.index_turn().await?;
         self.is_index_used.store(true, Relaxed);
-        self.ask(turn, search).await
+        self.ask(turn, SEARCH_BYTES, search).await
     }
 
-    /// The turn goes with the work: it is not over when the client hangs up.
+    /// The work stops at its next block or page once nobody waits for it, and keeps its turn until then.
     async fn ask<T: Send + 'static, E: AsProblem + Send + 'static>(
         &self,
         turn: OwnedSemaphorePermit,
+        max_bytes: usize,
         question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
         let chain = self.upstream.chain();
         let span = tracing::Span::current();
+        let limits = ReadLimits::new(max_bytes);
+        let waiting = CancelOnDrop(limits.clone());
         let work = tokio::task::spawn_blocking(move || {
-            let answer = span.in_scope(|| question(&chain));
+            let answer = span.in_scope(|| limits.run(|| question(&chain)));
             drop(turn);
             answer
         });
-        let answer = work.await.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
-        Ok(answer?)
+        let too_much = |what: String| invalid("request", format!("{what}: ask for fewer results or blocks"));
+        let answer = tokio::time::timeout(QUERY_TIMEOUT, work).await;
+        let answer = answer.map_err(|_| too_much(format!("it was stopped after {QUERY_TIMEOUT:?}")))?;
+        if waiting.0.is_exceeded() {
+            return Err(too_much(format!("its result needs more than {} MiB", max_bytes >> 20)));
+        }
+        Ok(answer.map_err(|error| Problem::NodeFailed { reason: error.to_string() })??)
+    }
+}
+
+struct CancelOnDrop(ReadLimits);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
     }
 }
 

@@ -98,7 +98,15 @@ pub(super) fn add_to(document: &mut Value) {
             let statuses = Traits::of(path, method, operation).statuses();
             let Some(responses) = operation["responses"].as_object_mut() else { continue };
             for (status, _, description) in statuses.into_iter().filter(|(_, applies, _)| *applies) {
-                responses.entry(status.to_string()).or_insert_with(|| response(status, description));
+                let response =
+                    responses.entry(status.to_string()).or_insert_with(|| response(status, description));
+                // A request that is refused before any statement runs has no results.
+                let schema = response.pointer_mut("/content/application~1json/schema");
+                if let Some(schema) =
+                    schema.filter(|schema| schema["$ref"] == "#/components/schemas/SqlResponse")
+                {
+                    *schema = json!({ "anyOf": [schema, { "$ref": "#/components/schemas/ProblemBody" }] });
+                }
             }
         }
     }

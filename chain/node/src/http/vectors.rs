@@ -15,7 +15,7 @@ use super::ledger::{Past, View, keys, search};
 use super::preconditions::{Fingerprint, Preconditions};
 use super::refusal::{AsProblem, Refusal};
 use super::request::{Key, Params, Session, invalid};
-use super::search::{ReadParams, search_results};
+use super::search::{ReadParams, as_of};
 use super::service::Service;
 use super::shards::dispatch::Named;
 use super::{batch, conditional};
@@ -113,7 +113,7 @@ pub(super) async fn nearest(
     let mut nearest = wire::MergedNearest::default();
     nearest.height = found.point.map_or(0, |point| point.height.0);
     (nearest.token, nearest.results) = (found.cut.map(|cut| cut.to_string()), found.results);
-    Ok(search_results(&service, found.point, nearest))
+    Ok(as_of(found.point, nearest))
 }
 
 /// Checks a vector against the chain's dimension, before the request waits for anything.

@@ -1,24 +1,29 @@
 //! `/v1/watch`: streams applied blocks as server-sent events. An event's id is its block height, so a
 //! disconnected client resumes by sending the last id it saw, as browsers do automatically.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, Shared, WeakShared};
 use futures_util::stream::{iter, unfold};
+use futures_util::{FutureExt, StreamExt};
 use serde::Deserialize;
-use tensor_chain::{ChainError, Height};
+use tensor_chain::{ChainError, Height, TensorChain};
 use tensor_client::wire::{self, Problem, ProblemBody};
 use tensor_shards::map::ShardId;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
 
+use super::admission::Lane;
 use super::health::{ALONE, is_led};
+use super::outgoing;
 use super::refusal::Refusal;
 use super::request::{Consistency, Params, invalid};
 use super::server::stopped;
@@ -29,6 +34,8 @@ use crate::answers;
 
 /// How long a shard's replica holds a request for a block that it does not have yet.
 const POLL: Duration = Duration::from_secs(2);
+/// How often a silent stream sends a comment, so that both sides notice a broken connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -78,14 +85,19 @@ pub(super) async fn watch(
     }
     // Without an id, a client that reconnects before its first block would start at a later tip.
     let first = match next.previous().filter(|_| resumed.is_some() || from.is_none()) {
-        Some(last) => Event::default().id(last.to_string()),
-        None => Event::default().comment(""),
+        Some(last) => format!("id: {last}\n\n"),
+        None => ": \n\n".to_owned(),
     };
-    let watcher = Watcher { stop: service.stop.clone(), service, shard, prefix, next: Some(next) };
-    let events = iter([Ok(first)]).chain(unfold(watcher, Watcher::step));
+    let watcher =
+        Watcher { stop: service.stop.clone(), service, shard, prefix: prefix.into(), next: Some(next) };
+    let events = iter([Bytes::from(first)]).chain(unfold(watcher, Watcher::step)).boxed();
+    let kept_alive = unfold(events, async |mut events| {
+        let event = timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(Bytes::from_static(b":\n\n")))?;
+        Some((Ok::<_, Infallible>(event), events))
+    });
     // A proxy that buffers or compresses would hold events back.
     let unbuffered = [("cache-control", "no-cache, no-transform"), ("x-accel-buffering", "no")];
-    Ok((unbuffered, Sse::new(events).keep_alive(KeepAlive::default())).into_response())
+    Ok(([("content-type", "text/event-stream")], unbuffered, Body::from_stream(kept_alive)).into_response())
 }
 
 /// The height that covers every acknowledged write.
@@ -97,26 +109,35 @@ async fn latest(service: &Service, shard: Option<ShardId>) -> Result<Height, Ref
     Ok(point.height)
 }
 
-/// Waits for a block. `None` if the chain has stopped.
-async fn next_block(
-    service: &Service,
-    shard: Option<ShardId>,
-    height: Height,
-) -> Result<Option<wire::BlockSeen>, Refusal> {
-    if let Some((sharding, shard)) = service.sharded().zip(shard) {
+/// A block from a shard's replica, with the place that it takes while anyone has it.
+type Fetch = BoxFuture<'static, Result<Arc<(wire::BlockSeen, OwnedSemaphorePermit)>, Problem>>;
+
+/// The blocks that watchers are waiting for. Each is fetched once, however many they are.
+#[derive(Default)]
+pub(super) struct SharedBlocks(Mutex<BTreeMap<(ShardId, Height), WeakShared<Fetch>>>);
+
+/// Waits for a block of a shard.
+fn shard_block(service: &Arc<Service>, shard: ShardId, height: Height) -> Shared<Fetch> {
+    let mut fetches = service.shared_blocks.0.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(fetch) = fetches.get(&(shard, height)).and_then(WeakShared::upgrade) {
+        return fetch;
+    }
+    let service = Arc::clone(service);
+    let fetch = async move {
+        let sharding = service.sharded().ok_or(Problem::NoSuchRoute)?;
         // Asking anew each time follows the shard when it moves to other nodes.
         loop {
-            if let Some(seen) = calls::ask(sharding, shard, &Question::NextBlock(height.0)).await? {
-                return Ok(Some(seen));
+            let Ok(place) = service.lanes.enter(Lane::ShardBlocks, 1).await else { continue };
+            let seen = calls::ask(sharding, shard, &Question::NextBlock(height.0)).await;
+            if let Some(seen) = seen.map_err(|Refusal(problem)| problem)? {
+                return Ok(Arc::new((seen, place)));
             }
         }
-    }
-    tokio::select! {
-        is_reached = reached(service, height) => if !is_reached { return Ok(None) },
-        // Others may have blocks that this node will not get.
-        () = cut_off(service) => return Err(Problem::NoLeader.into()),
-    }
-    read_block(service, height).await.map(Some)
+    };
+    let fetch = fetch.boxed().shared();
+    fetches.retain(|_, fetch| fetch.upgrade().is_some());
+    fetches.extend(fetch.downgrade().map(|weak| ((shard, height), weak)));
+    fetch
 }
 
 /// Waits briefly for a block of the service's own chain. `None` if it has not come yet.
@@ -125,7 +146,7 @@ pub(super) async fn next_block_here(
     height: Height,
 ) -> Result<Option<wire::BlockSeen>, Refusal> {
     match timeout(POLL, reached(service, height)).await {
-        Ok(true) => read_block(service, height).await.map(Some),
+        Ok(true) => service.look_up(move |chain| read_block(chain, height)).await.map(Some),
         Ok(false) => Err(Problem::Stopping.into()),
         Err(_) if is_led(&service.upstream.status(), &service.upstream.statistics()) => Ok(None),
         Err(_) => Err(Problem::NoLeader.into()),
@@ -136,12 +157,19 @@ async fn reached(service: &Service, height: Height) -> bool {
     service.upstream.heights().wait_for(|tip| *tip >= height).await.is_ok()
 }
 
-async fn read_block(service: &Service, height: Height) -> Result<wire::BlockSeen, Refusal> {
-    let read = move |chain: &tensor_chain::TensorChain| {
-        let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
-        Ok(answers::block_seen(&block))
-    };
-    service.look_up(read).await
+fn read_block(chain: &TensorChain, height: Height) -> Result<wire::BlockSeen, ChainError> {
+    Ok(answers::block_seen(&chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?))
+}
+
+/// The event for a block. It has only an id if the prefix leaves no operation.
+fn block_event(mut seen: wire::BlockSeen, prefix: &str) -> Result<String, Problem> {
+    seen.operations.retain(|operation| operation.key.starts_with(prefix));
+    if seen.operations.is_empty() && !prefix.is_empty() {
+        return Ok(format!("id: {}\n\n", seen.height));
+    }
+    let data =
+        serde_json::to_string(&seen).map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
+    Ok(format!("id: {}\nevent: block\ndata: {data}\n\n", seen.height))
 }
 
 /// Waits until the node has not heard of a leader for long.
@@ -159,41 +187,62 @@ struct Watcher {
     service: Arc<Service>,
     shard: Option<ShardId>,
     stop: Receiver<bool>,
-    prefix: String,
+    prefix: Arc<str>,
     /// The next block to be sent; none after a problem or the last height there can be.
     next: Option<Height>,
 }
 
 impl Watcher {
     /// The next event; the stream ends when the server stops or the block cannot be read.
-    async fn step(mut self) -> Option<(Result<Event, Infallible>, Self)> {
-        let height = self.next?;
-        let seen = tokio::select! {
-            seen = next_block(&self.service, self.shard, height) => seen.transpose()?,
-            () = stopped(&mut self.stop) => return None,
+    async fn step(mut self) -> Option<(Bytes, Self)> {
+        let (height, mut stop) = (self.next.take()?, self.stop.clone());
+        let event = tokio::select! {
+            event = self.event_in_room(height) => event.transpose()?,
+            () = stopped(&mut stop) => return None,
         };
-        let event = seen.and_then(|mut seen| {
-            let event = Event::default().id(height.to_string());
-            seen.operations.retain(|operation| operation.key.starts_with(&self.prefix));
-            if seen.operations.is_empty() && !self.prefix.is_empty() {
-                return Ok(event);
-            }
-            let event = event.event("block").json_data(&seen);
-            event.map_err(|error| Problem::NodeFailed { reason: error.to_string() }.into())
-        });
         match event {
-            Ok(event) => {
-                self.next = height.next();
-                Some((Ok(event), self))
+            Ok(event) => Some((event, Self { next: height.next(), ..self })),
+            Err(Refusal(problem)) => {
+                let data = serde_json::to_string(&ProblemBody::from(problem)).ok()?;
+                Some((format!("event: problem\ndata: {data}\n\n").into(), self))
             }
-            Err(Refusal(problem)) => self.end_with(problem),
         }
     }
 
-    /// Says why the stream ends.
-    fn end_with(mut self, problem: Problem) -> Option<(Result<Event, Infallible>, Self)> {
-        self.next = None;
-        let event = Event::default().event("problem").json_data(ProblemBody::from(problem));
-        Some((Ok(event.ok()?), self))
+    /// As [`event`](Self::event), within the budget for responses that clients have not read yet.
+    async fn event_in_room(&self, height: Height) -> Result<Option<Bytes>, Refusal> {
+        let Some(event) = self.event(height).await? else { return Ok(None) };
+        if event.len() as u64 <= outgoing::SMALL_BYTES {
+            return Ok(Some(event));
+        }
+        let budget = &self.service.outgoing_bytes;
+        let len = event.len().min(self.service.config.max_outgoing_bytes) as u32;
+        if let Ok(room) = Arc::clone(budget).try_acquire_many_owned(len) {
+            return Ok(Some(outgoing::in_room(event, room)));
+        }
+        // Those who wait hold no event.
+        drop(event);
+        let room = Arc::clone(budget).acquire_many_owned(len).await.map_err(|_| Problem::Stopping)?;
+        Ok(self.event(height).await?.map(|event| outgoing::in_room(event, room)))
+    }
+
+    /// Waits for a block. `None` if the chain has stopped.
+    async fn event(&self, height: Height) -> Result<Option<Bytes>, Refusal> {
+        let (service, prefix) = (&self.service, Arc::clone(&self.prefix));
+        let event = match service.sharded().and(self.shard) {
+            Some(shard) => {
+                let fetched = shard_block(service, shard, height).await?;
+                service.look_up(move |_| Ok(block_event(fetched.0.clone(), &prefix))).await?
+            }
+            None => {
+                tokio::select! {
+                    is_reached = reached(service, height) => if !is_reached { return Ok(None) },
+                    // Others may have blocks that this node will not get.
+                    () = cut_off(service) => return Err(Problem::NoLeader.into()),
+                }
+                service.look_up(move |chain| Ok(block_event(read_block(chain, height)?, &prefix))).await?
+            }
+        };
+        Ok(Some(event?.into()))
     }
 }

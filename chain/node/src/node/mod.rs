@@ -44,7 +44,7 @@ use tokio::sync::watch;
 use crate::exit::{Exit, Failure};
 use crate::http::server::{BindError, Server};
 use crate::http::{HealthLimits, HttpConfig, Security, SqlConfig, Token};
-use crate::{crdt_files, logging};
+use crate::{crdt_files, logging, shard_count};
 use advertised::Advertised;
 use changes::SeenMembers;
 pub(crate) use cluster_id::stored_ids;
@@ -154,6 +154,7 @@ impl Node {
         };
         let http = Server::bind_with_sql(http_config.clone(), security.clone(), sql.clone()).await;
         let http = http.map_err(|error| Failure::new(Exit::Failed, error))?;
+        let mut starting = http.answer_while_starting();
         let listener =
             TcpListener::bind(listen_peer).await.map_err(|error| cannot_listen(listen_peer, &error))?;
         let bound = listener.local_addr().map_err(|error| cannot_listen(listen_peer, &error))?;
@@ -173,7 +174,8 @@ impl Node {
         let postgres = http.postgres_address();
         (http_config.listen, sql.listen) = (http.address(), postgres);
         logging::of_node(me.node);
-        if !security.behind_proxy && security.tls.as_ref().is_some_and(|tls| !tls.covers(&me.http_address)) {
+        if !security.behind_proxy && security.tls.as_ref().is_some_and(|tls| !tls.advertise(&me.http_address))
+        {
             let address = &me.http_address;
             tracing::warn!(address, "the TLS certificate does not name the advertised address");
         }
@@ -246,6 +248,11 @@ impl Node {
             let (upstream, known, data_dir) = standing.clone();
             standing::follow(upstream, known, data_dir).map(Ok::<_, Infallible>)
         });
+        let (counted, dir) = (replica.clone(), data_dir.clone());
+        tasks.run("shard_count", move || {
+            shard_count::record(counted.clone(), dir.clone()).map(Ok::<_, Infallible>)
+        });
+        starting.shutdown().await;
         let mut bound = Some(http);
         tasks.run("http", move || {
             let (bound, config, security) = (bound.take(), http_config.clone(), security.clone());

@@ -1,23 +1,30 @@
 //! Checkpoints and proofs that the voters sign, from every node and through the loss of one.
 
-use tensor_chain::Height;
-use tensor_chain::audit::{Statement, TrustedKeys};
+use serde_json::{Value, json};
+use tensor_chain::audit::{Layout, Statement, TrustedKeys};
+use tensor_chain::{Height, Transaction};
 use tensor_client::ClientError;
 use tensor_client::wire::Problem;
 
-use crate::process::{Cluster, await_that, client, tensorchain};
+use crate::foreign_keys::write_to_shard_0;
+use crate::process::{Cluster, Setup, await_that, client, tensorchain};
 
 #[test]
 fn any_node_serves_proofs_that_a_quorum_of_the_voters_signed() {
     let mut cluster = Cluster::of_three();
+    // Until its first write, a cluster can still be given shards.
+    assert_eq!(cluster.run(&["keys"]).parse::<TrustedKeys>().unwrap().layout(), None);
+    cluster.run(&["put", "first", "write"]);
     let (dir, keys) = (tempfile::tempdir().unwrap(), cluster.run(&["keys"]));
     let trusted: TrustedKeys = keys.parse().unwrap();
     assert_eq!((trusted.keys().len(), trusted.quorum()), (3, 2));
-    let own = tensorchain(&["keys", "--data-dir"]).arg(&cluster.nodes[1].dir).output().unwrap();
-    assert!(
-        own.status.success() && keys.contains(&String::from_utf8_lossy(&own.stdout).into_owned()),
-        "{own:?}"
-    );
+    assert_eq!(trusted.layout(), Some(Layout::UNSHARDED));
+    await_that("a node's directory says the same", || {
+        let own = tensorchain(&["keys", "--data-dir"]).arg(&cluster.nodes[1].dir).output().unwrap();
+        let own: TrustedKeys = String::from_utf8(own.stdout).unwrap().parse().unwrap();
+        assert!(trusted.keys().contains(&own.keys()[0]));
+        own.layout() == trusted.layout()
+    });
 
     let all = client(&cluster.endpoints());
     let session = all.wait(all.client().session()).unwrap();
@@ -57,4 +64,65 @@ fn any_node_serves_proofs_that_a_quorum_of_the_voters_signed() {
         tensorchain(&args).arg(&cluster.nodes[stopped].dir).current_dir(dir.path()).output().unwrap()
     };
     assert_eq!([verify("2").status.code(), verify("3").status.code()], [Some(0), Some(5)]);
+}
+
+#[test]
+fn a_shard_proves_nothing_about_the_keys_of_another() {
+    let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
+    let (files, node) = (tempfile::tempdir().unwrap(), cluster.nodes[0].dir.clone());
+    std::os::unix::fs::symlink(&node, files.path().join("node")).unwrap();
+    let run = |line: &str| {
+        let args: Vec<_> = line.split(' ').collect();
+        let output = tensorchain(&args).current_dir(files.path()).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    let says = |line: &str, code: i32, text: &str| {
+        let (got, said) = run(line);
+        assert!(got == code && said.contains(text), "{line}: {got}: {said}");
+        said
+    };
+    let save = |file: &str, text: String| std::fs::write(files.path().join(file), text).unwrap();
+    // Both keys belong to shard 2.
+    cluster.run(&["put", "alice", "100"]);
+    for shard in ["0", "2"] {
+        let keys = cluster.run(&["keys", "--shard", shard]);
+        assert!(keys.starts_with(&format!("# tensor-chain/keys@v2 shard {shard} of 3\n")), "{keys}");
+        await_that("the directory says the same", || {
+            run(&format!("keys --data-dir node --shard {shard}")).1 == keys
+        });
+        save(&format!("keys-{shard}"), keys);
+    }
+    save("keys.json", cluster.run(&["keys", "--shard", "0", "--output", "json"]));
+    says("keys --data-dir node", 2, "--shard");
+    cluster.terminate(0);
+    write_to_shard_0(&cluster, vec![Transaction::Put { key: "bob".to_owned(), data: b"stray".to_vec() }]);
+
+    save("own", says("prove alice --signed --data-dir node --shard 2", 0, ""));
+    says("verify-proof own --trust keys-2", 0, "\"alice\" = 100");
+    says("verify-proof own --trust keys-0", 5, "expected chain");
+    save("old", says("checkpoint --data-dir node --shard 0", 0, ""));
+    says("verify-proof old --trust keys-0", 0, "shard 0 of 3");
+    says("prove --extends old --data-dir node --shard 2", 5, "expected chain");
+    says("prove alice --signed --data-dir node --shard 0", 2, "belongs to shard 2");
+
+    // Whoever has shard 0 and its signed checkpoint can make these, here by hiding the number of shards.
+    std::fs::remove_file(node.join("shard-count")).unwrap();
+    for (file, args) in [("stray", "bob --signed"), ("write", "bob --write 1"), ("absence", "alice --signed")]
+    {
+        save(file, says(&format!("prove {args} --data-dir node --shard 0"), 0, ""));
+        for keys in ["keys-0", "keys.json"] {
+            says(
+                &format!("verify-proof {file} --trust {keys}"),
+                5,
+                "belongs to shard 2, but this chain is shard 0 of 3",
+            );
+        }
+        says(&format!("verify-proof {file} --trust keys-2"), 5, "expected chain");
+    }
+    save("version-1", says("keys -q --data-dir node --shard 0", 0, ""));
+    says("verify-proof absence --trust version-1", 0, "has no value in this chain only");
+    let said: Value =
+        serde_json::from_str(&run("verify-proof absence --trust version-1 --output json").1).unwrap();
+    assert_eq!(said["this_chain_only"], json!(true));
+    says("verify-proof absence --trust version-1 --trust keys-0", 5, "belongs to shard 2");
 }

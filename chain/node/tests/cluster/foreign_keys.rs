@@ -13,7 +13,7 @@ use tensor_shards::map::shard_of;
 use crate::process::{Cluster, Setup, await_that, client, tensorchain};
 
 /// Writes to shard 0 of a stopped node, past everything that routes keys.
-fn write_to_shard_0(cluster: &Cluster, operations: Vec<Transaction>) {
+pub fn write_to_shard_0(cluster: &Cluster, operations: Vec<Transaction>) {
     let chain = ChainConfig { chain_id: Some(cluster.id()), ..ChainConfig::new("tensorchain") };
     let config = ReplicaConfig::new(cluster.nodes[0].dir.clone(), chain);
     tokio::runtime::Runtime::new().unwrap().block_on(async {

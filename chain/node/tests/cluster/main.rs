@@ -28,6 +28,7 @@ mod partitions;
 mod pause;
 mod process;
 mod proxy;
+mod readers;
 mod relocation;
 mod service;
 mod shard_backups;

@@ -1,6 +1,6 @@
 //! A node as a service: what it tells systemd, how it stops, and what it logs.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::http::try_send;
 use super::process::{Cluster, Setup, await_that, client, tensorchain};
 
 /// What a node tells a real socket, in order, and every line that it logs.
@@ -26,6 +27,8 @@ fn systemd_is_told_when_the_node_listens_lives_and_stops_and_every_line_is_json(
     command.args(["--listen-peer", "127.0.0.1:0", "--listen-http", "127.0.0.1:0"]);
     command.arg("--data-dir").arg(dir.path().join("node"));
     command.env("NOTIFY_SOCKET", dir.path().join("notify")).env("WATCHDOG_USEC", "200000");
+    // Mesa's drivers then print a plain line.
+    command.env_remove("XDG_RUNTIME_DIR");
     let mut node = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // Read as it comes: a full pipe would hold the node up.
     let stderr = BufReader::new(node.stderr.take().unwrap());
@@ -57,6 +60,28 @@ fn systemd_is_told_when_the_node_listens_lives_and_stops_and_every_line_is_json(
     assert_eq!((&leader["level"], &leader["term"]), (&"INFO".into(), &1.into()));
     let last = lines.iter().rev().find(|line| line["target"] == "tensor_node::commands::node").unwrap();
     assert_eq!((&last["message"], &last["term"]), (&"stopping".into(), &1.into()));
+}
+
+#[test]
+fn a_node_is_alive_but_not_ready_while_it_starts() {
+    let mut cluster = Cluster::of(1, Setup::default());
+    cluster.terminate(0);
+    // The start stops at this file until someone writes to it.
+    let (file, http) = (cluster.nodes[0].dir.join("ADDRESSES"), cluster.nodes[0].http.clone());
+    let addresses = std::fs::read(&file).unwrap();
+    std::fs::remove_file(&file).unwrap();
+    assert!(Command::new("mkfifo").arg(&file).status().unwrap().success());
+    let probes = thread::spawn(move || {
+        let mut pipe = std::fs::OpenOptions::new().write(true).open(file).unwrap();
+        let patience = Some(Duration::from_secs(10));
+        let probe = |path| try_send(&http, ("GET", path), &[], "", patience).map(|answer| answer.0);
+        let statuses = ["/livez", "/readyz", "/v1/kv/key"].map(probe);
+        pipe.write_all(&addresses).unwrap();
+        statuses
+    });
+    cluster.start(0);
+    assert_eq!(probes.join().unwrap(), [Some(200), Some(503), Some(503)]);
+    cluster.run(&["put", "key", "value"]);
 }
 
 /// What the most talkative log says is in which span, and how long each took.

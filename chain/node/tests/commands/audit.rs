@@ -77,3 +77,35 @@ fn proofs_are_proven_only_against_something_trusted() {
     dir.fails("verify-proof value --trust first", 2, "line 1");
     dir.fails("prove none --write 1", 1, "does not write");
 }
+
+#[test]
+fn an_absence_holds_for_the_whole_ledger_only_if_the_keys_say_so() {
+    let dir = Workdir::new();
+    let hash = dir.json("put k v")["hash"].as_str().unwrap().to_owned();
+    save(&dir, "keys", "keys");
+    save(&dir, "absence", "prove none --signed");
+    save(&dir, "plain", "prove none");
+    let said = dir.ok("verify-proof absence --trust keys").0;
+    assert!(said.contains("has no value\n") && said.contains("is unsharded"), "{said}");
+    dir.write("version-1", dir.read("keys").lines().last().unwrap());
+    for args in ["absence --trust version-1".to_owned(), format!("plain --block-hash {hash}")] {
+        assert!(dir.ok(&format!("verify-proof {args}")).0.contains("has no value in this chain only"));
+    }
+    dir.write("shard", dir.read("keys").replace("unsharded", "shard 0 of 2"));
+    dir.fails("verify-proof absence --trust keys --trust shard", 2, "says both");
+}
+
+#[test]
+fn a_proof_shows_a_vector_as_numbers_and_one_imported_row_alone() {
+    let dir = Workdir::new();
+    dir.matrix("m", &(0..300).map(|row| [row as f32, 0.5]).collect::<Vec<_>>());
+    dir.ok("import m.npy --prefix v/ --transaction-per-row");
+    save(&dir, "keys", "keys");
+    let height = dir.json("history v/7")["changes"][0]["height"].clone();
+    for flags in ["--signed".to_owned(), format!("--write {height}")] {
+        save(&dir, "proof", &format!("prove v/7 {flags}"));
+        assert!(dir.read("proof").len() < 2_500, "{flags}: {}", dir.read("proof").len());
+        let said = dir.ok("verify-proof proof --trust keys").0;
+        assert!(said.contains("\"v/7\" = [7.0,0.5]"), "{said}");
+    }
+}

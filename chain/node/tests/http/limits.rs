@@ -85,6 +85,52 @@ fn bodies_and_headers_have_limits() {
 }
 
 #[test]
+fn a_client_that_sends_everything_first_still_hears_the_refusal() {
+    let node = Node::start();
+    for (target, status) in [("/v1/batch", 413), ("/v1/nearest", 413), ("/v1/nowhere", 404)] {
+        let mut stream = connect(node.address);
+        let head = format!(
+            "POST {target} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 20000000\r\n\r\n"
+        );
+        stream.write_all(&[head.as_bytes(), &vec![b' '; 20_000_000]].concat()).unwrap();
+        assert_eq!(parse(&read_all(&mut stream)).status, status);
+    }
+}
+
+#[test]
+fn the_bodies_of_reads_keep_no_write_out() {
+    let node = Node::with_config(HttpConfig { max_incoming_bytes: 200_000, ..HttpConfig::default() });
+    let mut slow = connect(node.address);
+    let head = "POST /v1/nearest HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 900000\r\n\r\n";
+    let begin = [head.as_bytes(), &[b' '; 110_000]].concat();
+    slow.write_all(&begin).unwrap();
+    until(|| {
+        if is_answered(&slow) {
+            slow = connect(node.address);
+            slow.write_all(&begin).unwrap();
+        }
+        node.post("/v1/nearest", &" ".repeat(60_000)).status == 429
+    });
+    assert_eq!(node.put("/v1/kv/large", &vec![1; 200_000]).status, 200);
+}
+
+#[test]
+fn a_search_whose_keys_are_too_many_bytes_is_refused() {
+    let node = Node::start();
+    let vector = tensor_client::wire::parse_vector(&[1.0; 128]).unwrap();
+    for n in 0..400 {
+        let key = format!("{n}{}", "\u{1}".repeat(4_000));
+        node.solo
+            .the_chain()
+            .auto_commit(tensor_chain::Transaction::Embed { key, vector: vector.clone() })
+            .unwrap();
+    }
+    let nearest = |k| node.post("/v1/nearest", &json!({ "vector": vec![1; 128], "k": k }).to_string());
+    assert_eq!(nearest(3).status, 200);
+    assert!(nearest(400).message().contains("more than 8 MiB"));
+}
+
+#[test]
 fn length_and_chunks_together_are_never_two_requests() {
     let node = Node::start();
     let smuggled = "PUT /v1/kv/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 4\r\ntransfer-encoding: chunked\r\n\r\n\

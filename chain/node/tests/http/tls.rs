@@ -40,6 +40,16 @@ fn probe(
     host: &'static str,
     version: &'static SupportedProtocolVersion,
 ) -> io::Result<Answer> {
+    ask(node, dir, host, version, "/livez")
+}
+
+fn ask(
+    node: &Node,
+    dir: &Path,
+    host: &'static str,
+    version: &'static SupportedProtocolVersion,
+    path: &str,
+) -> io::Result<Answer> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(dir.join("certs/ca.pem")).unwrap()).unwrap();
     let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -49,7 +59,9 @@ fn probe(
         .with_no_client_auth();
     let client = ClientConnection::new(Arc::new(config), host.try_into().unwrap()).unwrap();
     let mut stream = StreamOwned::new(client, connect(node.address));
-    stream.write_all(b"GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
+    stream.write_all(
+        format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").as_bytes(),
+    )?;
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes)?;
     Ok(parse(&bytes))
@@ -63,7 +75,7 @@ fn a_new_certificate_is_served_without_a_restart_and_a_bad_one_is_not() {
     assert!(serves("localhost") && serves("127.0.0.1") && !serves("renewed.example.org"));
     assert_eq!(probe(&node, dir.path(), "localhost", &TLS12).unwrap().status, 200);
 
-    assert_eq!(run(dir.path(), &["cert", "renewed.example.org"]).0, 0);
+    assert_eq!(run(dir.path(), &["cert", "renewed.example.org,localhost"]).0, 0);
     let file = |name: &str| dir.path().join("certs").join(name);
     let renewed =
         ["pem", "key"].map(|kind| fs::read_to_string(file(&format!("renewed.example.org.{kind}"))).unwrap());
@@ -71,7 +83,11 @@ fn a_new_certificate_is_served_without_a_restart_and_a_bad_one_is_not() {
     let mut expired = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
     expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
     let expired = expired.self_signed(&rcgen::KeyPair::from_pem(&old_key).unwrap()).unwrap().pem();
+    let (early, stranger) =
+        (dated("localhost", 2_999, 3_000, &old_key), dated("other", 2_001, 3_000, &old_key));
     for (cert, key, reason) in [
+        (early.as_str(), old_key.as_str(), "not valid yet"),
+        (stranger.as_str(), old_key.as_str(), "names none of the hosts"),
         ("", old_key.as_str(), "no PEM certificate"),
         (&renewed[0][..200], old_key.as_str(), "invalid PEM"),
         (expired.as_str(), old_key.as_str(), "expired"),
@@ -86,6 +102,35 @@ fn a_new_certificate_is_served_without_a_restart_and_a_bad_one_is_not() {
     }
     fs::write(file("localhost.key"), &renewed[1]).unwrap();
     until(|| serves("renewed.example.org"));
+}
+
+/// A self-signed certificate from the start of one year to the start of another.
+fn dated(host: &str, from: i32, until: i32, key: &str) -> String {
+    let mut params = rcgen::CertificateParams::new([host.to_owned()]).unwrap();
+    (params.not_before, params.not_after) =
+        (rcgen::date_time_ymd(from, 1, 1), rcgen::date_time_ymd(until, 1, 1));
+    params.self_signed(&rcgen::KeyPair::from_pem(key).unwrap()).unwrap().pem()
+}
+
+#[test]
+fn the_end_of_a_certificate_or_its_issuer_is_a_metric_and_a_health_check() {
+    let dir = certificates();
+    let (node, tls) = serve(dir.path(), HttpConfig::default());
+    let get =
+        |path| String::from_utf8(ask(&node, dir.path(), "localhost", &TLS13, path).unwrap().body).unwrap();
+    let band = || {
+        let health: serde_json::Value = serde_json::from_str(&get("/health")).unwrap();
+        let mut checks = health["checks"].as_array().unwrap().iter();
+        checks.find(|check| check["name"] == "certificate_used_ratio").unwrap()["band"].clone()
+    };
+    assert_eq!(band(), "healthy");
+    let read = |name: &str| fs::read_to_string(dir.path().join("certs").join(name)).unwrap();
+    // Clients ignore a certificate in the chain that they do not need.
+    let chain = read("localhost.pem") + &dated("issuer", 2_000, 2_001, &read("localhost.key"));
+    fs::write(dir.path().join("certs/localhost.pem"), chain).unwrap();
+    tls.reload().unwrap();
+    assert_eq!(band(), "critical");
+    assert!(get("/metrics").contains("\ntensorchain_tls_certificate_expiry_timestamp_seconds 978307200"));
 }
 
 #[test]

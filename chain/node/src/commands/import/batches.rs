@@ -17,11 +17,13 @@ pub(super) struct Batches<'a> {
     table: &'a Table<'a>,
     marker: &'a Marker,
     start: Start,
+    /// Whether vectors too get a changeset for each row.
+    per_row: bool,
 }
 
 impl<'a> Batches<'a> {
-    pub(super) const fn new(table: &'a Table<'a>, marker: &'a Marker, start: Start) -> Self {
-        Self { table, marker, start }
+    pub(super) const fn new(table: &'a Table<'a>, marker: &'a Marker, start: Start, per_row: bool) -> Self {
+        Self { table, marker, start, per_row }
     }
 
     /// The rows of each batch that is still to be written.
@@ -37,8 +39,9 @@ impl<'a> Batches<'a> {
         let limits =
             limits.map(|limit| if matches!(sink.spread(), Spread::Unsharded) { limit } else { limit / 2 });
         let own_marker = match mode {
-            Mode::Deltas => [1, marker::MAX_BYTES, marker::MAX_BYTES],
-            Mode::Vectors | Mode::Series => [0; 3],
+            Mode::Vectors if !self.per_row => [0; 3],
+            Mode::Vectors | Mode::Deltas => [1, marker::MAX_BYTES, marker::MAX_BYTES],
+            Mode::Series => [0; 3],
         };
         let (mut ranges, mut used) = (Vec::<Range<usize>>::new(), [0; 3]);
         for row in self.start.row..self.table.rows() {
@@ -57,11 +60,13 @@ impl<'a> Batches<'a> {
         ranges
     }
 
-    /// One changeset for all rows or, where each has its own delta, one for each row.
+    /// One changeset for all rows or, where each has its own delta or that is asked for, one for each row.
     pub(super) fn changesets(&self, rows: Range<usize>) -> Result<Vec<Changeset>, Failure> {
         match self.table.mode() {
-            Mode::Vectors => Ok(vec![self.changeset(&rows)?]),
-            Mode::Deltas | Mode::Series => rows.map(|row| self.changeset(&(row..row + 1))).collect(),
+            Mode::Vectors if !self.per_row => Ok(vec![self.changeset(&rows)?]),
+            Mode::Vectors | Mode::Deltas | Mode::Series => {
+                rows.map(|row| self.changeset(&(row..row + 1))).collect()
+            }
         }
     }
 

@@ -62,6 +62,9 @@ pub struct ImportArgs {
     /// With --series, measure a change as ln(new / old) instead of new - old.
     #[arg(long, requires = "series")]
     pub log_returns: bool,
+    /// Write each row in a transaction of its own, so that `prove --write` discloses no other row. This is slower.
+    #[arg(long)]
+    pub transaction_per_row: bool,
     /// Import the rows even if this chain has imported them before.
     #[arg(long)]
     pub again: bool,
@@ -128,7 +131,8 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     if (1..table.rows()).contains(&start.row) {
         notice::info(config, format_args!("resuming at row {}", grouped(start.row as u64)));
     }
-    let written = write(config, &sink, &Batches::new(&table, &marker, start), &mut imported);
+    let written =
+        write(config, &sink, &Batches::new(&table, &marker, start, args.transaction_per_row), &mut imported);
     interrupt::set_report(config, None);
     let closed = sink.close();
     written.map_err(|failure| stopped(&failure, &imported))?;

@@ -152,7 +152,11 @@ impl Sink {
                     let TxCommit { shard, commit, .. } = node.wait(session.commit_tx(&tx))?;
                     Ok(Position { shard, height: commit.receipt.height })
                 };
-                changesets.iter().map(commit).collect()
+                // After a failure the others would only wait for their timeouts.
+                let mut has_failed = false;
+                let next =
+                    |changeset| (!has_failed).then(|| commit(changeset).inspect_err(|_| has_failed = true));
+                changesets.iter().map_while(next).collect()
             }
             Self::Cluster(node, session, _) => {
                 let outcomes = node.wait(session.commit_many(changesets.iter().map(batch).collect()))?;

@@ -45,6 +45,16 @@ fn is_admin() -> bool {
     WRITER.try_with(|(role, _)| *role == AccessRole::Admin).unwrap_or(false)
 }
 
+/// Whether the current request is a write or an admin's change. Those have resources that readers cannot use up.
+pub(super) fn is_writer() -> bool {
+    WRITER.try_with(|_| ()).is_ok()
+}
+
+/// Whether the read role is what a route needs.
+pub(super) fn only_reads(route: &str, method: &Method) -> bool {
+    roles::need(route, method) == Need::Role(AccessRole::Read)
+}
+
 /// The credential of the current request. None outside [`guard`].
 fn caller() -> Caller {
     WRITER.try_with(|(_, caller)| *caller).unwrap_or(Caller::Anonymous)

@@ -15,6 +15,8 @@ use crate::http::service::Service;
 
 /// The most keys on a page.
 const PAGE: usize = 1_000;
+/// Entries that are copied at once to list their keys. Each can take megabytes.
+const STEP: usize = 4;
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -76,9 +78,17 @@ pub(in crate::http) async fn list(
 ) -> Result<Local<CrdtKeys>, Refusal> {
     let (gossip, limit) = (service.gossip()?.clone(), page_size(params.limit)?);
     let keys = service.look_up(move |_| {
-        let entries = gossip.list(&params.prefix, params.after.as_deref(), limit + 1);
         let kinds = |(key, entry): (String, Entry)| (key, entry.values().map(|value| value.kind()).collect());
-        Ok(page(entries.into_iter().map(kinds).collect(), limit))
+        let mut found: Vec<(String, Vec<Kind>)> = Vec::new();
+        while found.len() <= limit {
+            let after = found.last().map(|(key, _)| key).or(params.after.as_ref());
+            let entries = gossip.list(&params.prefix, after.map(String::as_str), STEP);
+            if entries.is_empty() {
+                break;
+            }
+            found.extend(entries.into_iter().map(kinds));
+        }
+        Ok(page(found, limit))
     });
     Ok(Local(keys.await?))
 }
@@ -101,8 +111,16 @@ pub(in crate::http) async fn conflicts(
     Params(params): Params<ConflictParams>,
 ) -> Result<Local<CrdtKeys>, Refusal> {
     let limit = page_size(params.limit)?;
-    let found = service.gossip()?.conflicts(params.after.as_deref(), limit + 1).await?;
-    Ok(Local(page(found.into_iter().map(|(key, _)| (key, vec![Kind::Pattern])).collect(), limit)))
+    let mut found: Vec<(String, Vec<Kind>)> = Vec::new();
+    while found.len() <= limit {
+        let after = found.last().map(|(key, _)| key).or(params.after.as_ref());
+        let patterns = service.gossip()?.conflicts(after.map(String::as_str), STEP).await?;
+        if patterns.is_empty() {
+            break;
+        }
+        found.extend(patterns.into_iter().map(|(key, _)| (key, vec![Kind::Pattern])));
+    }
+    Ok(Local(page(found, limit)))
 }
 
 /// The first `limit` keys. A further one shows that there is a next page.

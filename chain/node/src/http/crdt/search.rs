@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_client::wire::{self, Problem};
 use tensor_kernels::Decimal;
 
 use super::{Local, components};
 use crate::http::body::Json;
-use crate::http::outgoing;
 use crate::http::refusal::Refusal;
 use crate::http::request::{Params, invalid};
 use crate::http::service::Service;
@@ -27,13 +25,13 @@ const DEFAULT_PAIRS: usize = 1_000;
 pub(in crate::http) async fn nearest(
     State(service): State<Arc<Service>>,
     Json(wire::PatternQuery { vector, k, metric, .. }): Json<wire::PatternQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Local<wire::NearestPatterns>, Refusal> {
     let (gossip, query) = (service.gossip()?.clone(), components(vector)?);
     let (_queued, turn) = service.index_turn().await?;
     let found = detached(turn, async move { gossip.nearest(&query, metric.into(), k).await }).await??;
     let results =
         found.into_iter().map(|near| wire::NearPattern { key: near.key, score: near.score }).collect();
-    Ok(outgoing::hold(&service.outgoing_bytes, Local(wire::NearestPatterns { results }).into_response()))
+    Ok(Local(wire::NearestPatterns { results }))
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]

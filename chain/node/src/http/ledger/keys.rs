@@ -9,6 +9,8 @@ use tensor_shards::map::ROOT;
 use super::{View, shards_of};
 use crate::answers;
 use crate::at::At;
+use crate::http::admission::Lane;
+use crate::http::auth::is_writer;
 use crate::http::refusal::Refusal;
 use crate::http::request::Consistency;
 use crate::http::service::{ReadPoint, Service};
@@ -63,6 +65,8 @@ pub(in crate::http) async fn read(
         None => read_here(service, service.read_point(view.consistency).await?, query).await,
         Some((sharding, shard)) => {
             let question = Question::Key(query);
+            let _place =
+                if is_writer() { None } else { Some(service.lanes.enter(Lane::ShardValues, 1).await?) };
             let (read, value) = Box::pin(calls::ask_with_bytes(sharding, shard, &question, &[])).await?;
             Ok(KeyRead { value: value.into(), ..read })
         }

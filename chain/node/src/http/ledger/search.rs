@@ -34,7 +34,7 @@ pub(in crate::http) enum Among {
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::http) struct ShardSearch {
     among: Among,
-    k: usize,
+    pub(in crate::http) k: usize,
     #[serde(with = "calls::at")]
     pub(in crate::http) at: Option<At>,
     pub(in crate::http) consistency: Consistency,

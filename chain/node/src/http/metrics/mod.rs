@@ -4,6 +4,7 @@
 //! without a source is omitted, because a constant zero would look healthy. API events are counted here;
 //! replica and process values are collected at scrape time.
 
+mod certificate;
 mod collected;
 mod contract;
 mod forwarding;

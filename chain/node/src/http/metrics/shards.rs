@@ -27,8 +27,12 @@ struct Collected(Sharding);
 type Measure = fn(&ReplicaStatus, &ReplicaStatistics) -> f64;
 
 /// The gauges of each replica on this node.
-const OF_REPLICAS: [(Named, Measure); 6] = [
+const OF_REPLICAS: [(Named, Measure); 7] = [
     (("shard_height", "Height of the replica's chain"), |status, _| status.height.0 as f64),
+    (
+        ("shard_finalized_height", "Height of the latest block that a quorum of the shard has signed"),
+        |status, _| status.finalized.as_ref().map_or(0, |finalized| finalized.height.0) as f64,
+    ),
     (("shard_is_leader", "1 if the replica leads its shard"), |status, _| {
         f64::from(u8::from(status.leads()))
     }),

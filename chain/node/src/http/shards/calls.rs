@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
+use axum::http::Request;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{Method, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -22,6 +22,7 @@ use tower_service::Service as _;
 use super::dispatch::Scope;
 use super::hosted::Host;
 use crate::at::At;
+use crate::http::admission::{Lane, places_for_body, places_for_search};
 use crate::http::body::receive;
 use crate::http::ledger::keys::{self, KeyQuery, KeyRange};
 use crate::http::ledger::search::{self, ShardSearch};
@@ -30,7 +31,7 @@ use crate::http::refusal::Refusal;
 use crate::http::request::{Consistency, Segment};
 use crate::http::service::{ReadPoint, Service};
 use crate::http::sql::ShardCall;
-use crate::http::{codebook, forward, outgoing, watch};
+use crate::http::{codebook, forward, watch};
 use crate::upstream::Sharding;
 
 /// Timeout of a question that reads little.
@@ -155,7 +156,6 @@ pub(super) async fn relay(
         Some(Scope::OnKeyShard) => segment.text(),
         _ => (route == "/v1/contract").then_some(CONTRACT_KEY),
     };
-    let is_posted = request.method() == Method::POST;
     let question = Question::Http(Relayed {
         route: route.to_owned(),
         method: request.method().to_string(),
@@ -172,9 +172,7 @@ pub(super) async fn relay(
     let ((status, headers), body) = ask_with_bytes::<Head>(sharding, shard, &question, &body).await?;
     let head = Response::builder().status(status);
     let head = headers.into_iter().fold(head, |head, (name, value)| head.header(name, value));
-    let response = head.body(Body::from(body)).map_err(failed)?;
-    // The router does this for every GET.
-    Ok(if is_posted { outgoing::hold(&service.outgoing_bytes, response) } else { response })
+    head.body(Body::from(body)).map_err(failed)
 }
 
 /// Answers a question. `None` if this node cannot, and another one may.
@@ -192,6 +190,18 @@ fn reply(answer: impl Serialize, bytes: &[u8]) -> Result<Bytes, Refusal> {
 
 async fn try_answer(host: &Host<'_>, message: &Bytes) -> Result<Bytes, Refusal> {
     let (service, (question, bytes)) = (&host.service, decode(message)?);
+    let places = match &question {
+        Question::Search(search) => 1 + places_for_search(service, search.k),
+        // Two scans with large bodies must leave room for others.
+        Question::Http(_) => 1 + places_for_body(bytes.len()).min(5),
+        Question::List { .. } | Question::Rows { .. } => 1,
+        _ => return answer_now(host, question, bytes).await,
+    };
+    service.lanes.run(Lane::Relayed, places, Box::pin(answer_now(host, question, bytes))).await?
+}
+
+async fn answer_now(host: &Host<'_>, question: Question, bytes: Bytes) -> Result<Bytes, Refusal> {
+    let service = &host.service;
     match question {
         Question::Key(query) => {
             let point = match (query.at, query.consistency) {
