@@ -99,7 +99,7 @@ impl TensorChain {
         for height in (start.0..=end.0).map(Height) {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
             if let Some((book, code)) = code(&block)? {
-                read_limits::charge(|| size_of::<BlockDrift>())?;
+                read_limits::charge(size_of::<BlockDrift>)?;
                 let error = book.error(code, &block.header.delta);
                 blocks.extend(error.map(|error| BlockDrift { height, error }));
             }

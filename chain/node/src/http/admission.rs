@@ -3,8 +3,9 @@
 //! The threads that serve HTTP also serve Raft. So a read that may parse, collect or print much waits for places in a
 //! lane, holding only its raw body, and then runs while another thread takes over the other tasks. Writes never wait here.
 
+use std::cell::Cell;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -132,9 +133,40 @@ impl Lanes {
 
 /// Runs `work` while another thread takes over this one's other tasks. The caller must hold a place.
 pub(super) fn off_network<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
-        _ => work(),
+    // A shard's replica on this node answers within the request that asks it.
+    if HAS_CORE.get() || Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+        return work();
+    }
+    tokio::task::block_in_place(|| {
+        let _core = Core::wait();
+        work()
+    })
+}
+
+thread_local! {
+    static HAS_CORE: Cell<bool> = const { Cell::new(false) };
+}
+static FREE_CORES: LazyLock<Mutex<usize>> =
+    LazyLock::new(|| Mutex::new(std::thread::available_parallelism().map_or(1, usize::from)));
+static CORE_FREED: Condvar = Condvar::new();
+
+/// The right to compute. The system shares the cores among all threads that do, so more of them would only slow Raft's.
+struct Core;
+
+impl Core {
+    fn wait() -> Self {
+        let free = FREE_CORES.lock().unwrap_or_else(PoisonError::into_inner);
+        *CORE_FREED.wait_while(free, |free| *free == 0).unwrap_or_else(PoisonError::into_inner) -= 1;
+        HAS_CORE.set(true);
+        Self
+    }
+}
+
+impl Drop for Core {
+    fn drop(&mut self) {
+        HAS_CORE.set(false);
+        *FREE_CORES.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+        CORE_FREED.notify_one();
     }
 }
 

@@ -43,7 +43,8 @@ pub struct HttpConfig {
     /// Maximum bytes of read responses in flight over all connections. Small responses are exempt. Default
     /// 128 MiB.
     pub max_outgoing_bytes: usize,
-    /// Maximum concurrent lookups of reads, and as many of writes. Further ones are queued. Default 8.
+    /// Maximum concurrent lookups of reads, and as many of writes. Further ones are queued. Default: the number of
+    /// cores, from 2 to 8.
     pub max_lookups: usize,
     /// Maximum concurrent scans of the whole chain, as for drift. Further ones get a 429. Default 2.
     pub max_searches: usize,
@@ -66,7 +67,7 @@ impl Default for HttpConfig {
             max_header_bytes: 32 << 10,
             max_incoming_bytes: 64 << 20,
             max_outgoing_bytes: 128 << 20,
-            max_lookups: 8,
+            max_lookups: std::thread::available_parallelism().map_or(1, usize::from).clamp(2, 8),
             max_searches: 2,
         }
     }

@@ -46,6 +46,8 @@ const TLS_HANDSHAKE: u8 = 0x16;
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long to wait when the system has no socket to give: trying again at once would only burn a core.
 pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Connections that are accepted before the other tasks get their turn. Raft's would wait behind a whole burst.
+const ACCEPTS_AT_ONCE: usize = 4;
 /// The size of a connection's buffers, unless its headers may be larger. hyper's default is six times as much.
 const BUFFER_BYTES: usize = 64 << 10;
 /// How long a closed connection waits for more of a request that was answered early.
@@ -165,7 +167,10 @@ impl Server {
         background.spawn(super::local_codebooks::keep_current(Arc::clone(&service.upstream)));
         background.spawn(super::shards::hosted::serve(Arc::clone(&service)));
         let mut samples = interval(SAMPLE_INTERVAL);
-        loop {
+        for turn in (0..ACCEPTS_AT_ONCE).cycle() {
+            if turn == 0 {
+                tokio::task::yield_now().await;
+            }
             tokio::select! {
                 _ = samples.tick() => service.sample(),
                 accepted = listener.accept() => match accepted {
