@@ -15,6 +15,7 @@ mod outcome;
 mod repair;
 #[cfg(test)]
 mod repair_tests;
+mod routing;
 mod scrub;
 mod sessions;
 mod shard;
@@ -31,6 +32,7 @@ pub use finality::{Electorate, Finality, VoterSet};
 pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 #[doc(hidden)]
 pub use repair::{LogRepair, Repair};
+pub use routing::{shard_of, tag_of};
 pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use shard::{MAX_SHARD_MAP_BYTES, ShardInfo};
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader, SnapshotTip};
