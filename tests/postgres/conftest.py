@@ -23,6 +23,8 @@ TIMEOUT_S = 120
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--program", type=Path, help="the program tensorchain")
     parser.addoption("--reference", type=Path, help="the bin folder of a PostgreSQL that has pgvector")
+    parser.addoption("--node-modules", type=Path, help="a node_modules folder with node-postgres")
+    parser.addoption("--rust-client", type=Path, help="the program of the folder rust")
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -44,6 +46,9 @@ class Cluster:
     """Each node's HOST:PORT. The first was the leader at the start."""
     tokens: dict[str, str]
     ca: Path
+    http: list[str]
+    """Each node's HOST:PORT for the API."""
+    pids: list[int]
 
     def url(self, role: str = "write", node: int = 1) -> str:
         return f"postgresql://app:{self.tokens[role]}@{self.addresses[node]}/chain?sslmode=verify-full&sslrootcert={self.ca}"
@@ -55,6 +60,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     program, folder = request.config.getoption("--program").resolve(), tmp_path_factory.mktemp("cluster")
     ca, admin = folder / "certs/ca.pem", secrets.token_hex(16)
     env = os.environ | {"TENSORCHAIN_ADMIN_TOKEN": admin, "TENSORCHAIN_TOKEN": admin}
+    pids: list[int] = []
     run(program, "cert", "127.0.0.1", cwd=folder)
 
     def start(name: str, *flags: str) -> dict[str, str]:
@@ -63,6 +69,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         command = [program, "node", "--device=simd", "--output=json", f"--data-dir={name}", *listen, *tls, *flags]
         node = stack.enter_context(subprocess.Popen(command, cwd=folder, env=env, stdout=subprocess.PIPE, text=True))
         stack.callback(node.terminate)
+        pids.append(node.pid)
         text = ""
         for line in node.stdout or []:
             text += line
@@ -83,7 +90,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
             ask(nodes[0], "cluster", "promote", nodes[-1]["node"])
         tokens = {role: ask(nodes[0], "token", "create", role, f"--role={role}") for role in ("read", "write")}
         addresses = [node["postgres_url"].removeprefix("postgresql://") for node in nodes]
-        yield Cluster(addresses, tokens | {"admin": admin}, ca)
+        yield Cluster(addresses, tokens | {"admin": admin}, ca, [node["http_address"] for node in nodes], pids)
 
 
 @pytest.fixture
@@ -93,8 +100,8 @@ def db(cluster: Cluster) -> Iterator[psycopg.Connection]:
         register_vector(connection)
         for table in ("kv", "vectors"):
             # A transaction holds 1,000 operations.
-            while keys := [key for (key,) in connection.execute(f"SELECT key FROM {table} LIMIT 1000")]:
-                connection.execute(f"DELETE FROM {table} WHERE key = ANY(%s)", [keys])
+            while connection.execute(f"DELETE FROM {table} LIMIT 1000").rowcount:
+                pass
         yield connection
 
 

@@ -2,18 +2,26 @@
 
 import asyncio
 import datetime
+import decimal
+import importlib.metadata
+import os
 import shutil
+import uuid
 from pathlib import Path
 
+import adbc_driver_postgresql.dbapi
 import asyncpg
+import duckdb
 import numpy as np
 import pandas as pd
 import pgvector.asyncpg
+import pgvector.sqlalchemy
 import psycopg
 import pytest
 import sqlalchemy
 from conftest import Cluster, run
 from psycopg import errors
+from sqlalchemy import orm
 
 JDBC = Path("/usr/share/java/postgresql.jar")
 EAST, NORTH = np.eye(4, dtype=np.float32)[:2]
@@ -146,6 +154,69 @@ def test_pandas(cluster: Cluster, db: psycopg.Connection) -> None:
     assert (frame["value"].tolist(), frame["height"].dtype) == (["2"], np.int64)
     assert sqlalchemy.inspect(engine).get_table_names() == ["blocks", "history", "kv", "vectors"]
     engine.dispose()
+
+
+def test_psycopg_has_ordinary_settings_types_and_cursors(cluster: Cluster, db: psycopg.Connection) -> None:
+    options = "-c lock_timeout=1s -c idle_in_transaction_session_timeout=60s -c enable_seqscan=off"
+    values = [uuid.UUID(int=7), datetime.date(2026, 1, 31), decimal.Decimal("12345678901234567890.10")]
+    with psycopg.connect(cluster.url(), options=options, target_session_attrs="read-write") as connection:
+        connection.cursor().executemany("INSERT INTO kv VALUES (%s, %s)", list(enumerate(values)))
+        with connection.cursor("named") as cursor:
+            cursor.itersize = 2
+            assert list(cursor.execute("SELECT value FROM kv WHERE key < %s", ["9"])) == [(str(v),) for v in values]
+
+
+def test_sqlalchemy(cluster: Cluster, db: psycopg.Connection) -> None:
+    db.execute("INSERT INTO kv VALUES ('a', '1'), ('b', '2'), ('c', '3')")
+    engine = sqlalchemy.create_engine(cluster.url().replace("postgresql:", "postgresql+psycopg:"))
+    schema = sqlalchemy.MetaData()
+    schema.reflect(engine)
+    kv = schema.tables["kv"]
+    assert [(c.name, str(c.type), c.nullable, c.primary_key) for c in kv.columns] == [
+        ("key", "TEXT", False, True),
+        ("value", "TEXT", False, False),
+        ("height", "BIGINT", True, False),
+    ]
+    assert isinstance(schema.tables["vectors"].c.embedding.type, pgvector.sqlalchemy.VECTOR)
+    with orm.Session(engine) as session:
+        assert session.query(kv).filter(kv.c.key > "a").count() == 2
+        assert [row.key for row in session.query(kv).yield_per(2)] == ["a", "b", "c"]
+    engine.dispose()
+
+
+def test_duckdb(cluster: Cluster, db: psycopg.Connection) -> None:
+    db.execute("INSERT INTO kv VALUES ('a', '1'), ('b', '2')")
+    files = importlib.metadata.files("duckdb-extension-postgres-scanner") or []
+    [extension] = [file.locate() for file in files if file.suffix == ".duckdb_extension"]
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as duck:
+        duck.load_extension(str(extension))
+        duck.execute(f"ATTACH '{cluster.url('read')}' AS chain (TYPE postgres, READ_ONLY)")
+        rows = "postgres_query('chain', 'SELECT key, value::bigint AS n FROM kv')"
+        assert duck.sql(f"SELECT max(key), sum(n) FROM {rows}").fetchall() == [("b", 3)]
+
+
+def test_adbc(cluster: Cluster, db: psycopg.Connection) -> None:
+    db.execute("INSERT INTO kv VALUES ('a', '1')")
+    with adbc_driver_postgresql.dbapi.connect(cluster.url()) as connection, connection.cursor() as cursor:
+        cursor.execute("SELECT key, value::bigint AS n FROM kv")
+        assert cursor.fetch_arrow_table().to_pylist() == [{"key": "a", "n": 1}]
+
+
+def test_node_postgres(request: pytest.FixtureRequest, cluster: Cluster, db: psycopg.Connection) -> None:
+    modules = request.config.getoption("--node-modules")
+    if modules is None or not (modules / "pg").exists():
+        pytest.skip("no node-postgres")
+    script = Path(__file__).with_name("node.cjs")
+    output = run("node", script, cluster.url(), env=os.environ | {"NODE_PATH": str(modules)})
+    assert output.splitlines() == ["true", "north [0,1,0,0]", "east", "north", "23505"]
+
+
+def test_rust_postgres(request: pytest.FixtureRequest, cluster: Cluster, db: psycopg.Connection) -> None:
+    client = request.config.getoption("--rust-client")
+    if client is None or not client.exists():
+        pytest.skip("no Rust client")
+    output = run(client, f"postgresql://app:{cluster.tokens['write']}@{cluster.addresses[1]}/chain")
+    assert output.splitlines() == ["north [0.0, 1.0, 0.0, 0.0]", "east", "north"]
 
 
 @pytest.mark.skipif(not (JDBC.exists() and shutil.which("javac")), reason="no JDK, or no JDBC driver")

@@ -32,6 +32,12 @@ pub trait Database: Send + Sync {
     /// at its own time.
     async fn get(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>>;
 
+    /// Like [`get`](Self::get), but it may stop after any key but the first, so that it returns not much more than
+    /// 1 MiB.
+    async fn get_page(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>> {
+        self.get(keys, view).await
+    }
+
     /// Lists one page of keys, ascending.
     async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage>;
 
@@ -113,6 +119,15 @@ pub enum Content {
 }
 
 impl Content {
+    /// The bytes that it takes in memory.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Vector(components) => size_of_val(components.as_slice()),
+        }
+    }
+
     /// What an operation leaves in its key; `None` for a deletion.
     #[must_use]
     pub fn written_by(operation: &Transaction) -> Option<Self> {

@@ -69,6 +69,11 @@ impl Database for Embedded {
         self.run(move |chain| local::get(chain, &keys, height)).await
     }
 
+    async fn get_page(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>> {
+        let (keys, height) = (keys.to_vec(), self.height(view));
+        self.run(move |chain| local::get_page(chain, &keys, height)).await
+    }
+
     async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage> {
         let (range, height) = (range.clone(), self.height(view));
         self.run(move |chain| local::list(chain, &range, height)).await

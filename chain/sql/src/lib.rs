@@ -10,7 +10,7 @@ pub mod database;
 pub mod local;
 pub mod postgres;
 
-mod blocking;
+mod budget;
 mod chain;
 mod embedded;
 mod error;
@@ -23,10 +23,11 @@ mod table;
 mod value;
 
 pub use async_trait::async_trait;
+pub use budget::{Canceller, MemoryBudget, Reservation};
 pub use database::Database;
 pub use embedded::Embedded;
 pub use error::{Error, Result, SqlState};
-pub use session::{Canceller, CopyIn, Limits, Notice, Prepared, Rows, Session, TransactionStatus};
+pub use session::{CopyIn, Limits, Notice, Prepared, Rows, Session, TransactionStatus};
 pub use syntax::{Piece, is_complete, split};
 pub use table::Table;
 pub use value::{Column, Row, Type, Value};

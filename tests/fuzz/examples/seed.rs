@@ -6,7 +6,8 @@ use std::path::Path;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    for (target, check, seeds) in tensor_fuzz::seeds::all(&root.join("../../datasets/tests/fixtures"))? {
+    let all = tensor_fuzz::seeds::all(&root.join("../../datasets/tests/fixtures"))?;
+    for (target, check, seeds) in all.into_iter().chain(tensor_fuzz::sql::seeds()) {
         let corpus = root.join("corpus").join(target);
         fs::create_dir_all(&corpus)?;
         for (number, seed) in seeds.iter().enumerate() {

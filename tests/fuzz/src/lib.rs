@@ -4,6 +4,7 @@
 mod members;
 mod peer_seeds;
 pub mod seeds;
+pub mod sql;
 
 use std::path::PathBuf;
 

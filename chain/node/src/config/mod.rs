@@ -105,6 +105,7 @@ struct Raw {
     deadlock_victim: String,
     transaction_timeout_ms: u64,
     sql_max_connections: usize,
+    sql_memory_mib: usize,
     sql_statement_timeout_ms: u64,
     sql_transaction_timeout_ms: u64,
 }
@@ -144,6 +145,7 @@ impl Default for Raw {
             deadlock_victim: DriverConfig::default().victim.to_string(),
             transaction_timeout_ms: DriverConfig::default().lock_timeout.as_millis() as u64,
             sql_max_connections: sql.max_connections,
+            sql_memory_mib: sql.limits.memory.total() >> 20,
             sql_statement_timeout_ms: sql.limits.statement_timeout.as_millis() as u64,
             sql_transaction_timeout_ms: sql.limits.transaction_timeout.as_millis() as u64,
         }
@@ -496,6 +498,7 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("output", raw.output.clone()),
         ("probe_interval_ms", raw.probe_interval_ms.to_string()),
         ("sql_max_connections", raw.sql_max_connections.to_string()),
+        ("sql_memory_mib", raw.sql_memory_mib.to_string()),
         ("sql_statement_timeout_ms", raw.sql_statement_timeout_ms.to_string()),
         ("sql_transaction_timeout_ms", raw.sql_transaction_timeout_ms.to_string()),
         ("suspicion_ms", raw.suspicion_ms.to_string()),

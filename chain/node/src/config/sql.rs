@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tensor_sql::MemoryBudget;
+
 use super::Raw;
 use crate::http::SqlConfig;
 
@@ -19,6 +21,10 @@ pub(super) fn checked(raw: &Raw) -> Result<SqlConfig, (&'static str, String, &'s
     config.max_connections = match raw.sql_max_connections {
         count @ 1..=10_000 => count,
         other => return Err(("sql_max_connections", other.to_string(), "1 to 10000")),
+    };
+    config.limits.memory = match raw.sql_memory_mib {
+        mib @ 16..=1_000_000 => MemoryBudget::new(mib.saturating_mul(1 << 20)),
+        other => return Err(("sql_memory_mib", other.to_string(), "16 to 1000000")),
     };
     config.limits.statement_timeout = timeout("sql_statement_timeout_ms", raw.sql_statement_timeout_ms)?;
     config.limits.transaction_timeout =

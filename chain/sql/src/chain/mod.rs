@@ -93,6 +93,17 @@ impl Statement {
         if self.writes() { "ROLLBACK CHAIN" } else { "SHOW" }
     }
 
+    /// What its user should know about the result.
+    pub(crate) const fn notice(&self) -> Option<&'static str> {
+        match self.kind {
+            Kind::Similar { by_transaction: false, .. } => Some(
+                "CHAIN SIMILAR compares the deltas of blocks, not stored vectors: a write without SET delta gets a \
+                 hash of its keys and values as its delta. To search stored vectors, use ORDER BY embedding <=> query",
+            ),
+            _ => None,
+        }
+    }
+
     /// Whether it commits a transaction of its own.
     pub(crate) const fn writes(&self) -> bool {
         matches!(self.kind, Kind::Rollback(_))

@@ -16,6 +16,8 @@ use crate::value::Value;
 pub(super) enum Access {
     /// There is no table.
     OneRow,
+    /// The rows of a subquery.
+    Subquery,
     /// `kv` or `vectors`, by ascending key.
     Keys(Table, Keys),
     /// `history`, by ascending key and height.

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 
 use super::Pages;
+use crate::budget::hold;
 use crate::database::{BlockSummary, Change, Content, Database};
 use crate::error::{Error, Result, SqlState};
 use crate::table::Table;
-use crate::value::{Row, Value};
+use crate::value::{Row, Value, size_of_rows};
 
 /// The blocks that are read at a time on the way down, since the database lists them upwards.
 const DESCENDING_PAGE: u64 = 16;
@@ -60,10 +61,11 @@ impl Blocks {
         }
         let mut next = high.saturating_sub(DESCENDING_PAGE - 1).max(low);
         self.heights = next.checked_sub(1).map_or(RangeInclusive::new(1, 0), |below| low..=below);
-        let mut rows = Vec::new();
+        let (mut rows, mut held) = (Vec::new(), hold(0)?);
         while next <= high {
             let more;
             (more, next) = self.read(next, high).await?;
+            held.grow(size_of_rows(&more))?;
             rows.extend(more);
         }
         rows.reverse();

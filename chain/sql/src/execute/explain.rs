@@ -64,6 +64,9 @@ async fn select_steps(select: &Select, parameters: &[Value], database: &dyn Data
     step.extend(strategy.height.map(|height| format!("As of height: {height}")));
     step.extend(strategy.shard.map(|shard| format!("Shard: {shard}")));
     steps.push(step);
+    if let Some(inner) = &select.inner {
+        steps.extend(Box::pin(select_steps(inner, parameters, database)).await?);
+    }
     Ok(steps)
 }
 
@@ -73,7 +76,7 @@ fn write_steps(Write { table, action, .. }: &Write, parameters: &[Value]) -> Res
             return Ok(vec![vec![format!("Insert on {}", table.name()), format!("Rows: {}", rows.len())]]);
         }
         Action::Update(source, _) => ("Update", source),
-        Action::Delete(source) => ("Delete", source),
+        Action::Delete(source, _) => ("Delete", source),
     };
     let access = Access::choose(source.table, &source.filter.fold(parameters)?);
     Ok(vec![vec![format!("{verb} on {}", table.name())], access_step(&access, false)])
@@ -81,6 +84,7 @@ fn write_steps(Write { table, action, .. }: &Write, parameters: &[Value]) -> Res
 
 fn access_step(access: &Access, is_descending: bool) -> Step {
     let (name, details) = match access {
+        Access::Subquery => ("Subquery Scan".to_owned(), Vec::new()),
         Access::OneRow => ("Result".to_owned(), Vec::new()),
         Access::Keys(table, Keys::Named(keys)) => {
             (format!("Key Lookup on {}", table.name()), vec![Some(format!("Keys: {}", keys.len()))])

@@ -10,10 +10,11 @@ use tensor_chain::{CODEBOOK_KEY, IMPORT_KEY_PREFIX};
 use super::access::{Bounds, Keys, is_key};
 use super::pending::Writes;
 use super::{PAGE_BYTES, Pages};
+use crate::budget::{Reservation, hold, keep, step};
 use crate::database::{Content, Database, KeyRange, MAX_KEYS, View};
-use crate::error::Result;
+use crate::error::{Error, Result, SqlState};
 use crate::table::Table;
-use crate::value::{Row, Value, size_of_rows};
+use crate::value::{Row, Value, size_of_row, size_of_rows};
 
 /// The keys of the first page. Pages grow from there while their values are small.
 const FIRST_PAGE: usize = 16;
@@ -49,34 +50,56 @@ impl State {
         is_key(key) && !is_reserved(key) && !is_elsewhere
     }
 
-    /// The row of each of at most [`MAX_KEYS`] keys, in whichever table it is.
+    /// The rows of the first keys, in whichever table they are: of at least one key and at most [`MAX_KEYS`], and
+    /// not much more than a page.
     pub(super) async fn get(&self, keys: &[String]) -> Result<Vec<Option<(Table, Row)>>> {
+        let keys = &keys[..keys.len().min(MAX_KEYS)];
         let is_stored = |key: &String| self.can_hold(key) && self.writes.get(key).is_none();
         let asked: Vec<_> = keys.iter().filter(|key| is_stored(key)).cloned().collect();
         let stored =
-            if asked.is_empty() { Vec::new() } else { self.database.get(&asked, &self.view).await? };
-        let mut stored = stored.into_iter();
-        let rows = keys.iter().map(|key| match is_stored(key) {
-            true => stored.next().flatten().map(|entry| row_of(key, entry.content, Some(entry.height))),
-            false => {
-                let written = self.writes.get(key).filter(|_| self.can_hold(key));
-                written.and_then(Content::written_by).map(|content| row_of(key, content, None))
+            if asked.is_empty() { Vec::new() } else { self.database.get_page(&asked, &self.view).await? };
+        if stored.is_empty() != asked.is_empty() {
+            return Err(Error::new(SqlState::INTERNAL_ERROR, "the database returned no result for a key"));
+        }
+        let (mut stored, mut rows, mut own_bytes) = (stored.into_iter(), Vec::new(), 0);
+        for key in keys {
+            if is_stored(key) {
+                let Some(entry) = stored.next() else { break };
+                rows.push(entry.map(|entry| row_of(key, entry.content, Some(entry.height))));
+                continue;
             }
-        });
-        Ok(rows.collect())
+            let written = self.writes.get(key).filter(|_| self.can_hold(key));
+            let row = written.and_then(Content::written_by).map(|content| row_of(key, content, None));
+            own_bytes += row.as_ref().map_or(0, |(_, row)| size_of_row(row));
+            rows.push(row);
+            if own_bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        Ok(rows)
     }
 
     /// The rows that these keys have in a table, by ascending key.
-    pub(super) fn scan(&self, table: Table, keys: Keys) -> Pages {
+    pub(super) fn scan(&self, table: Table, keys: Keys) -> Result<Pages> {
+        // The transaction may go on to change its writes, and then these are a copy.
+        keep(self.writes.memory())?;
         let (queue, unlisted) = match keys {
             Keys::Named(keys) => (keys, None),
             // A listing starts after a key, so that key is looked up.
             Keys::Range(bounds) => (self.writes.keys().chain(&bounds.from).cloned().collect(), Some(bounds)),
         };
-        let scan = Scan { state: self.clone(), table, queue, unlisted, page: FIRST_PAGE };
-        stream::try_unfold(scan, |mut scan| async move { Ok(scan.next().await?.map(|rows| (rows, scan))) })
-            .boxed()
+        let scan = Scan { state: self.clone(), table, queue, listed: hold(0)?, unlisted, page: FIRST_PAGE };
+        Ok(stream::try_unfold(
+            scan,
+            |mut scan| async move { Ok(scan.next().await?.map(|rows| (rows, scan))) },
+        )
+        .boxed())
     }
+}
+
+/// Counts what [`State::get`] has returned against the statement's memory.
+pub(super) fn hold_rows(found: &[Option<(Table, Row)>]) -> Result<Reservation> {
+    hold(found.iter().flatten().map(|(_, row)| size_of_row(row)).sum())
 }
 
 struct Scan {
@@ -84,6 +107,8 @@ struct Scan {
     table: Table,
     /// Keys that may have a row.
     queue: BTreeSet<String>,
+    /// Covers the keys of the last listing.
+    listed: Reservation,
     /// The keys that are still to be listed: those after `from`.
     unlisted: Option<Bounds>,
     page: usize,
@@ -105,8 +130,10 @@ impl Scan {
                 break;
             }
         }
-        let found = self.state.get(&keys).await?.into_iter().flatten();
-        let (tables, rows): (Vec<_>, Vec<_>) = found.unzip();
+        step(keys.iter().map(|key| size_of::<String>() + key.len()).sum())?;
+        let found = self.state.get(&keys).await?;
+        self.queue.extend(keys.drain(found.len()..));
+        let (tables, rows): (Vec<_>, Vec<_>) = found.into_iter().flatten().unzip();
         let page = if size_of_rows(&rows) < PAGE_BYTES { self.page * 2 } else { self.page / 2 };
         self.page = page.clamp(1, MAX_KEYS);
         Ok(Some(
@@ -122,6 +149,7 @@ impl Scan {
         let after = rest.from.take().filter(|from| !from.is_empty());
         let range = KeyRange { prefix: rest.prefix.clone(), after, limit: (self.page * 8).min(MAX_LISTED) };
         let page = self.state.database.list(&range, &self.state.view).await?;
+        self.listed.resize(page.keys.iter().map(|key| 2 * size_of::<String>() + key.len()).sum())?;
         let is_within = |key: &String| rest.to.as_ref().is_none_or(|to| key <= to);
         let last = page.keys.last().filter(|last| page.more && is_within(last)).cloned();
         self.queue.extend(page.keys.into_iter().filter(is_within));

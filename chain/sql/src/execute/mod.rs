@@ -17,7 +17,7 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 pub(crate) use self::explain::explain;
 pub(crate) use self::pending::{Pending, Size, too_large};
 pub(crate) use self::select::select;
-pub(crate) use self::write::{insert, operation, rounded, write};
+pub(crate) use self::write::{Changed, insert, operation, rounded, write};
 use crate::database::{Database, Snapshot, View};
 use crate::error::{Error, Result, SqlState};
 use crate::value::Row;

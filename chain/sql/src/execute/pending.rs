@@ -7,6 +7,7 @@ use tensor_chain::encoding::Encode;
 use tensor_chain::{Changeset, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation};
 use tensor_kernels::DeltaVector;
 
+use crate::budget::{Reservation, hold_for_session, step};
 use crate::database::{Database, Receipt, Snapshot};
 use crate::error::{Error, Result, SqlState};
 
@@ -24,6 +25,9 @@ pub(crate) struct Pending {
     /// Above [`MAX_BLOCK_BYTES`], `reads` is incomplete and the transaction cannot write.
     read_bytes: usize,
     pub(crate) delta: Option<Arc<DeltaVector>>,
+    /// The memory of the deltas that it has had, which savepoints may keep.
+    delta_bytes: usize,
+    memory: Option<Reservation>,
 }
 
 /// Operations in order, and the last one of each key.
@@ -51,6 +55,11 @@ impl Size {
 }
 
 impl Writes {
+    /// About the bytes that they take in memory.
+    pub(super) const fn memory(&self) -> usize {
+        3 * self.size.bytes + 2 * self.size.operations * size_of::<Operation>()
+    }
+
     pub(super) fn get(&self, key: &str) -> Option<&Operation> {
         self.last.get(key).and_then(|&index| self.operations.get(index))
     }
@@ -71,7 +80,7 @@ impl Writes {
 pub(crate) fn too_large() -> Error {
     let message = format!("a transaction holds at most {MAX_BLOCK_TRANSACTIONS} operations and 1 MiB");
     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).with_hint(
-        "Split the work, or load rows with COPY outside a transaction, where it commits in batches.",
+        "Split the work. Outside a transaction, COPY commits in batches, and DELETE ... LIMIT 1000 can be repeated.",
     )
 }
 
@@ -94,26 +103,44 @@ impl Pending {
     }
 
     pub(super) fn push(&mut self, operation: Operation) -> Result<()> {
-        Arc::make_mut(&mut self.writes).push(operation)
+        Arc::make_mut(&mut self.writes).push(operation)?;
+        self.count_memory()
+    }
+
+    pub(crate) fn set_delta(&mut self, delta: Option<DeltaVector>) -> Result<()> {
+        self.delta_bytes += delta.as_ref().map_or(0, |delta| 3 * delta.to_bytes().len());
+        self.count_memory().map(|()| self.delta = delta.map(Arc::new))
+    }
+
+    fn count_memory(&mut self) -> Result<()> {
+        let reads = self.read_bytes + 2 * self.reads.len() * size_of::<String>();
+        self.memory
+            .get_or_insert_with(hold_for_session)
+            .resize(self.writes.memory() + reads + self.delta_bytes)
     }
 
     /// Discards all operations but the first `count`. The read set stays: the client has seen those values.
     pub(crate) fn truncate(&mut self, count: usize) -> Result<()> {
         let all = Arc::unwrap_or_clone(std::mem::take(&mut self.writes));
-        all.operations.into_iter().take(count).try_for_each(|operation| self.push(operation))
+        all.operations
+            .into_iter()
+            .take(count)
+            .try_for_each(|operation| Arc::make_mut(&mut self.writes).push(operation))
     }
 
     /// Makes the commit fail if another transaction has written the key since the snapshot.
-    pub(super) fn depend_on(&mut self, key: &str) {
+    pub(super) fn depend_on(&mut self, key: &str) -> Result<()> {
+        step(size_of::<String>() + key.len())?;
         if self.read_bytes <= MAX_BLOCK_BYTES && !self.reads.contains(key) {
             self.read_bytes += key.len();
             self.reads.insert(key.to_owned());
         }
+        self.count_memory()
     }
 
     /// Commits the writes. Without any there is nothing to check, and no receipt.
     pub(crate) async fn commit(self, database: &dyn Database) -> Result<Option<Receipt>> {
-        let Self { snapshot, writes, mut reads, read_bytes, delta } = self;
+        let Self { snapshot, writes, mut reads, read_bytes, delta, memory: _memory, .. } = self;
         let Some(snapshot) = snapshot.filter(|_| !writes.operations.is_empty()) else { return Ok(None) };
         if read_bytes > MAX_BLOCK_BYTES {
             let message = "the keys that the transaction has read exceed 1 MiB, so it cannot write";

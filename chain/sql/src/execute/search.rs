@@ -10,14 +10,15 @@ use tensor_chain::MAX_NEAREST;
 use tensor_kernels::Metric;
 
 use super::access::{Access, Bounds, Keys};
-use super::keys::State;
+use super::keys::{State, hold_rows};
 use super::sort::Sorter;
-use crate::database::{MAX_KEYS, Search};
+use crate::budget::{hold, keep, step};
+use crate::database::Search;
 use crate::error::Result;
 use crate::expr::{Comparison, Expr, Operator, distance};
 use crate::plan::SortKey;
 use crate::table::{CONTENT, Table};
-use crate::value::{Row, Value};
+use crate::value::{Row, Value, size_of_row, size_of_rows};
 
 /// The factor by which `k` grows.
 const GROWTH: usize = 4;
@@ -80,8 +81,14 @@ impl IndexSearch {
             let is_exhausted = found.len() < self.search.k;
             let new: Vec<_> =
                 found.into_iter().map(|near| near.key).filter(|key| seen.insert(key.clone())).collect();
-            for keys in new.chunks(MAX_KEYS) {
-                for (_, row) in state.get(keys).await?.into_iter().flatten() {
+            keep(new.iter().map(|key| 2 * (size_of::<String>() + key.len())).sum())?;
+            let mut keys = &new[..];
+            while !keys.is_empty() {
+                let found = state.get(keys).await?;
+                let _held = hold_rows(&found)?;
+                keys = &keys[found.len()..];
+                for (_, row) in found.into_iter().flatten() {
+                    step(size_of_row(&row))?;
                     let Some(distance) = self.distance(&row) else { continue };
                     // The index gives a zero vector the cosine 0. Here it has none, and so sorts last.
                     farthest = farthest.max(distance);
@@ -108,9 +115,11 @@ impl IndexSearch {
     }
 
     async fn offer_all(&self, state: &State, keys: Keys, filter: &Expr, sorter: &mut Sorter) -> Result<()> {
-        let mut pages = state.scan(Table::Vectors, keys);
+        let mut pages = state.scan(Table::Vectors, keys)?;
         while let Some(rows) = pages.try_next().await? {
+            let _held = hold(size_of_rows(&rows))?;
             for row in rows {
+                step(size_of_row(&row))?;
                 if self.distance(&row).is_some() && filter.holds(&row)? {
                     sorter.push(&row)?;
                 }

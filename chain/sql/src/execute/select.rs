@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use futures_util::future::ready;
+use futures_util::future::{BoxFuture, ready};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::access::{Access, Keys};
@@ -12,12 +12,13 @@ use super::keys::State;
 use super::search::IndexSearch;
 use super::sort::Sorter;
 use super::{PAGE_BYTES, Pages, Scope, choose_shard, one_page};
+use crate::budget::{Reservation, hold};
 use crate::database::{Snapshot, View};
 use crate::error::{Error, Result, SqlState};
 use crate::expr::{Expr, fold_all, project};
 use crate::plan::{Select, SortKey};
 use crate::table::{KEY, Table};
-use crate::value::{Row, Value, size_of_rows};
+use crate::value::{Row, Value, size_of_row, size_of_rows};
 
 /// A `SELECT` with its parameters put in, and its strategy chosen.
 pub(super) struct Strategy {
@@ -37,17 +38,7 @@ pub(super) struct Strategy {
 
 impl Strategy {
     pub(super) fn choose(select: &Select, parameters: &[Value]) -> Result<Self> {
-        let number =
-            |expr: &Option<Expr>, clause: &str, state| match expr.as_ref().map(|expr| expr.value(parameters))
-            {
-                Some(Ok(Value::Int(number))) => u64::try_from(number)
-                    .map(Some)
-                    .map_err(|_| Error::new(state, format!("{clause} must not be negative"))),
-                Some(Ok(_)) if state == SqlState::INVALID_PARAMETER_VALUE => {
-                    Err(Error::new(state, format!("{clause} must not be null")))
-                }
-                other => other.transpose().map(|_| None),
-            };
+        let number = |expr, clause, state| number(expr, parameters, clause, state);
         let height = number(&select.height, "AS OF HEIGHT", SqlState::INVALID_PARAMETER_VALUE)?;
         let shard = number(&select.shard, "ON SHARD", SqlState::INVALID_PARAMETER_VALUE)?;
         let limit = number(&select.limit, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?;
@@ -55,8 +46,12 @@ impl Strategy {
             .unwrap_or(0) as usize;
         let wanted = limit.map_or(usize::MAX, |limit| offset.saturating_add(limit as usize));
 
-        let filter = select.source.filter.fold(parameters)?;
-        let access = Access::choose(select.source.table, &filter);
+        let filter = select.source.filter.fold_filter(parameters)?;
+        let access = if select.inner.is_some() {
+            Access::Subquery
+        } else {
+            Access::choose(select.source.table, &filter)
+        };
         let order = select.order.iter().map(|key| Ok(SortKey { expr: key.expr.fold(parameters)?, ..*key }));
         let mut order = order.collect::<Result<Vec<_>>>()?;
         let natural = natural_order(&access, &order);
@@ -81,7 +76,7 @@ impl Strategy {
     async fn state(&self, scope: &mut Scope<'_>) -> Result<State> {
         let database = scope.database.clone();
         let is_one_key = matches!(&self.access, Access::Keys(_, Keys::Named(keys)) if keys.len() == 1);
-        if matches!(self.access, Access::OneRow)
+        if matches!(self.access, Access::OneRow | Access::Subquery)
             || is_one_key && scope.is_alone && self.height.or(self.shard).is_none()
         {
             return Ok(State { database, view: View::Latest, writes: Arc::default() });
@@ -106,8 +101,8 @@ impl Strategy {
         Ok(State { database, view, writes })
     }
 
-    /// The rows that pass the filter.
-    fn rows(&self, state: &State) -> Result<Pages> {
+    /// The rows that pass the filter. `inner` has those of the subquery.
+    fn rows(&self, state: &State, inner: Option<Pages>) -> Result<Pages> {
         let database = state.database.clone();
         let visible = |heights: &RangeInclusive<u64>, shard: u16| {
             let tip = match state.view {
@@ -118,8 +113,8 @@ impl Strategy {
             tip.map_or(RangeInclusive::new(1, 0), |tip| *heights.start()..=tip.min(*heights.end()))
         };
         let pages = match &self.access {
-            Access::OneRow => one_page(vec![Vec::new()]),
-            Access::Keys(table, keys) => state.scan(*table, keys.clone()),
+            Access::OneRow | Access::Subquery => inner.unwrap_or_else(|| one_page(vec![Vec::new()])),
+            Access::Keys(table, keys) => state.scan(*table, keys.clone())?,
             Access::HistoryOf(keys, heights) => {
                 let keys = keys.iter().map(|key| (key.clone(), visible(heights, database.shard_of(key))));
                 history_of(database.clone(), keys.filter(|(_, heights)| !heights.is_empty()).collect())
@@ -130,7 +125,25 @@ impl Strategy {
                 Blocks { database, table, shard, heights, is_descending }.scan()
             }
         };
-        Ok(filtered(pages, self.filter.clone()))
+        filtered(pages, self.filter.clone())
+    }
+}
+
+/// The argument of a clause such as `LIMIT`, if it has one. `state` is that of a negative one.
+pub(super) fn number(
+    expr: &Option<Expr>,
+    parameters: &[Value],
+    clause: &str,
+    state: SqlState,
+) -> Result<Option<u64>> {
+    match expr.as_ref().map(|expr| expr.value(parameters)).transpose()? {
+        Some(Value::Int(number)) => u64::try_from(number)
+            .map(Some)
+            .map_err(|_| Error::new(state, format!("{clause} must not be negative"))),
+        Some(_) if state == SqlState::INVALID_PARAMETER_VALUE => {
+            Err(Error::new(state, format!("{clause} must not be null")))
+        }
+        _ => Ok(None),
     }
 }
 
@@ -144,6 +157,7 @@ fn natural_order(access: &Access, order: &[SortKey]) -> Option<bool> {
     let height = Table::History.height_column();
     match access {
         Access::OneRow => Some(false),
+        Access::Subquery => order.is_empty().then_some(false),
         Access::Keys(..) => (is_ascending && is_by(&[KEY])).then_some(false),
         Access::HistoryOf(keys, _) => {
             (is_ascending && (is_by(&[KEY, height]) || keys.len() == 1 && is_by(&[height]))).then_some(false)
@@ -152,14 +166,26 @@ fn natural_order(access: &Access, order: &[SortKey]) -> Option<bool> {
     }
 }
 
-pub(super) fn filtered(pages: Pages, filter: Expr) -> Pages {
-    let keep = move |rows: Vec<Row>| {
+/// The rows that pass a filter. Each page counts against the statement's memory until the next is taken.
+pub(super) fn filtered(pages: Pages, filter: Expr) -> Result<Pages> {
+    let mut held = hold(0)?;
+    let mut keep = move |rows: Vec<Row>| {
+        held.resize(size_of_rows(&rows))?;
         let kept = rows
             .into_iter()
             .filter_map(|row| filter.holds(&row).map(|holds| holds.then_some(row)).transpose());
-        ready(kept.collect())
+        kept.collect()
     };
-    pages.and_then(keep).boxed()
+    Ok(pages.and_then(move |rows| ready(keep(rows))).boxed())
+}
+
+/// Boxed, since it is recursive.
+fn subquery<'a>(
+    inner: &'a Select,
+    parameters: &'a [Value],
+    scope: &'a mut Scope<'_>,
+) -> BoxFuture<'a, Result<Pages>> {
+    Box::pin(select(inner, parameters, scope))
 }
 
 /// Runs a `SELECT`. Counting and sorting happen in this call; other rows are read as the pages are taken.
@@ -172,9 +198,13 @@ pub(crate) async fn select(select: &Select, parameters: &[Value], scope: &mut Sc
         && !scope.is_alone
         && strategy.height.is_none()
     {
-        keys.iter().for_each(|key| scope.pending.depend_on(key));
+        keys.iter().try_for_each(|key| scope.pending.depend_on(key))?;
     }
-    let mut pages = strategy.rows(&state)?;
+    let inner = match &select.inner {
+        Some(inner) => Some(subquery(inner, parameters, scope).await?),
+        None => None,
+    };
+    let mut pages = strategy.rows(&state, inner)?;
     if select.counts {
         let count = pages.try_fold(0, |count, rows| ready(Ok(count + rows.len()))).await?;
         return Ok(window(one_page(vec![vec![Value::from(count)]]), offset, wanted));
@@ -187,7 +217,7 @@ pub(crate) async fn select(select: &Select, parameters: &[Value], scope: &mut Sc
     if strategy.order.is_empty() {
         pages = window(pages, 0, wanted);
     }
-    let mut sorter = Sorter::new(strategy.order, output, wanted, scope.max_rows);
+    let mut sorter = Sorter::new(strategy.order, output, wanted, scope.max_rows)?;
     match strategy.search.take() {
         Some(search) => search.run(&state, &strategy.filter, &mut sorter).await?,
         None => {
@@ -196,11 +226,11 @@ pub(crate) async fn select(select: &Select, parameters: &[Value], scope: &mut Sc
             }
         }
     }
-    let mut rows = sorter.finish();
+    let (mut rows, memory) = sorter.finish()?;
     if select.locks {
-        rows.iter_mut().filter_map(Vec::pop).for_each(|key| scope.pending.depend_on(&key.to_string()));
+        rows.iter_mut().filter_map(Vec::pop).try_for_each(|key| scope.pending.depend_on(&key.to_string()))?;
     }
-    Ok(stream::iter(in_pages(rows.into_iter().skip(offset).map(Ok))).boxed())
+    Ok(stream::iter(in_pages(rows.into_iter().skip(offset).map(Ok), memory)).boxed())
 }
 
 /// The rows from `offset` up to `end`. No page is read after those.
@@ -222,21 +252,29 @@ fn projected(pages: Pages, output: Vec<Expr>) -> Pages {
     let output = Arc::new(output);
     let split = pages.map_ok(move |rows| {
         let output = output.clone();
-        stream::iter(in_pages(rows.into_iter().map(move |row| project(&output, &row))))
+        stream::iter(in_pages(
+            rows.into_iter().map(move |row| project(&output, &row)),
+            Reservation::default(),
+        ))
     });
     split.try_flatten().boxed()
 }
 
-/// Collects rows into pages of about [`PAGE_BYTES`].
-fn in_pages(mut rows: impl Iterator<Item = Result<Row>>) -> impl Iterator<Item = Result<Vec<Row>>> {
+/// Collects rows into pages of about [`PAGE_BYTES`]. `memory` covers the rows, and is given back as they leave.
+fn in_pages(
+    mut rows: impl Iterator<Item = Result<Row>>,
+    mut memory: Reservation,
+) -> impl Iterator<Item = Result<Vec<Row>>> {
     let mut next_page = move || {
-        let (mut page, mut bytes) = (Vec::new(), 0);
+        let (mut page, mut bytes, mut held) = (Vec::new(), 0, hold(0)?);
         while bytes < PAGE_BYTES
             && let Some(row) = rows.next().transpose()?
         {
-            bytes += size_of_rows(std::slice::from_ref(&row));
+            bytes += size_of_row(&row);
+            held.resize(bytes)?;
             page.push(row);
         }
+        memory.shrink(bytes);
         Ok(Some(page).filter(|page| !page.is_empty()))
     };
     std::iter::from_fn(move || next_page().transpose())

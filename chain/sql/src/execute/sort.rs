@@ -2,16 +2,11 @@
 
 use std::cmp::Ordering;
 
-use crate::blocking::compute;
+use crate::budget::{Reservation, hold};
 use crate::error::{Error, Result, SqlState};
-use crate::expr::{Expr, compare, project};
+use crate::expr::{Expr, compare, project, sorted};
 use crate::plan::SortKey;
-use crate::value::{Row, Value, size_of_rows};
-
-/// Most bytes of rows that a statement holds.
-const MAX_BYTES: usize = 256 << 20;
-/// From this many rows on, a sort takes milliseconds.
-const LONG_SORT_ROWS: usize = 10_000;
+use crate::value::{Row, Value, size_of_row, size_of_rows};
 
 /// Collects output rows in the order of some keys. Equal rows stay in the order of their arrival.
 pub(super) struct Sorter {
@@ -21,26 +16,30 @@ pub(super) struct Sorter {
     wanted: usize,
     max_rows: usize,
     rows: Vec<Row>,
-    bytes: usize,
+    memory: Reservation,
 }
 
 impl Sorter {
     /// Keeps the first `wanted` rows, and fails if those are more than `max_rows`.
-    pub(super) fn new(order: Vec<SortKey>, output: Vec<Expr>, wanted: usize, max_rows: usize) -> Self {
+    pub(super) fn new(
+        order: Vec<SortKey>,
+        output: Vec<Expr>,
+        wanted: usize,
+        max_rows: usize,
+    ) -> Result<Self> {
         let exprs = order.iter().map(|key| key.expr.clone()).chain(output).collect();
-        Self { order, exprs, wanted, max_rows, rows: Vec::new(), bytes: 0 }
+        Ok(Self { order, exprs, wanted, max_rows, rows: Vec::new(), memory: hold(0)? })
     }
 
     pub(super) fn push(&mut self, row: &[Value]) -> Result<()> {
         let row = project(&self.exprs, row)?;
-        self.bytes += size_of_rows(std::slice::from_ref(&row));
+        self.memory.grow(size_of_row(&row))?;
         self.rows.push(row);
         if self.rows.len() / 2 >= self.wanted {
-            self.sort();
+            self.sort()?;
         }
-        if self.rows.len().min(self.wanted) > self.max_rows || self.bytes > MAX_BYTES {
-            let message =
-                format!("the statement needs more than {} rows or 256 MiB in memory", self.max_rows);
+        if self.rows.len().min(self.wanted) > self.max_rows {
+            let message = format!("the statement needs more than {} rows in memory", self.max_rows);
             let error = Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message);
             return Err(error.with_hint("Add a LIMIT, or order by key, which needs no sort."));
         }
@@ -48,16 +47,17 @@ impl Sorter {
     }
 
     pub(super) fn clear(&mut self) {
-        (self.rows, self.bytes) = (Vec::new(), 0);
+        self.rows = Vec::new();
+        self.memory.clear();
     }
 
-    /// The output rows, in order.
-    pub(super) fn finish(mut self) -> Vec<Row> {
-        self.sort();
-        self.rows.into_iter().map(|mut row| row.split_off(self.order.len())).collect()
+    /// The output rows in order, and their memory.
+    pub(super) fn finish(mut self) -> Result<(Vec<Row>, Reservation)> {
+        self.sort()?;
+        Ok((self.rows.into_iter().map(|mut row| row.split_off(self.order.len())).collect(), self.memory))
     }
 
-    fn sort(&mut self) {
+    fn sort(&mut self) -> Result<()> {
         let order = |left: &Row, right: &Row| {
             let mut orders = self
                 .order
@@ -66,9 +66,10 @@ impl Sorter {
                 .map(|(key, (left, right))| key.compare(left, right));
             orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
         };
-        compute(self.rows.len() > LONG_SORT_ROWS, || self.rows.sort_by(order));
+        let steps = |row: &Row| size_of_row(&row[..self.order.len()]);
+        self.rows = sorted(std::mem::take(&mut self.rows), &steps, &order)?;
         self.rows.truncate(self.wanted);
-        self.bytes = size_of_rows(&self.rows);
+        self.memory.resize(size_of_rows(&self.rows))
     }
 }
 

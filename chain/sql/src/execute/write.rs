@@ -8,67 +8,69 @@ use tensor_kernels::{DeltaVector, SparseVec};
 
 use super::Scope;
 use super::access::Keys;
-use super::keys::{is_reserved, row_of};
+use super::keys::{hold_rows, is_reserved, row_of};
 use super::pending::too_large;
-use super::select::filtered;
+use super::select::{filtered, number};
+use crate::budget::{keep, step};
 use crate::database::{Content, MAX_KEYS};
 use crate::error::{Error, Result, SqlState};
 use crate::expr::{Expr, fold_all, project};
-use crate::plan::{Action, OnConflict, Source, Write};
+use crate::plan::{Action, OnConflict, Write};
 use crate::table::{CONTENT, KEY, Table};
-use crate::value::{Row, Value};
+use crate::value::{Row, Value, size_of_row};
 
-/// Returns the rows that were written, or for `DELETE` the rows that were there. After an error, the transaction may
-/// hold a part of the operations.
-pub(crate) async fn write(write: &Write, parameters: &[Value], scope: &mut Scope<'_>) -> Result<Vec<Row>> {
+/// What a write has changed.
+#[derive(Default)]
+pub(crate) struct Changed {
+    pub(crate) count: usize,
+    /// For `RETURNING`: the rows that were written, or for `DELETE` the rows that were there.
+    pub(crate) rows: Option<Vec<Row>>,
+}
+
+impl Changed {
+    fn push(&mut self, row: impl FnOnce() -> Row) -> Result<()> {
+        self.count += 1;
+        let Some(rows) = &mut self.rows else { return Ok(()) };
+        let row = row();
+        keep(size_of_row(&row)).and_then(|()| step(size_of_row(&row))).map(|()| rows.push(row))
+    }
+}
+
+/// After an error, the transaction may hold a part of the operations.
+pub(crate) async fn write(write: &Write, parameters: &[Value], scope: &mut Scope<'_>) -> Result<Changed> {
     let (table, dimension) = (write.table, scope.database.dimension().await?);
-    match &write.action {
-        Action::Insert(rows, _) if rows.len() > MAX_BLOCK_TRANSACTIONS => Err(too_large()),
+    let mut changed = Changed { count: 0, rows: write.returning.as_ref().map(|_| Vec::new()) };
+    let (source, assignment, limit) = match &write.action {
+        Action::Insert(rows, _) if rows.len() > MAX_BLOCK_TRANSACTIONS => return Err(too_large()),
         Action::Insert(rows, on_conflict) => {
             let of_row = |[key, content]: &[Expr; 2]| {
                 operation(table, vec![key.value(parameters)?, content.value(parameters)?], dimension)
             };
             let operations = rows.iter().map(of_row).collect::<Result<Vec<_>>>()?;
-            insert(table, &operations, on_conflict, parameters, scope).await
+            return insert(table, &operations, on_conflict, parameters, scope, changed).await;
         }
-        Action::Update(source, assignment) => {
-            let assignment = fold_all(assignment, parameters)?;
-            change(table, source, parameters, scope, |row| {
-                let operation = assigned(table, &assignment, &row, dimension)?;
-                Ok((written_row(&operation), operation))
-            })
-            .await
+        Action::Update(source, assignment) => (source, Some(fold_all(assignment, parameters)?), None),
+        Action::Delete(source, limit) => {
+            (source, None, number(limit, parameters, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?)
         }
-        Action::Delete(source) => {
-            change(table, source, parameters, scope, |row| {
-                let operation = Operation::Delete { key: row[KEY].to_string() };
-                Ok((row, operation))
-            })
-            .await
-        }
-    }
-}
-
-/// Adds an operation for each row of a source.
-async fn change(
-    table: Table,
-    source: &Source,
-    parameters: &[Value],
-    scope: &mut Scope<'_>,
-    operation_for: impl Fn(Row) -> Result<(Row, Operation)>,
-) -> Result<Vec<Row>> {
-    let filter = source.filter.fold(parameters)?;
+    };
+    let limit = limit.map_or(usize::MAX, |limit| limit as usize);
+    let filter = source.filter.fold_filter(parameters)?;
     let keys = Keys::allowed_by(&filter);
     if let Keys::Named(keys) = &keys {
-        keys.iter().for_each(|key| scope.pending.depend_on(key));
+        keys.iter().try_for_each(|key| scope.pending.depend_on(key))?;
     }
-    let mut pages = filtered(scope.state().await?.scan(table, keys), filter);
-    let mut changed = Vec::new();
-    while let Some(rows) = pages.try_next().await? {
-        for row in rows {
-            let (row, operation) = operation_for(row)?;
+    let mut pages = filtered(scope.state().await?.scan(table, keys)?, filter)?;
+    while changed.count < limit
+        && let Some(rows) = pages.try_next().await?
+    {
+        for row in rows.into_iter().take(limit - changed.count) {
+            let operation = match &assignment {
+                Some(assignment) => assigned(table, assignment, &row, dimension)?,
+                None => Operation::Delete { key: row[KEY].to_string() },
+            };
+            changed.push(|| if assignment.is_some() { written_row(&operation) } else { row })?;
             scope.pending.push(operation)?;
-            changed.push(row);
         }
     }
     Ok(changed)
@@ -81,7 +83,8 @@ pub(crate) async fn insert(
     on_conflict: &OnConflict,
     parameters: &[Value],
     scope: &mut Scope<'_>,
-) -> Result<Vec<Row>> {
+    mut changed: Changed,
+) -> Result<Changed> {
     let update = match on_conflict {
         OnConflict::Update(assignment, filter) => Some((
             fold_all(assignment, parameters)?,
@@ -90,13 +93,15 @@ pub(crate) async fn insert(
         )),
         _ => None,
     };
-    let (mut written, mut written_keys) = (Vec::new(), BTreeSet::new());
-    for operations in operations.chunks(MAX_KEYS) {
-        let keys: Vec<_> = operations.iter().map(|operation| operation.key().to_owned()).collect();
+    let (mut rest, mut written_keys) = (operations, BTreeSet::new());
+    while !rest.is_empty() {
+        let keys: Vec<_> = rest.iter().take(MAX_KEYS).map(|operation| operation.key().to_owned()).collect();
         let existing = scope.state().await?.get(&keys).await?;
+        let (_held, operations) = (hold_rows(&existing)?, rest);
+        rest = &rest[existing.len()..];
         for (new, existing) in operations.iter().zip(existing) {
             let (key, is_repeated) = (new.key(), written_keys.contains(new.key()));
-            scope.pending.depend_on(key);
+            scope.pending.depend_on(key)?;
             let operation = match (existing, &update) {
                 (None, _) if !is_repeated => new.clone(),
                 (Some((other, _)), _) if other != table => return Err(in_other_table(key, other)),
@@ -114,12 +119,12 @@ pub(crate) async fn insert(
                 _ if matches!(on_conflict, OnConflict::Skip) => continue,
                 _ => return Err(duplicate(key, table)),
             };
-            written.push(written_row(&operation));
+            changed.push(|| written_row(&operation))?;
             written_keys.insert(key);
             scope.pending.push(operation)?;
         }
     }
-    Ok(written)
+    Ok(changed)
 }
 
 fn duplicate(key: &str, table: Table) -> Error {

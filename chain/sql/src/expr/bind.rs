@@ -5,37 +5,78 @@ use sqlparser::tokenizer::Location;
 use tensor_kernels::Metric;
 
 pub(crate) use super::coerce::{Context, Typed};
-use super::coerce::{array_of, is_number};
+use super::coerce::{are_decimal, array_of, is_number};
 use super::operator::Arithmetic;
 use super::{Comparison, Expr, Operator};
+use crate::budget::{Reservation, hold, step};
 use crate::error::{Error, Result, SqlState};
 use crate::syntax::{MAX_NESTING, Name, Text, too_deep};
 use crate::table::Table;
-use crate::value::{Type, Value};
+use crate::value::{Column, Type, Value};
 
 const SUPPORTED: &str = "Expressions have comparisons, AND, OR, NOT, IS NULL, IN, = ANY, BETWEEN, LIKE, ILIKE, arithmetic, \
     ||, casts, the distances <=>, <-> and <#>, and the functions coalesce, length, lower, upper, vector_dims, \
     cosine_distance, l2_distance and inner_product. count(*) must be the only output column.";
 
+/// The memory of a node of an expression, with those that conversions add. Making it takes as many steps.
+const NODE_BYTES: usize = 2 * size_of::<Expr>();
+
+/// The type that a client gives to a parameter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Declared {
+    Unknown,
+    Plain(Type),
+    /// `numeric`. The value comes as text, so that it keeps its digits.
+    Decimal,
+    /// `date` or `timestamp`. The value comes as text, which a `timestamptz` would not give back.
+    Time,
+}
+
+impl Declared {
+    /// The type of its value.
+    pub(crate) const fn ty(self) -> Option<Type> {
+        match self {
+            Self::Unknown => None,
+            Self::Plain(ty) => Some(ty),
+            Self::Decimal | Self::Time => Some(Type::Text),
+        }
+    }
+}
+
+/// The columns of a table or a subquery, each with the expression that reads it from a row.
+pub(crate) type Columns = Vec<(Column, Expr)>;
+
 /// The names that expressions can use, and what is known about the parameters.
 pub(crate) struct Binder<'s> {
     pub(crate) text: Text<'s>,
     /// The tables in scope under their names. A row has the columns of each in turn; bare names mean the first.
-    pub(crate) tables: Vec<(String, Table)>,
+    pub(crate) tables: Vec<(String, Columns)>,
+    /// Covers the expressions that it has made.
+    pub(crate) memory: Reservation,
+    declared: &'s [Declared],
     pub(super) parameters: Vec<Option<Type>>,
-    /// How often each parameter is named.
-    uses: Vec<usize>,
     depth: usize,
 }
 
 impl<'s> Binder<'s> {
-    pub(crate) fn new(text: Text<'s>, declared: &[Option<Type>]) -> Self {
-        Self { text, tables: Vec::new(), parameters: declared.to_vec(), uses: Vec::new(), depth: 0 }
+    pub(crate) fn new(text: Text<'s>, declared: &'s [Declared]) -> Result<Self> {
+        let parameters = declared.iter().map(|declared| declared.ty()).collect();
+        Ok(Self { text, tables: Vec::new(), memory: hold(0)?, declared, parameters, depth: 0 })
     }
 
-    /// The types of the parameters, and how often each is named. One that nothing has decided is text.
-    pub(crate) fn into_parameters(self) -> (Vec<Type>, Vec<usize>) {
-        (self.parameters.into_iter().map(|ty| ty.unwrap_or(Type::Text)).collect(), self.uses)
+    /// The types of the parameters, and the memory of the expressions. A parameter that nothing has decided is text.
+    pub(crate) fn finish(self) -> (Vec<Type>, Reservation) {
+        (self.parameters.into_iter().map(|ty| ty.unwrap_or(Type::Text)).collect(), self.memory)
+    }
+
+    /// Lets expressions use the columns of a table.
+    pub(crate) fn add_table(&mut self, name: &str, table: Table) {
+        let first: usize = self.tables.iter().map(|(_, columns)| columns.len()).sum();
+        let read = |(column, index): (Column, usize)| match column.name.as_str() {
+            "value" => (column, Expr::Call(Operator::StoredText, vec![Expr::Column(index)])),
+            _ => (column, Expr::Column(index)),
+        };
+        self.tables.push((name.to_owned(), table.columns().into_iter().zip(first..).map(read).collect()));
     }
 
     /// Binds an expression that is assigned to something of this type.
@@ -60,26 +101,21 @@ impl<'s> Binder<'s> {
         if self.depth == MAX_NESTING {
             return Err(too_deep());
         }
+        self.memory.grow(NODE_BYTES).and_then(|()| step(NODE_BYTES))?;
         self.depth += 1;
         let typed = self.node(expr);
         self.depth -= 1;
         typed
     }
 
-    /// The columns of the table with this name, or of the first: each with its position in the row.
-    pub(crate) fn columns(&self, table: Option<&Name>) -> Result<Vec<(&'static str, Expr, Type)>> {
-        let mut first = 0;
-        for (name, candidate) in &self.tables {
-            if table.is_none_or(|table| table.text == *name) {
-                let column = |(&(name, ty), index)| match name {
-                    "value" => (name, Expr::Call(Operator::StoredText, vec![Expr::Column(index)]), ty),
-                    _ => (name, Expr::Column(index), ty),
-                };
-                return Ok(candidate.fields().iter().zip(first..).map(column).collect());
-            }
-            first += candidate.fields().len();
+    /// The columns of the table with this name, or of the first.
+    pub(crate) fn columns(&self, table: Option<&Name>) -> Result<&[(Column, Expr)]> {
+        if let Some((_, columns)) =
+            self.tables.iter().find(|(name, _)| table.is_none_or(|table| table.text == *name))
+        {
+            return step(columns.len() * NODE_BYTES).map(|()| &columns[..]);
         }
-        let Some(Name { text, at }) = table else { return Ok(Vec::new()) };
+        let Some(Name { text, at }) = table else { return Ok(&[]) };
         Err(self.text.error(
             SqlState::UNDEFINED_TABLE,
             format!("missing FROM-clause entry for table \"{text}\""),
@@ -90,12 +126,17 @@ impl<'s> Binder<'s> {
     fn column(&self, table: Option<&ast::Ident>, name: &ast::Ident) -> Result<Typed> {
         let Name { text, at } = name.into();
         let columns = self.columns(table.map(Name::from).as_ref())?;
-        if let Some((_, expr, ty)) = columns.iter().find(|(name, ..)| *name == text) {
-            return Ok(Typed { expr: expr.clone(), ty: Some(*ty), at });
+        let mut named = columns.iter().filter(|(column, _)| column.name == text);
+        if let Some((column, expr)) = named.next() {
+            if named.next().is_some() {
+                let message = format!("column reference \"{text}\" is ambiguous");
+                return Err(self.text.error(SqlState::AMBIGUOUS_COLUMN, message, at));
+            }
+            return Ok(Typed { expr: expr.clone(), ty: Some(column.ty), at });
         }
         let error =
             self.text.error(SqlState::UNDEFINED_COLUMN, format!("column \"{text}\" does not exist"), at);
-        let names: Vec<_> = columns.iter().map(|(name, ..)| *name).collect();
+        let names: Vec<_> = columns.iter().map(|(column, _)| column.name.as_str()).collect();
         Err(if names.is_empty() {
             error
         } else {
@@ -125,7 +166,13 @@ impl<'s> Binder<'s> {
             Node::BinaryOp { left, op, right } => {
                 self.bind_all([&**left, right]).and_then(|pair| self.binary(op, pair))
             }
-            Node::UnaryOp { op, expr } => self.bind(expr).and_then(|operand| self.unary(*op, operand)),
+            Node::UnaryOp { op, expr } => match (op, &**expr) {
+                (
+                    Unary::Minus,
+                    Node::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, false), span }),
+                ) => Ok(number(&format!("-{digits}"), span.start)),
+                _ => self.bind(expr).and_then(|operand| self.unary(*op, operand)),
+            },
             Node::Function(function) => self.function(function),
             Node::Array(array) => self.array(&array.elem),
             _ => self.predicate(expr),
@@ -167,13 +214,7 @@ impl<'s> Binder<'s> {
             | Literal::DollarQuotedString(ast::DollarQuotedString { value: text, .. }) => {
                 (text.as_str().into(), None)
             }
-            Literal::Number(digits, _) => {
-                let digits = digits.replace('_', "");
-                let parse = |ty| Value::parse(&digits, ty).map(|value| (value, Some(ty)));
-                let number =
-                    parse(Type::Int4).or_else(|_| parse(Type::Int8)).or_else(|_| parse(Type::Float8));
-                number.map_err(|error| self.text.locate(error, at))?
-            }
+            Literal::Number(digits, false) => return Ok(number(digits, at)),
             Literal::Placeholder(name) => return self.parameter(name, at),
             _ => return Err(self.unsupported("this kind of literal", at)),
         };
@@ -188,9 +229,12 @@ impl<'s> Binder<'s> {
             return Err(error.with_hint("Parameters are $1 to $65535."));
         };
         self.parameters.resize(self.parameters.len().max(index + 1), None);
-        self.uses.resize(self.parameters.len(), 0);
-        self.uses[index] += 1;
-        Ok(Typed { expr: Expr::Parameter(index), ty: self.parameters[index], at })
+        let (operator, ty) = match self.declared.get(index) {
+            Some(Declared::Decimal) => (Operator::Decimal, Type::Float8),
+            Some(Declared::Time) => (Operator::Time, Type::Timestamptz),
+            _ => return Ok(Typed { expr: Expr::Parameter(index), ty: self.parameters[index], at }),
+        };
+        Ok(Typed { expr: Expr::Call(operator, vec![Expr::Parameter(index)]), ty: Some(ty), at })
     }
 
     /// A chain of `AND` or of `OR` as one node, so that its length does not count as nesting.
@@ -218,7 +262,9 @@ impl<'s> Binder<'s> {
             Binary::Gt => return self.comparison(Comparison::Greater, pair),
             Binary::StringConcat if pair.iter().all(|operand| joins_as_text(operand.ty)) => {
                 for operand in &mut pair {
-                    operand.expr = self.coerce(operand.clone(), Type::Text, Context::Assignment)?;
+                    let expr = std::mem::replace(&mut operand.expr, Expr::TRUE);
+                    operand.expr =
+                        self.coerce(Typed { expr, ..*operand }, Type::Text, Context::Assignment)?;
                     operand.ty = Some(Type::Text);
                 }
                 return self.call(Operator::Concatenate, pair, Type::Text, Type::Text);
@@ -241,7 +287,8 @@ impl<'s> Binder<'s> {
         if !is_number(ty) {
             return Err(self.unsupported(&format!("the operator {op} on {ty}"), start_of(&pair)));
         }
-        self.call(Operator::Arithmetic(arithmetic, ty), pair, ty, ty)
+        let is_decimal = are_decimal(&pair);
+        Ok(self.call(Operator::Arithmetic(arithmetic, ty), pair, ty, ty)?.inexact_if(is_decimal))
     }
 
     pub(super) fn comparison(&mut self, comparison: Comparison, pair: Vec<Typed>) -> Result<Typed> {
@@ -254,24 +301,41 @@ impl<'s> Binder<'s> {
     }
 
     pub(super) fn unary(&mut self, op: Unary, operand: Typed) -> Result<Typed> {
-        let sign = match op {
+        let sign: i8 = match op {
             Unary::Not => return self.call(Operator::Not, vec![operand], Type::Bool, Type::Bool),
             Unary::Minus => -1,
             Unary::Plus => 1,
             _ => return Err(self.unsupported(&format!("the operator {op}"), operand.at)),
         };
-        let ty = Some(operand.ty.map_or(Type::Int4, |_| Type::Int2));
-        let sign = Typed { expr: Expr::Constant(Value::Int(sign)), ty, at: operand.at };
+        let (sign, ty) = match operand.ty {
+            Some(Type::Float4) => (Value::Float(sign.into()), Type::Float4),
+            other => (Value::Int(sign.into()), other.map_or(Type::Int4, |_| Type::Int2)),
+        };
+        let sign = Typed { expr: Expr::Constant(sign), ty: Some(ty), at: operand.at };
         self.binary(&Binary::Multiply, vec![sign, operand])
     }
 
     fn array(&mut self, elements: &[ast::Expr]) -> Result<Typed> {
-        let elements = self.bind_all(elements)?;
+        let mut elements = self.bind_all(elements)?;
         let ty = self.common_type(&elements)?;
         let array = array_of(ty)
             .ok_or_else(|| self.unsupported(&format!("an array of {ty}"), start_of(&elements)))?;
-        self.call(Operator::Array, elements, ty, array)
+        let is_inexact = ty == Type::Float4 || are_decimal(&elements);
+        // Such an array usually becomes a vector.
+        elements.iter_mut().for_each(Typed::allow_rounding);
+        Ok(self.call(Operator::Array, elements, ty, array)?.inexact_if(is_inexact))
     }
+}
+
+fn number(digits: &str, at: Location) -> Typed {
+    let digits = digits.replace('_', "");
+    let (expr, ty) = match digits.parse::<i64>() {
+        Ok(number) => {
+            (Expr::Constant(Value::Int(number)), i32::try_from(number).map_or(Type::Int8, |_| Type::Int4))
+        }
+        Err(_) => (Expr::Call(Operator::Decimal, vec![Expr::Constant(digits.into())]), Type::Float8),
+    };
+    Typed { expr, ty: Some(ty), at }
 }
 
 /// In PostgreSQL, `||` joins arrays, vectors and bytes as such.

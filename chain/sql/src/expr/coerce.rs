@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Location;
 
 use super::bind::Binder;
 use super::{Expr, Operator};
+use crate::budget::step;
 use crate::error::{Error, Result, SqlState};
 use crate::value::{Type, Value};
 
@@ -18,6 +19,36 @@ pub(crate) struct Typed {
     /// `None` for NULL, a quoted literal or a parameter, until its use decides.
     pub(crate) ty: Option<Type>,
     pub(crate) at: Location,
+}
+
+impl Typed {
+    /// Whether it is a float in PostgreSQL too.
+    pub(super) fn is_float(&self) -> bool {
+        matches!(self.ty, Some(Type::Float4 | Type::Float8)) && !self.expr.is_decimal()
+    }
+
+    pub(super) fn inexact_if(self, is_inexact: bool) -> Self {
+        if is_inexact { Self { expr: Expr::Call(Operator::Inexact, vec![self.expr]), ..self } } else { self }
+    }
+
+    /// Lets a number be rounded to a float.
+    pub(super) fn allow_rounding(&mut self) {
+        if let Expr::Call(operator @ Operator::Decimal, _) = &mut self.expr {
+            *operator = Operator::FromDecimal(Type::Float8);
+        }
+    }
+}
+
+impl Expr {
+    /// Whether it is a float here, and `numeric` in PostgreSQL.
+    pub(crate) const fn is_decimal(&self) -> bool {
+        matches!(self, Self::Call(Operator::Decimal | Operator::Inexact, _))
+    }
+}
+
+/// Whether PostgreSQL would compute with these as `numeric`.
+pub(super) fn are_decimal(operands: &[Typed]) -> bool {
+    operands.iter().any(|operand| operand.expr.is_decimal()) && !operands.iter().any(Typed::is_float)
 }
 
 /// Where a conversion happens. Each allows those of the ones before.
@@ -57,18 +88,35 @@ impl Binder<'_> {
             (Some(ty), _) => ty,
             (None, Expr::Parameter(index)) => *self.parameters[*index].get_or_insert(to),
             (None, Expr::Constant(Value::Text(text))) => {
-                return Value::parse(text, to)
-                    .map(Expr::Constant)
-                    .map_err(|error| self.text.locate(error, at));
+                step(text.len())?;
+                let value = Value::parse(text, to).map_err(|error| self.text.locate(error, at))?;
+                return self.memory.grow(value.size()).map(|()| Expr::Constant(value));
             }
             (None, _) => to,
         };
         match conversion(from, to) {
-            _ if from == to || is_widening(from, to) => Ok(expr),
-            Some(needed) if needed <= context => Ok(match expr {
+            _ if (from == to || is_widening(from, to))
+                && !(expr.is_decimal() && context == Context::Cast) =>
+            {
+                Ok(expr)
+            }
+            Some(needed) if needed <= context => Ok(match (expr, to) {
                 // The stored bytes themselves, which their text may not give back.
-                Expr::Call(Operator::StoredText, mut stored) if to == Type::Bytea => stored.swap_remove(0),
-                other => Expr::Call(Operator::Cast(to), vec![other]),
+                (Expr::Call(Operator::StoredText, mut stored), Type::Bytea) => stored.swap_remove(0),
+                (Expr::Call(Operator::Time, mut text), Type::Text) => text.swap_remove(0),
+                (Expr::Call(Operator::Decimal, digits), _) => Expr::Call(Operator::FromDecimal(to), digits),
+                (Expr::Call(Operator::Inexact, _), Type::Text | Type::TextArray) => {
+                    let hint = "There is no numeric, so its digits would differ from PostgreSQL's. Cast it with \
+                        ::float8 or ::bigint first.";
+                    return Err(self
+                        .text
+                        .locate(Error::unsupported("text from this computed number", hint), at));
+                }
+                (Expr::Call(Operator::Inexact, number), Type::Int2 | Type::Int4 | Type::Int8) => {
+                    Expr::Call(Operator::FromDecimal(to), number)
+                }
+                (other, Type::Text) if from == Type::Float4 => Expr::Call(Operator::RealText, vec![other]),
+                (other, _) => Expr::Call(Operator::Cast(to), vec![other]),
             }),
             _ if context == Context::Cast => {
                 Err(self.text.error(SqlState::CANNOT_COERCE, format!("cannot cast type {from} to {to}"), at))
@@ -95,12 +143,16 @@ impl Binder<'_> {
                 }
             });
         }
-        // Not in single precision, where an integer could lose digits.
-        Ok(common.map_or(Type::Text, |ty| if ty == Type::Float4 { Type::Float8 } else { ty }))
+        // Not in single precision if there is an integer, which could lose digits.
+        let is_mixed = operands.iter().any(|operand| operand.ty.is_some_and(|ty| ty != Type::Float4));
+        Ok(common.map_or(Type::Text, |ty| if ty == Type::Float4 && is_mixed { Type::Float8 } else { ty }))
     }
 
     /// Converts operands into one type.
-    pub(super) fn coerce_all(&mut self, operands: Vec<Typed>, to: Type) -> Result<Vec<Expr>> {
+    pub(super) fn coerce_all(&mut self, mut operands: Vec<Typed>, to: Type) -> Result<Vec<Expr>> {
+        if operands.iter().any(Typed::is_float) {
+            operands.iter_mut().for_each(Typed::allow_rounding);
+        }
         operands.into_iter().map(|operand| self.coerce(operand, to, Context::Operand)).collect()
     }
 

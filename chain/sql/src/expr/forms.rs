@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Location;
 use tensor_kernels::Metric;
 
 use super::bind::{Binder, start_of};
-use super::coerce::{Context, Typed, array_of};
+use super::coerce::{Context, Typed, are_decimal, array_of};
 use super::{Comparison, Expr, Operator};
 use crate::error::{Result, SqlState};
 use crate::syntax::Name;
@@ -50,6 +50,7 @@ impl Binder<'_> {
         if tested.expr.has_junction() {
             return Err(self.unsupported("BETWEEN on a condition", tested.at));
         }
+        self.memory.grow(tested.expr.size())?;
         let above = self.comparison(Comparison::AtLeast, vec![tested.clone(), low])?;
         let below = self.comparison(Comparison::AtMost, vec![tested, high])?;
         Ok(Typed { expr: Expr::And(vec![above.expr, below.expr]), ..above })
@@ -89,7 +90,7 @@ impl Binder<'_> {
             pair.push(pattern);
         }
         if ignores_case {
-            let lower = |operand| self.call(Operator::Lower, vec![operand], Type::Text, Type::Text);
+            let lower = |operand| self.call(Operator::FoldCase, vec![operand], Type::Text, Type::Text);
             pair = pair.into_iter().map(lower).collect::<Result<_>>()?;
         }
         self.call(Operator::Like, pair, Type::Text, Type::Bool)
@@ -115,8 +116,17 @@ impl Binder<'_> {
                 self.distance(Metric::Dot, operands).and_then(|dot| self.unary(Unary::Minus, dot))
             }
             ("coalesce", 1..) => {
-                let ty = self.common_type(&operands)?;
-                Ok(Typed { expr: Expr::Coalesce(self.coerce_all(operands, ty)?), ty: Some(ty), at })
+                let has = |ty| operands.iter().any(|operand| operand.is_float() && operand.ty == Some(ty));
+                let common = self.common_type(&operands)?;
+                let ty = if has(Type::Float4) && !has(Type::Float8) { Type::Float4 } else { common };
+                let is_decimal = are_decimal(&operands);
+                let operands = match ty {
+                    Type::Float4 => {
+                        operands.into_iter().map(|it| self.coerce(it, ty, Context::Assignment)).collect()
+                    }
+                    _ => self.coerce_all(operands, ty),
+                };
+                Ok(Typed { expr: Expr::Coalesce(operands?), ty: Some(ty), at }.inexact_if(is_decimal))
             }
             (
                 "length" | "vector_dims" | "lower" | "upper" | "cosine_distance" | "l2_distance"

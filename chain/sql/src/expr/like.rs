@@ -1,9 +1,12 @@
 //! The patterns of `LIKE`: `%` stands for any text, `_` for one character, and a backslash escapes the next.
 
+use crate::budget::step;
 use crate::error::{Error, Result, SqlState};
 
-/// Most characters that one match may compare. A match cannot be cancelled, and may take the product of the lengths.
+/// Most characters that one match may compare. It may take the product of the lengths.
 const MAX_STEPS: usize = 50_000_000;
+/// Comparisons are reported to the budget in batches.
+const BATCH: usize = 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Symbol {
@@ -59,7 +62,10 @@ pub(crate) fn matches(text: &str, pattern: &str) -> Result<bool> {
     let (mut rest, mut next) = (text.chars(), 0);
     // Only the last `%` ever has to take more text.
     let mut retry = None;
-    for _ in 0..MAX_STEPS {
+    for count in 1..=MAX_STEPS {
+        if count % BATCH == 0 {
+            step(BATCH)?;
+        }
         let before = rest.clone();
         match (symbols.get(next), rest.next()) {
             (None, None) => return Ok(true),

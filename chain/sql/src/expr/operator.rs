@@ -6,7 +6,7 @@ use tensor_kernels::Metric;
 
 use super::{compare, like};
 use crate::error::{Error, Result, SqlState};
-use crate::value::{Type, Value};
+use crate::value::{Real, Type, Value, check_elements, decimal, out_of_range};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
@@ -68,6 +68,8 @@ pub(crate) enum Operator {
     Escape,
     Lower,
     Upper,
+    /// Lower case for `ILIKE`: each character becomes one, whatever is around it.
+    FoldCase,
     Length,
     /// pgvector's `<=>`, `<->` or `<#>`.
     Distance(Metric),
@@ -76,6 +78,18 @@ pub(crate) enum Operator {
     Dimension(usize),
     /// Shows the stored bytes of a `value` column as text.
     StoredText,
+    /// The same for a value that is stored again, where `\x` and hex digits must not replace the bytes.
+    ExactText,
+    /// A `real` as text.
+    RealText,
+    /// The digits of a number that is `numeric` in PostgreSQL, as the float that has the same digits.
+    Decimal,
+    /// Such digits, or a result of them, converted as PostgreSQL converts a `numeric`.
+    FromDecimal(Type),
+    /// Changes nothing. It marks a float that PostgreSQL computes in another type, and so prints with other digits.
+    Inexact,
+    /// The text of a `date` or `timestamp` parameter, as a time.
+    Time,
 }
 
 impl Operator {
@@ -98,14 +112,17 @@ impl Operator {
             (Self::Arithmetic(operation, ty), [Int(left), Int(right)]) => {
                 operation.on_integers(*left, *right, ty)?
             }
-            (Self::Arithmetic(operation, _), [Float(left), Float(right)]) => {
-                operation.on_floats(*left, *right)?
+            (Self::Arithmetic(operation, ty), [Float(left), Float(right)]) => {
+                cast(&operation.on_floats(*left, *right)?, ty)?
             }
             (Self::Concatenate, [Text(left), Text(right)]) => Text([left.as_str(), right].concat()),
             (Self::Like, [Text(text), Text(pattern)]) => Bool(like::matches(text, pattern)?),
             (Self::Escape, [Text(pattern), Text(escape)]) => Text(like::with_backslash(pattern, escape)?),
             (Self::Lower, [Text(text)]) => Text(text.to_lowercase()),
             (Self::Upper, [Text(text)]) => Text(text.to_uppercase()),
+            (Self::FoldCase, [Text(text)]) => {
+                Text(text.chars().filter_map(|c| c.to_lowercase().next()).collect())
+            }
             (Self::Length, [Text(text)]) => text.chars().count().into(),
             (Self::Length, [Bytes(bytes)]) => bytes.len().into(),
             (Self::Length, [Vector(components)]) => components.len().into(),
@@ -116,6 +133,13 @@ impl Operator {
                 Vector(components.clone())
             }
             (Self::StoredText, [Bytes(bytes)]) => Value::text_of(bytes.clone()),
+            (Self::ExactText, [Bytes(bytes)]) => exact_text(bytes)?,
+            (Self::RealText, [Float(number)]) => Text(Real(*number).to_string()),
+            (Self::Decimal, [Text(digits)]) => decimal::exact_float(digits)?,
+            (Self::FromDecimal(ty), [Text(digits)]) => decimal::convert(digits, ty)?,
+            (Self::FromDecimal(ty), [Float(number)]) => cast(&Float(number.round()), ty)?,
+            (Self::Inexact, [value]) => Value::clone(value),
+            (Self::Time, [Text(text)]) => Value::parse(text, Type::Timestamptz)?,
             _ => {
                 return Err(Error::new(
                     SqlState::INTERNAL_ERROR,
@@ -155,6 +179,16 @@ impl Arithmetic {
     }
 }
 
+fn exact_text(bytes: &[u8]) -> Result<Value> {
+    str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).map(Value::from).ok_or_else(|| {
+        Error::new(
+            SqlState::CHARACTER_NOT_IN_REPERTOIRE,
+            "the stored value is not text, so no text can be made from it",
+        )
+        .with_hint("Nothing was written. Use value::bytea, or leave the row out with WHERE.")
+    })
+}
+
 fn division_by_zero() -> Error {
     Error::new(SqlState::DIVISION_BY_ZERO, "division by zero")
 }
@@ -191,12 +225,18 @@ fn cast(value: &Value, ty: Type) -> Result<Value> {
         (_, Type::Text) => Ok(value.to_string().into()),
         (Value::Int(number), Type::Float4 | Type::Float8) => cast(&Value::Float(*number as f64), ty),
         (Value::Int(number), _) => Value::integer(Some(*number), ty),
-        (Value::Float(number), Type::Float4) => Ok(Value::Float(f64::from(*number as f32))),
+        (&Value::Float(number), Type::Float4) => match f64::from(number as f32) {
+            real if real.is_finite() != number.is_finite() || (real == 0.0) != (number == 0.0) => {
+                Err(out_of_range(ty))
+            }
+            real => Ok(Value::Float(real)),
+        },
         (Value::Float(number), Type::Int2 | Type::Int4 | Type::Int8) => {
             let in_range = (i64::MIN as f64..i64::MAX as f64).contains(number);
             Value::integer(in_range.then(|| number.round_ties_even() as i64), ty)
         }
         (Value::Vector(components), Type::Float8Array) => {
+            check_elements(components.len())?;
             Ok(Value::Array(components.iter().map(|&component| Value::Float(component.into())).collect()))
         }
         (Value::Array(elements), _) => match ty.element() {

@@ -23,7 +23,7 @@ const PAGE_BLOCKS: usize = 1_000;
 const PAGE_CHANGES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 /// Most vector components in the changes of a page. Vectors are stored sparse and returned dense, so a small block can
 /// expand to gigabytes.
-const MAX_COMPONENTS: u64 = 1 << 26;
+const MAX_COMPONENTS: u64 = 1 << 24;
 
 /// The dimension of the chain's vectors.
 pub fn dimension(chain: &TensorChain) -> Result<usize> {
@@ -33,6 +33,20 @@ pub fn dimension(chain: &TensorChain) -> Result<usize> {
 /// What each key held at a height.
 pub fn get(chain: &TensorChain, keys: &[String], height: u64) -> Result<Vec<Option<Entry>>> {
     keys.iter().map(|key| entry(chain, key, Height(height))).collect()
+}
+
+/// What the first keys held at a height: at least one, and about 1 MiB.
+pub fn get_page(chain: &TensorChain, keys: &[String], height: u64) -> Result<Vec<Option<Entry>>> {
+    let (mut page, mut bytes) = (Vec::new(), 0);
+    for key in keys {
+        let entry = entry(chain, key, Height(height))?;
+        bytes += entry.as_ref().map_or(0, |entry| entry.content.size());
+        page.push(entry);
+        if bytes >= MAX_BLOCK_BYTES {
+            break;
+        }
+    }
+    Ok(page)
 }
 
 fn entry(chain: &TensorChain, key: &str, at: Height) -> Result<Option<Entry>> {

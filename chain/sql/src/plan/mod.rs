@@ -10,10 +10,11 @@ use sqlparser::tokenizer::Token;
 pub(crate) use self::control::Control;
 pub(crate) use self::select::{Select, SortKey, Source};
 pub(crate) use self::write::{Action, OnConflict, Write, target_columns, writable};
+use crate::budget::{Reservation, hold};
 use crate::chain;
 use crate::error::{Error, Result, SqlState};
 use crate::expr::Expr;
-use crate::expr::bind::Binder;
+use crate::expr::bind::{Binder, Declared};
 use crate::expr::forms::function_name;
 use crate::syntax::{Name, Reader};
 use crate::table::Table;
@@ -27,10 +28,9 @@ const MAX_COLUMNS: usize = 1_664;
 pub(crate) struct Statement {
     pub(crate) plan: Plan,
     pub(crate) parameters: Vec<Type>,
-    /// How often the statement names each parameter, where that is known.
-    pub(crate) uses: Vec<usize>,
     /// `None` if it returns no rows.
     pub(crate) columns: Option<Vec<Column>>,
+    _memory: Reservation,
 }
 
 #[derive(Debug)]
@@ -57,21 +57,23 @@ pub(crate) struct Output {
 
 impl Statement {
     /// Reads one statement without its semicolon. `declared` has the types that the client gave to parameters.
-    pub(crate) fn parse(sql: &str, declared: &[Option<Type>]) -> Result<Self> {
+    pub(crate) fn parse(sql: &str, declared: &[Declared]) -> Result<Self> {
         let mut reader = Reader::new(sql)?;
         if let Some(statement) = chain::parse(&mut reader)? {
             let (inferred, columns) = (statement.parameters(), Some(statement.columns()));
-            let ty = |index| declared.get(index).copied().flatten().or_else(|| inferred.get(index).copied());
+            let ty = |index| {
+                declared.get(index).and_then(|it: &Declared| it.ty()).or_else(|| inferred.get(index).copied())
+            };
             let parameters =
                 (0..declared.len().max(inferred.len())).map(|index| ty(index).unwrap_or(Type::Text));
             return Ok(Self {
                 plan: Plan::Chain(statement),
                 parameters: parameters.collect(),
-                uses: Vec::new(),
+                _memory: hold(2 * sql.len() + declared.len())?,
                 columns,
             });
         }
-        let mut binder = Binder::new(reader.text, declared);
+        let mut binder = Binder::new(reader.text, declared)?;
         let (plan, columns) = if let Some(control) = Control::parse(&mut reader, &mut binder)? {
             let columns = control.columns();
             (Plan::Control(control), columns)
@@ -82,21 +84,27 @@ impl Statement {
             let (query, columns) = Query::parse(&mut reader, &mut binder)?;
             (Plan::Query(query), columns)
         };
-        let (parameters, uses) = binder.into_parameters();
-        Ok(Self { plan, parameters, uses, columns })
+        drop(reader);
+        let (parameters, mut memory) = binder.finish();
+        memory.grow(sql.len() + parameters.len())?;
+        Ok(Self { plan, parameters, columns, _memory: memory })
     }
 }
 
 impl Query {
     fn parse(reader: &mut Reader<'_>, binder: &mut Binder<'_>) -> Result<(Self, Option<Vec<Column>>)> {
         if reader.take("select") {
-            let select = Select::parse(reader, binder)?;
+            let select = Select::parse(reader, binder, 0)?;
             let columns = select.output.columns.clone();
             return Ok((Self::Select(select), Some(columns)));
         }
         if reader.sees("copy") {
             let hint = "Use COPY over the PostgreSQL protocol, or `tensorchain import` and `export`.";
             return Err(Error::unsupported("COPY in this place", hint));
+        }
+        if reader.sees("truncate") {
+            let hint = "A transaction holds 1,000 operations. Repeat DELETE FROM ... LIMIT 1000 until it deletes no row.";
+            return Err(Error::unsupported("TRUNCATE", hint).at(1));
         }
         let write = Write::parse(reader, binder)?;
         let columns = write.returning.as_ref().map(|output| output.columns.clone());
@@ -138,15 +146,14 @@ impl Output {
                     ));
                 }
                 Item::All(table) => {
-                    binder
-                        .columns(table.as_ref())?
-                        .into_iter()
-                        .for_each(|(name, expr, ty)| output.push(name, expr, ty));
+                    for (column, expr) in binder.columns(table.as_ref())?.to_vec() {
+                        output.push(&column.name, expr, column.ty, binder)?;
+                    }
                 }
                 Item::One(written, alias) => {
                     let (expr, ty) = binder.bind_any(written)?;
                     let name = alias.clone().or_else(|| name_of(written));
-                    output.push(name.as_ref().map_or("?column?", |name| &name.text), expr, ty);
+                    output.push(name.as_ref().map_or("?column?", |name| &name.text), expr, ty, binder)?;
                 }
             }
             if output.exprs.len() > MAX_COLUMNS {
@@ -157,9 +164,12 @@ impl Output {
         Ok(output)
     }
 
-    fn push(&mut self, name: &str, expr: Expr, ty: Type) {
+    fn push(&mut self, name: &str, expr: Expr, ty: Type, binder: &mut Binder<'_>) -> Result<()> {
+        // The plan, the statement and the protocol each have the column.
+        binder.memory.grow(3 * (name.len() + size_of::<Column>() + size_of::<Expr>()))?;
         self.exprs.push(expr);
         self.columns.push(Column::new(name, ty));
+        Ok(())
     }
 }
 
@@ -206,7 +216,7 @@ impl TableName {
             );
             return Err(error.with_hint("The tables are kv, vectors, history and blocks."));
         };
-        binder.tables.push((self.alias.as_ref().unwrap_or(&self.name).text.clone(), table));
+        binder.add_table(&self.alias.as_ref().unwrap_or(&self.name).text, table);
         Ok(table)
     }
 }

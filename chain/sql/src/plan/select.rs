@@ -1,10 +1,11 @@
-//! `SELECT` from at most one table.
+//! `SELECT` from at most one table or subquery.
 
 use sqlparser::ast;
+use sqlparser::tokenizer::Token;
 
 use super::{Item, Output, TableName};
 use crate::error::{Error, Result, SqlState};
-use crate::expr::bind::Binder;
+use crate::expr::bind::{Binder, Columns};
 use crate::expr::forms::{arguments, function_name};
 use crate::expr::{Expr, Operator};
 use crate::syntax::{Name, Reader};
@@ -13,6 +14,8 @@ use crate::value::{Type, Value};
 
 /// Most expressions in `ORDER BY`.
 const MAX_SORT_KEYS: usize = 32;
+/// Most subqueries within each other. Clients put one around a query that may have its own.
+const MAX_SUBQUERIES: usize = 4;
 
 /// The rows that a statement works on.
 #[derive(Debug)]
@@ -25,6 +28,8 @@ pub(crate) struct Source {
 #[derive(Debug)]
 pub(crate) struct Select {
     pub(crate) source: Source,
+    /// The subquery that gives the rows in place of a table.
+    pub(crate) inner: Option<Box<Self>>,
     /// `AS OF HEIGHT`
     pub(crate) height: Option<Expr>,
     /// `ON SHARD`
@@ -80,7 +85,7 @@ impl Clauses {
             } else if reader.take_any(&["for update", "for share", "for no key update", "for key share"]) {
                 clauses.locks = true;
             } else {
-                return reader.expect_end().map(|()| clauses);
+                return Ok(clauses);
             }
         }
     }
@@ -106,12 +111,19 @@ fn fetch_count(reader: &mut Reader<'_>) -> Result<ast::Expr> {
 }
 
 impl Select {
-    /// Reads what follows the word `SELECT`.
-    pub(super) fn parse(reader: &mut Reader<'_>, binder: &mut Binder<'_>) -> Result<Self> {
+    /// Reads what follows the word `SELECT`, within `depth` others.
+    pub(super) fn parse(reader: &mut Reader<'_>, binder: &mut Binder<'_>, depth: usize) -> Result<Self> {
         reader.take("all");
         let items = reader.list(Item::parse)?;
-        let from = reader.take("from").then(|| TableName::parse(reader)).transpose()?;
+        let (mut from, mut inner) = (None, None);
+        if reader.take("from") {
+            match reader.take_token(&Token::LParen) {
+                true => inner = Some((Self::subquery(reader, binder, depth + 1)?, reader.alias()?)),
+                false => from = Some(TableName::parse(reader)?),
+            }
+        }
         let clauses = Clauses::parse(reader, from.is_some())?;
+        if depth == 0 { reader.expect_end() } else { reader.expect_token(&Token::RParen) }?;
 
         // Before the table is in scope, so that these cannot name a column.
         let mut number =
@@ -120,6 +132,10 @@ impl Select {
         let (limit, offset) = (number(&clauses.limit)?, number(&clauses.offset)?);
 
         let table = from.map(|from| from.bring_into_scope(binder)).transpose()?;
+        let inner = inner.map(|(mut inner, alias)| {
+            binder.tables.push((alias.map(|alias| alias.text).unwrap_or_default(), inner.expose()));
+            inner
+        });
         let mut filter = binder.condition(clauses.filter.as_ref())?;
         let count = count_call(&items);
         let output = match &count {
@@ -130,7 +146,7 @@ impl Select {
                     filter = Expr::And(vec![filter, Expr::Call(Operator::Not, vec![is_null])]);
                 }
                 let mut output = Output::default();
-                output.push(name, Expr::Column(0), Type::Int8);
+                output.push(name, Expr::Column(0), Type::Int8, binder)?;
                 output
             }
         };
@@ -152,11 +168,13 @@ impl Select {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let order = clauses.order.iter().map(|&SortKey { ref expr, is_descending, has_nulls_first }| {
-            Ok(SortKey { expr: sort_expr(expr, &output, binder)?, is_descending, has_nulls_first })
+            let expr = sort_expr(expr, &output, binder)?;
+            binder.memory.grow(expr.size()).map(|()| SortKey { expr, is_descending, has_nulls_first })
         });
         let order = order.collect::<Result<_>>()?;
         Ok(Self {
             source: Source { table, filter },
+            inner,
             height,
             shard,
             counts,
@@ -166,6 +184,35 @@ impl Select {
             offset,
             locks,
         })
+    }
+
+    /// Reads what follows `FROM (`.
+    fn subquery(reader: &mut Reader<'_>, binder: &mut Binder<'_>, depth: usize) -> Result<Box<Self>> {
+        if depth > MAX_SUBQUERIES {
+            let message = format!("at most {MAX_SUBQUERIES} subqueries can be within each other");
+            return Err(reader.text.error(SqlState::STATEMENT_TOO_COMPLEX, message, reader.location()));
+        }
+        reader.expect("select")?;
+        let inner = Self::parse(reader, binder, depth)?;
+        binder.tables.clear();
+        Ok(Box::new(inner))
+    }
+
+    /// Its columns for the query around it. A stored value or a number is passed up before it is converted, so that
+    /// a cast there still gets its bytes or digits.
+    fn expose(&mut self) -> Columns {
+        let exprs = self.output.exprs.iter_mut().enumerate().map(|(index, expr)| match expr {
+            Expr::Call(
+                operator @ (Operator::StoredText | Operator::Decimal | Operator::Inexact | Operator::Time),
+                inner,
+            ) => {
+                let outer = Expr::Call(*operator, vec![Expr::Column(index)]);
+                *expr = inner.swap_remove(0);
+                outer
+            }
+            _ => Expr::Column(index),
+        });
+        self.output.columns.iter().cloned().zip(exprs).collect()
     }
 }
 
@@ -179,7 +226,10 @@ fn count_call(items: &[Item]) -> Option<(&str, Option<&ast::Expr>)> {
 }
 
 /// An output column by its number or name, or else an expression over the table.
-fn sort_expr(written: &ast::Expr, output: &Output, binder: &mut Binder<'_>) -> Result<Expr> {
+fn sort_expr(mut written: &ast::Expr, output: &Output, binder: &mut Binder<'_>) -> Result<Expr> {
+    while let ast::Expr::Nested(inner) = written {
+        written = inner;
+    }
     if let ast::Expr::Identifier(name) = written {
         let Name { text, at } = name.into();
         let mut named = output.exprs.iter().zip(&output.columns).filter(|(_, column)| column.name == text);
@@ -201,6 +251,13 @@ fn sort_expr(written: &ast::Expr, output: &Output, binder: &mut Binder<'_>) -> R
             expr.cloned().ok_or_else(|| {
                 binder.text.error(SqlState::INVALID_COLUMN_REFERENCE, message, literal.span.start)
             })
+        }
+        (ast::Expr::Value(literal), _) if !matches!(literal.value, ast::Value::Placeholder(_)) => Err(binder
+            .text
+            .error(SqlState::SYNTAX_ERROR, "non-integer constant in ORDER BY", literal.span.start)),
+        (ast::Expr::UnaryOp { .. }, Expr::Constant(Value::Int(number))) => {
+            let message = format!("ORDER BY position {number} is not in select list");
+            Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message))
         }
         (_, expr) => Ok(expr),
     }

@@ -23,7 +23,8 @@ pub(crate) enum Action {
     /// Each row has a key and its content.
     Insert(Vec<[Expr; 2]>, OnConflict),
     Update(Source, Assignment),
-    Delete(Source),
+    /// With its `LIMIT`.
+    Delete(Source, Option<Expr>),
 }
 
 /// What an `INSERT` does with a key that exists.
@@ -42,7 +43,7 @@ pub(crate) type Assignment = [Expr; 2];
 enum Written {
     Insert { columns: Vec<Name>, rows: Vec<Vec<ast::Expr>>, conflict: Option<Conflict> },
     Update(Box<Changes>),
-    Delete(Option<Box<ast::Expr>>),
+    Delete { filter: Option<Box<ast::Expr>>, limit: Option<Expr> },
 }
 
 /// `ON CONFLICT [(target)] DO NOTHING | UPDATE changes`
@@ -67,7 +68,10 @@ impl Write {
         } else {
             reader.expect("delete")?;
             reader.expect("from")?;
-            (TableName::parse(reader)?, Written::Delete(reader.expr_after("where")?.map(Box::new)))
+            let (name, filter) = (TableName::parse(reader)?, reader.expr_after("where")?.map(Box::new));
+            let limit =
+                reader.expr_after("limit")?.map(|limit| binder.bind_as(&limit, Type::Int8)).transpose()?;
+            (name, Written::Delete { filter, limit })
         };
         let returning = reader.take("returning").then(|| reader.list(Item::parse)).transpose()?;
         reader.expect_end()?;
@@ -91,9 +95,10 @@ impl Write {
                 let (assignment, filter) = changes.bind(table, binder)?;
                 Action::Update(Source { table: Some(table), filter }, assignment)
             }
-            Written::Delete(filter) => {
-                Action::Delete(Source { table: Some(table), filter: binder.condition(filter.as_deref())? })
-            }
+            Written::Delete { filter, limit } => Action::Delete(
+                Source { table: Some(table), filter: binder.condition(filter.as_deref())? },
+                limit,
+            ),
         };
         Ok(Self { table, action, returning })
     }
@@ -122,7 +127,7 @@ impl Conflict {
             return Err(error.with_hint("Write ON CONFLICT (key)."));
         }
         let Some(changes) = self.changes else { return Ok(OnConflict::Skip) };
-        binder.tables.push(("excluded".to_owned(), table));
+        binder.add_table("excluded", table);
         changes.bind(table, binder).map(|(assignment, filter)| OnConflict::Update(assignment, filter))
     }
 }
@@ -175,31 +180,13 @@ fn bind_row(
 /// Binds what is assigned to a column. The column `value` also takes bytes, and stores them as they are.
 fn bind_value(table: Table, target: usize, expr: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr> {
     let (typed, (name, ty)) = (binder.bind(expr)?, table.fields()[target]);
-    if let (Type::Text, Some(digits)) = (ty, plain_number(expr)) {
-        return Ok(Expr::Constant(digits.into()));
-    }
     let is_bytes = typed.ty == Some(Type::Bytea) || matches!(typed.expr, Expr::Call(Operator::StoredText, _));
-    match name == "value" && is_bytes {
-        true => binder.coerce(typed, Type::Bytea, Context::Cast),
-        false => binder.coerce(typed, ty, Context::Assignment),
-    }
-}
-
-/// A number such as `-1.50` as it is written. On its way to text through a float, it would lose digits.
-fn plain_number(expr: &ast::Expr) -> Option<String> {
-    let (sign, expr) = match expr {
-        ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr } => ("-", &**expr),
-        other => ("", other),
+    let mut expr = match name == "value" && is_bytes {
+        true => binder.coerce(typed, Type::Bytea, Context::Cast)?,
+        false => binder.coerce(typed, ty, Context::Assignment)?,
     };
-    let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(number, _), .. }) = expr else {
-        return None;
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits = || whole.bytes().chain(fraction.bytes());
-    let sign = if digits().all(|digit| digit == b'0') { "" } else { sign };
-    let whole = Some(whole.trim_start_matches('0')).filter(|whole| !whole.is_empty()).unwrap_or("0");
-    let point = if fraction.is_empty() { "" } else { "." };
-    digits().all(|digit| digit.is_ascii_digit()).then(|| format!("{sign}{whole}{point}{fraction}"))
+    expr.refuse_binary();
+    Ok(expr)
 }
 
 /// Refuses the tables that only the chain writes.

@@ -4,6 +4,7 @@ use bytes::{Buf, BufMut, BytesMut};
 
 use super::socket::utf8;
 use super::types::{Encoding, WireType};
+use crate::value::check_elements;
 use crate::{Error, Result, SqlState, Type, Value};
 
 /// PostgreSQL counts microseconds from 2000-01-01.
@@ -18,6 +19,12 @@ pub(super) fn decode(wire: &WireType, bytes: &[u8]) -> Result<Value> {
             ));
         }
         ("oid", _) => exactly(bytes).map(|bytes| Value::Int(u32::from_be_bytes(bytes).into())),
+        ("uuid", _) => exactly(bytes).map(|bytes| format!("{:032x}", u128::from_be_bytes(bytes)).into()),
+        ("date", _) => exactly(bytes).map(|bytes| {
+            Value::Timestamp(
+                i64::from(i32::from_be_bytes(bytes)).saturating_mul(86_400_000_000).saturating_add(EPOCH),
+            )
+        }),
         ("jsonb", _) => bytes.strip_prefix(&[1]).map(text).transpose()?,
         (_, Type::Text) => Some(text(bytes)?),
         (_, Type::Bytea) => Some(Value::Bytes(bytes.to_vec())),
@@ -64,6 +71,9 @@ fn array(element: &WireType, mut bytes: &[u8]) -> Option<Result<Value>> {
         1 => (word()?, word()?),
         _ => return None,
     };
+    if let Err(error) = check_elements(length as usize) {
+        return Some(Err(error));
+    }
     let fields = (0..length).map(|_| take_field(&mut bytes)).collect::<Option<Vec<_>>>()?;
     let values =
         fields.into_iter().map(|field| field.map_or(Ok(Value::Null), |field| decode(element, field)));
@@ -87,6 +97,9 @@ pub(super) fn encode(wire: &WireType, value: &Value, out: &mut BytesMut) -> Resu
         (Type::Bool, Value::Bool(truth)) => out.put_u8((*truth).into()),
         (Type::Int2, Value::Int(number)) => out.put_i16((*number).try_into().map_err(|_| unfit())?),
         (Type::Int4, Value::Int(number)) => out.put_i32((*number).try_into().map_err(|_| unfit())?),
+        (Type::Int8, Value::Int(number)) if wire.name == "oid" => {
+            out.put_u32((*number).try_into().map_err(|_| unfit())?)
+        }
         (Type::Int8, Value::Int(number)) => out.put_i64(*number),
         (Type::Float4, Value::Float(number)) => out.put_f32(*number as f32),
         (Type::Float8, Value::Float(number)) => out.put_f64(*number),
@@ -141,7 +154,7 @@ mod tests {
         fn any_bytes_are_decoded_or_refused(bytes in prop::collection::vec(prop_oneof![0..2_u8, any::<u8>()], 0..32)) {
             for wire in ALL {
                 if let Err(error) = decode(wire, &bytes) {
-                    prop_assert!(error.state.0.starts_with("22") || error.state.0 == "0A000", "{error}");
+                    prop_assert!(error.state.0.starts_with("22") || ["0A000", "54000"].contains(&error.state.0), "{error}");
                 }
             }
         }

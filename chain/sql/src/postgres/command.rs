@@ -3,6 +3,7 @@
 use sqlparser::tokenizer::Token;
 
 use super::connection::Connection;
+use super::extended::no_portal;
 use super::socket::Outcome;
 use super::types::{Field, TEXT};
 use crate::syntax::Reader;
@@ -19,7 +20,7 @@ pub(super) enum Command {
     Reset(Option<String>),
     Show(Option<String>),
     Deallocate(Option<String>),
-    CloseAll,
+    Close(Option<String>),
     DiscardAll,
     /// Nothing can be listened to, so this has nothing to do.
     UnlistenAll,
@@ -50,8 +51,8 @@ impl Command {
             Self::Show(name_or_all(reader)?)
         } else if reader.take_any(&["deallocate prepare", "deallocate"]) {
             Self::Deallocate(name_or_all(reader)?)
-        } else if reader.take("close all") {
-            Self::CloseAll
+        } else if reader.take("close") {
+            Self::Close(name_or_all(reader)?)
         } else if reader.take("discard all") {
             Self::DiscardAll
         } else if reader.take("unlisten") && reader.take_token(&Token::Mul) {
@@ -160,7 +161,11 @@ impl Connection {
                 self.named.deallocate(name.as_deref())?;
                 if name.is_some() { "DEALLOCATE" } else { "DEALLOCATE ALL" }
             }
-            Command::CloseAll => {
+            Command::Close(Some(name)) => {
+                self.named.portals.remove(name).ok_or_else(|| no_portal(name))?;
+                "CLOSE CURSOR"
+            }
+            Command::Close(None) => {
                 self.named.close_portals();
                 "CLOSE CURSOR ALL"
             }
@@ -170,6 +175,7 @@ impl Connection {
                     return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message).into());
                 }
                 self.named.deallocate(None)?;
+                self.named.close_portals();
                 self.settings.reset_all();
                 "DISCARD ALL"
             }

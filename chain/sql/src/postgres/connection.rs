@@ -13,7 +13,10 @@ use super::settings::Settings;
 use super::socket::{Failure, MAX_MESSAGE, Outcome, Socket, violation};
 use super::startup::Registration;
 use super::statement::Statement;
-use crate::{Session, TransactionStatus, split};
+use crate::budget::step;
+use crate::session::Boundary;
+use crate::syntax::pieces;
+use crate::{Session, SqlState, TransactionStatus};
 
 pub(super) struct Connection {
     // First, so that its place is free by the time that the client sees the socket close.
@@ -22,16 +25,19 @@ pub(super) struct Connection {
     pub(super) session: Session,
     pub(super) settings: Settings,
     pub(super) named: Named,
+    /// Whether there was an error since the client was last told that it can go on.
+    has_failed: bool,
 }
 
 impl Connection {
     pub(super) fn new(
-        socket: Socket,
+        mut socket: Socket,
         session: Session,
         settings: Settings,
         registration: Registration,
     ) -> Self {
-        Self { registration, socket, session, settings, named: Named::default() }
+        socket.memory = session.reservation();
+        Self { registration, socket, session, settings, named: Named::default(), has_failed: false }
     }
 
     /// Serves the client until it leaves. An open transaction is then discarded with the session.
@@ -56,6 +62,7 @@ impl Connection {
                 _ if skips => continue,
                 _ => {}
             }
+            self.session.forget_cancel();
             let outcome = match message {
                 Ok(message) => self.handle(message).await,
                 Err(error) => Err(error.into()),
@@ -88,12 +95,15 @@ impl Connection {
 
     /// Runs a script up to its first error. Several statements form one transaction, unless they say otherwise.
     async fn query(&mut self, script: &str) -> Outcome {
-        let pieces = split(script);
-        if pieces.is_empty() {
+        let count =
+            self.session.budget().compute(|| step(script.len()).map(|()| pieces(script).take(2).count()))?;
+        if count == 0 {
             return self.socket.send(&EmptyQueryResponse::new());
         }
-        for piece in &pieces {
-            if pieces.len() > 1 {
+        for piece in pieces(script) {
+            if count > 1 {
+                // Statements that never wait must not keep the thread from other connections.
+                tokio::task::yield_now().await;
                 self.session.begin_implicit();
             }
             self.run_text(piece.text).await.map_err(|failure| match failure {
@@ -106,8 +116,10 @@ impl Connection {
     }
 
     async fn run_text(&mut self, sql: &str) -> Outcome {
-        let statement = Statement::prepare(&self.session, &self.settings, sql, &[])?;
-        let mut portal = Portal::bind(Arc::new(statement), &[], &[], &[])?;
+        let mut portal = self
+            .session
+            .budget()
+            .compute(|| Portal::bind(Arc::new(Statement::prepare(self, sql, &[])?), &[], &[], &[]))?;
         self.start(&mut portal).await?;
         if let Some(description) = portal.description() {
             self.socket.send(&description)?;
@@ -119,7 +131,11 @@ impl Connection {
     fn report(&mut self, outcome: Outcome) -> Outcome<bool> {
         self.send_notices()?;
         let Err(Failure::Error(error)) = outcome else { return outcome.map(|()| false) };
+        if error.state == SqlState::ADMIN_SHUTDOWN {
+            return Err(Failure::Fatal(error));
+        }
         self.session.fail();
+        self.has_failed = true;
         self.registration.shared.login.observe(Event::StatementFailed);
         self.socket.send_error("ERROR", &error).map(|()| true)
     }
@@ -128,20 +144,27 @@ impl Connection {
         self.session.take_notices().iter().try_for_each(|notice| self.socket.send_notice(notice))
     }
 
+    /// Makes portals and settings follow the transaction.
+    pub(super) fn cross(&mut self, boundary: Boundary) {
+        self.named.cross(boundary);
+        self.settings.cross(boundary);
+        self.settings.apply(self.session.limits_mut());
+    }
+
     /// Ends the implicit transaction, and tells the client that it can go on.
     async fn ready(&mut self) -> Outcome {
         let ended = self.session.end_implicit().await;
         self.report(ended.map_err(Failure::Error))?;
+        let has_failed = std::mem::take(&mut self.has_failed);
         let status = match self.session.status() {
             TransactionStatus::Idle => {
-                self.named.close_portals();
-                self.settings.end_transaction();
-                self.settings.apply(self.session.limits_mut());
+                self.cross(if has_failed { Boundary::RolledBack } else { Boundary::Committed });
                 response::TransactionStatus::Idle
             }
             TransactionStatus::Open => response::TransactionStatus::Transaction,
             TransactionStatus::Failed => response::TransactionStatus::Error,
         };
+        self.socket.idle_limit = self.settings.idle_limit(self.session.is_in_block());
         for (name, value) in self.settings.take_reports() {
             self.socket.send(&ParameterStatus::new(name.to_owned(), value))?;
         }

@@ -11,8 +11,11 @@ use pgwire::messages::extendedquery::{
 use super::connection::Connection;
 use super::portal::Portal;
 use super::socket::{Outcome, violation};
-use super::statement::Statement;
-use crate::{Error, Result, SqlState, split};
+use super::statement::{Action, Statement};
+use crate::budget::step;
+use crate::session::Boundary;
+use crate::syntax::pieces;
+use crate::{Error, Result, SqlState};
 
 const MAX_STATEMENTS: usize = 1_024;
 const MAX_PORTALS: usize = 64;
@@ -23,12 +26,25 @@ const MAX_BYTES: usize = 16 << 20;
 #[derive(Default)]
 pub(super) struct Named {
     statements: HashMap<String, (Arc<Statement>, usize)>,
-    portals: HashMap<String, (Portal, usize)>,
+    pub(super) portals: HashMap<String, (Portal, usize)>,
 }
 
 impl Named {
     pub(super) fn close_portals(&mut self) {
         self.portals.clear();
+    }
+
+    /// Closes the portals that do not outlive this.
+    pub(super) fn cross(&mut self, boundary: Boundary) {
+        self.portals.retain(|_, (portal, _)| portal.outlives(boundary));
+    }
+
+    /// Checks that a named portal can be added.
+    pub(super) fn check_portal(&self, name: &str, size: usize) -> Result<()> {
+        if self.portals.contains_key(name) {
+            return Err(Error::new(SqlState("42P03"), format!("portal \"{name}\" already exists")));
+        }
+        check_room(&self.portals, size, MAX_PORTALS, "portals")
     }
 
     /// Drops one statement, or all.
@@ -51,7 +67,7 @@ fn no_statement(name: &str) -> Error {
     Error::new(SqlState("26000"), format!("prepared statement \"{name}\" does not exist"))
 }
 
-fn no_portal(name: &str) -> Error {
+pub(super) fn no_portal(name: &str) -> Error {
     Error::new(SqlState("34000"), format!("portal \"{name}\" does not exist"))
 }
 
@@ -80,16 +96,21 @@ impl Connection {
         if !name.is_empty() {
             check_room(statements, size, MAX_STATEMENTS, "prepared statements")?;
         }
-        let statement = match split(&parse.query)[..] {
-            [] => Statement::empty(),
-            [piece] => Statement::prepare(&self.session, &self.settings, piece.text, &parse.type_oids)
-                .map_err(|error| error.shifted(piece.offset))?,
-            _ => {
-                let message = "cannot insert multiple commands into a prepared statement";
-                return Err(Error::new(SqlState::SYNTAX_ERROR, message).into());
-            }
-        };
-        statements.insert(name, (Arc::new(statement), size));
+        let statement = self.session.budget().compute(|| {
+            step(size)?;
+            let mut pieces = pieces(&parse.query);
+            let mut statement = match (pieces.next(), pieces.next()) {
+                (None, _) => Statement::empty()?,
+                (Some(piece), None) => Statement::prepare(self, piece.text, &parse.type_oids)
+                    .map_err(|error| error.shifted(piece.offset))?,
+                _ => {
+                    let message = "cannot insert multiple commands into a prepared statement";
+                    return Err(Error::new(SqlState::SYNTAX_ERROR, message));
+                }
+            };
+            statement.memory.grow(name.len()).map(|()| statement)
+        })?;
+        self.named.statements.insert(name, (Arc::new(statement), size));
         self.socket.send(&ParseComplete::new())
     }
 
@@ -97,18 +118,19 @@ impl Connection {
         let name = bind.portal_name.unwrap_or_default();
         let size = name.len() + bind.parameters.iter().flatten().map(|bytes| bytes.len()).sum::<usize>();
         if !name.is_empty() {
-            if self.named.portals.contains_key(&name) {
-                return Err(Error::new(SqlState("42P03"), format!("portal \"{name}\" already exists")).into());
-            }
-            check_room(&self.named.portals, size, MAX_PORTALS, "portals")?;
+            self.named.check_portal(&name, size)?;
         }
         let statement = Arc::clone(self.named.statement(&bind.statement_name.unwrap_or_default())?);
-        let portal = Portal::bind(
-            statement,
-            &bind.parameters,
-            &bind.parameter_format_codes,
-            &bind.result_column_format_codes,
-        )?;
+        let mut portal = self.session.budget().compute(|| {
+            Portal::bind(
+                statement,
+                &bind.parameters,
+                &bind.parameter_format_codes,
+                &bind.result_column_format_codes,
+            )
+        })?;
+        portal.memory.grow(name.len())?;
+        portal.savepoints = Some(self.session.savepoints());
         self.named.portals.insert(name, (portal, size));
         self.socket.send(&BindComplete::new())
     }
@@ -136,7 +158,10 @@ impl Connection {
         let name = execute.name.unwrap_or_default();
         let (mut portal, size) = self.named.portals.remove(&name).ok_or_else(|| no_portal(&name))?;
         // The statements up to a Sync form one transaction. One that is alone commits by itself, and retries conflicts.
-        if self.socket.next_tag() != Some(b'S') {
+        // The next message decides, however late it comes: a client sends Sync or Flush before it waits for an answer.
+        let can_be_alone =
+            !self.session.is_in_block() && matches!(portal.statement.action, Action::Session(_));
+        if !can_be_alone || self.socket.await_tag().await? != b'S' {
             self.session.begin_implicit();
         }
         let max_rows = usize::try_from(execute.max_rows).ok().filter(|&rows| rows > 0).unwrap_or(usize::MAX);

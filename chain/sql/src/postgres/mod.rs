@@ -8,6 +8,7 @@ mod catalog;
 mod command;
 mod connection;
 mod copy;
+mod cursor;
 mod extended;
 mod portal;
 mod settings;
@@ -158,7 +159,7 @@ impl Server {
         }
         drop(listener);
         stop.send_replace(true);
-        self.0.sessions().values().for_each(Canceller::cancel);
+        self.0.sessions().values().for_each(Canceller::shut_down);
         while connections.join_next().await.is_some() {}
     }
 }

@@ -1,8 +1,10 @@
 //! The run-time parameters that clients set and read.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::session::Boundary;
 use crate::{Error, Limits, Result, Session, SqlState};
 
 /// The version that clients are told. They choose their catalogue queries by it.
@@ -44,25 +46,38 @@ const SETTINGS: &[Setting] = &[
     setting("client_encoding", "UTF8", Rule::Fixed(&["utf8", "utf-8", "unicode", "sql_ascii"])),
     setting("client_min_messages", "notice", Rule::Ignored("all notices are sent")),
     setting("DateStyle", "ISO, MDY", Rule::Fixed(&["iso"])),
+    setting("default_table_access_method", "heap", Rule::Fixed(&[])),
     setting("default_transaction_isolation", Session::ISOLATION, ONE_LEVEL),
     setting("default_transaction_read_only", "off", OFF),
     setting("extra_float_digits", "1", Rule::Fixed(&["1", "2", "3"])),
     setting("hnsw.ef_search", "", EXACT),
     setting("hnsw.iterative_scan", "", EXACT),
+    setting("idle_in_transaction_session_timeout", "", Rule::Timeout),
+    setting("idle_session_timeout", "", Rule::Timeout),
+    setting("in_hot_standby", "off", OFF),
     setting("integer_datetimes", "on", ON),
     setting("IntervalStyle", "postgres", Rule::Ignored("there is no interval type")),
     setting("ivfflat.probes", "", EXACT),
-    setting("jit", "off", OFF),
+    setting("jit", "off", Rule::Ignored(NO_PLANNER)),
+    setting("lock_timeout", "0", Rule::Ignored("transactions take no locks")),
     setting("search_path", "public", Rule::Fixed(&["public"])),
     setting("server_encoding", "UTF8", Rule::Fixed(&[])),
     setting("server_version", SERVER_VERSION, Rule::Fixed(&[])),
     setting("server_version_num", "150000", Rule::Fixed(&[])),
     setting("standard_conforming_strings", "on", ON),
     setting("statement_timeout", "", Rule::Timeout),
+    setting("synchronous_commit", "on", Rule::Ignored("every commit is on disk")),
     setting("TimeZone", "UTC", Rule::Ignored("times are always sent in UTC")),
     setting("transaction_isolation", Session::ISOLATION, ONE_LEVEL),
+    setting("transaction_read_only", "off", OFF),
     setting("transaction_timeout", "", Rule::Timeout),
 ];
+
+const NO_PLANNER: &str = "there is nothing here for it to tune";
+/// How the names of PostgreSQL's planner, resource and logging settings start or end. They are accepted.
+const TUNING: &str = "enable_ geqo jit_ log_ max_parallel_ min_parallel_ parallel_ effective_ tcp_ hnsw. ivfflat. _cost _mem \
+    _collapse_limit plan_cache_mode constraint_exclusion cursor_tuple_fraction default_statistics_target hash_mem_multiplier \
+    temp_buffers temp_file_limit deadlock_timeout client_connection_check_interval row_security check_function_bodies";
 
 /// The settings that a client is told at startup. Only the first can change.
 const REPORTED: [&str; 8] = [
@@ -83,7 +98,7 @@ fn find(name: &str) -> Result<&'static Setting> {
     })
 }
 
-type Values = BTreeMap<&'static str, String>;
+type Values = BTreeMap<&'static str, Arc<str>>;
 
 /// One connection's settings.
 pub(super) struct Settings {
@@ -95,6 +110,12 @@ pub(super) struct Settings {
     session: Values,
     /// Those of `SET LOCAL`.
     local: Values,
+    /// `session` as the last transaction left it.
+    committed: Values,
+    /// `session` and `local` at each savepoint.
+    saved: Vec<(Values, Values)>,
+    /// Whether the transaction is.
+    pub(super) is_read_only: bool,
     reported_application: Option<String>,
 }
 
@@ -112,12 +133,22 @@ impl Settings {
             let (name, value) = pair.ok_or_else(|| {
                 Error::unsupported(format!("the option \"{option}\""), "Write -c name=value.")
             })?;
-            parameters.insert(name.to_owned(), value.to_owned());
+            parameters.insert(name.replace('-', "_"), value.to_owned());
         }
-        let [startup, session, local] = Default::default();
+        let [startup, session, local, committed] = Default::default();
         let server = Limits::clone(server);
-        let mut settings =
-            Self { user, database, server, startup, session, local, reported_application: None };
+        let mut settings = Self {
+            user,
+            database,
+            server,
+            startup,
+            session,
+            local,
+            committed,
+            saved: Vec::new(),
+            is_read_only: false,
+            reported_application: None,
+        };
         for (name, value) in &parameters {
             settings.set(name, Some(value), false)?;
         }
@@ -127,8 +158,14 @@ impl Settings {
 
     /// Sets a parameter, or resets it. Returns a notice if the value has no effect.
     pub(super) fn set(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<Option<String>> {
-        let &Setting { name, default, rule } = find(name)?;
-        let value = value.or(self.startup.get(name).map(String::as_str)).unwrap_or(default).to_owned();
+        let is_tuning = |part| name.starts_with(part) || name.ends_with(part);
+        let &Setting { name, default, rule } = match find(name) {
+            Err(_) if TUNING.split(' ').any(is_tuning) => {
+                return Ok(Some(format!("\"{name}\" has no effect: {NO_PLANNER}")));
+            }
+            found => found?,
+        };
+        let value = value.or(self.startup.get(name).map(AsRef::as_ref)).unwrap_or(default).to_owned();
         let invalid = || {
             Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid value for parameter \"{name}\""))
         };
@@ -152,7 +189,7 @@ impl Settings {
         }
         let asked = duration(&value).filter(|_| matches!(rule, Rule::Timeout));
         self.local.remove(name);
-        if is_local { &mut self.local } else { &mut self.session }.insert(name, value);
+        if is_local { &mut self.local } else { &mut self.session }.insert(name, value.into());
         let is_capped = asked > Some(self.timeout(name));
         Ok(is_capped
             .then(|| format!("\"{name}\" stays at the server's limit of {:?}", self.server_timeout(name))))
@@ -163,8 +200,30 @@ impl Settings {
         self.local.clear();
     }
 
-    pub(super) fn end_transaction(&mut self) {
+    /// Keeps or undoes what the transaction has set.
+    pub(super) fn cross(&mut self, boundary: Boundary) {
+        match boundary {
+            Boundary::Committed => self.committed.clone_from(&self.session),
+            Boundary::RolledBack => self.session.clone_from(&self.committed),
+            Boundary::Saved => return self.saved.push((self.session.clone(), self.local.clone())),
+            Boundary::Released(left) => return self.saved.truncate(left),
+            Boundary::RolledBackTo(left) => {
+                self.saved.truncate(left);
+                (self.session, self.local) = self.saved.last().cloned().unwrap_or_default();
+                return;
+            }
+        }
         self.local.clear();
+        self.saved.clear();
+    }
+
+    /// How long the client has asked to be left idle at most, and the code with which it is then closed.
+    pub(super) fn idle_limit(&self, is_in_transaction: bool) -> Option<(Duration, SqlState)> {
+        let (name, state) = match is_in_transaction {
+            true => ("idle_in_transaction_session_timeout", "25P03"),
+            false => ("idle_session_timeout", "57P05"),
+        };
+        Some((self.timeout(name), SqlState(state))).filter(|(limit, _)| !limit.is_zero())
     }
 
     pub(super) fn show(&self, name: &str) -> Result<String> {
@@ -197,24 +256,26 @@ impl Settings {
         [&self.local, &self.session, &self.startup]
             .into_iter()
             .find_map(|values| values.get(name))
-            .map(String::as_str)
+            .map(AsRef::as_ref)
     }
 
     fn shown(&self, setting: &Setting) -> String {
         match setting.rule {
             Rule::Timeout => match self.timeout(setting.name).as_millis() {
+                0 => "0".to_owned(),
                 millis if millis % 1_000 == 0 => format!("{}s", millis / 1_000),
                 millis => format!("{millis}ms"),
             },
+            _ if setting.name == "transaction_read_only" && self.is_read_only => "on".to_owned(),
             _ => self.value(setting.name).unwrap_or(setting.default).to_owned(),
         }
     }
 
     fn server_timeout(&self, name: &str) -> Duration {
-        if name == "statement_timeout" {
-            self.server.statement_timeout
-        } else {
-            self.server.transaction_timeout
+        match name {
+            "statement_timeout" => self.server.statement_timeout,
+            "transaction_timeout" => self.server.transaction_timeout,
+            _ => Duration::ZERO,
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Options;
-use crate::{Error, Notice, SqlState};
+use crate::{Error, Notice, Reservation, SqlState};
 
 /// Most bytes of a message from a client that has logged in.
 pub(super) const MAX_MESSAGE: usize = 8 << 20;
@@ -62,17 +62,35 @@ pub(super) struct Socket {
     idle_timeout: Duration,
     write_timeout: Duration,
     stopped: watch::Receiver<bool>,
+    /// Covers the last message, if it was large.
+    pub(super) memory: Reservation,
+    /// The client's own limit on being idle, and its code.
+    pub(super) idle_limit: Option<(Duration, SqlState)>,
 }
 
 impl Socket {
     pub(super) fn new(stream: Box<dyn Stream>, options: &Options, stopped: watch::Receiver<bool>) -> Self {
         let Options { idle_timeout, write_timeout, .. } = *options;
-        Self { stream, input: BytesMut::new(), output: BytesMut::new(), idle_timeout, write_timeout, stopped }
+        Self {
+            stream,
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+            idle_timeout,
+            write_timeout,
+            stopped,
+            memory: Reservation::default(),
+            idle_limit: None,
+        }
     }
 
     /// The type of the next message, if it has begun to arrive.
     pub(super) fn next_tag(&self) -> Option<u8> {
         self.input.first().copied()
+    }
+
+    /// Waits for the next message to begin, and returns its type.
+    pub(super) async fn await_tag(&mut self) -> Outcome<u8> {
+        self.fill(1, self.deadline()).await.map(|()| self.input[0])
     }
 
     /// The stream, for a TLS handshake.
@@ -97,6 +115,7 @@ impl Socket {
     /// that the connection can go on.
     pub(super) async fn read(&mut self, limit: usize) -> Outcome<(u8, crate::Result<PgWireFrontendMessage>)> {
         let deadline = self.deadline();
+        self.memory.clear();
         self.fill(5, deadline).await?;
         let (tag, length) = (self.input[0], (&self.input[1..]).get_i32());
         if !b"BCDEFHPQSXcdfp".contains(&tag) {
@@ -110,12 +129,27 @@ impl Socket {
             let message = format!("the message has {length} bytes, and the limit is {limit}");
             return Ok((tag, Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message))));
         }
+        // The buffer, which doubles as it grows, and the decoded message.
+        if let Err(error) = self.memory.resize(3 * length.saturating_sub(BUFFER)) {
+            return self.skip(length + 1, deadline).await.map(|()| (tag, Err(error)));
+        }
         self.fill(length + 1, deadline).await?;
-        Ok((tag, decode(self.input.split_to(length + 1))))
+        let frame = self.input.split_to(length + 1);
+        if length > 2 * BUFFER {
+            // The rest would keep the large buffer alive.
+            self.input = self.input[..].into();
+        }
+        Ok((tag, decode(frame)))
+    }
+
+    fn idle(&self) -> (Duration, SqlState) {
+        self.idle_limit
+            .filter(|(limit, _)| *limit < self.idle_timeout)
+            .unwrap_or((self.idle_timeout, SqlState("57P05")))
     }
 
     fn deadline(&self) -> Instant {
-        Instant::now() + self.idle_timeout.min(Duration::from_secs(u32::MAX.into()))
+        Instant::now() + self.idle().0.min(Duration::from_secs(u32::MAX.into()))
     }
 
     async fn skip(&mut self, mut length: usize, deadline: Instant) -> Outcome {
@@ -145,8 +179,8 @@ impl Socket {
                 Ok(Ok(1..)) => {}
                 Ok(_) => return Err(Failure::Closed),
                 Err(_) => {
-                    let message = format!("the connection was idle for {:?}", self.idle_timeout);
-                    return Err(Failure::Fatal(Error::new(SqlState("57P05"), message)));
+                    let message = format!("the connection was idle for {:?}", self.idle().0);
+                    return Err(Failure::Fatal(Error::new(self.idle().1, message)));
                 }
             }
         }
@@ -184,11 +218,16 @@ impl Socket {
     }
 
     pub(super) async fn flush(&mut self) -> Outcome {
+        let is_large = self.output.len() > 4 * BUFFER;
         let write = async {
             self.stream.write_all_buf(&mut self.output).await?;
             self.stream.flush().await
         };
-        timeout(self.write_timeout, write).await.ok().and_then(Result::ok).ok_or(Failure::Closed)
+        timeout(self.write_timeout, write).await.ok().and_then(Result::ok).ok_or(Failure::Closed)?;
+        if is_large {
+            self.output = BytesMut::new();
+        }
+        Ok(())
     }
 
     /// Tells the client why the connection ends, if it still listens.
@@ -214,9 +253,9 @@ fn fields(severity: &str, state: SqlState, message: &str) -> Vec<(u8, String)> {
     ]
 }
 
-/// A message may quote a key, and a zero byte in it would end the field.
+/// A message may quote a key, and a zero byte in it would end the field. It may also quote a name of any length.
 fn c_string(text: &str) -> String {
-    text.replace('\0', "\\0")
+    text[..text.floor_char_boundary(BUFFER)].replace('\0', "\\0")
 }
 
 pub(super) fn context() -> DecodeContext {

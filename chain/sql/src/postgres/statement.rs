@@ -4,16 +4,20 @@ use pgwire::messages::data::{FieldDescription, RowDescription};
 
 use super::catalog::CatalogQuery;
 use super::command::Command;
+use super::connection::Connection;
 use super::copy::CopyStatement;
-use super::settings::Settings;
+use super::cursor::Cursor;
 use super::types::{Encoding, Field, WireType, column_count};
-use crate::{Prepared, Result, Session};
+use crate::budget::hold;
+use crate::expr::bind::Declared;
+use crate::{Prepared, Reservation, Result};
 
 pub(super) struct Statement {
     pub(super) action: Action,
     pub(super) parameters: Vec<&'static WireType>,
     /// `None` if it returns no rows.
     pub(super) fields: Option<Vec<Field>>,
+    pub(super) memory: Reservation,
 }
 
 pub(super) enum Action {
@@ -22,16 +26,18 @@ pub(super) enum Action {
     Catalog(CatalogQuery),
     Command(Command),
     Copy(CopyStatement),
+    Cursor(Cursor),
 }
 
 impl Statement {
-    pub(super) const fn empty() -> Self {
-        Self { action: Action::Empty, parameters: Vec::new(), fields: None }
+    pub(super) fn empty() -> Result<Self> {
+        Ok(Self { action: Action::Empty, parameters: Vec::new(), fields: None, memory: hold(0)? })
     }
 
     /// `sql` is one statement without comments around it. `oids` are the types that the client chose for the first
     /// parameters, with 0 for no choice.
-    pub(super) fn prepare(session: &Session, settings: &Settings, sql: &str, oids: &[u32]) -> Result<Self> {
+    pub(super) fn prepare(connection: &Connection, sql: &str, oids: &[u32]) -> Result<Self> {
+        let session = &connection.session;
         let chosen = oids.iter().map(|&oid| WireType::chosen(oid)).collect::<Result<Vec<_>>>()?;
         let verb =
             sql.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default().to_ascii_lowercase();
@@ -42,19 +48,31 @@ impl Statement {
         } else if fits && let Some(command) = Command::parse(&verb, sql)? {
             let fields = command.fields();
             (Action::Command(command), Vec::new(), fields)
+        } else if fits && ["declare", "fetch", "move"].contains(&verb.as_str()) {
+            let cursor = Cursor::parse(connection, sql, oids)?;
+            let (parameters, fields) = (cursor.parameters(), cursor.fields(connection));
+            (Action::Cursor(cursor), parameters, fields)
         } else if let Some(query) = CatalogQuery::recognize(&verb, sql) {
-            let (parameters, fields) = (query.parameters(), query.fields(settings)?);
+            let (parameters, fields) = (query.parameters(), query.fields(&connection.settings)?);
             (Action::Catalog(query), parameters, Some(fields))
         } else {
-            let types: Vec<_> = chosen.iter().map(|wire| wire.map(|wire| wire.ty)).collect();
-            let prepared = session.prepare(sql, &types)?;
+            let declared: Vec<_> =
+                chosen.iter().map(|wire| wire.map_or(Declared::Unknown, WireType::declared)).collect();
+            let prepared = session.read(sql, &declared)?;
             let parameters = prepared.parameters().iter().map(|&ty| WireType::of(ty)).collect();
             let fields = prepared.columns().map(Field::of_each);
             (Action::Session(prepared), parameters, fields)
         };
         column_count(fields.as_ref().map_or(0, Vec::len))?;
         let chosen_or = |(index, inferred)| chosen.get(index).copied().flatten().unwrap_or(inferred);
-        Ok(Self { action, parameters: inferred.into_iter().enumerate().map(chosen_or).collect(), fields })
+        let columns: usize = fields.iter().flatten().map(|field| size_of::<Field>() + field.name.len()).sum();
+        let memory = hold(2 * sql.len() + size_of_val(&inferred[..]) + columns)?;
+        Ok(Self {
+            action,
+            parameters: inferred.into_iter().enumerate().map(chosen_or).collect(),
+            fields,
+            memory,
+        })
     }
 
     /// Columns without an encoding are described as text.

@@ -6,6 +6,8 @@ use bytes::{BufMut, BytesMut};
 
 use super::binary;
 use super::socket::{utf8, violation};
+use crate::expr::bind::Declared;
+use crate::value::Real;
 use crate::{Column, Error, Result, SqlState, Type, Value};
 
 /// A type of the protocol. Several can stand for the same [`Type`].
@@ -35,13 +37,13 @@ pub(super) const INT8: &WireType = &scalar(20, "int8", 8, Type::Int8);
 const INT2: &WireType = &scalar(21, "int2", 2, Type::Int2);
 const INT4: &WireType = &scalar(23, "int4", 4, Type::Int4);
 pub(super) const TEXT: &WireType = &scalar(25, "text", -1, Type::Text);
-const OID: &WireType = &scalar(26, "oid", 4, Type::Int8);
+pub(super) const OID: &WireType = &scalar(26, "oid", 4, Type::Int8);
 const FLOAT4: &WireType = &scalar(700, "float4", 4, Type::Float4);
 const FLOAT8: &WireType = &scalar(701, "float8", 8, Type::Float8);
 const VARCHAR: &WireType = &scalar(1043, "varchar", -1, Type::Text);
 const TIMESTAMPTZ: &WireType = &scalar(1184, "timestamptz", 8, Type::Timestamptz);
-const TEXT_ARRAY: &WireType = &array(1009, "_text", TEXT, Type::TextArray);
-const INT8_ARRAY: &WireType = &array(1016, "_int8", INT8, Type::Int8Array);
+pub(super) const TEXT_ARRAY: &WireType = &array(1009, "_text", TEXT, Type::TextArray);
+pub(super) const INT8_ARRAY: &WireType = &array(1016, "_int8", INT8, Type::Int8Array);
 const FLOAT8_ARRAY: &WireType = &array(1022, "_float8", FLOAT8, Type::Float8Array);
 pub(super) const OID_ARRAY: &WireType = &array(1028, "_oid", OID, Type::Int8Array);
 /// An extension's type has no fixed number, so clients look it up. This is the first that PostgreSQL leaves to users.
@@ -71,11 +73,13 @@ pub(super) const ALL: &[&WireType] = &[
     OID_ARRAY,
     &scalar(1042, "bpchar", -1, Type::Text),
     VARCHAR,
+    &scalar(1082, "date", 4, Type::Timestamptz),
     &scalar(1114, "timestamp", 8, Type::Timestamptz),
     TIMESTAMPTZ,
     // pgvector's clients insist that this one exists.
     &scalar(1560, "bit", -1, Type::Text),
     &scalar(1700, "numeric", -1, Type::Float8),
+    &scalar(2950, "uuid", 16, Type::Text),
     &scalar(3802, "jsonb", -1, Type::Text),
     VECTOR,
 ];
@@ -119,11 +123,27 @@ impl WireType {
         if Self::of(self.ty) == self { self.ty.name() } else { self.name }
     }
 
-    pub(super) fn decode(&self, bytes: &[u8], encoding: Encoding) -> Result<Value> {
-        match encoding {
-            Encoding::Text => Value::parse(utf8(bytes)?, self.ty),
-            Encoding::Binary => binary::decode(self, bytes),
+    pub(super) fn declared(&self) -> Declared {
+        match self.name {
+            "numeric" => Declared::Decimal,
+            "date" | "timestamp" => Declared::Time,
+            _ => Declared::Plain(self.ty),
         }
+    }
+
+    /// A type that does not exist here becomes the text that PostgreSQL would print.
+    pub(super) fn decode(&self, bytes: &[u8], encoding: Encoding) -> Result<Value> {
+        let value = match (encoding, self.name) {
+            (Encoding::Text, "numeric") => Value::parse(utf8(bytes)?, Type::Text)?,
+            (Encoding::Text, _) => Value::parse(utf8(bytes)?, self.ty)?,
+            (Encoding::Binary, _) => binary::decode(self, bytes)?,
+        };
+        Ok(match self.name {
+            "date" => value.to_string().split(' ').next().into(),
+            "timestamp" => value.to_string().strip_suffix("+00").unwrap_or(&value.to_string()).into(),
+            "uuid" => uuid(&value.to_string())?,
+            _ => value,
+        })
     }
 
     /// Appends a value's length and its bytes, or -1 for NULL.
@@ -145,12 +165,18 @@ impl WireType {
     pub(super) fn write_text(&self, value: &Value, out: &mut BytesMut) {
         // Writing to a growing buffer cannot fail.
         let _ = match value {
-            Value::Float(number) if self.ty == Type::Float4 && number.is_finite() => {
-                write!(out, "{}", *number as f32)
-            }
+            Value::Float(number) if self.ty == Type::Float4 => write!(out, "{}", Real(*number)),
             _ => write!(out, "{value}"),
         };
     }
+}
+
+fn uuid(text: &str) -> Result<Value> {
+    let hex = text.trim_matches(['{', '}']).replace('-', "").to_ascii_lowercase();
+    if hex.len() != 32 || !hex.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type uuid"));
+    }
+    Ok([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-").into())
 }
 
 /// How a value is sent. The numbers are the protocol's format codes.

@@ -107,8 +107,7 @@ impl Session {
     }
 
     async fn add_rows(&mut self, copy: &mut CopyIn, rows: Vec<Row>) -> Result<()> {
-        let dimension =
-            self.canceller.budget(self.limits.statement_timeout).spend(self.database.dimension()).await?;
+        let dimension = self.budget().spend(self.database.dimension()).await?;
         for row in rows {
             let number = copy.written + copy.batch.len() as u64 + 1;
             let in_row = |error: Error| Error { message: format!("COPY row {number}: {error}"), ..error };
@@ -128,10 +127,10 @@ impl Session {
 
     /// Each batch has the time of a statement.
     async fn write_batch(&mut self, copy: &mut CopyIn) -> Result<()> {
-        let mut budget = self.canceller.budget(self.limits.statement_timeout);
+        let mut budget = self.budget();
         let batch = std::mem::take(&mut copy.batch);
-        Box::pin(self.write(&Work::Copy(copy.table, &batch), &mut budget)).await?;
-        copy.written += batch.len() as u64;
+        let (count, _) = Box::pin(self.write(&Work::Copy(copy.table, &batch), &mut budget)).await?;
+        copy.written += count as u64;
         copy.batches += 1;
         Ok(())
     }

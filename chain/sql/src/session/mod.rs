@@ -1,7 +1,6 @@
 //! One client's statements and its transaction.
 
 mod copy;
-mod interrupt;
 mod rows;
 mod statement;
 mod transaction;
@@ -13,19 +12,20 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 
 pub use self::copy::CopyIn;
-pub use self::interrupt::Canceller;
 pub use self::rows::Rows;
 pub use self::statement::Prepared;
+pub(crate) use self::transaction::Boundary;
 use self::transaction::Transaction;
-use crate::blocking::compute;
+use crate::budget::{Budget, Canceller, MemoryBudget, Reservation, step};
 use crate::database::Database;
 use crate::error::{Error, Result, SqlState};
+use crate::expr::bind::Declared;
 use crate::plan::Statement;
-use crate::syntax::split;
-use crate::value::{Row, Type, Value};
+use crate::syntax::pieces;
+use crate::value::{Row, Type, Value, size_of_rows};
 
-/// From this size on, parsing takes milliseconds.
-const LONG_STATEMENT_BYTES: usize = 16 << 10;
+/// Sending a page of this size takes long enough to let other tasks run first.
+const LARGE_PAGE_BYTES: usize = 64 << 10;
 
 /// What a session may use. A timeout of zero is no limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +39,9 @@ pub struct Limits {
     pub statement_timeout: Duration,
     /// The time that a transaction may be open. Default: one hour.
     pub transaction_timeout: Duration,
+    /// Shared by the sessions that are created with clones of these limits. A session keeps the one that it was
+    /// created with. Default: 256 MiB.
+    pub memory: MemoryBudget,
 }
 
 impl Default for Limits {
@@ -48,6 +51,7 @@ impl Default for Limits {
             rows: 100_000,
             statement_timeout: Duration::from_mins(1),
             transaction_timeout: Duration::from_hours(1),
+            memory: MemoryBudget::default(),
         }
     }
 }
@@ -90,6 +94,10 @@ pub struct Session {
     /// Whether statements outside `BEGIN` share a transaction.
     is_implicit: bool,
     notices: Vec<Notice>,
+    /// What the last statement did to the transaction.
+    boundary: Option<Boundary>,
+    /// Empty. Others are made from it.
+    memory: Reservation,
 }
 
 impl fmt::Debug for Session {
@@ -107,6 +115,8 @@ impl Session {
     pub fn new(database: Arc<dyn Database>, limits: Limits) -> Self {
         Self {
             database,
+            memory: limits.memory.session(),
+            boundary: None,
             limits,
             canceller: Canceller::default(),
             transaction: None,
@@ -132,24 +142,54 @@ impl Session {
         self.canceller.clone()
     }
 
+    /// An empty reservation, with which a caller counts its own buffers against the session's memory.
+    #[must_use]
+    pub fn reservation(&self) -> Reservation {
+        self.memory.another()
+    }
+
+    /// The budget of a new statement.
+    pub(crate) fn budget(&self) -> Budget {
+        self.canceller.budget(self.limits.statement_timeout, &self.memory)
+    }
+
+    /// Forgets a cancel request that came while nothing was running.
+    pub(crate) fn forget_cancel(&self) {
+        self.canceller.reset();
+    }
+
+    /// Gives a result that was left waiting the time of a new statement.
+    pub(crate) const fn resume(&self, rows: &mut Rows) {
+        rows.budget.renew(self.limits.statement_timeout);
+    }
+
     /// Reads one statement. `declared` has the types of the first parameters; the others are inferred.
     ///
     /// # Errors
     /// The statement is invalid or not supported. This does not [`fail`](Self::fail) the transaction.
     pub fn prepare(&self, sql: &str, declared: &[Option<Type>]) -> Result<Prepared> {
+        self.forget_cancel();
+        let declared: Vec<_> =
+            declared.iter().map(|ty| ty.map_or(Declared::Unknown, Declared::Plain)).collect();
+        self.budget().compute(|| self.read(sql, &declared))
+    }
+
+    /// [`prepare`](Self::prepare) under the caller's budget.
+    pub(crate) fn read(&self, sql: &str, declared: &[Declared]) -> Result<Prepared> {
         if sql.len() > self.limits.statement_bytes {
             let message = format!("the statement is longer than {} bytes", self.limits.statement_bytes);
             return Err(
                 Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).with_hint("Load many rows with COPY.")
             );
         }
-        let is_long = sql.len() > LONG_STATEMENT_BYTES;
-        match compute(is_long, || split(sql)).as_slice() {
-            [only] => compute(is_long, || Statement::parse(only.text, declared))
+        step(sql.len())?;
+        let mut pieces = pieces(sql);
+        match (pieces.next(), pieces.next()) {
+            (Some(only), None) => Statement::parse(only.text, declared)
                 .map(Prepared::new)
                 .map_err(|error| error.shifted(only.offset)),
-            [] => Err(Error::new(SqlState::SYNTAX_ERROR, "the statement is empty")),
-            [_, second, ..] => {
+            (None, _) => Err(Error::new(SqlState::SYNTAX_ERROR, "the statement is empty")),
+            (_, Some(second)) => {
                 let message = "cannot insert multiple commands into a prepared statement";
                 Err(Error::new(SqlState::SYNTAX_ERROR, message).at(second.offset + 1))
             }
@@ -161,7 +201,12 @@ impl Session {
     /// # Errors
     /// Any error fails the transaction.
     pub async fn execute(&mut self, prepared: &Prepared, parameters: &[Value]) -> Result<Rows> {
-        self.canceller.reset();
+        self.forget_cancel();
+        self.start(prepared, parameters).await
+    }
+
+    /// [`execute`](Self::execute), which a cancel request since [`forget_cancel`](Self::forget_cancel) also stops.
+    pub(crate) async fn start(&mut self, prepared: &Prepared, parameters: &[Value]) -> Result<Rows> {
         // Boxed, to keep the futures of the callers small.
         let result = Box::pin(self.dispatch(prepared, parameters)).await;
         self.note(result)
@@ -173,7 +218,7 @@ impl Session {
     /// Any error fails the transaction.
     pub async fn run(&mut self, sql: &str, parameters: &[Value]) -> Result<Rows> {
         let prepared = self.note(self.prepare(sql, &[]))?;
-        self.execute(&prepared, parameters).await
+        self.start(&prepared, parameters).await
     }
 
     /// The next page of a result, which is never empty; `None` after the last.
@@ -181,6 +226,7 @@ impl Session {
     /// # Errors
     /// Any error ends the result and fails the transaction.
     pub async fn fetch(&mut self, rows: &mut Rows) -> Result<Option<Vec<Row>>> {
+        rows.page.clear();
         while let Some(mut pages) = rows.pages.take() {
             // A committed write must not look cancelled.
             let page = if rows.is_computed {
@@ -189,7 +235,14 @@ impl Session {
                 rows.budget.spend(pages.try_next()).await
             };
             let Some(page) = self.note(page)? else { break };
+            let size = size_of_rows(&page);
+            if !rows.is_computed {
+                self.note(rows.page.resize(size))?;
+            }
             rows.pages = Some(pages);
+            if size > LARGE_PAGE_BYTES {
+                tokio::task::yield_now().await;
+            }
             rows.fetched += page.len();
             if !page.is_empty() {
                 return Ok(Some(page));
@@ -207,7 +260,7 @@ impl Session {
         self.notices.push(Notice { is_warning: true, state, message: message.to_owned() });
     }
 
-    fn inform(&mut self, message: String) {
+    pub(crate) fn inform(&mut self, message: String) {
         self.notices.push(Notice { is_warning: false, state: SqlState::SUCCESSFUL_COMPLETION, message });
     }
 

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::interrupt::Budget;
 use super::statement::Prepared;
+use crate::budget::{Budget, Reservation};
 use crate::execute::Pages;
 use crate::value::Column;
 
@@ -16,6 +16,8 @@ pub struct Rows {
     /// Whether the statement has done all its work.
     pub(super) is_computed: bool,
     pub(super) budget: Budget,
+    /// Covers the last page, which the caller may still have.
+    pub(super) page: Reservation,
     /// `None` for `SELECT`, whose tag counts the rows.
     pub(super) tag: Option<String>,
     pub(super) fetched: usize,

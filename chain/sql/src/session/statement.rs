@@ -3,21 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt};
 use tensor_chain::Operation;
 use tokio::time::{Instant, sleep};
 
-use super::interrupt::Budget;
 use super::{Rows, Session};
+use crate::budget::{Budget, Reservation, hold, keep, step};
 use crate::error::{Error, Result, SqlState};
-use crate::execute::{self, Pending, Scope, one_page};
+use crate::execute::{self, Changed, Pages, Pending, Scope, one_page};
 use crate::expr::{fold_all, project};
 use crate::plan::{Action, OnConflict, Plan, Query, Statement, Write};
 use crate::table::{HEIGHT, KEY, Table};
-use crate::value::{Column, Row, Type, Value, size_of_rows};
+use crate::value::{Column, Row, Type, Value, size_of_row};
 
-/// Most bytes of parameters, counting each as often as the statement names it.
-const MAX_PARAMETER_BYTES: usize = 256 << 20;
 /// Most bytes of the rows of `RETURNING`, which are all computed before the commit.
 const MAX_RETURNED_BYTES: usize = 64 << 20;
 /// The longest pause between two attempts of a write.
@@ -51,16 +49,12 @@ impl Prepared {
             let message = format!("the statement has {expected} parameters, but {given} were given");
             return Err(Error::new(SqlState::PROTOCOL_VIOLATION, message));
         }
-        if values.iter().zip(&self.0.uses).map(|(value, uses)| value.size() * uses).sum::<usize>()
-            > MAX_PARAMETER_BYTES
-        {
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the parameters exceed 256 MiB"));
-        }
         let typed = values.iter().zip(self.parameters()).zip(1..).map(|((value, &ty), number)| {
-            value
-                .clone()
-                .into_type(ty)
-                .map_err(|error| Error { message: format!("parameter ${number}: {error}"), ..error })
+            step(value.size())?;
+            let value = value.clone().into_type(ty);
+            let value =
+                value.map_err(|error| Error { message: format!("parameter ${number}: {error}"), ..error })?;
+            keep(value.size()).map(|()| value)
         });
         typed.collect()
     }
@@ -74,33 +68,34 @@ pub(super) enum Work<'a> {
 }
 
 impl Work<'_> {
-    async fn apply(&self, scope: &mut Scope<'_>) -> Result<Vec<Row>> {
+    async fn apply(&self, scope: &mut Scope<'_>) -> Result<Changed> {
         match *self {
             Self::Statement(write, parameters) => execute::write(write, parameters, scope).await,
             Self::Copy(table, operations) => {
-                execute::insert(table, operations, &OnConflict::Fail, &[], scope).await
+                execute::insert(table, operations, &OnConflict::Fail, &[], scope, Changed::default()).await
             }
         }
     }
 
-    /// The rows of `RETURNING`.
-    fn returned(&self, rows: &[Row]) -> Result<Vec<Row>> {
+    /// The rows of `RETURNING`, and their memory.
+    fn returned(&self, rows: &[Row]) -> Result<(Vec<Row>, Reservation)> {
         let Self::Statement(Write { returning: Some(output), .. }, parameters) = self else {
-            return Ok(Vec::new());
+            return Ok(Default::default());
         };
         let output = fold_all(&output.exprs, parameters)?;
-        let (mut returned, mut bytes) = (Vec::new(), 0);
+        let (mut returned, mut bytes, mut memory) = (Vec::new(), 0, hold(0)?);
         for row in rows {
             let row = project(&output, row)?;
-            bytes += size_of_rows(std::slice::from_ref(&row));
+            bytes += size_of_row(&row);
             if bytes > MAX_RETURNED_BYTES {
                 let error =
                     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the rows of RETURNING exceed 64 MiB");
                 return Err(error.with_hint("Return fewer columns, or write fewer rows at once."));
             }
+            memory.resize(bytes)?;
             returned.push(row);
         }
-        Ok(returned)
+        Ok((returned, memory))
     }
 }
 
@@ -108,8 +103,8 @@ impl Session {
     pub(super) async fn dispatch(&mut self, prepared: &Prepared, values: &[Value]) -> Result<Rows> {
         let plan = &prepared.0.plan;
         self.admit(matches!(plan, Plan::Control(control) if control.ends_failure()))?;
-        let parameters = &prepared.typed(values)?;
-        let mut budget = self.canceller.budget(self.limits.statement_timeout);
+        let mut budget = self.budget();
+        let parameters = &budget.compute(|| prepared.typed(values))?;
         let (tag, pages, is_computed) = match plan {
             Plan::Query(Query::Select(select)) => {
                 let mut own = Pending::default();
@@ -124,13 +119,13 @@ impl Session {
                 let verb = match write.action {
                     Action::Insert(..) => "INSERT 0",
                     Action::Update(..) => "UPDATE",
-                    Action::Delete(_) => "DELETE",
+                    Action::Delete(..) => "DELETE",
                 };
-                (Some(format!("{verb} {count}")), one_page(rows), true)
+                (Some(format!("{verb} {count}")), rows, true)
             }
             Plan::Explain(query) => {
                 let rows = budget.spend(execute::explain(query, parameters, &*self.database)).await?;
-                (Some("EXPLAIN".to_owned()), one_page(rows), true)
+                (Some("EXPLAIN".to_owned()), one_page(rows), false)
             }
             Plan::Control(control) => {
                 let (tag, rows) = self.control(control, parameters, &mut budget).await?;
@@ -144,10 +139,22 @@ impl Session {
             }
             Plan::Chain(statement) => {
                 let pages = budget.spend(statement.run(self.database.clone(), parameters)).await?;
+                if let Some(notice) = statement.notice() {
+                    self.inform(notice.to_owned());
+                }
                 (Some(statement.tag().to_owned()), pages, false)
             }
         };
-        Ok(Rows { prepared: prepared.clone(), pages: Some(pages), is_computed, budget, tag, fetched: 0 })
+        let page = budget.reservation();
+        Ok(Rows {
+            prepared: prepared.clone(),
+            pages: Some(pages),
+            is_computed,
+            budget,
+            page,
+            tag,
+            fetched: 0,
+        })
     }
 
     /// The open transaction, or else `own`.
@@ -158,14 +165,16 @@ impl Session {
     }
 
     /// Returns the number of rows written, and those of `RETURNING`. Outside a transaction it commits.
-    pub(super) async fn write(&mut self, work: &Work<'_>, budget: &mut Budget) -> Result<(usize, Vec<Row>)> {
+    pub(super) async fn write(&mut self, work: &Work<'_>, budget: &mut Budget) -> Result<(usize, Pages)> {
         self.check_writable()?;
         let mut backoff = Duration::ZERO;
         loop {
             let mut own = Pending::default();
-            let mut rows = budget.spend(work.apply(&mut self.scope(&mut own))).await?;
+            let kept = budget.kept();
+            let Changed { count, rows } = budget.spend(work.apply(&mut self.scope(&mut own))).await?;
+            let mut rows = rows.unwrap_or_default();
             // Before the commit, so that an error here leaves nothing written.
-            let returned = work.returned(&rows)?;
+            let (returned, memory) = budget.compute(|| work.returned(&rows))?;
             let started = Instant::now();
             match own.commit(&*self.database).await {
                 Ok(Some(receipt)) if !returned.is_empty() => {
@@ -176,15 +185,21 @@ impl Session {
                             .is_none_or(|shard| shard == self.database.shard_of(&row[KEY].to_string()));
                         row[HEIGHT] = is_there.then_some(receipt.height).into();
                     }
-                    return work.returned(&rows).map(|returned| (rows.len(), returned)).map_err(|error| {
-                        error.with_hint(format!(
-                            "The write itself was committed, at height {}.",
-                            receipt.height
-                        ))
-                    });
+                    drop((returned, memory));
+                    let returned = budget.finish(|| work.returned(&rows));
+                    return returned.map(|(returned, memory)| (count, kept_in(returned, memory))).map_err(
+                        |error| {
+                            error.with_hint(format!(
+                                "The write itself was committed, at height {}.",
+                                receipt.height
+                            ))
+                        },
+                    );
                 }
-                Ok(_) => return Ok((rows.len(), returned)),
+                Ok(_) => return Ok((count, kept_in(returned, memory))),
                 Err(error) if error.state == SqlState::SERIALIZATION_FAILURE => {
+                    drop((rows, returned, memory));
+                    budget.keep_only(kept);
                     // At random, so that the losers of a conflict do not meet again.
                     sleep(
                         backoff
@@ -198,4 +213,12 @@ impl Session {
             }
         }
     }
+}
+
+/// One page, whose memory is given back when the result ends.
+fn kept_in(rows: Vec<Row>, memory: Reservation) -> Pages {
+    let keep = move |_: &Result<Vec<Row>>| {
+        let _kept = &memory;
+    };
+    one_page(rows).inspect(keep).boxed()
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tensor_kernels::DeltaVector;
 use tokio::time::Instant;
 
-use super::interrupt::Budget;
 use super::{Session, TransactionStatus};
+use crate::budget::Budget;
 use crate::database::Receipt;
 use crate::error::{Error, Result, SqlState};
 use crate::execute::{Pending, rounded};
@@ -17,6 +17,16 @@ use crate::value::{Row, Value};
 const MAX_SAVEPOINTS: usize = 1_000;
 /// The longest name of a savepoint, as in PostgreSQL.
 const MAX_NAME_BYTES: usize = 63;
+
+/// What a statement has done to the transaction. A number is that of the savepoints that remain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Boundary {
+    Committed,
+    RolledBack,
+    Saved,
+    Released(usize),
+    RolledBackTo(usize),
+}
 
 #[derive(Debug)]
 pub(super) struct Transaction {
@@ -33,6 +43,7 @@ struct Savepoint {
     name: String,
     operations: usize,
     delta: Option<Arc<DeltaVector>>,
+    is_read_only: bool,
 }
 
 impl Transaction {
@@ -48,7 +59,8 @@ impl Transaction {
                 .with_hint("RELEASE those that are done."));
         }
         let (operations, delta) = (self.pending.written(), self.pending.delta.clone());
-        self.savepoints.push(Savepoint { name: truncated(name).to_owned(), operations, delta });
+        let (name, is_read_only) = (truncated(name).to_owned(), self.is_read_only);
+        self.savepoints.push(Savepoint { name, operations, delta, is_read_only });
         Ok(())
     }
 
@@ -61,7 +73,9 @@ impl Transaction {
                 format!("savepoint \"{name}\" does not exist"),
             )
         };
-        index.and_then(|index| self.savepoints.drain(index..).next()).ok_or_else(missing)
+        let savepoint = index.and_then(|index| self.savepoints.drain(index..).next()).ok_or_else(missing)?;
+        self.is_read_only = savepoint.is_read_only;
+        Ok(savepoint)
     }
 
     fn roll_back_to(&mut self, name: &str) -> Result<()> {
@@ -81,6 +95,24 @@ impl Session {
     #[must_use]
     pub fn status(&self) -> TransactionStatus {
         self.transaction.as_ref().map_or(TransactionStatus::Idle, |transaction| transaction.status)
+    }
+
+    /// What the last statement did to the transaction, unless that has been taken.
+    pub(crate) const fn take_boundary(&mut self) -> Option<Boundary> {
+        self.boundary.take()
+    }
+
+    pub(crate) fn savepoints(&self) -> usize {
+        self.transaction.as_ref().map_or(0, |transaction| transaction.savepoints.len())
+    }
+
+    /// Whether the next statement shares a transaction with later ones.
+    pub(crate) const fn is_in_block(&self) -> bool {
+        self.is_implicit || self.transaction.is_some()
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|transaction| transaction.is_read_only)
     }
 
     /// Treats the transaction as after an error: an explicit one fails, and an implicit one is rolled back.
@@ -136,7 +168,7 @@ impl Session {
     }
 
     pub(super) fn check_writable(&self) -> Result<()> {
-        match self.transaction.as_ref().is_some_and(|transaction| transaction.is_read_only) {
+        match self.is_read_only() {
             true => Err(Error::new(
                 SqlState::READ_ONLY_SQL_TRANSACTION,
                 "cannot write in a read-only transaction",
@@ -190,6 +222,7 @@ impl Session {
             }
             Control::Commit { reports } if status != TransactionStatus::Failed => {
                 let receipt = self.commit().await?;
+                self.boundary = Some(Boundary::Committed);
                 if *reports {
                     let Receipt { height, hash, shard } = match receipt {
                         Some(receipt) => receipt,
@@ -203,7 +236,7 @@ impl Session {
                 "COMMIT"
             }
             Control::Commit { .. } | Control::Rollback => {
-                self.transaction = None;
+                (self.transaction, self.boundary) = (None, Some(Boundary::RolledBack));
                 "ROLLBACK"
             }
             Control::SetModes { is_read_only } => {
@@ -216,18 +249,30 @@ impl Session {
                 }
                 "SET"
             }
-            Control::Savepoint(name) => self.explicit("SAVEPOINT")?.save(name).map(|()| "SAVEPOINT")?,
-            Control::Release(name) => self.explicit("RELEASE SAVEPOINT")?.release(name).map(|_| "RELEASE")?,
+            Control::Savepoint(name) => {
+                self.explicit("SAVEPOINT")?.save(name)?;
+                self.boundary = Some(Boundary::Saved);
+                "SAVEPOINT"
+            }
+            Control::Release(name) => {
+                self.explicit("RELEASE SAVEPOINT")?.release(name)?;
+                self.boundary = Some(Boundary::Released(self.savepoints()));
+                "RELEASE"
+            }
             Control::RollbackTo(name) => {
-                self.explicit("ROLLBACK TO SAVEPOINT")?.roll_back_to(name).map(|()| "ROLLBACK")?
+                self.explicit("ROLLBACK TO SAVEPOINT")?.roll_back_to(name)?;
+                self.boundary = Some(Boundary::RolledBackTo(self.savepoints()));
+                "ROLLBACK"
             }
             Control::SetDelta(expr) => {
                 let dimension = budget.spend(self.database.dimension()).await?;
-                let delta = match expr.value(parameters)? {
-                    Value::Vector(components) => Some(Arc::new(rounded(&components, dimension)?)),
-                    _ => None,
-                };
-                self.explicit("SET delta")?.pending.delta = delta;
+                budget.compute(|| {
+                    let delta = match expr.value(parameters)? {
+                        Value::Vector(components) => Some(rounded(&components, dimension)?),
+                        _ => None,
+                    };
+                    self.explicit("SET delta")?.pending.set_delta(delta)
+                })?;
                 "SET"
             }
         };

@@ -2,33 +2,36 @@
 //! and in `plan`, so that none can be accepted and then ignored.
 
 mod split;
+mod tokens;
 
 use std::thread;
 
 use sqlparser::ast;
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
+pub(crate) use self::split::pieces;
 pub use self::split::{Piece, is_complete, split};
+use crate::budget::{Reservation, step};
 use crate::error::{Error, Result, SqlState};
 
 /// Deepest nesting of an expression.
 pub(crate) const MAX_NESTING: usize = 64;
-/// Most tokens of a statement. Each takes some hundred bytes while it is parsed.
-const MAX_TOKENS: usize = 250_000;
 /// Most tokens in a row without a comma. A chain of operators becomes a tree as deep as it is long.
 const MAX_CHAIN: usize = 4_096;
 /// Most joins of a statement, which only catalogue queries have.
 const MAX_JOINS: usize = 16;
 /// So few tokens cannot nest deeply, and need no thread.
 const SHALLOW_TOKENS: usize = 12;
+/// A longer statement is not parsed a second time only to choose between two errors.
+const MAX_CHECKED_TOKENS: usize = 20_000;
 /// Enough for [`MAX_NESTING`] statements within each other, in a debug build too.
 const STATEMENT_STACK_BYTES: usize = 32 << 20;
 
 const DIALECT: &PostgreSqlDialect = &PostgreSqlDialect {};
 
-const SUPPORTED: &str = "Supported: SELECT from one table with WHERE, ORDER BY, LIMIT, count(*) and AS OF HEIGHT; INSERT, \
+const SUPPORTED: &str = "Supported: SELECT from one table or subquery with WHERE, ORDER BY, LIMIT, count(*) and AS OF HEIGHT; INSERT, \
     UPDATE, DELETE and COPY; transactions; EXPLAIN; and the CHAIN, CODEBOOK and CLUSTER statements. The tables are kv, \
     vectors, history and blocks. For joins and aggregates, hand the rows to another tool with COPY ... TO STDOUT.";
 
@@ -74,17 +77,36 @@ impl From<&ast::Ident> for Name {
 pub(crate) struct Reader<'s> {
     pub(crate) text: Text<'s>,
     parser: Parser<'static>,
+    /// Covers the tokens, and the trees that are made of them.
+    memory: Reservation,
 }
 
 impl<'s> Reader<'s> {
     pub(crate) fn new(sql: &'s str) -> Result<Self> {
         let text = Text(sql);
-        let tokens = tokens(text)?;
+        let (tokens, memory) = tokens::read(text)?;
         check_chains(&tokens)?;
         Ok(Self {
             text,
+            memory,
             parser: Parser::new(DIALECT).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(tokens),
         })
+    }
+
+    /// The memory for the trees that it has made, if they are to outlive it.
+    pub(crate) fn into_memory(self) -> Reservation {
+        self.memory
+    }
+
+    /// The text from the next token on, and the number of characters before it.
+    pub(crate) fn rest(&self) -> (&'s str, usize) {
+        let (sql, at) = (self.text.0, self.location());
+        let line: usize =
+            sql.split_inclusive('\n').take(at.line.saturating_sub(1) as usize).map(str::len).sum();
+        let column =
+            at.column.checked_sub(1).and_then(|column| sql[line..].char_indices().nth(column as usize));
+        let (before, rest) = sql.split_at(column.map_or(sql.len(), |(column, _)| line + column));
+        (rest, before.chars().count())
     }
 
     /// The token that is `ahead` tokens after the next.
@@ -151,7 +173,9 @@ impl<'s> Reader<'s> {
         if ["distinct", "from", "where", "order", "limit"].iter().any(|word| self.sees(word)) {
             return Err(self.unexpected());
         }
-        self.parser.parse_expr().map_err(|error| self.refused(error))
+        let first = self.parser.index();
+        let expr = self.parser.parse_expr().map_err(|error| self.refused(error))?;
+        step(self.parser.index().saturating_sub(first) * tokens::STEPS).map(|()| expr)
     }
 
     /// The expression after these keywords, if they come next.
@@ -224,8 +248,10 @@ impl<'s> Reader<'s> {
 /// expressions but not for nested statements, as in `EXPLAIN EXPLAIN ...`, so it gets a thread with a large one.
 fn check_syntax(sql: &str) -> Option<Result<(), ParserError>> {
     let parse = || Some(Reader::new(sql).ok()?.parser.parse_statements().map(drop));
-    if split::items(sql).count() <= SHALLOW_TOKENS {
-        return parse();
+    match split::items(sql).count() {
+        ..=SHALLOW_TOKENS => return parse(),
+        MAX_CHECKED_TOKENS.. => return None,
+        _ => {}
     }
     thread::scope(|scope| {
         thread::Builder::new()
@@ -252,33 +278,6 @@ fn shortened(token: &Token) -> String {
     token.to_string().chars().take(40).collect()
 }
 
-fn tokens(text: Text<'_>) -> Result<Vec<TokenWithSpan>> {
-    // Each character of space is a token too.
-    let (items, filled) =
-        split::items(text.0).fold((0, 0), |(items, filled), item| (items + 1, filled + item.len()));
-    if items > MAX_TOKENS || text.0.len() - filled > 2 * MAX_TOKENS {
-        let error = Error::new(
-            SqlState::STATEMENT_TOO_COMPLEX,
-            format!("the statement has more than {MAX_TOKENS} tokens"),
-        );
-        return Err(error.with_hint("Pass long lists and vectors as parameters, or use COPY."));
-    }
-    let mut tokens = Tokenizer::new(DIALECT, text.0).tokenize_with_location().map_err(|error| {
-        text.error(
-            SqlState::SYNTAX_ERROR,
-            format!("syntax error: {}", error.message.to_lowercase()),
-            error.location,
-        )
-    })?;
-    for TokenWithSpan { token, .. } in &mut tokens {
-        // sqlparser gives these the precedence of `=`. In PostgreSQL they bind tighter, like all custom operators.
-        if matches!(token, Token::Spaceship | Token::TwoWayArrow) {
-            *token = Token::CustomBinaryOperator(token.to_string());
-        }
-    }
-    Ok(tokens)
-}
-
 /// Bounds the depth of the syntax tree. sqlparser limits its own recursion, but builds chains of operators in a loop,
 /// and dropping them recurses.
 fn check_chains(tokens: &[TokenWithSpan]) -> Result<()> {
@@ -299,6 +298,7 @@ fn check_chains(tokens: &[TokenWithSpan]) -> Result<()> {
     }
     let (mut outer, mut level, mut set_operations) = (Vec::new(), Level::default(), 0);
     for TokenWithSpan { token, .. } in tokens {
+        step(tokens::STEPS)?;
         match token {
             Token::Whitespace(_) => {}
             Token::LParen | Token::LBracket => outer.push(std::mem::take(&mut level)),

@@ -15,18 +15,23 @@ pub struct Piece<'s> {
 /// Splits a script at the semicolons outside quotes and comments. Empty statements are left out.
 #[must_use]
 pub fn split(script: &str) -> Vec<Piece<'_>> {
-    let (mut pieces, mut current) = (Vec::new(), None::<Range<usize>>);
+    pieces(script).collect()
+}
+
+/// The pieces of [`split`], one at a time.
+pub(crate) fn pieces(script: &str) -> impl Iterator<Item = Piece<'_>> {
+    let mut current = None::<Range<usize>>;
     let (mut counted, mut offset) = (0, 0);
-    for item in items(script).chain(Some(script.len()..script.len())) {
+    items(script).chain(Some(script.len()..script.len())).filter_map(move |item| {
         if !matches!(&script[item.clone()], ";" | "") {
             current.get_or_insert(item.clone()).end = item.end;
-        } else if let Some(range) = current.take() {
-            offset += script[counted..range.start].chars().count();
-            counted = range.start;
-            pieces.push(Piece { text: &script[range], offset });
+            return None;
         }
-    }
-    pieces
+        let range = current.take()?;
+        offset += script[counted..range.start].chars().count();
+        counted = range.start;
+        Some(Piece { text: &script[range], offset })
+    })
 }
 
 /// Whether the script ends with a semicolon outside quotes and comments.

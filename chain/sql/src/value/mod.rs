@@ -1,5 +1,6 @@
 //! Types, values and columns.
 
+pub(crate) mod decimal;
 mod parse;
 mod print;
 
@@ -7,6 +8,9 @@ use std::fmt;
 use std::string::FromUtf8Error;
 
 use serde::{Deserialize, Serialize};
+
+pub(crate) use self::parse::{check_elements, out_of_range};
+pub(crate) use self::print::Real;
 
 /// The type of a column, a parameter or an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -135,7 +139,12 @@ impl Value {
 
 /// About the bytes that rows take in memory.
 pub(crate) fn size_of_rows(rows: &[Row]) -> usize {
-    rows.iter().flatten().map(Value::size).sum()
+    rows.iter().map(|row| size_of_row(row)).sum()
+}
+
+/// About the bytes that a row takes in memory, with its place in a growing list.
+pub(crate) fn size_of_row(row: &[Value]) -> usize {
+    2 * size_of::<Row>() + row.iter().map(Value::size).sum::<usize>()
 }
 
 /// Heights and counts, which never reach 2^63.

@@ -9,6 +9,8 @@ use crate::error::{Error, Result, SqlState};
 
 /// Most characters of a bad value that an error repeats.
 const ECHOED: usize = 80;
+/// Most elements of an array or a vector. An element can take twenty times the memory of its text.
+const MAX_ELEMENTS: usize = 500_000;
 
 impl Value {
     /// Reads a value of this type from PostgreSQL's text format. A time without a zone is in UTC.
@@ -31,8 +33,10 @@ impl Value {
                     _ => None,
                 },
             },
-            Type::Float4 => trimmed.parse::<f32>().ok().map(|number| Self::Float(number.into())),
-            Type::Float8 => trimmed.parse().ok().map(Self::Float),
+            Type::Float4 => {
+                trimmed.parse::<f32>().ok().map(|number| float(trimmed, number.into(), ty)).transpose()?
+            }
+            Type::Float8 => trimmed.parse().ok().map(|number| float(trimmed, number, ty)).transpose()?,
             Type::Bytea => bytea(text).map(Self::Bytes),
             Type::Timestamptz => timestamp(trimmed).map(Self::Timestamp),
             Type::Vector => components(trimmed).map(Self::vector).transpose()?,
@@ -81,8 +85,7 @@ impl Value {
             Type::Int4 => i32::try_from(*number).is_ok(),
             _ => true,
         };
-        let out_of_range = || Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"));
-        number.filter(fits).map(Self::Int).ok_or_else(out_of_range)
+        number.filter(fits).map(Self::Int).ok_or_else(|| out_of_range(ty))
     }
 
     /// Checks the components of a vector.
@@ -100,7 +103,29 @@ impl Value {
     }
 }
 
-fn invalid(text: &str, ty: Type) -> Error {
+pub(crate) fn out_of_range(ty: Type) -> Error {
+    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"))
+}
+
+pub(crate) fn check_elements(count: usize) -> Result<()> {
+    if count <= MAX_ELEMENTS {
+        return Ok(());
+    }
+    Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("an array has at most {MAX_ELEMENTS} elements")))
+}
+
+/// Refuses a number that has become infinite or zero only because its type cannot hold it.
+fn float(text: &str, number: f64, ty: Type) -> Result<Value> {
+    let is_nonzero =
+        || text.bytes().take_while(|byte| !b"eE".contains(byte)).any(|byte| matches!(byte, b'1'..=b'9'));
+    if (number.is_infinite() || number == 0.0) && is_nonzero() {
+        Err(out_of_range(ty))
+    } else {
+        Ok(Value::Float(number))
+    }
+}
+
+pub(super) fn invalid(text: &str, ty: Type) -> Error {
     let mut shown: String = text.chars().take(ECHOED).collect();
     if shown.len() < text.len() {
         shown.push_str("...");
@@ -110,7 +135,11 @@ fn invalid(text: &str, ty: Type) -> Error {
         _ => SqlState::INVALID_TEXT_REPRESENTATION,
     };
     let error = Error::new(state, format!("invalid input syntax for type {ty}: \"{shown}\""));
-    if ty == Type::Vector { error.with_hint("Write a vector as '[1,2,3]'.") } else { error }
+    match ty {
+        Type::Vector => error.with_hint("Write a vector as '[1,2,3]'."),
+        Type::Timestamptz => error.with_hint("Write a time as '2026-01-31 12:00:00+00'."),
+        _ => error,
+    }
 }
 
 fn boolean(text: &str) -> Option<bool> {
@@ -146,6 +175,8 @@ fn bytea(text: &str) -> Option<Vec<u8>> {
 }
 
 fn timestamp(text: &str) -> Option<i64> {
+    // With a shorter year, PostgreSQL reads the month first.
+    text.get(..4).filter(|year| year.bytes().all(|byte| byte.is_ascii_digit()) && *year != "0000")?;
     let text = text.replacen('T', " ", 1);
     if let Ok(time) = DateTime::parse_from_str(&text, "%Y-%m-%d %H:%M:%S%.f%#z") {
         return Some(time.timestamp_micros());
@@ -165,16 +196,17 @@ fn components(text: &str) -> Option<Vec<f32>> {
 
 fn array(text: &str, element: Type) -> Result<Option<Value>> {
     let Some(texts) = elements(text) else { return Ok(None) };
+    check_elements(texts.len())?;
     let values =
         texts.iter().map(|text| text.as_ref().map_or(Ok(Value::Null), |text| Value::parse(text, element)));
     Ok(Some(Value::Array(values.collect::<Result<_>>()?)))
 }
 
-/// The elements of a one-dimensional array, without their quotes.
+/// The elements of a one-dimensional array, without their quotes. It stops once there are too many.
 fn elements(text: &str) -> Option<Vec<Option<String>>> {
-    let mut rest = text.strip_prefix('{')?.strip_suffix('}')?.trim_ascii();
+    let mut rest = text.strip_prefix('{')?.strip_suffix('}')?.trim_ascii_start();
     let mut elements = Vec::new();
-    while !rest.is_empty() {
+    while !rest.is_empty() && elements.len() <= MAX_ELEMENTS {
         if !elements.is_empty() {
             rest = rest.strip_prefix(',')?.trim_ascii_start();
         }
@@ -190,11 +222,18 @@ fn elements(text: &str) -> Option<Vec<Option<String>>> {
             elements.push(Some(element));
             rest = characters.as_str().trim_ascii_start();
         } else {
-            let (bare, tail) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
-            let bare =
-                Some(bare.trim_ascii()).filter(|bare| !bare.is_empty() && !bare.contains(['{', '}', '"']))?;
-            elements.push((!bare.eq_ignore_ascii_case("null")).then(|| bare.to_owned()));
-            rest = tail;
+            // Space at the end counts only if it is escaped.
+            let (mut element, mut length, mut has_escape) = (String::new(), 0, false);
+            while !rest.is_empty() && !rest.starts_with(',') {
+                let mut characters = rest.chars();
+                let first = characters.next().filter(|first| !"{}\"".contains(*first))?;
+                has_escape |= first == '\\';
+                element.push(if first == '\\' { characters.next()? } else { first });
+                length = if first.is_ascii_whitespace() { length } else { element.len() };
+                rest = characters.as_str();
+            }
+            element.truncate(Some(length).filter(|&length| length > 0)?);
+            elements.push((has_escape || !element.eq_ignore_ascii_case("null")).then_some(element));
         }
     }
     Some(elements)

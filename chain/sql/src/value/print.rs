@@ -25,6 +25,15 @@ impl Display for Value {
     }
 }
 
+/// Displays a `real`, which has fewer digits than the `f64` that holds it.
+pub(crate) struct Real(pub(crate) f64);
+
+impl Display for Real {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        float(f, self.0 as f32, 1e6)
+    }
+}
+
 /// The shortest digits that give the number back, with an exponent below 1e-4 and from `large` on.
 fn float<T: Copy + Display + LowerExp + Into<f64>>(
     f: &mut Formatter<'_>,

@@ -7,7 +7,7 @@ use axum::extract::State;
 use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
 use tensor_chain::replicated::AccessRole;
-use tensor_chain::{ChainError, Changeset, Height, TensorChain};
+use tensor_chain::{ChainError, Changeset, Height, MAX_BLOCK_BYTES, TensorChain};
 use tensor_client::wire::{self, InShard};
 use tensor_cluster::api::Write;
 use tensor_kernels::SparseVec;
@@ -18,9 +18,12 @@ use tensor_sql::database::{
     SearchMethod, Snapshot, View,
 };
 use tensor_sql::{Database, Error, Result, Row, Session, SqlState, async_trait, local};
+use tokio::runtime::Handle;
 
 use super::errors;
+use super::sessions::PAGE_READS;
 use super::shard_calls::{ShardCall, ShardReply, call};
+use super::threads::as_part_of;
 use crate::at::At;
 use crate::http::auth::{User, Written};
 use crate::http::cluster;
@@ -32,13 +35,15 @@ use crate::http::shards::dispatch::await_map;
 
 /// Keys that are read from the shards at once.
 const CONCURRENT_READS: usize = 16;
+/// A page of history with vectors of this dimension takes up to 8 MiB, and counts as one read.
+const DIMENSION_PER_READ: usize = 2_048;
 
 /// A new session in which this user's role decides what may run.
-pub(super) fn session(user: User, metrics: &SqlMetrics) -> Session {
+pub(super) fn session(user: User, metrics: &SqlMetrics, node: Handle) -> Session {
     let limits = user.service.sql.limits.clone();
     metrics.sessions.inc();
     Session::new(
-        Arc::new(Cluster { service: Arc::clone(&user.service), user, metrics: metrics.clone() }),
+        Arc::new(Cluster { service: Arc::clone(&user.service), user, metrics: metrics.clone(), node }),
         limits,
     )
 }
@@ -47,6 +52,8 @@ struct Cluster {
     service: Arc<Service>,
     user: User,
     metrics: SqlMetrics,
+    /// The node's runtime.
+    node: Handle,
 }
 
 impl Drop for Cluster {
@@ -61,7 +68,23 @@ impl Cluster {
             await_map(&self.service).await?;
             read.await
         };
-        self.user.read(with_map).await
+        as_part_of(&self.node, self.user.read(with_map)).await
+    }
+
+    /// A read that may return megabytes. It counts as `weight` of those that can run at once.
+    async fn read_page<T>(&self, weight: usize, read: impl Future<Output = Result<T>>) -> Result<T> {
+        let _turn = self.service.sql.page_reads.acquire_many(weight.min(PAGE_READS as usize) as u32).await;
+        self.read(read).await
+    }
+
+    /// The weight of a page with changes, whose vectors are stored sparse and returned dense.
+    fn history_weight(&self) -> usize {
+        local::dimension(&self.service.upstream.chain())
+            .map_or(1, |dimension| dimension.div_ceil(DIMENSION_PER_READ))
+    }
+
+    async fn require(&self, role: AccessRole) -> Result<()> {
+        Ok(as_part_of(&self.node, self.user.require(role)).await.map(drop)?)
     }
 
     async fn call(&self, shard: u16, question: ShardCall) -> Result<ShardReply> {
@@ -94,7 +117,7 @@ impl Cluster {
         let is_point_read =
             keys.len() == 1 && (named.is_none() || height == self.service.upstream.chain().height().0);
         let keys = keys.to_vec();
-        let get = move |chain: &TensorChain| Ok(local::get(chain, &keys, height));
+        let get = move |chain: &TensorChain| Ok(local::get_page(chain, &keys, height));
         if is_point_read { self.service.read_inline(get).await? } else { self.service.look_up(get).await? }
     }
 
@@ -106,6 +129,11 @@ impl Cluster {
                 let content = read.vector.map_or(Content::Bytes(read.value), Content::Vector);
                 read.written.map(|height| Entry { height, content })
             }));
+            if entries.iter().flatten().map(|entry: &Entry| entry.content.size()).sum::<usize>()
+                >= MAX_BLOCK_BYTES
+            {
+                break;
+            }
         }
         Ok(entries)
     }
@@ -135,6 +163,14 @@ impl Database for Cluster {
     }
 
     async fn get(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>> {
+        let mut entries = Vec::new();
+        while entries.len() < keys.len() {
+            entries.extend(self.get_page(&keys[entries.len()..], view).await?);
+        }
+        Ok(entries)
+    }
+
+    async fn get_page(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>> {
         let get = async {
             match self.service.sharded() {
                 None => self.get_here(keys, view).await,
@@ -142,7 +178,7 @@ impl Database for Cluster {
                 Some(_) => Box::pin(self.get_from_shards(keys, view)).await,
             }
         };
-        self.read(get).await
+        self.read_page(usize::from(keys.len() > 1), get).await
     }
 
     async fn list(&self, range: &KeyRange, view: &View) -> Result<KeyPage> {
@@ -153,7 +189,7 @@ impl Database for Cluster {
                 keys::list(&self.service, range, &self.view(view)).await?.1.page;
             Ok(KeyPage { keys, more })
         };
-        self.read(list).await
+        self.read_page(1, list).await
     }
 
     async fn nearest(&self, query: &Search, view: &View) -> Result<Vec<Neighbor>> {
@@ -174,7 +210,12 @@ impl Database for Cluster {
 
     async fn history(&self, key: &str, from: u64) -> Result<HistoryPage> {
         let question = ShardCall::History { key: key.to_owned(), from };
-        match self.read(async { call(&self.service, self.shard_of(key), question).await }).await? {
+        match self
+            .read_page(self.history_weight(), async {
+                call(&self.service, self.shard_of(key), question).await
+            })
+            .await?
+        {
             ShardReply::History(page) => Ok(page),
             _ => Err(wrong_reply()),
         }
@@ -186,7 +227,11 @@ impl Database for Cluster {
         heights: RangeInclusive<u64>,
         with_changes: bool,
     ) -> Result<Vec<BlockSummary>> {
-        match self.call(shard, ShardCall::Blocks { heights, with_changes }).await? {
+        let weight = if with_changes { self.history_weight() } else { 1 };
+        match self
+            .read_page(weight, call(&self.service, shard, ShardCall::Blocks { heights, with_changes }))
+            .await?
+        {
             ShardReply::Blocks(blocks) => Ok(blocks),
             _ => Err(wrong_reply()),
         }
@@ -198,7 +243,8 @@ impl Database for Cluster {
             await_map(&self.service).await?;
             self.service.commit_transaction(Write { changeset, session: None }, begin, 0).await
         };
-        let Written { applied, shard, .. } = self.user.write(commit).await?.map_err(errors::of_commit)?;
+        let Written { applied, shard, .. } =
+            as_part_of(&self.node, self.user.write(commit)).await?.map_err(errors::of_commit)?;
         Ok(Receipt {
             height: applied.committed.height.0,
             hash: applied.committed.block_hash.to_string(),
@@ -214,7 +260,7 @@ impl Database for Cluster {
     }
 
     async fn compensation(&self, shard: u16, to: u64, from: u64) -> Result<Option<Changeset>> {
-        self.user.require(AccessRole::Admin).await?;
+        self.require(AccessRole::Admin).await?;
         match self.call(shard, ShardCall::Compensation { to, from }).await? {
             ShardReply::Changeset(bytes) => {
                 bytes.map(|bytes| Changeset::from_bytes(&bytes).map_err(|_| wrong_reply())).transpose()
@@ -225,8 +271,8 @@ impl Database for Cluster {
 
     /// It needs no quorum: it is asked for when there is none.
     async fn members(&self) -> Result<Vec<Member>> {
-        self.user.require(AccessRole::Read).await?;
-        let view = cluster::view(State(Arc::clone(&self.service))).await.0;
+        self.require(AccessRole::Read).await?;
+        let view = as_part_of(&self.node, cluster::view(State(Arc::clone(&self.service)))).await.0;
         let latest_term = view.members.iter().filter_map(|member| Some(member.status.as_ref()?.term)).max();
         let role = |status: wire::Status| match status.role == "leader" && Some(status.term) < latest_term {
             true => "former leader".to_owned(),

@@ -8,8 +8,10 @@ use tensor_client::wire::Refused;
 use tensor_sql::postgres::{Event, Login, Options, Server};
 use tensor_sql::{Result, Session, async_trait};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 
-use super::{SqlConfig, database};
+use super::{SqlConfig, database, threads};
 use crate::http::Tls;
 use crate::http::auth::User;
 use crate::http::refusal::Refusal;
@@ -27,12 +29,26 @@ pub(in crate::http) async fn serve(
     options.tls = tls.as_ref().map(Tls::config);
     options.max_connections = config.max_connections;
     options.write_timeout = service.config.write_deadline;
-    let server = Server::new(Arc::new(Tokens(Arc::clone(&service))), options);
+    let server = Server::new(Arc::new(Tokens(Arc::clone(&service), Handle::current())), options);
     let mut stop = service.stop.clone();
-    server.serve(listener, async move { stopped(&mut stop).await }).await;
+    let serve = async move {
+        // The sockets are served by the runtime that they are registered with.
+        let listener = TcpListener::from_std(listener.into_std()?)?;
+        server.serve(listener, async move { stopped(&mut stop).await }).await;
+        Ok(())
+    };
+    let mut task = JoinSet::new();
+    let served: std::io::Result<()> = match threads::runtime().map(|runtime| task.spawn_on(serve, runtime)) {
+        Ok(_) => task.join_all().await.into_iter().collect(),
+        Err(error) => Err(error),
+    };
+    if let Err(error) = served {
+        tracing::error!(%error, "cannot serve the Postgres protocol");
+    }
 }
 
-struct Tokens(Arc<Service>);
+/// The service, and the node's runtime.
+struct Tokens(Arc<Service>, Handle);
 
 #[async_trait]
 impl Login for Tokens {
@@ -43,12 +59,12 @@ impl Login for Tokens {
 
     async fn session(&self, _: SocketAddr, _user: &str, password: Option<&str>) -> Result<Session> {
         let user = User { service: Arc::clone(&self.0), secret: password.map(str::to_owned) };
-        let role = user.require(AccessRole::Read).await?;
+        let role = threads::as_part_of(&self.1, user.require(AccessRole::Read)).await?;
         // An open node knows only the admin token. A wrong one must not pass as no token.
         if password.is_some() && role != AccessRole::Admin && !self.0.requires_token() {
             return Err(Refusal::from(Refused::Unauthenticated).into());
         }
-        Ok(database::session(user, &self.0.metrics.sql_postgres))
+        Ok(database::session(user, &self.0.metrics.sql_postgres, self.1.clone()))
     }
 
     fn observe(&self, event: Event) {

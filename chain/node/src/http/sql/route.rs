@@ -1,23 +1,24 @@
 //! `POST /v1/sql`: the results as one document, or as a stream of events.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::Json as Answer;
-use axum::body::Body;
-use axum::extract::State;
+use axum::body::{Body, Bytes};
+use axum::extract::{FromRequest, Request, State};
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
-use tensor_client::wire::{self, SqlEvent, SqlRequest, SqlResponse};
-use tensor_sql::{Error, SqlState, TransactionStatus};
-use tokio::sync::OwnedSemaphorePermit;
+use tensor_client::wire::{self, Problem, SqlEvent, SqlRequest, SqlResponse};
+use tensor_sql::{Canceller, Error, Reservation, SqlState, TransactionStatus};
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{database, errors};
+use super::{database, errors, threads};
 use crate::http::audit::NoParams;
 use crate::http::auth::User;
 use crate::http::body::Json;
@@ -25,7 +26,7 @@ use crate::http::outgoing;
 use crate::http::refusal::Refusal;
 use crate::http::request::Params;
 use crate::http::service::Service;
-use crate::script::{Script, to_wire};
+use crate::script::{Script, size_of_event, to_wire};
 
 /// Maximum size of the rows in a response that is not streamed.
 const MAX_DOCUMENT_BYTES: usize = 8 << 20;
@@ -48,11 +49,71 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 pub(in crate::http) async fn run(
     State(service): State<Arc<Service>>,
     Params(NoParams {}): Params<NoParams>,
-    headers: HeaderMap,
-    Json(request): Json<SqlRequest>,
+    request: Request,
 ) -> Result<Response, Refusal> {
+    let runtime = threads::runtime().map_err(|_| Problem::Busy)?;
+    let (mut work, node, (answer, answered)) = (Work::default(), Handle::current(), oneshot::channel());
+    let running = Arc::clone(&work.running);
+    let serve = async move {
+        let user = User::of_request(Arc::clone(&service), request.headers());
+        let started = match Json::<SqlRequest>::from_request(request, &service).await {
+            Ok(Json(request)) => start(&service, user, request, node, running),
+            Err(refusal) => Err(refusal),
+        };
+        match started {
+            Ok((events, None)) => {
+                let (sender, chunks) = mpsc::channel(1);
+                let _ = answer.send(Ok(Answer::Stream(chunks)));
+                send_lines(events, sender).await;
+            }
+            Ok((events, Some(memory))) => {
+                drop(answer.send(Ok(Answer::Document(document(&service, events, memory).await))))
+            }
+            Err(refusal) => drop(answer.send(Err(refusal))),
+        }
+    };
+    work.task.spawn_on(serve, runtime);
+    Ok(match answered.await.map_err(|_| Problem::UnknownOutcome)?? {
+        Answer::Document(response) => response,
+        Answer::Stream(chunks) => {
+            ([(CONTENT_TYPE, "application/x-ndjson")], lines(chunks, work)).into_response()
+        }
+    })
+}
+
+enum Answer {
+    Document(Response),
+    Stream(mpsc::Receiver<Bytes>),
+}
+
+/// The task of a request. Dropping this stops it, also in the middle of a computation.
+#[derive(Default)]
+struct Work {
+    task: JoinSet<()>,
+    running: Running,
+}
+
+/// Holds the session's canceller for as long as the session belongs to this request.
+type Running = Arc<Mutex<Option<Canceller>>>;
+
+/// The memory for the events that a document has collected.
+type Collected = Arc<Mutex<Reservation>>;
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner).iter().for_each(Canceller::cancel);
+    }
+}
+
+/// The events of a request, and their memory unless they are streamed.
+fn start(
+    service: &Arc<Service>,
+    user: User,
+    request: SqlRequest,
+    node: Handle,
+    running: Running,
+) -> Result<(BoxStream<'static, SqlEvent>, Option<Collected>), Refusal> {
     let SqlRequest { sql, params, stream, keep_open, transaction, .. } = request;
-    let user = User::of_request(Arc::clone(&service), &headers);
     let secret = user.secret.clone();
     let session = match transaction {
         Some(name) => service.sql.take(&(name, secret.clone())),
@@ -61,28 +122,48 @@ pub(in crate::http) async fn run(
             let slot = service.sql.slot().inspect_err(|_| {
                 metrics.refused.inc();
             })?;
-            Ok((database::session(user, metrics), slot))
+            Ok((database::session(user, metrics, node), slot))
         }
     };
+    let memory = session.as_ref().map(|(session, _)| session.reservation()).unwrap_or_default();
+    let collected = (!stream).then(|| Arc::new(Mutex::new(memory)));
     let events = match session {
         Ok((session, slot)) => {
-            let script = Script::new(session, &sql, params);
-            let room = if stream { usize::MAX } else { MAX_DOCUMENT_BYTES };
-            Run { service: Arc::clone(&service), secret, slot, script, keep_open, room, has_failed: false }
+            *running.lock().unwrap_or_else(PoisonError::into_inner) = Some(session.canceller());
+            let (service, collected) = (Arc::clone(service), collected.clone());
+            let (script, room) = (Script::new(session, &sql, params), MAX_DOCUMENT_BYTES);
+            Run { service, secret, slot, script, running, keep_open, collected, room, has_failed: false }
                 .events()
         }
         Err(error) => stream::iter(failure(error)).boxed(),
     };
-    if stream {
-        return Ok(([(CONTENT_TYPE, "application/x-ndjson")], lines(events)).into_response());
+    Ok((events, collected))
+}
+
+/// The bytes of a document, which count against the memory for SQL until they have been sent.
+struct Sending(Vec<u8>, #[expect(dead_code, reason = "it is only held")] Collected);
+
+impl AsRef<[u8]> for Sending {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
     }
+}
+
+async fn document(service: &Service, events: BoxStream<'static, SqlEvent>, memory: Collected) -> Response {
     let document: SqlResponse = events.collect::<Vec<_>>().await.into_iter().collect();
     let status = document.error.as_ref().map_or(StatusCode::OK, |error| errors::status(&error.code));
     // Only reads may be refused now, for lack of room: the client would take a write for not applied.
     let only_reads = document.transaction.is_none()
         && document.results.iter().all(|result| result.tag.starts_with("SELECT"));
-    let response = (status, Answer(document)).into_response();
-    Ok(if only_reads { outgoing::hold(&service.outgoing_bytes, response) } else { response })
+    // Events consist of strings and JSON values, so this cannot fail.
+    let mut bytes = serde_json::to_vec(&document).unwrap_or_default();
+    drop(document);
+    bytes.shrink_to_fit();
+    // Less than the events took.
+    let _ = memory.lock().unwrap_or_else(PoisonError::into_inner).resize(bytes.len());
+    let body = Body::from(Bytes::from_owner(Sending(bytes, memory)));
+    let response = (status, [(CONTENT_TYPE, "application/json")], body).into_response();
+    if only_reads { outgoing::hold(&service.outgoing_bytes, response) } else { response }
 }
 
 /// The statements of one request.
@@ -92,7 +173,10 @@ struct Run {
     slot: OwnedSemaphorePermit,
     script: Script,
     keep_open: bool,
-    /// Bytes left for rows; `usize::MAX` if they are not counted.
+    running: Running,
+    /// `None` for a stream.
+    collected: Option<Collected>,
+    /// Bytes left for the rows of a document.
     room: usize,
     has_failed: bool,
 }
@@ -111,16 +195,11 @@ impl Run {
 
     async fn next(&mut self) -> Option<SqlEvent> {
         let mut event = self.script.next().await?;
-        if matches!(event, SqlEvent::Row(_)) && self.room != usize::MAX {
-            let size = serde_json::to_vec(&event).map_or(0, |line| line.len());
-            if size > self.room {
-                let message = format!("the rows exceed the limit of {MAX_DOCUMENT_BYTES} bytes");
-                let hint =
-                    "Add a LIMIT, or set \"stream\": true. A write that commits itself has been committed.";
-                self.script.fail(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).with_hint(hint)).await;
-                event = self.script.next().await?;
-            }
-            self.room = self.room.saturating_sub(size);
+        if let Err(error) = self.collect(&event) {
+            let hint =
+                "Add a LIMIT, or set \"stream\": true. A write that commits itself has been committed.";
+            self.script.fail(error.with_hint(hint)).await;
+            event = self.script.next().await?;
         }
         let metrics = &self.service.metrics.sql_http;
         if matches!(event, SqlEvent::Error(_)) {
@@ -132,8 +211,26 @@ impl Run {
         Some(event)
     }
 
+    /// Finds room for an event in the document. That a statement is done, or why not, is always reported.
+    fn collect(&mut self, event: &SqlEvent) -> Result<(), Error> {
+        let (Some(memory), SqlEvent::Row(_) | SqlEvent::Columns(_)) = (&self.collected, event) else {
+            return Ok(());
+        };
+        if matches!(event, SqlEvent::Row(_)) {
+            let size = serde_json::to_vec(event).map_or(0, |line| line.len());
+            self.room = self.room.checked_sub(size).ok_or_else(|| {
+                Error::new(
+                    SqlState::PROGRAM_LIMIT_EXCEEDED,
+                    format!("the rows exceed the limit of {MAX_DOCUMENT_BYTES} bytes"),
+                )
+            })?;
+        }
+        memory.lock().unwrap_or_else(PoisonError::into_inner).grow(size_of_event(event))
+    }
+
     /// Keeps a transaction that is still open, or rolls it back.
     fn end(self) -> Vec<SqlEvent> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
         let session = self.script.into_session();
         let kept = match session.status() {
             TransactionStatus::Idle => Ok(None),
@@ -154,20 +251,36 @@ fn failure(error: Error) -> Vec<SqlEvent> {
 }
 
 /// One line for each event. The statements advance only as fast as the client reads.
-fn lines(events: BoxStream<'static, SqlEvent>) -> Body {
-    Body::from_stream(stream::unfold(events, |mut events| async move {
-        let Ok(first) = timeout(HEARTBEAT, events.next()).await else {
-            return Some((Ok::<_, Infallible>(b"\n".to_vec()), events));
-        };
-        let (mut chunk, mut next) = (Vec::new(), Some(first?));
+async fn send_lines(mut events: BoxStream<'static, SqlEvent>, chunks: mpsc::Sender<Bytes>) {
+    while let Some(first) = events.next().await {
+        let (mut lines, mut next) = (Vec::new(), Some(first));
         while let Some(event) = next.take() {
             // Events consist of strings and JSON values, so this cannot fail.
-            let _ = serde_json::to_writer(&mut chunk, &event);
-            chunk.push(b'\n');
-            if chunk.len() < CHUNK_BYTES {
+            let _ = serde_json::to_writer(&mut lines, &event);
+            lines.push(b'\n');
+            if lines.len() < CHUNK_BYTES {
                 next = events.next().now_or_never().flatten();
             }
         }
-        Some((Ok(chunk), events))
-    }))
+        // Copies, so that a long line is gone by the time that its memory is given back.
+        for chunk in lines.chunks(2 * CHUNK_BYTES) {
+            if chunks.send(Bytes::copy_from_slice(chunk)).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+fn lines(chunks: mpsc::Receiver<Bytes>, work: Work) -> Body {
+    Body::from_stream(stream::unfold(
+        (chunks, work, true),
+        |(mut chunks, work, is_between_lines)| async move {
+            let chunk = match is_between_lines {
+                true => timeout(HEARTBEAT, chunks.recv()).await.unwrap_or(Some(Bytes::from_static(b"\n")))?,
+                false => chunks.recv().await?,
+            };
+            let is_between_lines = chunk.ends_with(b"\n");
+            Some((Ok::<_, Infallible>(chunk), (chunks, work, is_between_lines)))
+        },
+    ))
 }

@@ -15,11 +15,15 @@ use super::SqlConfig;
 /// How long a transaction waits for its next request. A client that is gone cannot say so, and would hold its slot.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(5);
 
+/// Most reads of a page at once. A page counts against the memory for SQL only once it has been read.
+pub(super) const PAGE_READS: u32 = 8;
+
 /// The name of a transaction, and the token that began it. No other token can continue it.
 type Key = (String, Option<String>);
 
 pub(in crate::http) struct Sessions {
     pub(super) limits: Limits,
+    pub(super) page_reads: Semaphore,
     slots: Arc<Semaphore>,
     /// `None` once the server has stopped: a session refers to the service that holds it, which would never be freed.
     open: Mutex<Option<HashMap<Key, Open>>>,
@@ -34,7 +38,12 @@ struct Open {
 impl Sessions {
     pub(in crate::http) fn new(config: &SqlConfig) -> Self {
         let slots = Arc::new(Semaphore::new(config.max_connections));
-        Self { limits: config.limits.clone(), slots, open: Mutex::new(Some(HashMap::new())) }
+        Self {
+            limits: config.limits.clone(),
+            page_reads: Semaphore::new(PAGE_READS as usize),
+            slots,
+            open: Mutex::new(Some(HashMap::new())),
+        }
     }
 
     /// A place for a new session.

@@ -7,9 +7,10 @@ use sqlparser::ast::{self, BinaryOperator, Expr, Ident, InTarget, UnaryOperator}
 use super::super::types::{BOOL, Field, INT8, TEXT};
 use super::select::{Evaluator, Scope};
 use super::{function, parameter_number, qualified, unsupported};
+use crate::expr::forms::arguments;
 use crate::expr::like;
 use crate::syntax::{MAX_NESTING, Name, too_deep};
-use crate::{Result, Value};
+use crate::{Result, Type, Value};
 
 /// The name and the type of an output column. Whatever is not known to be a number or a truth value is text.
 pub(super) fn field(mut expr: &Expr, scope: &Scope<'_>) -> Result<Field> {
@@ -23,7 +24,16 @@ pub(super) fn field(mut expr: &Expr, scope: &Scope<'_>) -> Result<Field> {
     let ty = match expr {
         Expr::Identifier(name) => return Ok(named(std::slice::from_ref(name))),
         Expr::CompoundIdentifier(path) => return Ok(named(path)),
-        Expr::Function(call) => return function::field(qualified(&call.name)),
+        Expr::Function(call) => match (qualified(&call.name), arguments(call).as_deref()) {
+            (name, Some([Some(argument)])) if name == "min" => {
+                return Ok(Field { name, ..field(argument, scope)? });
+            }
+            (name, _) => return function::field(name),
+        },
+        Expr::Subquery(query) => match query.body.as_select().and_then(|select| select.projection.first()) {
+            Some(ast::SelectItem::UnnamedExpr(first @ Expr::Function(_))) => return field(first, scope),
+            _ => TEXT,
+        },
         Expr::Value(literal) => match literal.value {
             ast::Value::Number(..) => INT8,
             ast::Value::Boolean(_) => BOOL,
@@ -53,11 +63,16 @@ fn column<'r>(path: &[Ident], scope: &Scope<'r>) -> Option<(Option<&'r Field>, &
     })
 }
 
-/// Clients write OIDs as strings, so values of different kinds are compared as text. NULL compares with nothing.
+/// Clients write OIDs as strings, so a text beside a number is read as one, and other values of different kinds
+/// are compared as text. NULL compares with nothing.
 pub(super) fn compare(left: &Value, right: &Value) -> Option<Ordering> {
     match (left, right) {
         (Value::Null, _) | (_, Value::Null) => None,
         (Value::Int(left), Value::Int(right)) => Some(left.cmp(right)),
+        (Value::Int(number), Value::Text(text)) if text.parse::<i64>().is_ok() => {
+            text.parse().ok().map(|other| number.cmp(&other))
+        }
+        (Value::Text(_), Value::Int(_)) => compare(right, left).map(Ordering::reverse),
         _ => Some(left.to_string().cmp(&right.to_string())),
     }
 }
@@ -143,6 +158,10 @@ impl Evaluator<'_> {
             }
             Expr::AnyOp { left, compare_op: BinaryOperator::Eq, right, .. } => match value(right)? {
                 Value::Array(list) => is_among(&value(left)?, &list).into(),
+                Value::Text(text) => match Value::parse(&text, Type::TextArray)? {
+                    Value::Array(list) => is_among(&value(left)?, &list).into(),
+                    _ => Value::Null,
+                },
                 _ => return Err(unsupported("ANY without an array")),
             },
             Expr::Array(array) => Value::Array(self.values(&array.elem, scope)?),

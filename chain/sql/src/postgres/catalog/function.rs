@@ -3,15 +3,16 @@
 use sqlparser::ast::{self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 use super::super::settings::SERVER_VERSION;
-use super::super::types::{self, BOOL, Field, INT8, TEXT, WireType};
+use super::super::types::{self, BOOL, Field, INT8, TEXT, TEXT_ARRAY, WireType};
 use super::select::{Evaluator, Scope};
 use super::{qualified, tables, unsupported};
-use crate::{Error, Result, SqlState, Value};
+use crate::{Error, Result, SqlState, Type, Value};
 
 /// A `SELECT` without a table is answered here if it has one of these.
 pub(super) const ABOUT_SERVER: &[&str] = &[
     "version",
     "current_schema",
+    "current_schemas",
     "current_database",
     "current_catalog",
     "current_user",
@@ -19,9 +20,16 @@ pub(super) const ABOUT_SERVER: &[&str] = &[
     "current_setting",
     "set_config",
     "to_regtype",
+    "to_regclass",
     "pg_is_in_recovery",
     "pg_advisory_unlock_all",
 ];
+
+pub(super) const WITHOUT_PARENTHESES: &[&str] =
+    &["current_schema", "current_catalog", "current_user", "session_user"];
+
+/// The aggregates. Their argument is evaluated for each row of a group.
+pub(super) const AGGREGATES: &[&str] = &["count", "min", "bool_and", "array_agg"];
 
 /// These are about comments, defaults, privileges, options, files and locks. There are none, so the result is NULL.
 const ABOUT_NOTHING: &str = "obj_description col_description shobj_description pg_get_expr array_to_string array_length \
@@ -30,23 +38,27 @@ const ABOUT_NOTHING: &str = "obj_description col_description shobj_description p
 pub(super) fn field(name: String) -> Result<Field> {
     let ty = match name.as_str() {
         // Without rows these would never be evaluated, and their one row would be missing.
-        "count" | "min" | "max" | "sum" | "array_agg" | "string_agg" => {
+        "max" | "sum" | "string_agg" => {
             return Err(unsupported("an aggregate"));
         }
-        "pg_table_is_visible" | "pg_type_is_visible" | "pg_is_in_recovery" => BOOL,
-        "row_number" | "to_regtype" => INT8,
+        "pg_table_is_visible" | "pg_type_is_visible" | "pg_is_in_recovery" | "bool_and" => BOOL,
+        "row_number" | "to_regtype" | "count" | "unnest" | "generate_subscripts" => INT8,
+        "array_agg" => TEXT_ARRAY,
         _ => TEXT,
     };
     Ok(Field::new(name, ty))
 }
 
-/// Only the casts between OIDs and names change a value.
+/// Only the casts to integers, and between OIDs and names, change a value.
 pub(super) fn cast(value: Value, ty: &str) -> Result<Value> {
     let undefined = |state, what| Error::new(state, format!("{what} \"{value}\" does not exist"));
     Ok(match (ty.to_ascii_lowercase().trim_start_matches("pg_catalog."), &value) {
         ("regtype", Value::Int(_)) => type_name(&value),
         ("regtype", Value::Text(name)) => {
             type_oid(name).ok_or_else(|| undefined(SqlState::UNDEFINED_OBJECT, "type"))?
+        }
+        ("int" | "integer" | "int2" | "int4" | "int8" | "smallint" | "bigint" | "oid", Value::Text(text)) => {
+            Value::parse(text, Type::Int8)?
         }
         ("regproc", Value::Text(name)) => name.trim_start_matches("pg_catalog.").into(),
         ("regclass", Value::Text(name)) if name.parse::<u32>().is_err() => {
@@ -117,6 +129,10 @@ impl Evaluator<'_> {
             ("pg_encoding_to_char", [_]) => "UTF8".into(),
             ("format_type", [oid, ..]) => type_name(oid),
             ("to_regtype", [name]) => type_oid(&name.to_string()).into(),
+            ("to_regclass", [name]) => cast(name.clone(), "regclass").map_or(Value::Null, |_| name.clone()),
+            // The only arrays in the catalogue are lists of a key's columns, and a key has one.
+            ("unnest", [Value::Array(list)]) if list.len() == 1 => list[0].clone(),
+            ("generate_subscripts", [Value::Array(list), _]) if list.len() == 1 => Value::Int(0),
             ("pg_get_indexdef", [oid, ..]) => tables::index_definition(oid).into(),
             ("pg_get_constraintdef", [oid, ..]) => {
                 tables::index_definition(oid).map(|_| "PRIMARY KEY (key)").into()

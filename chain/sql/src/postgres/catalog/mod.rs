@@ -13,9 +13,9 @@ use sqlparser::tokenizer::Token;
 
 use self::select::Evaluator;
 use super::settings::Settings;
-use super::types::{Field, OID_ARRAY, TEXT, WireType};
+use super::types::{Field, OID, OID_ARRAY, TEXT, WireType};
 use crate::syntax::{Name, Reader};
-use crate::{Error, Result, Row, Value};
+use crate::{Error, Reservation, Result, Row, Value};
 
 /// A longer statement is no catalogue query.
 const MAX_BYTES: usize = 16 << 10;
@@ -31,6 +31,7 @@ const ASYNCPG_TYPES_PLAIN: &str = "SELECT t.oid, nspname AS ns, typname AS name,
 pub(super) struct CatalogQuery {
     query: Box<ast::Query>,
     parameters: Vec<&'static WireType>,
+    _memory: Reservation,
 }
 
 impl CatalogQuery {
@@ -54,23 +55,40 @@ impl CatalogQuery {
         {
             return None;
         }
-        let (mut tokens, mut count, mut is_about_server) = (Reader::new(sql).ok()?, 0, false);
+        let (mut tokens, mut parameters, mut is_about_server) = (Reader::new(sql).ok()?, Vec::new(), false);
+        let mut before = [Token::EOF, Token::EOF];
         while *tokens.peek(0) != Token::EOF {
             let token = tokens.peek(0).clone();
-            match &token {
-                Token::Placeholder(name) => count = count.max(parameter_number(name)?),
-                Token::Word(word) => {
-                    is_about_server |= function::ABOUT_SERVER.contains(&&*word.value.to_ascii_lowercase())
+            match (&before, &token) {
+                (_, Token::Placeholder(name)) => {
+                    let number = parameter_number(name)?;
+                    parameters.resize(parameters.len().max(number), TEXT);
+                    if matches!(&before, [Token::Word(column), Token::Eq] if tables::is_oid(&column.value)) {
+                        parameters[number - 1] = OID;
+                    }
+                }
+                ([_, last], Token::Word(word)) => {
+                    let name = word.value.to_ascii_lowercase();
+                    let is_keyword = function::WITHOUT_PARENTHESES.contains(&name.as_str())
+                        && !last.to_string().eq_ignore_ascii_case("as");
+                    is_about_server |= function::ABOUT_SERVER.contains(&name.as_str())
+                        && (is_keyword || *tokens.peek(1) == Token::LParen);
                 }
                 _ => {}
             }
             tokens.take_token(&token);
+            before.swap(0, 1);
+            before[1] = token;
         }
         let parenthesized = format!("({sql})");
         let mut reader = Reader::new(&parenthesized).ok()?;
         let Expr::Subquery(query) = reader.expr().ok()? else { return None };
         let is_ours = first_table(&query.body).map_or(is_about_server, |name| tables::is_catalog(&name));
-        (is_ours && *reader.peek(0) == Token::EOF).then(|| Self { query, parameters: vec![TEXT; count] })
+        (is_ours && *reader.peek(0) == Token::EOF).then(|| Self {
+            query,
+            parameters,
+            _memory: reader.into_memory(),
+        })
     }
 
     pub(super) fn parameters(&self) -> Vec<&'static WireType> {

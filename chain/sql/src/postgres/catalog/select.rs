@@ -4,19 +4,23 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 
 use sqlparser::ast::{
-    Expr, GroupByExpr, JoinConstraint, JoinOperator, LimitClause, OrderByExpr, OrderByKind, OrderBySort,
-    Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier, TableFactor,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, JoinConstraint, JoinOperator,
+    LimitClause, OrderByExpr, OrderByKind, OrderBySort, Query, Select, SelectItem, SetExpr, SetOperator,
+    SetQuantifier, TableFactor,
 };
 
 use super::super::settings::Settings;
-use super::super::types::Field;
+use super::super::types::{Field, TEXT};
 use super::expression::{compare, field};
-use super::{qualified, tables, unsupported};
+use super::{function, qualified, tables, unsupported};
+use crate::budget::{keep, step};
 use crate::syntax::Name;
 use crate::{Error, Result, Row, SqlState, Value};
 
-/// Most work of one query, in expressions, values and bytes of text. It runs without yielding.
+/// Most work of one query, in expressions, values and bytes of text.
 const MAX_STEPS: usize = 500_000;
+/// What one of those costs in the steps of a budget.
+const STEP_COST: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Relation {
@@ -54,7 +58,7 @@ impl<'a> Evaluator<'a> {
         if self.steps.get() > MAX_STEPS {
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "the catalogue query is too complex"));
         }
-        Ok(())
+        keep(steps * STEP_COST).and_then(|()| step(steps * STEP_COST))
     }
 
     pub(super) fn query(&self, query: &Query, outer: &Scope<'_>) -> Result<Relation> {
@@ -100,9 +104,11 @@ impl<'a> Evaluator<'a> {
     }
 
     fn select(&self, select: &Select, order: &[OrderByExpr], outer: &Scope<'_>) -> Result<Relation> {
-        let is_grouped = !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
-        if is_grouped || select.having.is_some() || select.distinct.is_some() || select.into.is_some() {
-            return Err(unsupported("GROUP BY, DISTINCT or INTO"));
+        let GroupByExpr::Expressions(group_keys, _) = &select.group_by else {
+            return Err(unsupported("GROUP BY ALL"));
+        };
+        if select.having.is_some() || select.distinct.is_some() || select.into.is_some() {
+            return Err(unsupported("HAVING, DISTINCT or INTO"));
         }
         let sources = self.sources(select, outer)?;
         let mut fields = Vec::new();
@@ -120,12 +126,26 @@ impl<'a> Evaluator<'a> {
             }
             self.spend(fields.len())?;
         }
-        let mut sorted = Vec::new();
+        let has_aggregate = select.projection.iter().any(|item| aggregate(item).is_some());
+        let is_grouped = has_aggregate || !group_keys.is_empty();
+        let mut groups: Vec<(Vec<Value>, Vec<Box<Scope<'_>>>)> = Vec::new();
+        if has_aggregate && group_keys.is_empty() && self.parameters.is_some() {
+            groups.push(Default::default());
+        }
         for scope in self.join(&sources, select.selection.as_ref(), outer)? {
             if self.holds(select.selection.as_ref(), &scope)? {
-                self.spend(fields.len())?;
-                sorted.push((self.project(select, &scope, outer.len())?, scope));
+                let key = group_keys.iter().map(|key| self.value(key, &scope)).collect::<Result<Vec<_>>>()?;
+                self.spend(fields.len() + if is_grouped { groups.len() } else { 0 })?;
+                match groups.iter_mut().take_while(|_| is_grouped).find(|(other, _)| *other == key) {
+                    Some((_, group)) => group.push(scope),
+                    None => groups.push((key, vec![scope])),
+                }
             }
+        }
+        let mut sorted = Vec::new();
+        for (_, group) in groups {
+            let scope = group.first().cloned().unwrap_or_else(|| outer.into());
+            sorted.push((self.project(select, &scope, &group, outer.len())?, scope));
         }
         let rows = self.sort(sorted, order, &fields)?;
         Ok(Relation { name: String::new(), fields, rows })
@@ -170,6 +190,13 @@ impl<'a> Evaluator<'a> {
             TableFactor::Derived { alias: alias @ Some(named), .. } if named.name.value == "sp" => {
                 (Relation::default(), alias)
             }
+            TableFactor::UNNEST { alias, array_exprs, .. } if array_exprs.len() == 1 => {
+                let Value::Array(list) = self.value(&array_exprs[0], outer)? else {
+                    return Err(unsupported("this unnest"));
+                };
+                let rows = list.into_iter().map(|value| vec![value]).collect();
+                (Relation { name: String::new(), fields: vec![Field::new("unnest", TEXT)], rows }, alias)
+            }
             TableFactor::Derived { subquery, alias, .. } => (self.query(subquery, outer)?, alias),
             _ => return Err(unsupported("this kind of table")),
         };
@@ -212,9 +239,19 @@ impl<'a> Evaluator<'a> {
     }
 
     /// The first `outer` relations of the scope belong to enclosing queries.
-    fn project(&self, select: &Select, scope: &Scope<'_>, outer: usize) -> Result<Row> {
+    fn project(
+        &self,
+        select: &Select,
+        scope: &Scope<'_>,
+        group: &[Box<Scope<'_>>],
+        outer: usize,
+    ) -> Result<Row> {
         let mut row = Vec::new();
         for item in &select.projection {
+            if let Some(call) = aggregate(item) {
+                row.push(self.aggregate(call, group)?);
+                continue;
+            }
             if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
                 row.push(self.value(expr, scope)?);
                 continue;
@@ -226,6 +263,43 @@ impl<'a> Evaluator<'a> {
             }
         }
         Ok(row)
+    }
+
+    fn aggregate(&self, call: &sqlparser::ast::Function, group: &[Box<Scope<'_>>]) -> Result<Value> {
+        let name = qualified(&call.name);
+        let list = match &call.args {
+            // An order within a group is understood only where it changes nothing.
+            FunctionArguments::List(list)
+                if call.filter.is_none()
+                    && call.over.is_none()
+                    && list.duplicate_treatment.is_none()
+                    && (list.clauses.is_empty() || group.len() < 2) =>
+            {
+                &list.args[..]
+            }
+            _ => &[],
+        };
+        let mut values = match list {
+            [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)] if name == "count" => {
+                return Ok(group.len().into());
+            }
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))] => {
+                group.iter().map(|scope| self.value(expr, scope)).collect::<Result<Vec<_>>>()?
+            }
+            _ => return Err(unsupported(format!("this use of {name}"))),
+        };
+        if name == "array_agg" {
+            return Ok((!values.is_empty()).then_some(Value::Array(values)).into());
+        }
+        values.retain(|value| *value != Value::Null);
+        Ok(match name.as_str() {
+            "count" => values.len().into(),
+            // False is less than true, so this is `bool_and` too.
+            _ => values
+                .into_iter()
+                .min_by(|left, right| compare(left, right).unwrap_or(Ordering::Equal))
+                .into(),
+        })
     }
 
     /// A key is the number or the name of an output column, or else an expression.
@@ -270,4 +344,13 @@ impl<'a> Evaluator<'a> {
         });
         Ok(keyed.into_iter().map(|(_, row)| row).collect())
     }
+}
+
+fn aggregate(item: &SelectItem) -> Option<&sqlparser::ast::Function> {
+    let (SelectItem::UnnamedExpr(Expr::Function(call))
+    | SelectItem::ExprWithAlias { expr: Expr::Function(call), .. }) = item
+    else {
+        return None;
+    };
+    function::AGGREGATES.contains(&qualified(&call.name).as_str()).then_some(call)
 }

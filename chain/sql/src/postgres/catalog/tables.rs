@@ -1,7 +1,7 @@
 //! The catalogue's tables.
 
 use super::super::settings::Settings;
-use super::super::types::{self, BOOL, CHAR, Field, INT8, TEXT, VECTOR, WireType};
+use super::super::types::{self, BOOL, CHAR, Field, INT8, INT8_ARRAY, OID, TEXT, VECTOR, WireType};
 use super::select::Relation;
 use crate::{Column, Table, Value};
 
@@ -15,7 +15,7 @@ const INDEX_OFFSET: u32 = 100;
 
 /// The tables of things that do not exist here.
 const EMPTY: &str = "pg_am pg_attrdef pg_auth_members pg_available_extensions pg_collation pg_description pg_enum \
-    pg_inherits pg_language pg_matviews pg_policy pg_proc pg_publication pg_publication_namespace pg_publication_rel \
+    pg_depend pg_inherits pg_opclass pg_language pg_matviews pg_policy pg_proc pg_publication pg_publication_namespace pg_publication_rel \
     pg_range pg_rewrite pg_roles pg_sequence pg_statistic_ext pg_tablespace pg_trigger pg_views information_schema.views";
 
 type Record = Vec<(&'static str, Value)>;
@@ -28,6 +28,12 @@ const NULL: Value = Value::Null;
 
 fn int(number: impl Into<i64>) -> Value {
     Value::Int(number.into())
+}
+
+/// Whether a column of this name holds an OID.
+pub(super) fn is_oid(name: &str) -> bool {
+    ["oid", "typelem", "typarray", "typbasetype"].contains(&name)
+        || ["relid", "typid", "namespace"].iter().any(|end| name.ends_with(end))
 }
 
 pub(super) fn is_catalog(name: &str) -> bool {
@@ -66,6 +72,7 @@ pub(super) fn named(name: &str, settings: &Settings) -> Option<Relation> {
                 record! {
                     indrelid: int(oid), indexrelid: int(oid + INDEX_OFFSET), indisprimary: true, indisunique: true,
                     indisclustered: false, indisvalid: true, indisreplident: false,
+                    indkey: Value::Array(vec![int(1)]), indnkeyatts: int(1), indnullsnotdistinct: false,
                 }
             })
             .collect(),
@@ -74,10 +81,11 @@ pub(super) fn named(name: &str, settings: &Settings) -> Option<Relation> {
                 record! {
                     oid: int(oid + INDEX_OFFSET), conname: key_name(table), contype: "p", conrelid: int(oid),
                     conindid: int(oid + INDEX_OFFSET), confrelid: int(0), conparentid: int(0), condeferrable: false,
-                    condeferred: false,
+                    condeferred: false, contypid: int(0),
                 }
             })
             .collect(),
+        "pg_settings" => settings.all().map(|(name, setting)| record! { name: name, setting: setting }).collect(),
         "pg_tables" => {
             tables().map(|(_, table)| record! { schemaname: "public", tablename: table.name(), tableowner: user }).collect()
         }
@@ -139,12 +147,21 @@ fn columns(record: impl Fn(u32, Table, usize, &Column) -> Record) -> Vec<Record>
 
 fn pg_type(wire: &WireType) -> Record {
     let array = types::ALL.iter().find(|array| array.element == Some(wire));
+    // PostgreSQL names these functions without a rule.
+    let binary = |way: &str| match wire.name {
+        _ if wire.element.is_some() => format!("array_{way}"),
+        "json" | "jsonb" | "date" | "timestamp" | "timestamptz" | "bit" | "numeric" | "uuid" | "vector" => {
+            format!("{}_{way}", wire.name)
+        }
+        name => format!("{name}{way}"),
+    };
     record! {
         oid: int(wire.oid), typname: wire.name, typnamespace: int(if wire == VECTOR { PUBLIC } else { PG_CATALOG }),
         typlen: int(wire.size), typtype: "b", typdelim: ",", typelem: int(wire.element.map_or(0, |element| element.oid)),
         typarray: int(array.map_or(0, |array| array.oid)), typrelid: int(0), typbasetype: int(0), typtypmod: int(-1),
         typinput: if wire.element.is_some() { "array_in".into() } else { format!("{}_in", wire.name) },
-        typnotnull: false, typcollation: int(0),
+        typnotnull: false, typcollation: int(0), typdefault: NULL,
+        typreceive: binary("recv"), typsend: binary("send"),
     }
 }
 
@@ -161,7 +178,8 @@ fn pg_class(oid: u32, name: String, kind: &str, has_index: bool) -> Record {
 fn relation(records: Vec<Record>) -> Relation {
     let field = |(name, value): &(&str, Value)| match value {
         Value::Bool(_) => Field::new(*name, BOOL),
-        Value::Int(_) => Field::new(*name, INT8),
+        Value::Int(_) => Field::new(*name, if is_oid(name) { OID } else { INT8 }),
+        Value::Array(_) => Field::new(*name, INT8_ARRAY),
         _ if ["typtype", "typdelim"].contains(name) => Field::new(*name, CHAR),
         _ => Field::new(*name, TEXT),
     };

@@ -12,10 +12,14 @@ use self::read::Decoder;
 use super::connection::Connection;
 use super::socket::{Failure, MAX_MESSAGE, Outcome, violation};
 use super::types::{Encoding, Field, column_count};
+use crate::budget::{hold, step};
 use crate::{CopyIn, Error, Prepared, SqlState, Table, Type, Value};
 
 /// The start of the binary format: its signature, no flags and no header extension.
 const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
+
+/// The memory of the rows that wait for their commit.
+const BATCH_BYTES: usize = 2 << 20;
 
 pub(super) struct CopyStatement {
     direction: Direction,
@@ -71,7 +75,7 @@ impl Connection {
 
     async fn copy_out(&mut self, query: &Prepared, format: &Format) -> Outcome<u64> {
         let fields = Field::of_each(query.columns().unwrap_or_default());
-        let mut rows = self.session.execute(query, &[]).await?;
+        let mut rows = self.session.start(query, &[]).await?;
         let code = format.encoding() as i16;
         self.socket.send(&CopyOutResponse::new(
             code as i8,
@@ -87,8 +91,8 @@ impl Connection {
         }
         while let Some(page) = self.session.fetch(&mut rows).await? {
             for row in &page {
-                format.write_row(&fields, row, &mut data)?;
-                self.socket.send(&CopyData::new(data.split().freeze()))?;
+                let ((), _held) = self.encoded(row, || format.write_row(&fields, row, &mut data))?;
+                self.socket.send(&CopyData::new(std::mem::take(&mut data).freeze()))?;
                 self.socket.flush_if_full().await?;
                 has_bytes |= value.and_then(|column| row.get(column)).is_some_and(stands_for_bytes);
                 count += 1;
@@ -116,7 +120,7 @@ impl Connection {
             vec![code; fields.len()],
         ))?;
         self.socket.flush().await?;
-        let mut decoder = Decoder::new(format.clone(), fields);
+        let (mut decoder, mut memory) = (Decoder::new(format.clone(), fields), self.session.reservation());
         loop {
             match self.socket.read(MAX_MESSAGE).await?.1? {
                 Frontend::CopyData(message) => decoder.push(&message.data),
@@ -129,10 +133,20 @@ impl Connection {
                 Frontend::Flush(_) | Frontend::Sync(_) => continue,
                 _ => return Err(Failure::Fatal(violation("unexpected message during COPY from stdin"))),
             }
-            while let Some(rows) = decoder.page()? {
+            memory.resize(BATCH_BYTES + 3 * decoder.largest())?;
+            let mut page = || {
+                step(decoder.buffered())
+                    .and_then(|()| hold(4 * decoder.buffered()))
+                    .and_then(|_held| decoder.page())
+            };
+            while let Some(rows) = self.session.budget().compute(&mut page)? {
                 self.session.copy_rows(copy, rows).await?;
             }
             if decoder.has_ended() {
+                if decoder.had_mark() {
+                    self.session
+                        .inform("the byte order mark at the start of the data was left out".to_owned());
+                }
                 return Ok(());
             }
         }

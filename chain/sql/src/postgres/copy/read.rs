@@ -25,6 +25,12 @@ pub(super) struct Decoder {
     awaits_header: bool,
     saw_end_marker: bool,
     has_ended: bool,
+    /// Whether lines end with a carriage return alone, once the first has ended.
+    ends_with_return: Option<bool>,
+    /// Whether the data began with a byte order mark, once that is known.
+    had_mark: Option<bool>,
+    /// The most data that it has held, since its buffer does not shrink.
+    largest: usize,
 }
 
 fn malformed(message: impl Into<String>) -> Error {
@@ -43,11 +49,27 @@ impl Decoder {
             line: 0,
             saw_end_marker: false,
             has_ended: false,
+            ends_with_return: None,
+            had_mark: None,
+            largest: 0,
         }
     }
 
     pub(super) fn push(&mut self, bytes: &[u8]) {
         self.data.extend_from_slice(bytes);
+        self.largest = self.largest.max(self.data.len());
+    }
+
+    pub(super) fn buffered(&self) -> usize {
+        self.data.len()
+    }
+
+    pub(super) const fn largest(&self) -> usize {
+        self.largest
+    }
+
+    pub(super) fn had_mark(&self) -> bool {
+        self.had_mark == Some(true)
     }
 
     /// Notes that no more data will come.
@@ -83,7 +105,9 @@ impl Decoder {
         };
         let Some(cells) = cells else { return self.check_rest().map(|()| None) };
         if let Some(field) = self.fields.get(cells.len()) {
-            return Err(malformed(format!("missing data for column \"{}\"", field.name)));
+            let hint =
+                "Each line needs every column: remove titles and empty lines, and name the file's DELIMITER.";
+            return Err(malformed(format!("missing data for column \"{}\"", field.name)).with_hint(hint));
         }
         if cells.len() > self.fields.len() {
             return Err(malformed("extra data after last expected column"));
@@ -98,6 +122,9 @@ impl Decoder {
     /// Checks the data that is not a whole row yet.
     fn check_rest(&self) -> Result<()> {
         match self.data.len() {
+            0 if self.has_ended && self.awaits_header && self.format.style == Style::Binary => {
+                Err(malformed("COPY file signature not recognized"))
+            }
             0 => Ok(()),
             _ if self.saw_end_marker => Err(malformed("data after the end-of-copy marker")),
             _ if self.has_ended && self.is_quoted => Err(malformed("unterminated CSV quoted field")),
@@ -139,13 +166,24 @@ impl Decoder {
     }
 
     fn line_cells(&mut self) -> Result<Option<Cells>> {
-        let Some(line) = self.take_line() else { return Ok(None) };
+        if self.had_mark.is_none() {
+            const MARK: &[u8] = "\u{feff}".as_bytes();
+            match self.data[..] {
+                [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+                    let error = Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, "the data is in UTF-16");
+                    return Err(error.with_hint("Save the file as UTF-8."));
+                }
+                [] | [0x80..=0xff] | [0xef, 0xbb] if !self.has_ended => return Ok(None),
+                _ => self.had_mark = Some(self.data.starts_with(MARK)),
+            }
+            self.data.advance(if self.had_mark() { MARK.len() } else { 0 });
+        }
+        let Some(line) = self.take_line()? else { return Ok(None) };
         if std::mem::take(&mut self.awaits_header) {
             self.line += 1;
             return self.line_cells();
         }
-        let line = line.strip_suffix(b"\n").unwrap_or(&line);
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = &line[..];
         if line == b"\\." {
             self.saw_end_marker = true;
             return Ok(None);
@@ -167,13 +205,28 @@ impl Decoder {
         Ok(Some(cells))
     }
 
-    fn take_line(&mut self) -> Option<BytesMut> {
+    /// A line without its end. The first line decides whether a carriage return alone ends one.
+    fn take_line(&mut self) -> Result<Option<BytesMut>> {
         let is_csv = self.format.style == Style::Csv;
         while let Some(&byte) = self.data.get(self.scanned) {
+            let next = self.data.get(self.scanned + 1).copied();
+            if byte == b'\r' && next.is_none() && !self.has_ended {
+                return Ok(None);
+            }
             self.scanned += 1;
             match byte {
-                b'\n' if !self.is_quoted => {
-                    return Some(self.data.split_to(std::mem::take(&mut self.scanned)));
+                b'\n' | b'\r' if !self.is_quoted => {
+                    let is_pair = byte == b'\r' && next == Some(b'\n');
+                    let is_return = byte == b'\r' && !is_pair;
+                    if *self.ends_with_return.get_or_insert(is_return) != is_return {
+                        let error = malformed("the line ends otherwise than the first");
+                        return Err(error.with_hint(
+                            "In CSV, quote a value with a line break. In text, write \\r or \\n.",
+                        ));
+                    }
+                    let line = self.data.split_to(std::mem::take(&mut self.scanned) - 1);
+                    self.data.advance(1 + usize::from(is_pair));
+                    return Ok(Some(line));
                 }
                 b'\\' if !is_csv => self.scanned += 1,
                 _ if is_csv && byte == self.format.quote => self.is_quoted = !self.is_quoted,
@@ -181,7 +234,7 @@ impl Decoder {
             }
         }
         // The last line needs no line break.
-        (self.has_ended && !self.is_quoted && !self.data.is_empty()).then(|| self.data.split())
+        Ok((self.has_ended && !self.is_quoted && !self.data.is_empty()).then(|| self.data.split()))
     }
 
     /// Takes the bytes before the next delimiter, and replaces the escapes.

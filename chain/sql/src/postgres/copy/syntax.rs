@@ -7,6 +7,8 @@ use super::{CopyStatement, Direction, Format, Style};
 use crate::syntax::Reader;
 use crate::{Error, Prepared, Result, Session, SqlState, Table};
 
+const OPTIONS: &str = "The options are FORMAT text, csv or binary; HEADER, DELIMITER and NULL for text and csv; and QUOTE for csv.";
+
 impl CopyStatement {
     pub(in crate::postgres) fn parse(session: &Session, sql: &str) -> Result<Self> {
         let reader = &mut Reader::new(sql)?;
@@ -43,7 +45,7 @@ fn query(session: &Session, sql: &str, reader: &mut Reader<'_>) -> Result<Prepar
         reader.take_token(&token);
     }
     let text = &sql[start..offset(sql, end)];
-    let query = session.prepare(text, &[]).map_err(|error| error.shifted(sql[..start].chars().count()))?;
+    let query = session.read(text, &[]).map_err(|error| error.shifted(sql[..start].chars().count()))?;
     if query.columns().is_none() || !query.parameters().is_empty() {
         return Err(Error::unsupported(
             "this COPY",
@@ -87,7 +89,7 @@ fn table(session: &Session, reader: &mut Reader<'_>) -> Result<Direction> {
         columns.retain(|name| name != "height" || !table.is_writable());
     }
     let quoted: Vec<_> = columns.iter().map(|name| format!("\"{}\"", name.replace('"', "\"\""))).collect();
-    let query = session.prepare(&format!("SELECT {} FROM {}", quoted.join(", "), table.name()), &[]);
+    let query = session.read(&format!("SELECT {} FROM {}", quoted.join(", "), table.name()), &[]);
     query.map(Direction::Out).map_err(|error| Error { position: None, ..error })
 }
 
@@ -96,14 +98,14 @@ fn options(reader: &mut Reader<'_>) -> Result<Vec<(String, String)>> {
     reader.take("with");
     if *reader.peek(0) == Token::LParen {
         return reader.tuple(|reader| {
-            let name = reader.name()?.text;
+            let name = option_name(reader)?;
             let implied = matches!(reader.peek(0), Token::Comma | Token::RParen).then(|| "true".to_owned());
             Ok((name, implied.map_or_else(|| word(reader), Ok)?))
         });
     }
     let mut options = Vec::new();
     while *reader.peek(0) != Token::EOF {
-        let name = reader.name()?.text;
+        let name = option_name(reader)?;
         options.push(match name.as_str() {
             "csv" | "binary" => ("format".into(), name),
             "header" => (name, "true".into()),
@@ -114,6 +116,14 @@ fn options(reader: &mut Reader<'_>) -> Result<Vec<(String, String)>> {
         });
     }
     Ok(options)
+}
+
+fn option_name(reader: &mut Reader<'_>) -> Result<String> {
+    let name = reader.name()?.text;
+    if name.starts_with("force") || name == "where" {
+        return Err(Error::unsupported(format!("the COPY option {name}"), OPTIONS));
+    }
+    Ok(name)
 }
 
 fn format(mut options: Vec<(String, String)>) -> Result<Format> {
@@ -131,9 +141,7 @@ fn format(mut options: Vec<(String, String)>) -> Result<Format> {
             ("delimiter", _, Style::Text | Style::Csv) => format.delimiter = character(&name, &value)?,
             ("quote", _, Style::Csv) => format.quote = character(&name, &value)?,
             _ => {
-                let hint = "The options are FORMAT text, csv or binary; HEADER, DELIMITER and NULL for text and csv; and \
-                    QUOTE for csv.";
-                return Err(Error::unsupported(format!("the COPY option {name} '{value}'"), hint));
+                return Err(Error::unsupported(format!("the COPY option {name} '{value}'"), OPTIONS));
             }
         }
     }

@@ -28,7 +28,15 @@ async fn catalogue_queries_are_evaluated_or_refused() {
             "SELECT 1 FROM pg_constraint c JOIN pg_attribute a ON a.attnum = c.conkey[1] WHERE c.contype = 'n'",
             "T C(SELECT 0)",
         ),
-        ("SELECT count(*) FROM pg_policy", "E(0A000)"),
+        ("SELECT count(*) FROM pg_policy", "T D(0) C(SELECT 1)"),
+        (
+            "SELECT relkind, count(*), min(relname) FROM pg_class GROUP BY relkind ORDER BY 1",
+            "T D(i|2|kv_pkey) D(r|4|blocks) C(SELECT 2)",
+        ),
+        ("SELECT sum(1) FROM pg_policy", "E(0A000)"),
+        ("SELECT 10 > '9' AS version, 1 + 1 AS current_user", "T D(t|2) C(SELECT 1)"),
+        ("SELECT 10 > '9', '10'::int > '9'::int, current_user", "T D(t|t|anyone) C(SELECT 1)"),
+        ("SELECT typreceive FROM pg_type WHERE oid = 20", "T D(int8recv) C(SELECT 1)"),
         ("SELECT reltuples FROM pg_class", "E(0A000)"),
         ("SELECT 1 FROM pg_type a, pg_type b, pg_type c, pg_type d, pg_type e", "E(54001)"),
         (&format!("SELECT 1 FROM pg_type WHERE true{}", " AND true".repeat(1_500)), "E(54001)"),
@@ -49,6 +57,12 @@ async fn settings_change_only_where_that_has_an_effect() {
         ("SET statement_timeout = 'soon'", "E(22023)"),
         ("SET application_name = app; RESET ALL; SHOW application_name", "C(SET) C(RESET) T D() C(SHOW)"),
         ("SET TIME ZONE 'Asia/Tokyo'; SHOW timezone", "N C(SET) T D(UTC) C(SHOW)"),
+        (
+            "SET lock_timeout = '1s'; SET enable_seqscan = off; SET work_mem = '1GB'",
+            "N C(SET) N C(SET) N C(SET)",
+        ),
+        ("SHOW transaction_read_only", "T D(off) C(SHOW)"),
+        ("BEGIN READ ONLY; SHOW transaction_read_only; END", "C(BEGIN) T D(on) C(SHOW) C(COMMIT)"),
         ("SET hnsw.ef_search = 100", "N C(SET)"),
         ("SET standard_conforming_strings = off", "E(0A000)"),
         ("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SERIALIZABLE", "E(0A000)"),
@@ -56,4 +70,19 @@ async fn settings_change_only_where_that_has_an_effect() {
     ] {
         assert_eq!(client.query(sql).await, format!("{expected} Z(I)"), "{sql}");
     }
+}
+
+#[tokio::test]
+async fn an_oid_parameter_and_column_have_that_type() {
+    let server = Running::new(Options::default()).await;
+    let prepare = parse("", "SELECT t.typelem FROM pg_catalog.pg_type t WHERE t.oid = $1");
+    let messages = [
+        prepare,
+        message(b'D', &[b"S\0"]),
+        bind("", "", 1, &[&1_016_u32.to_be_bytes()]),
+        execute("", 0),
+        sync(),
+    ];
+    let expected = r"1 t(\x00\x01\x00\x00\x00\x1a) T 2 D(\x00\x00\x00\x14) C(SELECT 1) Z(I)";
+    assert_eq!(server.client().await.exchange(&messages).await, expected);
 }

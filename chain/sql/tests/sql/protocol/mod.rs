@@ -2,7 +2,9 @@
 
 mod catalog;
 mod connections;
+mod copy;
 mod queries;
+mod transactions;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -39,7 +39,7 @@ async fn a_portal_waits_while_other_statements_run_and_ends_with_its_transaction
     let open = [parse("", "SELECT key FROM kv"), bind("rows", "", 0, &[]), execute("rows", 2), sync()];
     assert_eq!(client.exchange(&open).await, "1 2 D(a) D(b) s Z(T)");
     assert_eq!(client.query("SELECT 1").await, "T D(1) C(SELECT 1) Z(T)");
-    assert_eq!(client.exchange(&[execute("rows", 2), sync()]).await, "D(c) C(SELECT 3) Z(T)");
+    assert_eq!(client.exchange(&[execute("rows", 2), sync()]).await, "D(c) C(SELECT 1) Z(T)");
     client.query("COMMIT").await;
     assert_eq!(client.exchange(&[execute("rows", 2), sync()]).await, "E(34000) Z(I)");
 }

@@ -29,6 +29,39 @@ async fn expressions_have_postgresqls_values() {
     Client::new().check(script).await;
 }
 
+#[tokio::test]
+async fn numbers_keep_their_digits_or_are_refused() {
+    let script = "
+        SELECT 'id:' || 12345678901234567890, 'id:' || 12345678901234567891 => id:12345678901234567890|id:12345678901234567891
+        SELECT 19.90::text, (-1.50e1)::text, 1e3::text, 15e-3::text, 0.1::real::text, (-0.1::real)::text => 19.90|-15.0|1000|0.015|0.1|-0.1
+        SELECT (0.1::real + 0.2::real)::text, 0.1::real = '0.1', coalesce(0.1::real, 0)::text => 0.3|t|0.1
+        SELECT 2.5::int, (-2.5)::int, (1.25 * 2)::int, 2.5::float8::int, 9007199254740993.0::bigint => 3|-3|3|2|9007199254740993
+        SELECT 12345678901234567890 = 12345678901234567891 => 22003
+        SELECT 12345678901234567891::float8 > 1, 0.5::float8 > 0.123456789012345678901, -9223372036854775808 => t|t|-9223372036854775808
+        SELECT ARRAY[0.123456789012345678901, 1]::vector, ARRAY[0.5]::float8[], 1.5 = ANY(ARRAY[1.5]) => [0.12345679,1]|{0.5}|t
+        SELECT (1.50 * 2)::text => 0A000
+        SELECT (1.50::float8 * 2)::text, (1.50 * 2)::float8::text => 3|3
+        SELECT 1e40::real => 22003
+        SELECT 0o17 => 42601";
+    Client::new().check(script).await;
+}
+
+#[tokio::test]
+async fn words_and_operators_are_read_as_postgresql_reads_them() {
+    let script = r"
+        INSERT INTO kv VALUES ('a', '1'), ('b', '2') => INSERT 0 2
+        SELECT 'ΟΔΟΣΑ' ILIKE 'ΟΔΟΣ%', 'İ' ILIKE '_' => t|t
+        SELECT 'a,b' = ANY('{a\,b}'), 'NULL' = ANY('{\NULL}'), 'a ' = ANY('{ a\  }') => t|t|t
+        SELECT value ISNULL, NULL isnull, value NOTNULL, 1 AS isnull FROM kv LIMIT 1 => f|t|t|1
+        SELECT key FROM kv ORDER BY (1) DESC => b a
+        SELECT -value::int AS value FROM kv ORDER BY (value) => -2 -1
+        SELECT key FROM kv ORDER BY 'key' => 42601
+        SELECT '12-11-10'::timestamptz => 22007
+        SELECT length('a')>-1, 1<>-1, 1>=-1, 1<=+1, 1=-1, 1<-1, 2*-1 => t|t|t|t|f|f|-2
+        SELECT '[1]'::vector <+> '[2]' => 0A000";
+    Client::new().check(script).await;
+}
+
 #[test]
 fn parameters_get_their_types_from_their_use() {
     use Type::{Bytea, Float8, Int2, Int8, Text, TextArray, Timestamptz, Vector};

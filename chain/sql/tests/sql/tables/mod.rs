@@ -1,5 +1,6 @@
 //! Statements on the four tables, and transactions.
 
+mod budget;
 mod copy;
 mod expressions;
 mod mistakes;

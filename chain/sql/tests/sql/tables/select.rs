@@ -115,3 +115,38 @@ async fn explain_shows_what_is_pushed_down() {
         SELECT count(*) FROM kv => 3";
     with_history().await.check(script).await;
 }
+
+#[tokio::test]
+async fn a_filter_sees_only_the_keys_that_were_asked_for() {
+    let script = "
+        INSERT INTO kv VALUES ('acct:1', '5'), ('a', 'text'), ('m', 'text') => INSERT 0 3
+        SELECT key FROM kv WHERE value::int > 0 AND key > 'a' AND key < 'm' => acct:1
+        BEGIN => BEGIN
+        INSERT INTO kv VALUES ('log', 'text') => INSERT 0 1
+        SELECT key FROM kv WHERE value::int > 0 AND key LIKE 'acct:%' => acct:1
+        DELETE FROM kv WHERE value::int > 0 AND key > 'a' AND key < 'log' => DELETE 1";
+    Client::new().check(script).await;
+}
+
+#[tokio::test]
+async fn a_subquery_stands_in_for_a_table() {
+    let script = r"
+        INSERT INTO kv VALUES ('a', '3'), ('b', '2'), ('c', '\xff'::bytea) => INSERT 0 3
+        SELECT count(*) FROM (SELECT key FROM kv LIMIT 2) AS x => 2
+        SELECT x.k, n + 1 FROM (SELECT key AS k, value::int AS n FROM kv WHERE key < 'c') x ORDER BY n => b|3 a|4
+        SELECT * FROM (SELECT * FROM (SELECT key FROM kv ORDER BY key DESC) a) b WHERE key <> 'b' => c a
+        SELECT value::bytea, n::text FROM (SELECT value, 1.50 AS n FROM kv) x OFFSET 2 => \xff|1.50
+        SELECT key FROM (SELECT key, key FROM kv) x => 42702
+        SELECT value FROM (SELECT key FROM kv) x => 42703
+        SELECT * FROM (SELECT key FROM kv) x FOR UPDATE => 0A000
+        SELECT * FROM (SELECT key FROM kv) x JOIN kv USING (key) => 0A000";
+    Client::new().check(script).await;
+}
+
+#[tokio::test]
+async fn similar_blocks_come_with_a_notice_about_vectors() {
+    let mut client = Client::new();
+    client.run("CHAIN SIMILAR [1, 0, 0]", &[]).await.unwrap();
+    let [notice] = &client.session.take_notices()[..] else { panic!("not one notice") };
+    assert!(notice.message.contains("SET delta") && notice.message.contains("<=>"));
+}

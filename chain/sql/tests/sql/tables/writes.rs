@@ -107,3 +107,29 @@ async fn returning_is_limited_and_then_writes_nothing() {
     assert_eq!(client.ask("DELETE FROM kv RETURNING $1", &["x".repeat(1 << 20).into()]).await, "54000");
     assert_eq!(client.ask("SELECT count(*) FROM kv", &[]).await, "100");
 }
+
+#[tokio::test]
+async fn no_update_replaces_bytes_by_their_hex_digits() {
+    let script = r"
+        INSERT INTO kv VALUES ('a', '\xff00'::bytea), ('b', 'text') => INSERT 0 2
+        UPDATE kv SET value = coalesce(value, '') => 22021
+        UPDATE kv SET value = value || '' => 22021
+        INSERT INTO kv VALUES ('a', '') ON CONFLICT (key) DO UPDATE SET value = lower(kv.value) => 22021
+        UPDATE kv SET value = coalesce(value::bytea, '') => UPDATE 2
+        UPDATE kv SET value = value || '!' WHERE key = 'b' => UPDATE 1
+        SELECT value::bytea FROM kv => \xff00 \x7465787421";
+    Client::new().check(script).await;
+}
+
+#[tokio::test]
+async fn many_rows_are_deleted_in_steps() {
+    let mut client = Client::new();
+    client.copy(Table::Kv, numbered(1_003)).await.unwrap();
+    let script = "
+        TRUNCATE kv => 0A000
+        DELETE FROM kv LIMIT -1 => 2201W
+        DELETE FROM kv WHERE value::int > 0 LIMIT 1000 => DELETE 1000
+        DELETE FROM kv LIMIT 2 RETURNING key => k0000 k1001
+        DELETE FROM kv LIMIT 1000 => DELETE 1";
+    client.check(script).await;
+}

@@ -1,0 +1,35 @@
+//! SQL has threads of its own, so that nothing that a client sends or asks for is read, computed or encoded on those
+//! that Raft needs.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::sync::OnceLock;
+
+use tokio::runtime::{Builder, Handle, Runtime};
+
+/// The runtime for SQL. It starts with its first use, and lasts as long as the process.
+pub(super) fn runtime() -> io::Result<&'static Handle> {
+    static RUNTIME: OnceLock<Runtime> = OnceLock::new();
+    if let Some(runtime) = RUNTIME.get() {
+        return Ok(runtime.handle());
+    }
+    let threads = std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
+    let built =
+        Builder::new_multi_thread().worker_threads(threads).thread_name("sql").enable_all().build()?;
+    // Another caller may have been first.
+    if let Err(spare) = RUNTIME.set(built) {
+        spare.shutdown_background();
+    }
+    runtime()
+}
+
+/// Polls a call into the node so that the tasks that it starts, such as a connection to a peer, belong to the node.
+pub(super) async fn as_part_of<T>(node: &Handle, call: impl Future<Output = T>) -> T {
+    let mut call = pin!(call);
+    poll_fn(|context| {
+        let _entered = node.enter();
+        call.as_mut().poll(context)
+    })
+    .await
+}

@@ -1,0 +1,176 @@
+//! Counts memory at three levels: a statement, its session, and all sessions together.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::error::{Error, Result, SqlState};
+
+/// What each session may hold outside the total, so that small statements run while others have taken all of it.
+const FREE_BYTES: usize = 256 << 10;
+
+/// The memory that some sessions may hold together. Clones share it.
+///
+/// One session may take half of it, and one statement three eighths. Beyond those a statement fails with SQLSTATE
+/// 54000, and beyond the total with 53200.
+#[derive(Debug, Clone)]
+pub struct MemoryBudget(Arc<Pool>);
+
+impl MemoryBudget {
+    /// A budget of this many bytes, none of which is in use.
+    #[must_use]
+    pub fn new(bytes: usize) -> Self {
+        Self(Arc::new(Pool { level: Level::All, limit: bytes, used: Mutex::new(0), parent: None }))
+    }
+
+    /// Its size in bytes.
+    #[must_use]
+    pub fn total(&self) -> usize {
+        self.0.limit
+    }
+
+    /// The bytes that are in use, without the first 256 KiB of each session.
+    #[must_use]
+    pub fn used(&self) -> usize {
+        *self.0.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// An empty reservation of a new session.
+    pub(crate) fn session(&self) -> Reservation {
+        Reservation { pool: Some(self.0.part(Level::Session, self.total() / 2)), bytes: 0 }
+    }
+}
+
+/// 256 MiB.
+impl Default for MemoryBudget {
+    fn default() -> Self {
+        Self::new(256 << 20)
+    }
+}
+
+/// Budgets of the same size are equal.
+impl PartialEq for MemoryBudget {
+    fn eq(&self, other: &Self) -> bool {
+        self.total() == other.total()
+    }
+}
+
+impl Eq for MemoryBudget {}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Level {
+    Statement,
+    Session,
+    All,
+}
+
+#[derive(Debug)]
+struct Pool {
+    level: Level,
+    limit: usize,
+    used: Mutex<usize>,
+    parent: Option<Arc<Self>>,
+}
+
+impl Pool {
+    fn part(self: &Arc<Self>, level: Level, limit: usize) -> Arc<Self> {
+        Arc::new(Self { level, limit, used: Mutex::new(0), parent: Some(Arc::clone(self)) })
+    }
+
+    /// Replaces one share of what is used by another. A smaller one always fits.
+    fn exchange(&self, old: usize, new: usize) -> Result<()> {
+        if old == new {
+            return Ok(());
+        }
+        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = (*used - old).saturating_add(new);
+        if next > self.limit {
+            return Err(self.exhausted());
+        }
+        if let Some(parent) = &self.parent {
+            let free = if self.level == Level::Session { FREE_BYTES } else { 0 };
+            parent.exchange(used.saturating_sub(free), next.saturating_sub(free))?;
+        }
+        *used = next;
+        Ok(())
+    }
+
+    fn exhausted(&self) -> Error {
+        let (state, subject, hint) = match self.level {
+            Level::Statement => (
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                "the statement needs",
+                "Add a LIMIT, select fewer columns, or split the statement.",
+            ),
+            Level::Session => (
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                "the connection needs",
+                "Close the cursors, portals and prepared statements that are no longer needed.",
+            ),
+            Level::All => (SqlState::OUT_OF_MEMORY, "all connections together need", "Try again later."),
+        };
+        Error::new(state, format!("{subject} more than {} MiB of memory", self.limit >> 20))
+            .with_hint(format!("{hint} On a node, the setting sql_memory_mib raises the limit."))
+    }
+}
+
+/// Bytes that count against a session's [`MemoryBudget`] until this is dropped. The default one counts against none.
+#[derive(Debug, Default)]
+pub struct Reservation {
+    pool: Option<Arc<Pool>>,
+    pub(super) bytes: usize,
+}
+
+impl Reservation {
+    /// Changes its size.
+    ///
+    /// # Errors
+    /// There is no room. It keeps its size then.
+    pub fn resize(&mut self, bytes: usize) -> Result<()> {
+        if let Some(pool) = &self.pool {
+            pool.exchange(self.bytes, bytes)?;
+        }
+        self.bytes = bytes;
+        Ok(())
+    }
+
+    /// Adds to its size.
+    ///
+    /// # Errors
+    /// As for [`resize`](Self::resize).
+    pub fn grow(&mut self, bytes: usize) -> Result<()> {
+        self.resize(self.bytes.saturating_add(bytes))
+    }
+
+    /// Gives back this many bytes, or all that it has.
+    pub fn shrink(&mut self, bytes: usize) {
+        let _ = self.resize(self.bytes.saturating_sub(bytes));
+    }
+
+    /// Gives everything back.
+    pub(crate) fn clear(&mut self) {
+        self.shrink(self.bytes);
+    }
+
+    /// An empty reservation against the same limits.
+    pub(crate) fn another(&self) -> Self {
+        Self { pool: self.pool.clone(), bytes: 0 }
+    }
+
+    /// Given a session's reservation, an empty one of a new statement.
+    pub(super) fn statement(&self) -> Self {
+        Self {
+            pool: self.pool.as_ref().map(|pool| pool.part(Level::Statement, pool.limit / 4 * 3)),
+            bytes: 0,
+        }
+    }
+
+    /// Given a statement's reservation, an empty one of its session.
+    pub(super) fn session(&self) -> Self {
+        Self { pool: self.pool.as_ref().and_then(|pool| pool.parent.clone()), bytes: 0 }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}

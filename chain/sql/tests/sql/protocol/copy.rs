@@ -1,0 +1,30 @@
+//! `COPY FROM` on files as people and their programs save them.
+
+use super::*;
+
+#[tokio::test]
+async fn a_file_is_loaded_as_it_was_meant_or_refused() {
+    let server = Running::new(Options::default()).await;
+    let mut client = server.client().await;
+    let loaded = "C(COPY 2) Z(I)";
+    for (options, data, expected) in [
+        ("CSV HEADER", &b"key,value\ra,1\rb,2\r"[..], loaded),
+        ("CSV HEADER", b"key,value\r\na,1\r\nb,2", loaded),
+        ("", b"a\t1\rb\t2", loaded),
+        ("CSV", b"\xef\xbb\xbf\"a\",1\nb,2\n", "N C(COPY 2) Z(I)"),
+        ("CSV HEADER", b"key,value\na,1\rb,2\n", "E(22P04) Z(I)"),
+        ("CSV HEADER", b"key,value\ra,1\nb,2\r", "E(22P04) Z(I)"),
+        ("CSV HEADER", b"\xff\xfek\0,\0v\0", "E(22021) Z(I)"),
+        ("BINARY", b"", "E(22P04) Z(I)"),
+    ] {
+        assert_eq!(client.query(&format!("COPY kv FROM STDIN {options}")).await, "G");
+        let messages: Vec<_> =
+            data.chunks(1).map(|byte| message(b'd', &[byte])).chain([message(b'c', &[])]).collect();
+        assert_eq!(client.exchange(&messages).await, expected, "{}", data.escape_ascii());
+        let rows = if expected.ends_with(loaded) { "D(a|1) D(b|2) C(DELETE 2)" } else { "C(DELETE 0)" };
+        assert_eq!(client.query("DELETE FROM kv RETURNING key, value").await, format!("T {rows} Z(I)"));
+    }
+    for options in ["CSV FORCE QUOTE *", "(FORMAT csv, FORCE_QUOTE *)"] {
+        assert_eq!(client.query(&format!("COPY kv TO STDOUT {options}")).await, "E(0A000) Z(I)");
+    }
+}

@@ -1,0 +1,108 @@
+"""While a read token sends the worst statements, three nodes stay under 1 GiB, keep their leader and commit writes."""
+
+import http.client
+import json
+import re
+import ssl
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import psycopg
+from conftest import TIMEOUT_S, Cluster
+
+SECONDS = 30
+LIMIT_MIB = 1024
+NESTED = "ARRAY[" * 21 + "'\"'" + "]::text" * 21
+SORTED = "SELECT value || value || value || value FROM kv ORDER BY value, key DESC"
+WORST = [
+    f"SELECT 'a' IN ({','.join([NESTED] * 400)})",
+    f"SELECT count(*) FROM kv WHERE value LIKE '%{'a' * 2000}b'",
+    f"SELECT {' || '.join(['value'] * 15)} FROM kv ORDER BY 1 DESC",
+    f"SELECT {','.join(['value'] * 15)} FROM kv",
+    "BEGIN;" + "".join(f"DECLARE c{n} CURSOR WITH HOLD FOR {SORTED} LIMIT 5;" for n in range(60)),
+    "BEGIN; DELETE FROM kv RETURNING value, value",
+    f"SELECT 1 IN ({','.join(['1'] * 120_000)})",
+    f"SELECT {','.join(['(SELECT 1)'] * 40_000)}",
+    f"SELECT '{{{','.join(['1'] * 1_900_000)}}}'::text[]",
+    "SELECT * FROM history ORDER BY value DESC",
+    "SELECT 1 FROM pg_type a, pg_type b, pg_type c, pg_type d, pg_type e",
+    f"SELECT {','.join(['*'] * 200)} FROM blocks LIMIT 0;" * 5_000,
+]
+
+
+def request(cluster: Cluster, node: int, path: str, body: dict[str, Any] | None = None) -> bytes:
+    """Returns the start of the response."""
+    context = ssl.create_default_context(cafile=cluster.ca)
+    headers = {"Authorization": f"Bearer {cluster.tokens['read']}", "Content-Type": "application/json"}
+    with closing(http.client.HTTPSConnection(cluster.http[node], context=context, timeout=TIMEOUT_S)) as connection:
+        connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers)
+        return connection.getresponse().read(1 << 16)
+
+
+def terms(cluster: Cluster) -> list[tuple[str, int]]:
+    statuses = [json.loads(request(cluster, node, "/status")) for node in range(3)]
+    return [(status["role"], status["term"]) for status in statuses]
+
+
+def over_postgres(cluster: Cluster, node: int, sql: str, until: float) -> str:
+    with psycopg.connect(cluster.url("read", node), autocommit=True, options="-c statement_timeout=5s") as connection:
+        state = "00000"
+        while time.monotonic() < until:
+            # Not through the driver's cursor, which would keep every row.
+            connection.pgconn.send_query(sql.encode())
+            connection.pgconn.set_single_row_mode()
+            while (result := connection.pgconn.get_result()) is not None:
+                state = (result.error_field(psycopg.pq.DiagnosticField.SQLSTATE) or state.encode()).decode()
+                if time.monotonic() > until:
+                    connection.close()
+                    return state
+            # What a cursor holds stays held.
+            if "DECLARE" in sql:
+                time.sleep(max(0, until - time.monotonic()))
+            connection.rollback()
+        return state
+
+
+def over_http(cluster: Cluster, node: int, body: dict[str, Any], until: float) -> str:
+    while time.monotonic() < until:
+        context = ssl.create_default_context(cafile=cluster.ca)
+        headers = {"Authorization": f"Bearer {cluster.tokens['read']}", "Content-Type": "application/json"}
+        with closing(http.client.HTTPSConnection(cluster.http[node], context=context, timeout=5)) as connection:
+            try:
+                connection.request("POST", "/v1/sql", json.dumps(body), headers)
+                connection.getresponse().read(1 << 16)
+            except OSError:
+                pass  # Leaving early is part of the load.
+    return "http"
+
+
+def test_a_read_token_cannot_stop_the_cluster(cluster: Cluster, db: psycopg.Connection) -> None:
+    for key in range(24):
+        db.execute("INSERT INTO kv VALUES (%s, %s)", [f"{key:02}", "a" * (20_000 if key < 8 else 900_000)])
+    before, until = terms(cluster), time.monotonic() + SECONDS
+    [leader] = [node for node, (role, _) in enumerate(before) if role == "leader"]
+    bodies: list[dict[str, Any]] = [{"sql": sql, "stream": n % 2 == 0} for n, sql in enumerate(WORST)]
+    bodies.append({"sql": WORST[1] + " AND $1 <> ''", "params": [[0] * 1_000_000]})
+    with ThreadPoolExecutor(200) as pool:
+        load = [
+            pool.submit(over_postgres, cluster, node, sql, until) for node in [0, 1, 2, *[leader] * 4] for sql in WORST
+        ]
+        load += [pool.submit(over_http, cluster, leader, body, until) for body in bodies * 2]
+        waits = []
+        while (began := time.monotonic()) < until:
+            db.execute("INSERT INTO kv VALUES (%s, '')", [f"write:{len(waits)}"])
+            waits.append(time.monotonic() - began)
+        states = Counter(client.result() for client in load)
+    # The most that a node ever had in memory is what a limit would have been held against.
+    statuses = [Path(f"/proc/{pid}/status").read_text() for pid in cluster.pids]
+    peaks = [int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) >> 10 for status in statuses]
+    print(f"{len(load)} clients: {dict(states)}; {len(waits)} writes, slowest {max(waits):.1f} s; peaks {peaks} MiB")
+    assert terms(cluster) == before
+    assert max(peaks) < LIMIT_MIB
+    assert len(waits) >= 10
+    assert db.execute("SELECT count(*) FROM kv WHERE key LIKE 'write:%'").fetchall() == [(len(waits),)]
+    assert set(states) <= {"http", "00000", "0A000", "42601", "53200", "54000", "54001", "57014"}
