@@ -36,7 +36,7 @@ fn batches_of_any_shape_agree_in_one_submission_or_in_many() {
         let Some(gpu) = open(Options { tamper: Some(tamper), ..options }) else { return };
         let gpu = kernels(Arc::new(gpu));
         for (left, right, dim, filled) in
-            [(70, 300, 33, 60), (140, 5, 130, 3), (34, 0, 16, 100), (1, 67, 8_192, 100)]
+            [(70, 300, 33, 60), (140, 5, 130, 3), (34, 0, 16, 100), (30, 37, 8_192, 100)]
         {
             let (left, right) = (deltas(left, dim, filled, 1), deltas(right, dim, filled, 1));
             waits.store(0, Relaxed);
