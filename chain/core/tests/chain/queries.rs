@@ -190,7 +190,7 @@ proptest! {
 
 #[test]
 fn queries_within_cancelled_limits_stop_and_later_ones_do_not() {
-    let chain = crate::common::chain();
+    let chain = chain();
     chain.put("k", "v").unwrap();
     let queries = || {
         let similar = chain.similar(&tensor_kernels::SparseVec::zero(128), 1).is_ok();
