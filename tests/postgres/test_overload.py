@@ -3,6 +3,7 @@
 import http.client
 import json
 import re
+import select
 import ssl
 import time
 from collections import Counter
@@ -13,6 +14,7 @@ from typing import Any
 
 import psycopg
 from conftest import TIMEOUT_S, Cluster
+from psycopg import pq
 
 SECONDS = 30
 LIMIT_MIB = 1024
@@ -48,23 +50,22 @@ def terms(cluster: Cluster) -> list[tuple[str, int]]:
     return [(status["role"], status["term"]) for status in statuses]
 
 
-def over_postgres(cluster: Cluster, node: int, sql: str, until: float) -> str:
-    with psycopg.connect(cluster.url("read", node), autocommit=True, options="-c statement_timeout=5s") as connection:
-        state = "00000"
-        while time.monotonic() < until:
-            # Not through the driver's cursor, which would keep every row.
-            connection.pgconn.send_query(sql.encode())
-            connection.pgconn.set_single_row_mode()
-            while (result := connection.pgconn.get_result()) is not None:
-                state = (result.error_field(psycopg.pq.DiagnosticField.SQLSTATE) or state.encode()).decode()
-                if time.monotonic() > until:
-                    connection.close()
-                    return state
-            # What a cursor holds stays held.
-            if "DECLARE" in sql:
-                time.sleep(max(0, until - time.monotonic()))
-            connection.rollback()
-        return state
+def over_postgres(connection: psycopg.Connection, sql: str, until: float) -> str:
+    """Uses libpq directly, because the driver's cursor would keep every row. Returns the last error's code."""
+    state, libpq = "00000", connection.pgconn
+    with closing(connection):
+        while (left := until - time.monotonic()) > 0:
+            if libpq.transaction_status != pq.TransactionStatus.ACTIVE:
+                if state != "00000" and "DECLARE" in sql:
+                    time.sleep(left)  # What its cursors hold stays held.
+                is_idle = libpq.transaction_status == pq.TransactionStatus.IDLE
+                libpq.send_query(sql.encode() if is_idle else b"ROLLBACK")
+                libpq.set_single_row_mode()
+            select.select([libpq.socket], [libpq.socket] if libpq.flush() else [], [], left)
+            libpq.consume_input()
+            while not libpq.is_busy() and (result := libpq.get_result()) is not None:
+                state = (result.error_field(pq.DiagnosticField.SQLSTATE) or state.encode()).decode()
+    return state
 
 
 def over_http(cluster: Cluster, node: int, body: dict[str, Any], until: float) -> str:
@@ -75,7 +76,7 @@ def over_http(cluster: Cluster, node: int, body: dict[str, Any], until: float) -
             try:
                 connection.request("POST", "/v1/sql", json.dumps(body), headers)
                 connection.getresponse().read(1 << 16)
-            except OSError:
+            except (OSError, http.client.HTTPException):
                 pass  # Leaving early is part of the load.
     return "http"
 
@@ -83,14 +84,18 @@ def over_http(cluster: Cluster, node: int, body: dict[str, Any], until: float) -
 def test_a_read_token_cannot_stop_the_cluster(cluster: Cluster, db: psycopg.Connection) -> None:
     for key in range(24):
         db.execute("INSERT INTO kv VALUES (%s, %s)", [f"{key:02}", "a" * (20_000 if key < 8 else 900_000)])
-    before, until = terms(cluster), time.monotonic() + SECONDS
+    before = terms(cluster)
     [leader] = [node for node, (role, _) in enumerate(before) if role == "leader"]
     bodies: list[dict[str, Any]] = [{"sql": sql, "stream": n % 2 == 0} for n, sql in enumerate(WORST)]
     bodies.append({"sql": WORST[1] + " AND $1 <> ''", "params": [[0] * 1_000_000]})
+    clients = [
+        (psycopg.connect(cluster.url("read", node), autocommit=True, options="-c statement_timeout=10s"), sql)
+        for node in [0, 1, 2, *[leader] * 4]
+        for sql in WORST
+    ]
+    until = time.monotonic() + SECONDS
     with ThreadPoolExecutor(200) as pool:
-        load = [
-            pool.submit(over_postgres, cluster, node, sql, until) for node in [0, 1, 2, *[leader] * 4] for sql in WORST
-        ]
+        load = [pool.submit(over_postgres, connection, sql, until) for connection, sql in clients]
         load += [pool.submit(over_http, cluster, leader, body, until) for body in bodies * 2]
         waits = []
         while (began := time.monotonic()) < until:

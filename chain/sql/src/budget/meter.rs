@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
@@ -19,13 +20,11 @@ const SHORT_STEPS: usize = 256 << 10;
 /// The steps between two looks at the clock.
 const CHECK_STEPS: usize = 32 << 10;
 /// So many steps at once may take longer than a turn.
-const LONG_STEPS: usize = 4 << 20;
+const LONG_STEPS: usize = 2 << 20;
 /// The length of a turn.
 const TURN: Duration = Duration::from_millis(10);
 /// How often a computation that waits for its turn checks for cancellation and timeout.
 const WAIT: Duration = Duration::from_millis(25);
-/// The time for another thread to take over this one's tasks.
-const HAND_OVER: Duration = Duration::from_micros(200);
 
 /// Long computations use at most half of the processors.
 static TURNS: LazyLock<Semaphore> = LazyLock::new(|| {
@@ -41,6 +40,8 @@ struct Meter {
     alarm: Option<Alarm>,
     kept: Reservation,
     turn: Option<(SemaphorePermit<'static>, Instant)>,
+    /// Whether the runtime has gone on without this thread.
+    has_moved: bool,
 }
 
 /// Runs `work` under a meter, or under the one that is already there.
@@ -54,7 +55,7 @@ pub(super) fn run<T>(alarm: Option<Alarm>, kept: &mut Reservation, work: impl Fn
     if METER.with_borrow(Option::is_some) {
         return work();
     }
-    METER.set(Some(Meter { alarm, kept: std::mem::take(kept), turn: None }));
+    METER.set(Some(Meter { alarm, kept: std::mem::take(kept), turn: None, has_moved: false }));
     STEPS_LEFT.set(SHORT_STEPS);
     let _remove = Remove(kept);
     work()
@@ -105,9 +106,14 @@ impl Meter {
         }
         self.turn = None;
         if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
-            // Once another thread has taken this one's tasks, it keeps them.
+            // Once another thread has taken this one's tasks, it keeps them. A new task shows when that has happened.
             tokio::task::block_in_place(|| {
-                thread::sleep(HAND_OVER);
+                let (ran, has_run) = mpsc::channel();
+                tokio::spawn(async move { ran.send(()) });
+                while !self.has_moved && has_run.recv_timeout(WAIT) == Err(RecvTimeoutError::Timeout) {
+                    self.check()?;
+                }
+                self.has_moved = true;
                 self.wait_for_turn()
             })
         } else {

@@ -95,13 +95,14 @@ impl Connection {
 
     /// Runs a script up to its first error. Several statements form one transaction, unless they say otherwise.
     async fn query(&mut self, script: &str) -> Outcome {
-        let count =
-            self.session.budget().compute(|| step(script.len()).map(|()| pieces(script).take(2).count()))?;
-        if count == 0 {
+        let mut rest = pieces(script);
+        let (first, second) =
+            self.session.budget().compute(|| step(script.len()).map(|()| (rest.next(), rest.next())))?;
+        if first.is_none() {
             return self.socket.send(&EmptyQueryResponse::new());
         }
-        for piece in pieces(script) {
-            if count > 1 {
+        for piece in first.into_iter().chain(second).chain(rest) {
+            if second.is_some() {
                 // Statements that never wait must not keep the thread from other connections.
                 tokio::task::yield_now().await;
                 self.session.begin_implicit();

@@ -47,16 +47,12 @@ pub(super) fn read(text: Text<'_>) -> Result<(Vec<TokenWithSpan>, Reservation)> 
     })?;
     let mut tokens = Vec::with_capacity(read.len());
     for token in read {
-        push(&mut tokens, token, text)?;
+        push(&mut tokens, token);
     }
     Ok((tokens, memory))
 }
 
-fn push(
-    tokens: &mut Vec<TokenWithSpan>,
-    TokenWithSpan { token, span }: TokenWithSpan,
-    text: Text<'_>,
-) -> Result<()> {
+fn push(tokens: &mut Vec<TokenWithSpan>, TokenWithSpan { token, span }: TokenWithSpan) {
     let here = |token| TokenWithSpan::new(token, span);
     let before = |back: usize| tokens.len().checked_sub(back).map(|index| &tokens[index].token);
     let is_label = || {
@@ -64,14 +60,6 @@ fn push(
         last.is_some_and(|last| is_word(&last.token, "as") || last.token == Token::Period)
     };
     match (&token, before(1)) {
-        // sqlparser would take the end of `0o17` for an alias.
-        (Token::Word(word), Some(Token::Number(..))) if word.quote_style.is_none() => {
-            return Err(text.error(
-                SqlState::SYNTAX_ERROR,
-                "trailing junk after numeric literal",
-                span.start,
-            ));
-        }
         _ if is_word(&token, "isnull") && !is_label() => {
             tokens.extend(["IS", "NULL"].map(Token::make_keyword).map(here));
         }
@@ -89,7 +77,6 @@ fn push(
         },
         _ => tokens.push(here(token)),
     }
-    Ok(())
 }
 
 /// An operator and the sign that follows it without a space, as in `a>-1`.

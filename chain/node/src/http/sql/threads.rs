@@ -14,7 +14,8 @@ pub(super) fn runtime() -> io::Result<&'static Handle> {
     if let Some(runtime) = RUNTIME.get() {
         return Ok(runtime.handle());
     }
-    let threads = std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
+    // At least two, so that one large message does not hold up every other client.
+    let threads = std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2)).max(2);
     let built =
         Builder::new_multi_thread().worker_threads(threads).thread_name("sql").enable_all().build()?;
     // Another caller may have been first.

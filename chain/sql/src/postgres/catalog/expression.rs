@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 
 use sqlparser::ast::{self, BinaryOperator, Expr, Ident, InTarget, UnaryOperator};
 
-use super::super::types::{BOOL, Field, INT8, TEXT};
+use super::super::types::{BOOL, Field, INT8, OID, TEXT};
 use super::select::{Evaluator, Scope};
-use super::{function, parameter_number, qualified, unsupported};
+use super::{function, parameter_number, qualified, tables, unsupported};
 use crate::expr::forms::arguments;
 use crate::expr::like;
 use crate::syntax::{MAX_NESTING, Name, too_deep};
@@ -19,7 +19,11 @@ pub(super) fn field(mut expr: &Expr, scope: &Scope<'_>) -> Result<Field> {
     }
     let named = |path: &[Ident]| match column(path, scope) {
         Some((Some(field), _)) => field.clone(),
-        _ => Field::new(path.last().map(|name| Name::from(name).text).unwrap_or_default(), TEXT),
+        _ => {
+            let name = path.last().map(|name| Name::from(name).text).unwrap_or_default();
+            let ty = if tables::is_oid(&name) { OID } else { TEXT };
+            Field::new(name, ty)
+        }
     };
     let ty = match expr {
         Expr::Identifier(name) => return Ok(named(std::slice::from_ref(name))),

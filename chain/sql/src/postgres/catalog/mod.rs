@@ -56,29 +56,33 @@ impl CatalogQuery {
             return None;
         }
         let (mut tokens, mut parameters, mut is_about_server) = (Reader::new(sql).ok()?, Vec::new(), false);
-        let mut before = [Token::EOF, Token::EOF];
+        // Whether the last operand was a column of OIDs, and the last token `AS`.
+        let (mut follows_oid, mut follows_as) = (false, false);
         while *tokens.peek(0) != Token::EOF {
             let token = tokens.peek(0).clone();
-            match (&before, &token) {
-                (_, Token::Placeholder(name)) => {
+            match &token {
+                Token::Placeholder(name) => {
                     let number = parameter_number(name)?;
                     parameters.resize(parameters.len().max(number), TEXT);
-                    if matches!(&before, [Token::Word(column), Token::Eq] if tables::is_oid(&column.value)) {
+                    if std::mem::take(&mut follows_oid) {
                         parameters[number - 1] = OID;
                     }
                 }
-                ([_, last], Token::Word(word)) => {
+                Token::Word(word) => {
                     let name = word.value.to_ascii_lowercase();
-                    let is_keyword = function::WITHOUT_PARENTHESES.contains(&name.as_str())
-                        && !last.to_string().eq_ignore_ascii_case("as");
+                    let is_keyword = function::WITHOUT_PARENTHESES.contains(&name.as_str()) && !follows_as;
+                    // Some drivers write `=` as `OPERATOR(pg_catalog.=)`.
+                    follows_oid = tables::is_oid(&name)
+                        || follows_oid && ["operator", "pg_catalog"].contains(&name.as_str());
                     is_about_server |= function::ABOUT_SERVER.contains(&name.as_str())
                         && (is_keyword || *tokens.peek(1) == Token::LParen);
                 }
-                _ => {}
+                other => {
+                    follows_oid &= matches!(other, Token::Eq | Token::LParen | Token::Period | Token::RParen)
+                }
             }
+            follows_as = tokens.sees("as");
             tokens.take_token(&token);
-            before.swap(0, 1);
-            before[1] = token;
         }
         let parenthesized = format!("({sql})");
         let mut reader = Reader::new(&parenthesized).ok()?;

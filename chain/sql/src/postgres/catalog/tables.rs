@@ -32,7 +32,7 @@ fn int(number: impl Into<i64>) -> Value {
 
 /// Whether a column of this name holds an OID.
 pub(super) fn is_oid(name: &str) -> bool {
-    ["oid", "typelem", "typarray", "typbasetype"].contains(&name)
+    ["oid", "typelem", "typarray", "typbasetype", "rngsubtype"].contains(&name)
         || ["relid", "typid", "namespace"].iter().any(|end| name.ends_with(end))
 }
 

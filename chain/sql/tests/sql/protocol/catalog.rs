@@ -75,7 +75,8 @@ async fn settings_change_only_where_that_has_an_effect() {
 #[tokio::test]
 async fn an_oid_parameter_and_column_have_that_type() {
     let server = Running::new(Options::default()).await;
-    let prepare = parse("", "SELECT t.typelem FROM pg_catalog.pg_type t WHERE t.oid = $1");
+    let prepare =
+        parse("", "SELECT t.typelem FROM pg_catalog.pg_type t WHERE t.oid OPERATOR(pg_catalog.=) $1");
     let messages = [
         prepare,
         message(b'D', &[b"S\0"]),

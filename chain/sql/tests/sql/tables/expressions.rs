@@ -41,8 +41,7 @@ async fn numbers_keep_their_digits_or_are_refused() {
         SELECT ARRAY[0.123456789012345678901, 1]::vector, ARRAY[0.5]::float8[], 1.5 = ANY(ARRAY[1.5]) => [0.12345679,1]|{0.5}|t
         SELECT (1.50 * 2)::text => 0A000
         SELECT (1.50::float8 * 2)::text, (1.50 * 2)::float8::text => 3|3
-        SELECT 1e40::real => 22003
-        SELECT 0o17 => 42601";
+        SELECT 1e40::real => 22003";
     Client::new().check(script).await;
 }
 
