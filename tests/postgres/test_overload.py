@@ -5,6 +5,7 @@ import json
 import re
 import select
 import ssl
+import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -50,9 +51,15 @@ def terms(cluster: Cluster) -> list[tuple[str, int]]:
     return [(status["role"], status["term"]) for status in statuses]
 
 
-def over_postgres(connection: psycopg.Connection, sql: str, until: float) -> str:
+def start(go: threading.Event) -> float:
+    """Waits until every client has its thread, and returns when to stop."""
+    go.wait(TIMEOUT_S)
+    return time.monotonic() + SECONDS
+
+
+def over_postgres(connection: psycopg.Connection, sql: str, go: threading.Event) -> str:
     """Uses libpq directly, because the driver's cursor would keep every row. Returns the last error's code."""
-    state, libpq = "00000", connection.pgconn
+    state, libpq, until = "00000", connection.pgconn, start(go)
     with closing(connection):
         while (left := until - time.monotonic()) > 0:
             if libpq.transaction_status != pq.TransactionStatus.ACTIVE:
@@ -68,7 +75,8 @@ def over_postgres(connection: psycopg.Connection, sql: str, until: float) -> str
     return state
 
 
-def over_http(cluster: Cluster, node: int, body: dict[str, Any], until: float) -> str:
+def over_http(cluster: Cluster, node: int, body: dict[str, Any], go: threading.Event) -> str:
+    until = start(go)
     while time.monotonic() < until:
         context = ssl.create_default_context(cafile=cluster.ca)
         headers = {"Authorization": f"Bearer {cluster.tokens['read']}", "Content-Type": "application/json"}
@@ -93,11 +101,12 @@ def test_a_read_token_cannot_stop_the_cluster(cluster: Cluster, db: psycopg.Conn
         for node in [0, 1, 2, *[leader] * 4]
         for sql in WORST
     ]
-    until = time.monotonic() + SECONDS
+    go = threading.Event()
     with ThreadPoolExecutor(200) as pool:
-        load = [pool.submit(over_postgres, connection, sql, until) for connection, sql in clients]
-        load += [pool.submit(over_http, cluster, leader, body, until) for body in bodies * 2]
-        waits = []
+        load = [pool.submit(over_postgres, connection, sql, go) for connection, sql in clients]
+        load += [pool.submit(over_http, cluster, leader, body, go) for body in bodies * 2]
+        until, waits = time.monotonic() + SECONDS, []
+        go.set()
         while (began := time.monotonic()) < until:
             db.execute("INSERT INTO kv VALUES (%s, '')", [f"write:{len(waits)}"])
             waits.append(time.monotonic() - began)
