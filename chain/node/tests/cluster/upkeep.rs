@@ -85,8 +85,8 @@ fn only_row_counters_can_be_written_under_the_import_prefix() {
         let node = client(&cluster.endpoints());
         let across = node.wait(async {
             let mut tx = node.client().begin().await?;
-            tx.put(elsewhere.unwrap().to_owned(), "v".to_owned());
-            tx.put("_import:x".to_owned(), "v".to_owned());
+            tx.put(elsewhere.unwrap(), "v");
+            tx.put("_import:x", "v");
             tx.commit().await
         });
         assert!(across.unwrap_err().to_string().contains("reserved"));
