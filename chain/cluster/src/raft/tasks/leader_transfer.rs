@@ -383,7 +383,7 @@ mod tests {
         ) -> ClusterView {
             let voter = |(number, (matched, height, report)): (u8, (u64, u64, Option<HealthReport>))| {
                 let report = report.map(|report| HealthReport { height, ..report });
-                Voter { node: node(number), matched: Some(matched), report }
+                Voter { node: node(number), matched: Some(matched), report, is_damaged: false }
             };
             ClusterView {
                 last_log: Some(last_log),
