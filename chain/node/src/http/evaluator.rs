@@ -57,7 +57,7 @@ pub(crate) const LOG_REVERTED_CHECK: &str = "log_reverted";
 pub(crate) const REMOVED_CHECK: &str = "removed";
 
 /// In order of importance.
-const MEASURES: [Measure; 24] = [
+const MEASURES: [Measure; 25] = [
     Measure::QuorumMissing,
     Measure::LogReverted,
     Measure::Removed,
@@ -382,7 +382,7 @@ mod tests {
     #[test]
     fn a_value_at_its_bound_is_in_the_worse_band() {
         use Band::{Critical, Healthy, Warning};
-        let table: [(Measure, &[(f64, Band)]); 24] = [
+        let table: [(Measure, &[(f64, Band)]); 25] = [
             (Measure::QuorumMissing, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::LogReverted, &[(0.0, Healthy), (1.0, Critical)]),
             (Measure::Removed, &[(0.0, Healthy), (1.0, Critical)]),
