@@ -105,7 +105,8 @@ def test_a_read_token_cannot_stop_the_cluster(cluster: Cluster, db: psycopg.Conn
     with ThreadPoolExecutor(200) as pool:
         load = [pool.submit(over_postgres, connection, sql, go) for connection, sql in clients]
         load += [pool.submit(over_http, cluster, leader, body, go) for body in bodies * 2]
-        until, waits = time.monotonic() + SECONDS, []
+        until = time.monotonic() + SECONDS
+        waits: list[float] = []
         go.set()
         while (began := time.monotonic()) < until:
             db.execute("INSERT INTO kv VALUES (%s, '')", [f"write:{len(waits)}"])
