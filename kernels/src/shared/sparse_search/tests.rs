@@ -130,8 +130,8 @@ fn a_row_whose_sum_is_rounded_down_beats_earlier_ones_that_are_not() {
     // terms loses most of a unit. The others only make the lists long.
     let near = |rest: f32| (1..33).map(|column| (column, 1.0)).chain([(40, rest)]).collect::<Vec<_>>();
     let row = |row: usize| match row {
-        0 | 64 | 128 => vec![(0, 1.0), (41, 0.01)],
-        1_999 => near(0.055),
+        0 | 64 | 128 => vec![(0, 1.0), (41, 0.0192)],
+        1_999 => near(0.101),
         _ if row % 2 == 1 => vec![(1 + (row as u32 / 2) % 32, 1.0), (42, 9.0)],
         _ => Vec::new(),
     };

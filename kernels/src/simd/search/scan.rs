@@ -21,8 +21,10 @@ use crate::simd::tile::{ByteRows, Dots, SIDE, Sink, products};
 const GROUP_BYTES: usize = 256 << 10;
 /// The most panels of a group: shortlists are cut back only between groups.
 const GROUP_PANELS: usize = 64;
-/// Bytes of consecutive panels that are visited together: enough for the processor to read ahead, and more where memory sets the pace.
-const RUN_BYTES: usize = 48 << 10;
+/// Panels that are visited together: enough for the processor to read ahead, and so few rows that a group is a fair sample.
+const RUN_PANELS: usize = 4;
+/// The least and the most bytes of such a run. There are more where memory sets the pace.
+const RUN_BYTES: [usize; 2] = [12 << 10, 48 << 10];
 const RUN_BYTES_FOR_FEW: usize = 128 << 10;
 /// Fewer runs than this are no fair sample.
 const RUNS_BEFORE_GUESS: usize = 16;
@@ -61,7 +63,11 @@ impl<'a> Scan<'a> {
             list.take_if(|_| !self.query_terms[query / SIDE].is_bounded[query % SIDE]);
         }
         let panel_bytes = self.corpus.panels.panel_bytes().max(1);
-        let run_bytes = if self.queries.len() <= FEW_QUERIES { RUN_BYTES_FOR_FEW } else { RUN_BYTES };
+        let run_bytes = if self.queries.len() <= FEW_QUERIES {
+            RUN_BYTES_FOR_FEW
+        } else {
+            (RUN_PANELS * panel_bytes).clamp(RUN_BYTES[0], RUN_BYTES[1])
+        };
         let run = run_bytes.div_ceil(panel_bytes);
         let order: Vec<usize> =
             spread(self.corpus.panels.panels(), run).filter(|&panel| self.allowed(panel) != 0).collect();

@@ -52,9 +52,9 @@ fn rows_sorted_by_score_need_no_f32_scan() {
 
 #[test]
 fn a_wrong_guess_loses_no_row() {
-    // The nearest rows are those that the scan visits first, in runs of 24 panels.
+    // The nearest rows are those that the scan visits first, in runs of six panels.
     let mut rows = noise(1_000 * SIDE, 3);
-    for (place, panel) in spread(1_000, 24).take(8).enumerate() {
+    for (place, panel) in spread(1_000, 6).take(8).enumerate() {
         for (lane, row) in rows[panel * SIDE..][..SIDE].iter_mut().enumerate() {
             row[0] = 10.0 - (place * SIDE + lane) as f32 / 64.0;
         }
