@@ -193,7 +193,7 @@ fn queries_within_cancelled_limits_stop_and_later_ones_do_not() {
     let chain = chain();
     chain.put("k", "v").unwrap();
     let queries = || {
-        let similar = chain.similar(&tensor_kernels::SparseVec::zero(128), 1).is_ok();
+        let similar = chain.similar(&delta(&[1.0, 0.0, 0.0, 0.0]).to_sparse(), 1).is_ok();
         let drift = chain.drift(Height(0), Height(1)).is_ok();
         [
             similar,
