@@ -113,7 +113,8 @@ pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), F
         let place = if on_cluster { "" } else { " without --endpoint" };
         return Err(Failure::new(Exit::Usage, format!("this command does not accept --shard{place}")));
     }
-    if !on_cluster && !holds_chain(&config.data_dir) {
+    let has_own_path = matches!(command, C::Verify(args) if args.dir.is_some());
+    if !on_cluster && !has_own_path && !holds_chain(&config.data_dir) {
         let dir = config.data_dir.display();
         let message = format!("no replica of shard {shard} in {dir}; `tensorchain shards` names its nodes");
         return Err(Failure::new(Exit::Failed, message));
