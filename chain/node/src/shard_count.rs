@@ -1,13 +1,14 @@
 //! The `shard-count` file, which tells `keys` how many shards a node's cluster has. The replicated state says so too, but
 //! only the node can read that while it runs.
 
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tensor_chain::ChainId;
 use tensor_chain::atomic_io::atomic_write;
-use tensor_chain::audit::Layout;
+use tensor_chain::audit::{Layout, directory_key};
 use tensor_chain::hash::Domain;
+use tensor_chain::{ChainId, dump_dir};
 use tensor_cluster::Replica;
 use tensor_shards::map::{MAX_SHARDS, ShardId};
 
@@ -42,12 +43,23 @@ pub(crate) async fn record(root: Replica, dir: PathBuf) {
     }
 }
 
-/// The layout of a shard's chain in a data directory. `None` if it is a node's, and the node has not recorded it.
+/// The layout of a shard's chain in a data directory. `None` if it is a node's, and the node has not recorded it, or if
+/// it is a copy, which may have been made of a shard.
 pub(crate) fn layout(dir: &Path, shard: ShardId) -> Option<Layout> {
     let is_sharded = dir.join(SHARDS_DIR).is_dir();
     let is_node = is_sharded || dir.join("raft").exists() || stored_ids(dir).is_ok();
-    let count = if is_node { read(dir)? } else { 1 };
+    let count = if is_node { read(dir)? } else { began_here(dir).then_some(1)? };
     Layout::shard(shard, count).filter(|_| count > 1 || !is_sharded)
+}
+
+/// Whether the directory's own key signed its first block. A backup gets a new key.
+fn began_here(dir: &Path) -> bool {
+    let mut founder = None;
+    let first = dump_dir(dir, |genesis| {
+        founder = Some(genesis.header.proposer);
+        ControlFlow::Break(())
+    });
+    first.is_ok() && directory_key(dir).is_ok_and(|(_, key)| founder == Some(key.node()))
 }
 
 fn read(dir: &Path) -> Option<ShardId> {

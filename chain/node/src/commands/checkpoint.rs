@@ -36,8 +36,8 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
         }
     };
     if list.layout.is_none() {
-        let why = "the node has not said whether its cluster has shards, so these keys prove an absence for this \
-                   chain only; get them again once it runs this version and the cluster has a write";
+        let why = "this chain may be a shard, so these keys prove an absence for this chain only; a backup cannot \
+                   tell, and a node can once it runs this version and its cluster has a write";
         notice::info(config, format_args!("{why}"));
     }
     let (voters, missing) = (list.keys.len(), list.keys.iter().filter(|signer| signer.key.is_none()).count());

@@ -96,6 +96,25 @@ fn an_absence_holds_for_the_whole_ledger_only_if_the_keys_say_so() {
 }
 
 #[test]
+fn the_keys_of_a_backup_do_not_call_it_unsharded() {
+    let dir = Workdir::new();
+    dir.ok("put k v");
+    dir.ok("backup copy");
+    dir.ok("put k w --data-dir copy");
+    save(&dir, "keys", "keys --data-dir copy");
+    save(&dir, "absence", "prove none --signed --data-dir copy");
+    let said = dir.ok("verify-proof absence --trust keys").0;
+    assert!(said.contains("has no value in this chain only"), "{said}");
+}
+
+#[test]
+fn a_shard_is_looked_for_in_the_directory_that_verify_is_given() {
+    let dir = Workdir::new();
+    dir.ok("put k v --data-dir elsewhere");
+    assert_eq!(dir.json("verify elsewhere --shard 0")["blocks"], 2);
+}
+
+#[test]
 fn a_proof_shows_a_vector_as_numbers_and_one_imported_row_alone() {
     let dir = Workdir::new();
     dir.matrix("m", &(0..300).map(|row| [row as f32, 0.5]).collect::<Vec<_>>());

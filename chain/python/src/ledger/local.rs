@@ -141,7 +141,11 @@ impl Backend for Local {
     fn public_keys(&self) -> PyResult<(Vec<String>, Option<Layout>)> {
         let chain_id = self.chain.params().map_err(of_chain)?.chain_id;
         let identity = self.chain.store().identity().map_err(of_chain)?;
-        Ok((vec![VerifierKey::new(chain_id, identity.public()).to_string()], Some(Layout::UNSHARDED)))
+        // A backup has a key of its own, and may have been made of a shard.
+        let genesis = self.chain.get_genesis().map_err(of_chain)?;
+        let began_here = genesis.is_some_and(|genesis| genesis.header.proposer == identity.node_id());
+        let key = VerifierKey::new(chain_id, identity.public());
+        Ok((vec![key.to_string()], began_here.then_some(Layout::UNSHARDED)))
     }
 
     fn close(self: Arc<Self>) -> PyResult<()> {
