@@ -137,7 +137,7 @@ pub(super) fn off_network<T>(work: impl FnOnce() -> T) -> T {
     if HAS_CORE.get() || Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return work();
     }
-    tokio::task::block_in_place(|| {
+    super::sql::threads::block_in_place(|| {
         let _core = Core::wait();
         work()
     })

@@ -7,7 +7,7 @@ pub(super) mod postgres;
 pub(super) mod route;
 mod sessions;
 mod shard_calls;
-mod threads;
+pub(super) mod threads;
 
 use std::io;
 use std::net::SocketAddr;

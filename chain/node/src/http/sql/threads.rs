@@ -1,6 +1,7 @@
 //! SQL has threads of its own, so that nothing that a client sends or asks for is read, computed or encoded on those
 //! that Raft needs.
 
+use std::cell::OnceCell;
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
@@ -25,10 +26,27 @@ pub(super) fn runtime() -> io::Result<&'static Handle> {
     runtime()
 }
 
+thread_local! {
+    /// The runtime that this thread belongs to, once it has entered another.
+    static HOME: OnceCell<Handle> = const { OnceCell::new() };
+}
+
+/// As Tokio's, which starts the thread that takes over in whichever runtime has been entered. Within [`as_part_of`] that
+/// would leave one of SQL's workers in the node's runtime, which then could never end.
+pub(in crate::http) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
+    let (entered, home) = (Handle::current(), HOME.with(|home| home.get().cloned()));
+    let _home = home.as_ref().map(Handle::enter);
+    tokio::task::block_in_place(|| {
+        let _entered = entered.enter();
+        work()
+    })
+}
+
 /// Polls a call into the node so that the tasks that it starts, such as a connection to a peer, belong to the node.
 pub(super) async fn as_part_of<T>(node: &Handle, call: impl Future<Output = T>) -> T {
     let mut call = pin!(call);
     poll_fn(|context| {
+        HOME.with(|home| _ = home.get_or_init(Handle::current));
         let _entered = node.enter();
         call.as_mut().poll(context)
     })
