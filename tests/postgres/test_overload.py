@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import os
 import re
 import select
 import ssl
@@ -9,7 +10,7 @@ import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -49,6 +50,16 @@ def request(cluster: Cluster, node: int, path: str, body: dict[str, Any] | None 
 def terms(cluster: Cluster) -> list[tuple[str, int]]:
     statuses = [json.loads(request(cluster, node, "/status")) for node in range(3)]
     return [(status["role"], status["term"]) for status in statuses]
+
+
+def priorities(pid: int) -> set[tuple[bool, int]]:
+    """Of each thread, whether it is SQL's, and its nice value above this process's."""
+    found = set()
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):  # It has ended.
+            name, fields = (thread / "stat").read_text().rsplit(")", 1)
+            found.add((name.endswith("(sql"), int(fields.split()[16]) - os.nice(0)))
+    return found
 
 
 def start(go: threading.Event) -> float:
@@ -117,6 +128,7 @@ def test_a_read_token_cannot_stop_the_cluster(cluster: Cluster, db: psycopg.Conn
     peaks = [int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) >> 10 for status in statuses]
     print(f"{len(load)} clients: {dict(states)}; {len(waits)} writes, slowest {max(waits):.1f} s; peaks {peaks} MiB")
     assert terms(cluster) == before
+    assert [priorities(pid) for pid in cluster.pids] == [{(False, 0), (True, min(10, 19 - os.nice(0)))}] * 3
     assert max(peaks) < LIMIT_MIB
     assert len(waits) >= 10
     assert db.execute("SELECT count(*) FROM kv WHERE key LIKE 'write:%'").fetchall() == [(len(waits),)]

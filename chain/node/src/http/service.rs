@@ -261,7 +261,7 @@ impl Service {
         let span = tracing::Span::current();
         let limits = ReadLimits::new(max_bytes);
         let waiting = CancelOnDrop(limits.clone());
-        let work = tokio::task::spawn_blocking(move || {
+        let work = super::sql::threads::spawn_blocking(move || {
             let answer = span.in_scope(|| limits.run(|| question(&chain)));
             drop(turn);
             answer

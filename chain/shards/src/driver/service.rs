@@ -83,7 +83,8 @@ impl Driver {
         let check = move || first_conflict(&chain, begin, keys);
         let conflict = match self.0.shards.config().inline_io {
             true => check(),
-            false => tokio::task::spawn_blocking(check).await.ok()?,
+            // From a task of its own, because a new thread would inherit the low priority of a caller such as SQL.
+            false => tokio::spawn(async { tokio::task::spawn_blocking(check).await }).await.ok()?.ok()?,
         };
         let conflict =
             conflict.inspect_err(|error| tracing::error!(%error, "cannot check a transaction's reads"));

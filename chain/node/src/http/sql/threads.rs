@@ -7,7 +7,12 @@ use std::io;
 use std::pin::pin;
 use std::sync::OnceLock;
 
+use rustix::process::{getpriority_process, setpriority_process};
 use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::task::JoinError;
+
+/// How far SQL's priority is below the node's. A thread then gets a tenth of another's share of a busy processor.
+const NICER_BY: i32 = 10;
 
 /// The runtime for SQL. It starts with its first use, and lasts as long as the process.
 pub(super) fn runtime() -> io::Result<&'static Handle> {
@@ -17,13 +22,29 @@ pub(super) fn runtime() -> io::Result<&'static Handle> {
     }
     // At least two, so that one large message does not hold up every other client.
     let threads = std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2)).max(2);
-    let built =
-        Builder::new_multi_thread().worker_threads(threads).thread_name("sql").enable_all().build()?;
+    let mut builder = Builder::new_multi_thread();
+    if let Some(nice) = lower_priority() {
+        // Without it SQL only takes a larger share.
+        builder.on_thread_start(move || _ = setpriority_process(None, nice));
+    }
+    let built = builder.worker_threads(threads).thread_name("sql").enable_all().build()?;
     // Another caller may have been first.
     if let Err(spare) = RUNTIME.set(built) {
         spare.shutdown_background();
     }
     runtime()
+}
+
+/// The nice value for SQL's threads. As Raft's equals they leave it too little of a busy machine to answer in time.
+fn lower_priority() -> Option<i32> {
+    // A unit's filter of system calls ends the process for one that it does not allow, and older units do not.
+    let is_set = |name| std::env::var_os(name).is_some();
+    let has_no_filter =
+        || std::fs::read_to_string("/proc/self/status").is_ok_and(|status| !status.contains("Seccomp:\t2"));
+    let is_allowed = !is_set("INVOCATION_ID") || is_set("UNIT_ALLOWS_SETPRIORITY") || has_no_filter();
+    // Elsewhere the value is that of the whole process.
+    let own = (cfg!(target_os = "linux") && is_allowed).then(|| getpriority_process(None).ok()).flatten();
+    own.map(|own| own + NICER_BY)
 }
 
 thread_local! {
@@ -40,6 +61,14 @@ pub(in crate::http) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
         let _entered = entered.enter();
         work()
     })
+}
+
+/// As Tokio's. A thread inherits its priority for good, so one of SQL's has the node's start any new one.
+pub(in crate::http) async fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let blocking = async { tokio::task::spawn_blocking(work).await };
+    if HOME.with(|home| home.get().is_some()) { tokio::spawn(blocking).await? } else { blocking.await }
 }
 
 /// Polls a call into the node so that the tasks that it starts, such as a connection to a peer, belong to the node.
