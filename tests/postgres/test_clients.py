@@ -181,7 +181,29 @@ def test_sqlalchemy(cluster: Cluster, db: psycopg.Connection) -> None:
     with orm.Session(engine) as session:
         assert session.query(kv).filter(kv.c.key > "a").count() == 2
         assert [row.key for row in session.query(kv).yield_per(2)] == ["a", "b", "c"]
+        mapped = type("Row", (), {})
+        orm.registry().map_imperatively(mapped, kv)
+        session.add(mapped(key="d", value="4"))
+        session.commit()
     engine.dispose()
+    assert db.execute("SELECT value FROM kv WHERE key = 'd'").fetchall() == [("4",)]
+
+
+def test_a_revoked_token_loses_its_cursor(
+    request: pytest.FixtureRequest, cluster: Cluster, db: psycopg.Connection
+) -> None:
+    db.execute("INSERT INTO kv VALUES ('a', '1'), ('b', '2')")
+    token = [request.config.getoption("--program"), "token"]
+    node = [f"--endpoint=https://{cluster.http[1]}", f"--ca-file={cluster.ca}"]
+    env = os.environ | {"TENSORCHAIN_ADMIN_TOKEN": cluster.tokens["admin"]}
+    secret = run(*token, "create", "brief", "--role=read", *node, env=env).strip()
+    with psycopg.connect(cluster.url(), password=secret, autocommit=True) as reader:
+        reader.execute("DECLARE held CURSOR WITH HOLD FOR SELECT key FROM kv ORDER BY value")
+        assert reader.execute("FETCH 1 held").fetchall() == [("a",)]
+        run(*token, "revoke", "brief", *node, env=env)
+        db.execute("SELECT count(*) FROM kv")  # The node has caught up after this.
+        with pytest.raises(errors.InvalidPassword):
+            reader.execute("FETCH 1 held")
 
 
 def test_duckdb(cluster: Cluster, db: psycopg.Connection) -> None:

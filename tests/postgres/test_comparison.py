@@ -1,5 +1,7 @@
 """The same statements on the same rows give what PostgreSQL with pgvector gives: columns, rows, tags and error codes."""
 
+import itertools
+from decimal import Decimal
 from typing import Any
 
 import numpy as np
@@ -123,6 +125,16 @@ def test_writes_and_transactions(both: Pair) -> None:
         "INSERT INTO kv VALUES ('n6', '6'); SELECT 1 / 0",
         "SELECT key, value FROM kv ORDER BY key",
     ]
+    compare(both, statements)
+
+
+def test_decimals_have_the_same_digits(both: Pair) -> None:
+    numbers = ["0.0", "-0.05", "1.50", "3", "-7", "9999.9", "1e4", "1e-7", "9007199254740992.0", "9007199254740993"]
+    statements: list[Any] = [
+        ("SELECT (%s * 3)::text AS x, %s > 0.1", Decimal("0.10"), Decimal("0.1000000000000000001"))
+    ]
+    for a, b in itertools.product(numbers, repeat=2):
+        statements += [f"SELECT (({a}) {op} ({b}))::text AS x" for op in ["+", "-", "*", "/", "%", "<", "="]]
     compare(both, statements)
 
 

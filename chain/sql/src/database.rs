@@ -34,6 +34,7 @@ pub trait Database: Send + Sync {
 
     /// Like [`get`](Self::get), but it may stop after any key but the first, so that it returns not much more than
     /// 1 MiB.
+    #[doc(hidden)]
     async fn get_page(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>> {
         self.get(keys, view).await
     }

@@ -264,6 +264,11 @@ fn statements_span_the_shards_from_a_node_that_hosts_only_one() {
     assert_eq!(height, api.get("/v1/begin?shard=2").ok()["height"]);
     let block = api.get("/v1/blocks/1?shard=2").ok();
     assert_eq!(api.sql("CHAIN BLOCK 1 ON SHARD 2").rows()[0][1], block["hash"]);
+    // The key is in shard 2.
+    for table in ["kv", "history"] {
+        api.sql(&format!("SELECT * FROM {table} WHERE key = 'alice' ON SHARD 1")).fails(400, "22023");
+        api.sql(&format!("SELECT * FROM {table} WHERE key = 'alice' ON SHARD 2")).ok();
+    }
     api.sql("CHAIN BLOCK 99 ON SHARD 2").fails(400, "22023");
     let update = format!("UPDATE kv SET value = 'new' WHERE key = '{}'", keys[2]);
     let open = api.post("/v1/sql", &json!({ "sql": format!("BEGIN; {update}"), "keep_open": true })).ok();

@@ -113,6 +113,7 @@ impl Pool {
 }
 
 /// Bytes that count against a session's [`MemoryBudget`] until this is dropped. The default one counts against none.
+#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Reservation {
     pool: Option<Arc<Pool>>,

@@ -106,6 +106,8 @@ impl Meter {
         }
         self.turn = None;
         if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
+            // The thread that takes over starts in the runtime that is entered. So no step may be announced within a call
+            // to the database, which may have entered another: that one could then never end.
             // Once another thread has taken this one's tasks, it keeps them. A new task shows when that has happened.
             tokio::task::block_in_place(|| {
                 let (ran, has_run) = mpsc::channel();

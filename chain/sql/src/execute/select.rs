@@ -85,6 +85,14 @@ impl Strategy {
             return scope.state().await;
         }
         let shard = choose_shard(self.shard, database.shard_count())?;
+        // No row would look as if the keys had no value.
+        if let Access::Keys(_, Keys::Named(keys)) | Access::HistoryOf(keys, _) = &self.access
+            && let Some(key) = keys.first()
+            && keys.iter().all(|key| database.shard_of(key) != shard)
+        {
+            let message = format!("key {key:?} is in shard {}, not in shard {shard}", database.shard_of(key));
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
         let (Snapshot { heights }, writes) = match self.height {
             Some(_) => (database.snapshot().await?, Arc::default()),
             None => (scope.snapshot().await?, scope.pending.writes()),

@@ -287,13 +287,16 @@ impl<'s> Binder<'s> {
         if !is_number(ty) {
             return Err(self.unsupported(&format!("the operator {op} on {ty}"), start_of(&pair)));
         }
-        let is_decimal = are_decimal(&pair);
-        Ok(self.call(Operator::Arithmetic(arithmetic, ty), pair, ty, ty)?.inexact_if(is_decimal))
+        if !are_decimal(&pair) {
+            return self.call(Operator::Arithmetic(arithmetic, ty), pair, ty, ty);
+        }
+        let (at, digits) = (start_of(&pair), self.all_digits(pair, ty)?);
+        Ok(Typed::computed(Expr::Call(Operator::DecimalArithmetic(arithmetic), digits), ty, at))
     }
 
     pub(super) fn comparison(&mut self, comparison: Comparison, pair: Vec<Typed>) -> Result<Typed> {
-        let ty = self.common_type(&pair)?;
-        self.call(Operator::Compare(comparison), pair, ty, Type::Bool)
+        let (at, pair) = (start_of(&pair), self.comparable(pair)?);
+        Ok(Typed { expr: Expr::Call(Operator::Compare(comparison), pair), ty: Some(Type::Bool), at })
     }
 
     pub(super) fn distance(&mut self, metric: Metric, pair: Vec<Typed>) -> Result<Typed> {
@@ -316,14 +319,19 @@ impl<'s> Binder<'s> {
     }
 
     fn array(&mut self, elements: &[ast::Expr]) -> Result<Typed> {
-        let mut elements = self.bind_all(elements)?;
+        let elements = self.bind_all(elements)?;
         let ty = self.common_type(&elements)?;
         let array = array_of(ty)
             .ok_or_else(|| self.unsupported(&format!("an array of {ty}"), start_of(&elements)))?;
-        let is_inexact = ty == Type::Float4 || are_decimal(&elements);
-        // Such an array usually becomes a vector.
-        elements.iter_mut().for_each(Typed::allow_rounding);
-        Ok(self.call(Operator::Array, elements, ty, array)?.inexact_if(is_inexact))
+        if are_decimal(&elements) {
+            let (at, digits) = (start_of(&elements), self.all_digits(elements, ty)?);
+            return Ok(Typed::computed(Expr::Call(Operator::Array, digits), array, at));
+        }
+        let array = self.call(Operator::Array, elements, ty, array)?;
+        Ok(match ty {
+            Type::Float4 => Typed { expr: Expr::Call(Operator::Inexact, vec![array.expr]), ..array },
+            _ => array,
+        })
     }
 }
 

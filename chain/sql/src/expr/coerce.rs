@@ -24,31 +24,43 @@ pub(crate) struct Typed {
 impl Typed {
     /// Whether it is a float in PostgreSQL too.
     pub(super) fn is_float(&self) -> bool {
-        matches!(self.ty, Some(Type::Float4 | Type::Float8)) && !self.expr.is_decimal()
+        matches!(self.ty, Some(Type::Float4 | Type::Float8 | Type::Float8Array)) && !self.expr.is_decimal()
     }
 
-    pub(super) fn inexact_if(self, is_inexact: bool) -> Self {
-        if is_inexact { Self { expr: Expr::Call(Operator::Inexact, vec![self.expr]), ..self } } else { self }
+    /// A number, or an array of numbers, from an expression that gives the digits.
+    pub(super) fn computed(digits: Expr, ty: Type, at: Location) -> Self {
+        Self { expr: Expr::Call(Operator::Computed, vec![digits]), ty: Some(ty), at }
     }
 
     /// Lets a number be rounded to a float.
     pub(super) fn allow_rounding(&mut self) {
-        if let Expr::Call(operator @ Operator::Decimal, _) = &mut self.expr {
-            *operator = Operator::FromDecimal(Type::Float8);
+        if let Expr::Call(operator @ (Operator::Decimal | Operator::Computed), _) = &mut self.expr {
+            *operator = Operator::FromDecimal(self.ty.unwrap_or(Type::Float8));
         }
     }
 }
 
 impl Expr {
     /// Whether it is a float here, and `numeric` in PostgreSQL.
-    pub(crate) const fn is_decimal(&self) -> bool {
-        matches!(self, Self::Call(Operator::Decimal | Operator::Inexact, _))
+    const fn is_decimal(&self) -> bool {
+        matches!(self, Self::Call(Operator::Decimal | Operator::Computed, _))
+    }
+
+    /// What to sort by in its place, so that no digit is lost.
+    pub(crate) fn for_sorting(self) -> Self {
+        match self {
+            Self::Call(Operator::Decimal | Operator::Computed, digits) => {
+                Self::Call(Operator::DecimalKey, digits)
+            }
+            other => other,
+        }
     }
 }
 
 /// Whether PostgreSQL would compute with these as `numeric`.
 pub(super) fn are_decimal(operands: &[Typed]) -> bool {
-    operands.iter().any(|operand| operand.expr.is_decimal()) && !operands.iter().any(Typed::is_float)
+    let is_other = |operand: &Typed| operand.is_float() || operand.ty == Some(Type::Vector);
+    operands.iter().any(|operand| operand.expr.is_decimal()) && !operands.iter().any(is_other)
 }
 
 /// Where a conversion happens. Each allows those of the ones before.
@@ -94,26 +106,20 @@ impl Binder<'_> {
             }
             (None, _) => to,
         };
+        let has_other_type = expr.is_decimal() || matches!(expr, Expr::Call(Operator::Inexact, _));
         match conversion(from, to) {
-            _ if (from == to || is_widening(from, to))
-                && !(expr.is_decimal() && context == Context::Cast) =>
-            {
+            _ if (from == to || is_widening(from, to)) && !(has_other_type && context == Context::Cast) => {
                 Ok(expr)
             }
             Some(needed) if needed <= context => Ok(match (expr, to) {
-                // The stored bytes themselves, which their text may not give back.
-                (Expr::Call(Operator::StoredText, mut stored), Type::Bytea) => stored.swap_remove(0),
+                (text, Type::Bytea) => bytes_of(text),
                 (Expr::Call(Operator::Time, mut text), Type::Text) => text.swap_remove(0),
-                (Expr::Call(Operator::Decimal, digits), _) => Expr::Call(Operator::FromDecimal(to), digits),
-                (Expr::Call(Operator::Inexact, _), Type::Text | Type::TextArray) => {
-                    let hint = "There is no numeric, so its digits would differ from PostgreSQL's. Cast it with \
-                        ::float8 or ::bigint first.";
-                    return Err(self
-                        .text
-                        .locate(Error::unsupported("text from this computed number", hint), at));
+                (Expr::Call(Operator::Decimal | Operator::Computed, digits), _) => {
+                    Expr::Call(Operator::FromDecimal(to), digits)
                 }
-                (Expr::Call(Operator::Inexact, number), Type::Int2 | Type::Int4 | Type::Int8) => {
-                    Expr::Call(Operator::FromDecimal(to), number)
+                (Expr::Call(Operator::Inexact, _), Type::Text | Type::TextArray) => {
+                    let hint = "Its digits would differ from PostgreSQL's. Cast it with ::float8[] first.";
+                    return Err(self.text.locate(Error::unsupported("text from an array of real", hint), at));
                 }
                 (other, Type::Text) if from == Type::Float4 => Expr::Call(Operator::RealText, vec![other]),
                 (other, _) => Expr::Call(Operator::Cast(to), vec![other]),
@@ -156,6 +162,33 @@ impl Binder<'_> {
         operands.into_iter().map(|operand| self.coerce(operand, to, Context::Operand)).collect()
     }
 
+    /// The digits of an operand for which [`are_decimal`] holds. An integer stands for its own.
+    pub(super) fn digits(&mut self, operand: Typed, ty: Type) -> Result<Expr> {
+        match operand.expr {
+            Expr::Call(Operator::Decimal | Operator::Computed, mut digits) => Ok(digits.swap_remove(0)),
+            Expr::Constant(Value::Text(_)) if operand.ty.is_none() => {
+                self.coerce(operand.clone(), ty, Context::Operand)?;
+                self.coerce(operand, ty.element().map_or(Type::Text, |_| Type::TextArray), Context::Operand)
+            }
+            _ if operand.ty.is_none() => self.coerce(operand, ty, Context::Operand),
+            integer => Ok(integer),
+        }
+    }
+
+    pub(super) fn all_digits(&mut self, operands: Vec<Typed>, ty: Type) -> Result<Vec<Expr>> {
+        operands.into_iter().map(|operand| self.digits(operand, ty)).collect()
+    }
+
+    /// Converts operands into one type in which they compare as in PostgreSQL.
+    pub(super) fn comparable(&mut self, operands: Vec<Typed>) -> Result<Vec<Expr>> {
+        let ty = self.common_type(&operands)?;
+        if !are_decimal(&operands) {
+            return self.coerce_all(operands, ty);
+        }
+        let digits = self.all_digits(operands, ty)?;
+        Ok(digits.into_iter().map(|digits| Expr::Call(Operator::DecimalKey, vec![digits])).collect())
+    }
+
     /// `operand::name`
     pub(super) fn cast(&mut self, operand: Typed, name: &ast::DataType) -> Result<Typed> {
         let at = operand.at;
@@ -169,6 +202,15 @@ impl Binder<'_> {
             expr = Expr::Call(Operator::Dimension(dimension), vec![expr]);
         }
         Ok(Typed { expr, ty: Some(to), at })
+    }
+}
+
+/// A stored value gives its own bytes, which its text may not give back.
+fn bytes_of(text: Expr) -> Expr {
+    match text {
+        Expr::Call(Operator::StoredText, mut stored) => stored.swap_remove(0),
+        Expr::Coalesce(texts) => Expr::Coalesce(texts.into_iter().map(bytes_of).collect()),
+        other => Expr::Call(Operator::Cast(Type::Bytea), vec![other]),
     }
 }
 

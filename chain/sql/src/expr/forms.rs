@@ -58,8 +58,7 @@ impl Binder<'_> {
 
     fn in_list(&mut self, tested: &ast::Expr, list: &[ast::Expr]) -> Result<Typed> {
         let operands = self.bind_all([tested].into_iter().chain(list))?;
-        let (at, ty) = (start_of(&operands), self.common_type(&operands)?);
-        let mut operands = self.coerce_all(operands, ty)?;
+        let (at, mut operands) = (start_of(&operands), self.comparable(operands)?);
         let list = Expr::Call(Operator::Array, operands.split_off(1));
         operands.push(list);
         Ok(Typed { expr: Expr::Call(Operator::In, operands), ty: Some(Type::Bool), at })
@@ -70,11 +69,20 @@ impl Binder<'_> {
         let element = Typed { expr: Expr::TRUE, ty: array.ty.and_then(Type::element), at: array.at };
         let (at, ty) = (tested.at, self.common_type(&[tested.clone(), element])?);
         let array_type = array_of(ty).ok_or_else(|| self.unsupported(&format!("an array of {ty}"), at))?;
-        let operands = vec![
-            self.coerce(tested, ty, Context::Operand)?,
-            self.coerce(array, array_type, Context::Operand)?,
-        ];
-        Ok(Typed { expr: Expr::Call(Operator::In, operands), ty: Some(Type::Bool), at })
+        let pair = [tested, array];
+        let is_decimal = are_decimal(&pair) && pair[1].ty.is_none_or(|ty| ty.element().is_some());
+        let operands = pair.into_iter().zip([ty, array_type]).map(|(mut operand, ty)| {
+            if is_decimal {
+                return Ok(Expr::Call(Operator::DecimalKey, vec![self.digits(operand, ty)?]));
+            }
+            operand.allow_rounding();
+            self.coerce(operand, ty, Context::Operand)
+        });
+        Ok(Typed {
+            expr: Expr::Call(Operator::In, operands.collect::<Result<_>>()?),
+            ty: Some(Type::Bool),
+            at,
+        })
     }
 
     fn like(
@@ -115,18 +123,21 @@ impl Binder<'_> {
             ("inner_product", 2) => {
                 self.distance(Metric::Dot, operands).and_then(|dot| self.unary(Unary::Minus, dot))
             }
+            ("coalesce", 1..) if are_decimal(&operands) => {
+                let ty = self.common_type(&operands)?;
+                Ok(Typed::computed(Expr::Coalesce(self.all_digits(operands, ty)?), ty, at))
+            }
             ("coalesce", 1..) => {
                 let has = |ty| operands.iter().any(|operand| operand.is_float() && operand.ty == Some(ty));
                 let common = self.common_type(&operands)?;
                 let ty = if has(Type::Float4) && !has(Type::Float8) { Type::Float4 } else { common };
-                let is_decimal = are_decimal(&operands);
                 let operands = match ty {
                     Type::Float4 => {
                         operands.into_iter().map(|it| self.coerce(it, ty, Context::Assignment)).collect()
                     }
                     _ => self.coerce_all(operands, ty),
                 };
-                Ok(Typed { expr: Expr::Coalesce(operands?), ty: Some(ty), at }.inexact_if(is_decimal))
+                Ok(Typed { expr: Expr::Coalesce(operands?), ty: Some(ty), at })
             }
             (
                 "length" | "vector_dims" | "lower" | "upper" | "cosine_distance" | "l2_distance"

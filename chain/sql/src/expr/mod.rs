@@ -5,6 +5,7 @@ pub(crate) mod forms;
 pub(crate) mod like;
 
 mod coerce;
+mod numeric;
 mod operator;
 
 use std::borrow::Cow;

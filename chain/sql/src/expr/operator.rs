@@ -4,7 +4,8 @@ use std::cmp::Ordering;
 
 use tensor_kernels::Metric;
 
-use super::{compare, like};
+use super::{compare, like, numeric};
+use crate::budget::{hold, step};
 use crate::error::{Error, Result, SqlState};
 use crate::value::{Real, Type, Value, check_elements, decimal, out_of_range};
 
@@ -84,12 +85,20 @@ pub(crate) enum Operator {
     RealText,
     /// The digits of a number that is `numeric` in PostgreSQL, as the float that has the same digits.
     Decimal,
-    /// Such digits, or a result of them, converted as PostgreSQL converts a `numeric`.
+    /// The same for a result or an array of such numbers, whose fraction may be rounded.
+    Computed,
+    /// Such digits, converted as PostgreSQL converts a `numeric`.
     FromDecimal(Type),
-    /// Changes nothing. It marks a float that PostgreSQL computes in another type, and so prints with other digits.
+    /// On such digits or integers. It gives digits.
+    DecimalArithmetic(Arithmetic),
+    /// Such digits or an integer, as a value that compares as the number does.
+    DecimalKey,
+    /// Changes nothing. It marks an array of `real`, which PostgreSQL prints with other digits.
     Inexact,
     /// The text of a `date` or `timestamp` parameter, as a time.
     Time,
+    /// Fails unless the `height` that an `INSERT` gives is NULL.
+    NoHeight,
 }
 
 impl Operator {
@@ -136,9 +145,22 @@ impl Operator {
             (Self::ExactText, [Bytes(bytes)]) => exact_text(bytes)?,
             (Self::RealText, [Float(number)]) => Text(Real(*number).to_string()),
             (Self::Decimal, [Text(digits)]) => decimal::exact_float(digits)?,
-            (Self::FromDecimal(ty), [Text(digits)]) => decimal::convert(digits, ty)?,
-            (Self::FromDecimal(ty), [Float(number)]) => cast(&Float(number.round()), ty)?,
+            (Self::Computed, [numbers]) => each_number(numbers, &decimal::near_float)?,
+            (Self::FromDecimal(ty), [numbers @ Array(_)]) => {
+                let element = if ty == Type::Vector { Type::Float8 } else { ty.element().unwrap_or(ty) };
+                cast(&each_number(numbers, &|digits| decimal::convert(digits, element))?, ty)?
+            }
+            (Self::FromDecimal(ty), [number]) => decimal::convert(&number.to_string(), ty)?,
+            (Self::DecimalArithmetic(operation), [left, right]) => {
+                numeric::compute(operation, &left.to_string(), &right.to_string())?
+            }
+            (Self::DecimalKey, [numbers]) => each_number(numbers, &numeric::key)?,
             (Self::Inexact, [value]) => Value::clone(value),
+            (Self::NoHeight, _) => {
+                let error =
+                    Error::new(SqlState::GENERATED_ALWAYS, "column \"height\" is filled in by the chain");
+                return Err(error.with_hint("Leave it out, or give NULL."));
+            }
             (Self::Time, [Text(text)]) => Value::parse(text, Type::Timestamptz)?,
             _ => {
                 return Err(Error::new(
@@ -179,6 +201,23 @@ impl Arithmetic {
     }
 }
 
+/// Converts the digits of a number, or of each in an array.
+fn each_number(value: &Value, convert: &impl Fn(&str) -> Result<Value>) -> Result<Value> {
+    match value {
+        Value::Null => Ok(Value::Null),
+        Value::Array(elements) => {
+            // An exponent makes a result far longer than its operand.
+            let mut held = hold(0)?;
+            let converted = elements.iter().map(|element| {
+                let value = each_number(element, convert)?;
+                held.grow(value.size()).and_then(|()| step(value.size())).map(|()| value)
+            });
+            converted.collect::<Result<_>>().map(Value::Array)
+        }
+        number => convert(&number.to_string()),
+    }
+}
+
 fn exact_text(bytes: &[u8]) -> Result<Value> {
     str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).map(Value::from).ok_or_else(|| {
         Error::new(
@@ -189,7 +228,7 @@ fn exact_text(bytes: &[u8]) -> Result<Value> {
     })
 }
 
-fn division_by_zero() -> Error {
+pub(super) fn division_by_zero() -> Error {
     Error::new(SqlState::DIVISION_BY_ZERO, "division by zero")
 }
 

@@ -36,6 +36,7 @@ pub fn get(chain: &TensorChain, keys: &[String], height: u64) -> Result<Vec<Opti
 }
 
 /// What the first keys held at a height: at least one, and about 1 MiB.
+#[doc(hidden)]
 pub fn get_page(chain: &TensorChain, keys: &[String], height: u64) -> Result<Vec<Option<Entry>>> {
     let (mut page, mut bytes) = (Vec::new(), 0);
     for key in keys {

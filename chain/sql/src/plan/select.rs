@@ -168,7 +168,7 @@ impl Select {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let order = clauses.order.iter().map(|&SortKey { ref expr, is_descending, has_nulls_first }| {
-            let expr = sort_expr(expr, &output, binder)?;
+            let expr = sort_expr(expr, &output, binder)?.for_sorting();
             binder.memory.grow(expr.size()).map(|()| SortKey { expr, is_descending, has_nulls_first })
         });
         let order = order.collect::<Result<_>>()?;
@@ -203,7 +203,11 @@ impl Select {
     fn expose(&mut self) -> Columns {
         let exprs = self.output.exprs.iter_mut().enumerate().map(|(index, expr)| match expr {
             Expr::Call(
-                operator @ (Operator::StoredText | Operator::Decimal | Operator::Inexact | Operator::Time),
+                operator @ (Operator::StoredText
+                | Operator::Decimal
+                | Operator::Computed
+                | Operator::Inexact
+                | Operator::Time),
                 inner,
             ) => {
                 let outer = Expr::Call(*operator, vec![Expr::Column(index)]);

@@ -82,9 +82,7 @@ impl Write {
         let action = match written {
             Written::Insert { columns, rows, conflict } => {
                 let scope = std::mem::take(&mut binder.tables);
-                let targets = bind_targets(table, &columns, binder)?;
-                let rows =
-                    rows.iter().map(|row| bind_row(table, &targets, row, binder)).collect::<Result<_>>()?;
+                let rows = bind_rows(table, columns, rows, binder)?;
                 binder.tables = scope;
                 Action::Insert(
                     rows,
@@ -157,6 +155,28 @@ impl Changes {
 fn bind_targets(table: Table, names: &[Name], binder: &Binder<'_>) -> Result<Vec<usize>> {
     let texts: Vec<_> = names.iter().map(|name| name.text.as_str()).collect();
     target_columns(table, &texts).map_err(|(index, error)| binder.text.locate(error, names[index].at))
+}
+
+/// An ORM names every column of the table, so `height` may be given if it is NULL.
+fn bind_rows(
+    table: Table,
+    mut columns: Vec<Name>,
+    rows: Vec<Vec<ast::Expr>>,
+    binder: &mut Binder<'_>,
+) -> Result<Vec<[Expr; 2]>> {
+    let is_whole = rows.iter().all(|row| row.len() == columns.len());
+    let height = columns.iter().position(|name| name.text == table.fields()[HEIGHT].0);
+    let height = height.filter(|_| is_whole && columns.len() > 1).inspect(|&at| drop(columns.remove(at)));
+    let targets = bind_targets(table, &columns, binder)?;
+    let bind = |mut values: Vec<ast::Expr>| {
+        let given = height.map(|at| binder.bind_as(&values.remove(at), Type::Int8)).transpose()?;
+        let [key, content] = bind_row(table, &targets, &values, binder)?;
+        Ok(match given {
+            Some(given) => [Expr::Coalesce(vec![Expr::Call(Operator::NoHeight, vec![given]), key]), content],
+            None => [key, content],
+        })
+    };
+    rows.into_iter().map(bind).collect()
 }
 
 fn bind_row(

@@ -165,10 +165,7 @@ impl Connection {
                 )
                 .into());
             }
-            Progress::Streaming(rows) => {
-                self.session.resume(rows);
-                return Ok(());
-            }
+            Progress::Streaming(rows) => return Ok(self.session.resume(rows).await?),
             _ => return Ok(()),
         }
         self.settings.is_read_only = self.session.is_read_only();

@@ -58,6 +58,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 pub(super) struct Socket {
     stream: Box<dyn Stream>,
     input: BytesMut,
+    /// The bytes of a refused message that are still to be dropped.
+    skipping: usize,
     output: BytesMut,
     idle_timeout: Duration,
     write_timeout: Duration,
@@ -74,6 +76,7 @@ impl Socket {
         Self {
             stream,
             input: BytesMut::new(),
+            skipping: 0,
             output: BytesMut::new(),
             idle_timeout,
             write_timeout,
@@ -112,7 +115,7 @@ impl Socket {
     }
 
     /// Reads a message and returns it with its type. One that is too long or malformed is consumed all the same, so
-    /// that the connection can go on.
+    /// that the connection can go on. It can also go on if this future is dropped.
     pub(super) async fn read(&mut self, limit: usize) -> Outcome<(u8, crate::Result<PgWireFrontendMessage>)> {
         let deadline = self.deadline();
         self.memory.clear();
@@ -152,19 +155,20 @@ impl Socket {
         Instant::now() + self.idle().0.min(Duration::from_secs(u32::MAX.into()))
     }
 
-    async fn skip(&mut self, mut length: usize, deadline: Instant) -> Outcome {
-        while length > 0 {
-            self.fill(1, deadline).await?;
-            let step = length.min(self.input.len());
-            self.input.advance(step);
-            length -= step;
-        }
-        Ok(())
+    async fn skip(&mut self, length: usize, deadline: Instant) -> Outcome {
+        self.skipping = length;
+        self.fill(0, deadline).await
     }
 
     /// Waits for this many bytes. The buffer grows with what arrives, not with what is announced.
     async fn fill(&mut self, length: usize, deadline: Instant) -> Outcome {
-        while self.input.len() < length {
+        loop {
+            let skipped = self.skipping.min(self.input.len());
+            self.input.advance(skipped);
+            self.skipping -= skipped;
+            if self.skipping == 0 && self.input.len() >= length {
+                return Ok(());
+            }
             if self.input.capacity() - self.input.len() < BUFFER / 8 {
                 self.input.reserve(BUFFER);
             }
@@ -184,7 +188,6 @@ impl Socket {
                 }
             }
         }
-        Ok(())
     }
 
     /// Queues a message.

@@ -143,6 +143,7 @@ impl Session {
     }
 
     /// An empty reservation, with which a caller counts its own buffers against the session's memory.
+    #[doc(hidden)]
     #[must_use]
     pub fn reservation(&self) -> Reservation {
         self.memory.another()
@@ -158,9 +159,11 @@ impl Session {
         self.canceller.reset();
     }
 
-    /// Gives a result that was left waiting the time of a new statement.
-    pub(crate) const fn resume(&self, rows: &mut Rows) {
+    /// Gives a result that was left waiting the time of a new statement, if the user may still read.
+    pub(crate) async fn resume(&mut self, rows: &mut Rows) -> Result<()> {
         rows.budget.renew(self.limits.statement_timeout);
+        // The cheapest read. The next rows may have been read already.
+        self.database.dimension().await.map(drop)
     }
 
     /// Reads one statement. `declared` has the types of the first parameters; the others are inferred.

@@ -39,8 +39,16 @@ pub(crate) fn exact_float(text: &str) -> Result<Value> {
     }
 }
 
+/// The nearest float, if that changes only the fraction.
+pub(crate) fn near_float(text: &str) -> Result<Value> {
+    match Value::parse(text, Type::Float8)? {
+        Value::Float(number) if number.abs() >= 1e15 => exact_float(text),
+        value => Ok(value),
+    }
+}
+
 /// The number as PostgreSQL prints it: without an exponent, and with the zeros at the end of its fraction.
-fn digits(text: &str) -> Result<String> {
+pub(crate) fn digits(text: &str) -> Result<String> {
     let text = text.trim_ascii();
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let unsigned = mantissa.strip_prefix(['+', '-']).unwrap_or(mantissa);

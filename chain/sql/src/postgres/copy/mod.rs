@@ -121,8 +121,13 @@ impl Connection {
         ))?;
         self.socket.flush().await?;
         let (mut decoder, mut memory) = (Decoder::new(format.clone(), fields), self.session.reservation());
+        let (mut waiting, mut committed) = (self.session.budget(), 0);
         loop {
-            match self.socket.read(MAX_MESSAGE).await?.1? {
+            // Each batch has the time of a statement to arrive.
+            if committed != copy.committed() {
+                (waiting, committed) = (self.session.budget(), copy.committed());
+            }
+            match waiting.spend(async { Ok(self.socket.read(MAX_MESSAGE).await) }).await??.1? {
                 Frontend::CopyData(message) => decoder.push(&message.data),
                 Frontend::CopyDone(_) => decoder.end(),
                 Frontend::CopyFail(failure) => {

@@ -28,3 +28,22 @@ async fn a_file_is_loaded_as_it_was_meant_or_refused() {
         assert_eq!(client.query(&format!("COPY kv TO STDOUT {options}")).await, "E(0A000) Z(I)");
     }
 }
+
+#[tokio::test]
+async fn a_pause_of_the_client_counts_against_the_timeout() {
+    let mut options = Options::default();
+    options.idle_timeout = std::time::Duration::from_secs(20);
+    let server = Running::new(options).await;
+    let mut client = server.client().await;
+    let (row, too_long) = (message(b'd', &[b"a\t1\n"]), message(b'd', &[&vec![b'Q'; 9 << 20]]));
+    for (data, sent) in [(&row, 0), (&row, 7), (&row, row.len()), (&too_long, 100)] {
+        assert_eq!(client.query("SET statement_timeout = 100").await, "C(SET) Z(I)");
+        assert_eq!(client.query("COPY kv FROM STDIN").await, "G");
+        assert_eq!(client.exchange(&[data[..sent].to_vec()]).await, "E(57014) Z(I)");
+        let rest =
+            [data[sent..].to_vec(), message(b'c', &[]), message(b'Q', &[b"SET statement_timeout = 0\0"])];
+        let response = client.exchange(&rest).await;
+        assert!(response.ends_with("C(SET) Z(I)"), "{response}");
+        assert_eq!(client.query("SELECT key FROM kv").await, "T C(SELECT 0) Z(I)");
+    }
+}

@@ -53,6 +53,9 @@ async fn folded_constants_count_against_the_statement() {
     assert_eq!(client.ask(&list(1), &[]).await, "f");
     let error = client.run(&list(60), &[]).await.unwrap_err();
     assert_eq!((error.message.as_str(), memory.used()), ("the statement needs more than 3 MiB of memory", 0));
+    // Here no operator has them all as operands.
+    let tests = vec![format!("key = {large}"); 60].join(" OR ");
+    assert_eq!(client.ask(&format!("SELECT key FROM kv WHERE {tests}"), &[]).await, "54000");
 }
 
 #[tokio::test]

@@ -36,12 +36,35 @@ async fn numbers_keep_their_digits_or_are_refused() {
         SELECT 19.90::text, (-1.50e1)::text, 1e3::text, 15e-3::text, 0.1::real::text, (-0.1::real)::text => 19.90|-15.0|1000|0.015|0.1|-0.1
         SELECT (0.1::real + 0.2::real)::text, 0.1::real = '0.1', coalesce(0.1::real, 0)::text => 0.3|t|0.1
         SELECT 2.5::int, (-2.5)::int, (1.25 * 2)::int, 2.5::float8::int, 9007199254740993.0::bigint => 3|-3|3|2|9007199254740993
-        SELECT 12345678901234567890 = 12345678901234567891 => 22003
+        SELECT 12345678901234567890 = 12345678901234567891 => f
+        SELECT 12345678901234567891 => 22003
         SELECT 12345678901234567891::float8 > 1, 0.5::float8 > 0.123456789012345678901, -9223372036854775808 => t|t|-9223372036854775808
         SELECT ARRAY[0.123456789012345678901, 1]::vector, ARRAY[0.5]::float8[], 1.5 = ANY(ARRAY[1.5]) => [0.12345679,1]|{0.5}|t
-        SELECT (1.50 * 2)::text => 0A000
+        SELECT ARRAY[0.1::real]::text => 0A000
         SELECT (1.50::float8 * 2)::text, (1.50 * 2)::float8::text => 3|3
         SELECT 1e40::real => 22003";
+    Client::new().check(script).await;
+}
+
+#[tokio::test]
+async fn decimals_are_compared_and_computed_exactly() {
+    let script = "
+        INSERT INTO kv VALUES ('a', '9007199254740993'), ('b', '9007199254740992'), ('c', '-10') => INSERT 0 3
+        SELECT 9007199254740993 = 9007199254740992.0, '9007199254740993' > 9007199254740992.0, 0.1 + 0.2 = 0.3 => f|t|t
+        SELECT key FROM kv WHERE value::bigint IN (9007199254740992, 1.5) => b
+        SELECT key FROM kv WHERE value::bigint = ANY(ARRAY[9007199254740993, 1.5, NULL]) => a
+        SELECT 9007199254740992.0 = ANY(ARRAY[9007199254740993]), 1.50 = ANY('{1.5}'), ARRAY[1.0] = ARRAY[1] => f|t|t
+        SELECT (value::bigint * 1.0)::bigint, coalesce(value::bigint, 0.5)::text FROM kv LIMIT 1 => 9007199254740993|9007199254740993
+        SELECT x::text FROM (SELECT value::bigint * 1.0 AS x FROM kv ORDER BY x) s => -10.0 9007199254740992.0 9007199254740993.0
+        SELECT value::bigint * 1.0 FROM kv => 22003
+        SELECT -1.55 < -1.5, -10.0 < -9, -0.0 = 0, 0.05 < 0.5, 1e3 = 1000, 1.5 < 'NaN', 1.5 > '-inf' => t|t|t|t|t|t|t
+        SELECT (1.50 * 2)::text, (-2.0 / 3)::text, (10 / 4.0)::text, (-7.5 % 2)::text => 3.00|-0.66666666666666666667|2.5000000000000000|-1.5
+        SELECT 0.1 + 0.2, 1.0 / 3, 1.0 / 3 * 3 = 1, (1.005 * 100)::int, 0.1::float8 + 0.2 => 0.3|0.3333333333333333|f|101|0.30000000000000004
+        SELECT ARRAY[2.5, 9007199254740993]::bigint[], ARRAY[1.50, NULL]::text => {3,9007199254740993}|{1.50,NULL}
+        SELECT 1.0 / 0 => 22012
+        SELECT 1.5 = 'x' => 22P02
+        SELECT 1.5 = ANY(1.5) => 42804
+        SELECT 1e1000 * 1e1000 * 2 > 0 => 22003";
     Client::new().check(script).await;
 }
 

@@ -117,7 +117,9 @@ async fn no_update_replaces_bytes_by_their_hex_digits() {
         INSERT INTO kv VALUES ('a', '') ON CONFLICT (key) DO UPDATE SET value = lower(kv.value) => 22021
         UPDATE kv SET value = coalesce(value::bytea, '') => UPDATE 2
         UPDATE kv SET value = value || '!' WHERE key = 'b' => UPDATE 1
-        SELECT value::bytea FROM kv => \xff00 \x7465787421";
+        INSERT INTO kv (height, key, value) VALUES (NULL, 'c', '\x41') => INSERT 0 1
+        UPDATE kv SET value = coalesce(value, '')::bytea => UPDATE 3
+        SELECT value::bytea FROM kv => \xff00 \x7465787421 \x5c783431";
     Client::new().check(script).await;
 }
 
