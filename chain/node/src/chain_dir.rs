@@ -75,7 +75,7 @@ pub fn open_for_reading(config: &Config) -> Result<TensorChain, Failure> {
 }
 
 /// Refuses a directory with several shards unless one is chosen.
-pub(crate) fn require_one_chain(config: &Config) -> Result<(), Failure> {
+fn require_one_chain(config: &Config) -> Result<(), Failure> {
     let dir = &config.data_dir;
     if config.client.shard.is_none() && dir.join(SHARDS_DIR).is_dir() && holds_chain(dir) {
         let message = format!(

@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use tensor_chain::audit::{AuditError, DirAudit};
+use tensor_chain::ChainId;
+use tensor_chain::audit::{AuditError, DirAudit, snapshot_chain};
 use tensor_chain::replicated::{SnapshotHeader, SnapshotTip};
 use tensor_cluster::RestoreError;
 use tensor_shards::map::{ROOT, ShardId};
@@ -18,6 +19,12 @@ impl SnapshotFile<'_> {
     /// The shards in the file, ascending.
     pub(crate) fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
         [ROOT].into_iter().chain(self.shards.iter().map(|section| section.shard))
+    }
+
+    /// The chain of shard 0, unless the file is too damaged to say.
+    pub(crate) fn chain(&self) -> Option<ChainId> {
+        let (blocks, tip) = check_state(self.path, self.ledger_offset, None).ok()?;
+        snapshot_chain((self.path, blocks), tip).ok()
     }
 
     /// Verifies a shard's state, then has `audit` verify its blocks, given their place and the tip.

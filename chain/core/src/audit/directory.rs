@@ -73,6 +73,7 @@ pub fn audit_dir(
 ///
 /// # Errors
 /// Same as [`audit_dir`].
+#[doc(hidden)]
 pub fn audit_snapshot_blocks(
     (file, offset): (&Path, u64),
     tip: SnapshotTip,
@@ -81,8 +82,21 @@ pub fn audit_snapshot_blocks(
     trusted: Option<&TrustedKeys>,
     checkpoint: Option<&SignedCheckpoint>,
 ) -> Result<DirAudit, AuditError> {
+    audit_log(open_blocks(file, offset, tip)?, depth, kernels, trusted, checkpoint)
+}
+
+/// The chain of the blocks that follow a snapshot in a file. It reads none of them.
+///
+/// # Errors
+/// Their header is damaged or cannot be read.
+#[doc(hidden)]
+pub fn snapshot_chain((file, offset): (&Path, u64), tip: SnapshotTip) -> Result<ChainId, ChainError> {
+    Ok(open_blocks(file, offset, tip)?.1.chain_id)
+}
+
+fn open_blocks(file: &Path, offset: u64, tip: SnapshotTip) -> Result<(LogReader, ChainParams), ChainError> {
     let end = CleanMarker { log_len: tip.log_len, tip: tip.height, tip_hash: tip.hash };
-    audit_log(with_params(LogReader::open_within(file, offset, end))?, depth, kernels, trusted, checkpoint)
+    with_params(LogReader::open_within(file, offset, end))
 }
 
 fn audit_log(
@@ -147,6 +161,7 @@ pub fn directory_key(dir: impl AsRef<Path>) -> Result<(Identity, VerifierKey), A
 ///
 /// # Errors
 /// As [`directory_key`].
+#[doc(hidden)]
 pub fn replica_key(
     node_dir: impl AsRef<Path>,
     dir: impl AsRef<Path>,

@@ -40,7 +40,9 @@ pub use block_proof::{BlockProof, Statement};
 pub use block_tree::{BlockTree, Unsigned};
 pub use checkpoint::{HeadSignature, SignedCheckpoint, TreeHead};
 pub use consistency::ConsistencyProof;
-pub use directory::{DirAudit, Signer, audit_dir, audit_snapshot_blocks, directory_key, replica_key};
+pub use directory::{
+    DirAudit, Signer, audit_dir, audit_snapshot_blocks, directory_key, replica_key, snapshot_chain,
+};
 pub use error::AuditError;
 pub use keys::{TrustedKeys, VerifierKey};
 pub use layout::Layout;

@@ -25,6 +25,7 @@ thread_local! {
 /// assert!(limits.run(|| chain.drift(Height(0), Height(0))).is_err());
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct ReadLimits(Arc<State>);
 

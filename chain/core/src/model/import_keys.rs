@@ -18,6 +18,7 @@ impl Changeset {
     ///
     /// # Errors
     /// [`ImportKey`](Refusal::ImportKey).
+    #[doc(hidden)]
     pub fn check_import_keys(&self) -> Result<(), Refusal> {
         let operations = self.transactions().iter().map(|operation| (operation.key(), Some(operation)));
         check_import_keys(operations, self.supplied_delta().is_some())

@@ -16,7 +16,7 @@ pub(crate) const fn is_key(key: &str) -> bool {
 }
 
 /// Keys with this prefix record how far an import has come. They exist only while it is unfinished, and
-/// [nothing else](crate::Changeset::check_import_keys) may be written there.
+/// nothing else may be written there.
 pub const IMPORT_KEY_PREFIX: &str = "_import:";
 
 /// Maximum value length in bytes. It leaves 16 KiB of a 1 MiB block for the key and a delta.

@@ -53,6 +53,7 @@ pub fn check_supported(changeset: &Changeset, cluster: u32) -> Result<(), Refusa
 ///
 /// # Errors
 /// [`ImportKey`](Refusal::ImportKey), or as [`check_supported`].
+#[doc(hidden)]
 pub fn check_proposal(changeset: &Changeset, cluster: u32) -> Result<(), Refusal> {
     changeset.check_import_keys().and_then(|()| check_supported(changeset, cluster))
 }

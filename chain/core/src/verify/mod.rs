@@ -13,6 +13,7 @@ use tensor_kernels::Kernels;
 use crate::apply::head::Rules;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
+use crate::ledger::read_limits;
 use crate::model::block::{Block, BlockHeader};
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::Decode;
@@ -47,7 +48,8 @@ impl TensorChain {
         let tip = ledger.tip();
         let mut verifier = Verifier::new(ledger.rules().clone(), depth, self.store().state()?.blocks);
         let blocks = self.store().blocks().take_while(|block| !is_above(block, tip.height));
-        verifier.take(blocks)?;
+        verifier.take(blocks.take_while(|_| read_limits::check().is_ok()))?;
+        read_limits::check()?;
         let report = verifier.finish(None)?;
         match report.tip_hash == tip.hash {
             true => Ok(report),

@@ -200,11 +200,12 @@ fn queries_within_cancelled_limits_stop_and_later_ones_do_not() {
             drift,
             chain.list_at("", None, 9, Height(0)).is_ok(),
             chain.history_page("k", Height(0)).is_ok(),
+            chain.verify().is_ok(),
         ]
     };
     let limits = tensor_chain::ReadLimits::new(usize::MAX);
-    assert_eq!(limits.run(queries), [true; 4]);
+    assert_eq!(limits.run(queries), [true; 5]);
     limits.cancel();
-    assert_eq!(limits.run(queries), [false; 4]);
-    assert_eq!(queries(), [true; 4]);
+    assert_eq!(limits.run(queries), [false; 5]);
+    assert_eq!(queries(), [true; 5]);
 }

@@ -30,7 +30,6 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
     let list = match source::cluster(config)? {
         Some(node) => node.wait(node.client().voter_keys())?,
         None => {
-            chain_dir::require_one_chain(config)?;
             let (_, key) = replica_key(chain_dir::node_dir(config), &config.data_dir)?;
             wire::SignerKeys::new(&[(key.node(), Some(key))]).with_layout(layout(config))
         }
@@ -52,8 +51,15 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
 }
 
 /// The layout of the chain in the data directory, if that is known.
-pub(super) fn layout(config: &Config) -> Option<Layout> {
+fn layout(config: &Config) -> Option<Layout> {
     shard_count::layout(chain_dir::node_dir(config), config.client.shard.unwrap_or(0))
+}
+
+/// Refuses to ask one shard's directory about a key of another. A cluster does so itself.
+pub(super) fn check_owner(config: &Config, key: &str) -> Result<(), Failure> {
+    let is_shard = config.endpoints.is_empty() && config.client.shard.is_some();
+    let Some(layout) = is_shard.then(|| layout(config)).flatten() else { return Ok(()) };
+    layout.check(key).map_err(|error| Failure::new(Exit::Usage, error))
 }
 
 pub(super) fn checkpoint(config: &Config) -> Result<(), Failure> {

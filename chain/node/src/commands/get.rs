@@ -11,6 +11,7 @@ use tensor_client::wire::{InShard, Problem, Refused};
 use tensor_client::{ClientError, Found};
 use tensor_kernels::DeltaVector;
 
+use super::checkpoint::check_owner;
 use super::source::{Source, reader, shard_reader};
 use crate::at::At;
 use crate::cli::Freshness;
@@ -60,6 +61,7 @@ pub struct GetArgs {
 
 pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
     let GetArgs { key, at, raw, freshness } = args;
+    check_owner(config, &key)?;
     let source = Source::open(config)?;
     let at = at.map(|at| source.height(at, freshness)).transpose()?;
     let InShard { item: Found { value, height }, shard, .. } = match &source {

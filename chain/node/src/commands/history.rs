@@ -8,6 +8,7 @@ use serde::Serialize;
 use tensor_chain::Height;
 use tensor_client::wire::{Added, Change, SparseVector, TimedChange, TimedHistory};
 
+use super::checkpoint::check_owner;
 use super::source::{Source, reader};
 use crate::at::rfc3339;
 use crate::cli::Freshness;
@@ -71,6 +72,7 @@ fn abridged(vector: &SparseVector) -> String {
 
 pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
     let HistoryArgs { key, from, after, limit, freshness } = args;
+    check_owner(config, &key)?;
     let source = Source::open(config)?;
     let page = |from, limit| -> Result<TimedHistory, Failure> {
         match &source {

@@ -6,6 +6,7 @@ use tensor_chain::Height;
 use tensor_client::wire::NearestQuery;
 use tensor_kernels::{Metric, SparseVec};
 
+use super::checkpoint::check_owner;
 use super::get::stored_vector;
 use super::source::{Source, reader};
 use super::vector_input;
@@ -50,6 +51,7 @@ pub(super) fn run(config: &Config, args: NearestArgs) -> Result<(), Failure> {
     let NearestArgs { vector, key, k, metric, prefix, at, freshness } = args;
     let (vector, prefix) =
         (vector.as_deref().map(vector_input::argument).transpose()?, prefix.unwrap_or_default());
+    key.iter().try_for_each(|key| check_owner(config, key))?;
     let source = Source::open(config)?;
     let at = at.map(|at| source.height(at, freshness)).transpose()?;
     let vector = match (vector, key) {

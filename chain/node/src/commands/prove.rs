@@ -7,7 +7,7 @@ use tensor_chain::Height;
 use tensor_client::ClientError;
 use tensor_client::wire::Problem;
 
-use super::checkpoint::{layout, print, signed};
+use super::checkpoint::{check_owner, print, signed};
 use super::source::Source;
 use super::trust::{in_file, read_checkpoint};
 use crate::answers;
@@ -39,11 +39,7 @@ pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
         (Some(key), None) => key.as_str(),
         (None, None) => return Err(Failure::new(Exit::Usage, "give a key or --extends")),
     };
-    if let Some(layout) =
-        layout(config).filter(|_| config.endpoints.is_empty() && config.client.shard.is_some())
-    {
-        layout.check(key).map_err(|error| Failure::new(Exit::Usage, error))?;
-    }
+    check_owner(config, key)?;
     let proof = match args.write {
         Some(height) => signed(
             config,

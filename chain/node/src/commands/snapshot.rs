@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde::Serialize;
 use tensor_chain::atomic_io::AtomicWriter;
-use tensor_chain::audit::audit_snapshot_blocks;
-use tensor_chain::{VerifyDepth, VerifyReport};
+use tensor_chain::audit::{DirAudit, audit_snapshot_blocks};
+use tensor_chain::{ChainId, VerifyDepth};
 use tensor_client::{ClientConfig, ExportError};
 use tensor_kernels::Kernels;
 use tensor_shards::map::ROOT;
@@ -146,23 +146,37 @@ fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     let mut writer = writer.into_inner().map_err(IntoInnerError::into_error).map_err(ExportError::Io)?;
     // What is no snapshot would only be found when it is needed, and must not replace one that is.
     let written = writer.settle().map_err(failed)?;
-    let (report, shards, crdt_keys) = check(config, written, &kernels).map_err(|failure| {
-        let message = failure.message().unwrap_or_default();
-        let message = message.replace(&written.display().to_string(), "the download");
-        Failure::new(failure.exit(), format!("{message}; {} was not written", file.display()))
-    })?;
+    let (DirAudit { report, chain, .. }, shards, crdt_keys) =
+        check(config, written, &kernels).map_err(|failure| {
+            let message = failure.message().unwrap_or_default();
+            let message = message.replace(&written.display().to_string(), "the download");
+            Failure::new(failure.exit(), format!("{message}; {} was not written", file.display()))
+        })?;
+    keep_other_chain(file, chain)?;
     writer.commit().map_err(failed)?;
     let bytes = std::fs::metadata(file).map_err(ExportError::Io)?.len();
     let (height, tip_hash) = (report.height.0, report.tip_hash.to_string());
     Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash, shards, crdt_keys })?)
 }
 
-/// Verifies every part of a file as `verify` does, and returns the report of shard 0.
+/// A wrong endpoint, or a cluster that was created anew, must not cost the only copy of another chain.
+fn keep_other_chain(file: &Path, chain: ChainId) -> Result<(), Failure> {
+    let earlier = file.is_file().then(|| SnapshotFile::open(file).ok()?.chain()).flatten();
+    let Some(other) = earlier.filter(|earlier| *earlier != chain) else { return Ok(()) };
+    let message = format!(
+        "{} was not replaced: it is a backup of another chain, {other}, and the cluster has {chain}. Check --endpoint, \
+         save to another file, or move this one away",
+        file.display()
+    );
+    Err(Failure::new(Exit::Failed, message))
+}
+
+/// Verifies every part of a file as `verify` does, and returns the audit of shard 0.
 fn check(
     config: &Config,
     file: &Path,
     kernels: &Kernels,
-) -> Result<(VerifyReport, ShardCount, KeysCopied), Failure> {
+) -> Result<(DirAudit, ShardCount, KeysCopied), Failure> {
     let _progress = Progress::spinner(config, "verifying");
     let snapshot = SnapshotFile::open(file)?;
     let check = |shard| {
@@ -171,7 +185,7 @@ fn check(
         })
     };
     snapshot.shards.iter().try_for_each(|section| check(section.shard).map(drop))?;
-    Ok((check(ROOT)?.report, ShardCount::of(&snapshot), snapshot.store.keys()))
+    Ok((check(ROOT)?, ShardCount::of(&snapshot), snapshot.store.keys()))
 }
 
 fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<(), Failure> {

@@ -8,6 +8,7 @@ use tensor_client::blocking::Node;
 use tensor_client::{Admin, wire};
 use tensor_cluster::ticket::Ticket;
 
+use super::token::Revoked;
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::http::{LONG_TICKET, LONG_TICKET_S};
@@ -71,16 +72,5 @@ impl fmt::Display for Listed {
             )?;
         }
         Ok(())
-    }
-}
-
-#[derive(Serialize)]
-struct Revoked {
-    revoked: String,
-}
-
-impl fmt::Display for Revoked {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "revoked {}", self.revoked)
     }
 }

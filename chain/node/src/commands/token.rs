@@ -98,8 +98,8 @@ impl fmt::Display for Listed {
 }
 
 #[derive(Serialize)]
-struct Revoked {
-    revoked: String,
+pub(super) struct Revoked {
+    pub(super) revoked: String,
 }
 
 impl fmt::Display for Revoked {

@@ -100,9 +100,16 @@ impl Value {
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.vector {
-            Some(vector) => f.write_str(&serde_json::to_string(vector).map_err(|_| fmt::Error)?),
-            None => self.value.fmt(f),
+        // Text is in quotes if it could pass for bytes, a vector, another text or more of the statement.
+        let is_plain = |text: &str| {
+            !text.is_empty()
+                && !text.starts_with("0x")
+                && text.chars().all(|c| c.is_alphanumeric() || "-_.:/@+".contains(c))
+        };
+        match (&self.vector, &self.value) {
+            (Some(vector), _) => f.write_str(&serde_json::to_string(vector).map_err(|_| fmt::Error)?),
+            (None, Data::Text(text)) if !is_plain(text) => write!(f, "{text:?}"),
+            (None, value) => value.fmt(f),
         }
     }
 }

@@ -93,7 +93,7 @@ fn a_shard_proves_nothing_about_the_keys_of_another() {
         save(&format!("keys-{shard}"), keys);
     }
     save("keys.json", cluster.run(&["keys", "--shard", "0", "--output", "json"]));
-    says("keys --data-dir node", 2, "--shard");
+    assert_eq!(run("keys --data-dir node"), run("keys --data-dir node --shard 0"));
     cluster.terminate(0);
     write_to_shard_0(&cluster, vec![Transaction::Put { key: "bob".to_owned(), data: b"stray".to_vec() }]);
 
@@ -103,7 +103,10 @@ fn a_shard_proves_nothing_about_the_keys_of_another() {
     save("old", says("checkpoint --data-dir node --shard 0", 0, ""));
     says("verify-proof old --trust keys-0", 0, "shard 0 of 3");
     says("prove --extends old --data-dir node --shard 2", 5, "expected chain");
-    says("prove alice --signed --data-dir node --shard 0", 2, "belongs to shard 2");
+    for read in ["prove alice --signed", "get alice", "history alice", "nearest --key alice"] {
+        says(&format!("{read} --data-dir node --shard 0"), 2, "belongs to shard 2");
+    }
+    says("get alice --data-dir node --shard 2", 0, "100");
 
     // Whoever has shard 0 and its signed checkpoint can make these, here by hiding the number of shards.
     std::fs::remove_file(node.join("shard-count")).unwrap();
@@ -125,4 +128,11 @@ fn a_shard_proves_nothing_about_the_keys_of_another() {
         serde_json::from_str(&run("verify-proof absence --trust version-1 --output json").1).unwrap();
     assert_eq!(said["this_chain_only"], json!(true));
     says("verify-proof absence --trust version-1 --trust keys-0", 5, "belongs to shard 2");
+
+    // Version 1 of the file, which every later release must read.
+    save(
+        "node/shard-count",
+        "1\n3\n592e3e6f8bc3f9e2d11f198b6a9a3988734da48c24291cc4f0849e3f716a9fc6\n".to_owned(),
+    );
+    says("keys --data-dir node", 0, "keys@v2 shard 0 of 3");
 }

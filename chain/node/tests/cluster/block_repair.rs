@@ -251,6 +251,24 @@ fn a_released_member_takes_over_and_sends_its_copy_once_upgraded() {
 }
 
 #[test]
+fn a_backup_of_another_chain_is_not_replaced() {
+    let clusters =
+        ["1", "2"].map(|shards| Cluster::initialized_with(&["--shards", shards], 1, Setup::default()));
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    let save = ["snapshot", "save", file.to_str().unwrap()];
+    for (own, other) in [(0, 1), (1, 0)] {
+        fs::write(&file, "no backup").unwrap();
+        clusters[own].run(&save);
+        clusters[own].run(&save);
+        let saved = fs::read(&file).unwrap();
+        assert!(clusters[other].try_run(&save).unwrap_err().contains("a backup of another chain"));
+        assert_eq!(fs::read(&file).unwrap(), saved);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+}
+
+#[test]
 fn every_part_of_a_snapshot_file_is_verified() {
     for shards in ["1", "2"] {
         let cluster = Cluster::initialized_with(&["--shards", shards], 1, Setup::default());

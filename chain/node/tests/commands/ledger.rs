@@ -74,6 +74,17 @@ fn a_session() {
 }
 
 #[test]
+fn a_proven_text_cannot_pass_for_something_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    for text in ["0xff00", "1, written in block 3", "100 ", "[1.0]"] {
+        says(dir, &["put", "k", text]);
+        std::fs::write(dir.join("proof.json"), says(dir, &["prove", "k"])).unwrap();
+        assert!(says(dir, &["verify-proof", "proof.json"]).contains(&format!("= \"{text}\", written")));
+    }
+}
+
+#[test]
 fn proofs_hold_and_forged_ones_do_not() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

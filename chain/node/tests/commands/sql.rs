@@ -19,6 +19,14 @@ fn script(dir: &Workdir, args: &str, text: &str) -> (i32, String, String) {
 }
 
 #[test]
+fn a_script_may_begin_with_a_byte_order_mark() {
+    let dir = Workdir::new();
+    dir.ok("init --dim 2");
+    let (code, stdout, stderr) = script(&dir, "sql", "\u{feff}SELECT 6 * 7;\r\n");
+    assert!(code == 0 && stdout.contains("42"), "{stdout}{stderr}");
+}
+
+#[test]
 fn a_script_prints_tables_and_stops_at_its_first_error() {
     let dir = Workdir::new();
     dir.ok("init --dim 2");

@@ -114,6 +114,8 @@ fn run_stdin(connection: &mut Connection<'_>) -> Result<(), Failure> {
 
 /// Runs statements one by one, until one fails.
 fn run_text(connection: &mut Connection<'_>, text: &str, lines_before: usize) -> Result<(), Failure> {
+    // Some editors begin a file with a byte order mark.
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     for piece in tensor_sql::split(text) {
         if let Some(error) = connection.run(piece.text)? {
             let place =
