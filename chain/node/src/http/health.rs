@@ -47,7 +47,7 @@ pub(super) async fn ready(
     State(service): State<Arc<Service>>,
     Params(params): Params<ReadyParams>,
 ) -> Response {
-    if service.upstream.diagnosis().log_reverted {
+    if service.diagnosis().log_reverted {
         return cannot_follow(LOG_REVERTED);
     }
     if service.upstream.is_removed() && params.noleader.is_none() {

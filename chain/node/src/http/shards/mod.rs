@@ -34,7 +34,7 @@ impl Service {
         self.upstream.sharding().map_or(1, |sharding| sharding.shards.count())
     }
 
-    /// The diagnosis of shard 0, with the damaged and repaired blocks of all replicas on this node.
+    /// The diagnosis of shard 0, with the damage and the reverted logs of all replicas on this node.
     pub(super) fn diagnosis(&self) -> Diagnosis {
         let mut diagnosis = self.upstream.diagnosis();
         let hosted = self.sharded().map(|sharding| sharding.shards.hosted()).unwrap_or_default();
@@ -42,6 +42,8 @@ impl Service {
             let other = local.replica().diagnosis();
             diagnosis.damaged_blocks.extend(other.damaged_blocks);
             diagnosis.repaired_blocks += other.repaired_blocks;
+            diagnosis.log_reverted |= other.log_reverted;
+            diagnosis.reverted_members.extend(other.reverted_members);
         }
         diagnosis
     }

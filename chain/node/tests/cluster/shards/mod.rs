@@ -12,6 +12,7 @@ use serde_json::Value;
 use tensor_client::wire::ShardInfo;
 use tensor_tests::faults::dose;
 
+use crate::operations::get;
 use crate::process::{Cluster, Setup, await_that, client, seed, tensorchain};
 use bank::Bank;
 
@@ -110,6 +111,29 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
     cluster.kill(0);
     bank.await_transfers(2);
     bank.close(&cluster);
+}
+
+#[test]
+fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
+    let mut cluster = sharded(false);
+    // The key is in shard 2.
+    cluster.run(&["put", "alice", "100"]);
+    let leader = leader_of(&cluster, 2);
+    let reverted = (leader + 1) % 3;
+    let ask = |cluster: &Cluster, command: &[&str]| {
+        tensorchain(command).args(["--endpoint", &cluster.endpoint(reverted)]).output().unwrap()
+    };
+    assert!(ask(&cluster, &["get", "alice"]).status.success());
+    cluster.terminate(reverted);
+    std::fs::remove_dir_all(cluster.nodes[reverted].dir.join("shards/2")).unwrap();
+    cluster.start(reverted);
+    let reports = |node: usize, line: &str| get(&cluster.nodes[node].http, "/metrics").contains(line);
+    await_that("both ends report it", || {
+        reports(reverted, "\ntensorchain_raft_log_reverted 1")
+            && reports(leader, "\ntensorchain_raft_members_reverted 1")
+    });
+    let ready = ask(&cluster, &["ready"]);
+    assert!(String::from_utf8_lossy(&ready.stderr).contains("cluster remove"), "{ready:?}");
 }
 
 /// Three nodes that all vote in every shard.
