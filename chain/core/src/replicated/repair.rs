@@ -17,6 +17,9 @@ use crate::storage::dir::DataDir;
 use crate::storage::error::StoreError;
 use crate::storage::log::records::{Records, content_of, durable_part, first_record};
 
+/// The folder of a data directory in which an operator can leave another replica's log.
+const SPARE_DIR: &str = "repair";
+
 /// The result of an attempt to repair a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -35,6 +38,8 @@ pub enum Repair {
 #[derive(Debug)]
 pub struct LogRepair {
     records: Records,
+    /// The log in [`SPARE_DIR`]: for when no member that has a sound copy can run.
+    spare: Option<Records>,
     /// The log must be sound up to this offset.
     durable: u64,
     tip: Option<(Height, BlockHash)>,
@@ -56,6 +61,7 @@ impl ReplicatedChain {
         let (tip, params) = (ledger.tip(), &ledger.rules().params);
         Ok(LogRepair {
             records: self.records()?,
+            spare: self.chain().store().locked_dir().and_then(spare_in),
             durable: ledger.store().log_len(),
             tip: Some((tip.height, tip.hash)),
             params: Mutex::new(Some(params.clone())),
@@ -75,7 +81,7 @@ impl LogRepair {
             (DataDir::open(dir)?, Records::open(dir)?, durable_part(dir)?);
         let params = Mutex::new(records.read(0).ok().and_then(|record| decode(&record, 0)));
         let tip = marker.map(|marker| (marker.tip, marker.tip_hash));
-        Ok(Self { records, durable, tip, params, header: None, _lock: Some(lock) })
+        Ok(Self { records, spare: spare_in(dir), durable, tip, params, header: None, _lock: Some(lock) })
     }
 
     /// The offset of the first damaged record, from the one at `offset` on.
@@ -89,6 +95,7 @@ impl LogRepair {
     }
 
     /// Replaces the record at an offset by `copy`, if it is damaged and the copy is the record that was there.
+    /// Without one, the spare log is tried.
     ///
     /// # Errors
     /// The log cannot be written.
@@ -96,7 +103,8 @@ impl LogRepair {
         if self.records.read(offset).is_ok() {
             return Ok(Repair::Sound);
         }
-        let verdict = match (self.header.as_deref().filter(|_| offset == 0), copy) {
+        let spare = self.spare.as_ref().filter(|_| copy.is_none()).and_then(|log| log.read(offset).ok());
+        let verdict = match (self.header.as_deref().filter(|_| offset == 0), copy.or(spare.as_deref())) {
             (Some(header), _) => Ok(header),
             (None, Some(copy)) => self.check(offset, copy).map(|()| copy),
             (None, None) => Err(Repair::NeedsCopy),
@@ -129,6 +137,10 @@ impl LogRepair {
         };
         if is_right { Ok(()) } else { Err(Repair::NeedsCopy) }
     }
+}
+
+fn spare_in(dir: &Path) -> Option<Records> {
+    Records::open(&dir.join(SPARE_DIR)).ok()
 }
 
 fn decode<T: Decode>(record: &[u8], offset: u64) -> Option<T> {

@@ -106,6 +106,35 @@ fn a_byte_flipped_anywhere_in_a_running_leader_is_reported_and_repaired() {
 }
 
 #[test]
+fn old_blocks_are_reread_while_new_ones_keep_coming() {
+    let cluster = filled(2, Setup::default());
+    let (log, node) = (Log::of(&cluster.nodes[0].dir), client(&cluster.endpoints()));
+    // The second time, the scrubber is known to have reached the tip.
+    for _ in 0..2 {
+        log.flip_block(1);
+        await_that("the log is repaired", || {
+            node.wait(node.client().put("busy", vec![1])).unwrap();
+            log.is_sound()
+        });
+    }
+}
+
+#[test]
+fn members_that_are_all_damaged_start_with_a_log_from_another() {
+    let mut cluster = filled(2, Setup::default());
+    (0..2).for_each(|node| cluster.terminate(node));
+    let logs = [0, 1].map(|node| Log::of(&cluster.nodes[node].dir));
+    logs[0].flip_block(2);
+    logs[1].flip_block(4);
+    let spare = cluster.nodes[0].dir.join("repair");
+    fs::create_dir(&spare).unwrap();
+    fs::copy(&logs[1].path, spare.join(LOG_FILE_NAME)).unwrap();
+    (0..2).for_each(|node| cluster.start(node));
+    assert!(logs.iter().all(Log::is_sound));
+    assert_eq!(cluster.run(&["get", "2"]).trim(), value());
+}
+
+#[test]
 fn a_leader_without_a_sound_copy_steps_down_and_tries_every_member() {
     let mut cluster = filled(3, Setup::default());
     let (leader, learner) = (cluster.leader(), cluster.join());

@@ -89,9 +89,11 @@ impl Attempt {
         let mut open = vec![offset];
         while let Some(offset) = open.pop() {
             let (mut result, mut peers) = (self.mend(offset, None).await?, self.peers.clone().into_iter());
+            let mut cause = "no other member has sent a sound copy";
             while result == Repair::NeedsCopy {
-                let peer = peers.next().ok_or("no other member has sent a sound copy")?;
+                let peer = peers.next().ok_or(cause)?;
                 if let Some(copy) = self.fetch(&peer, offset).await {
+                    cause = "what is left of this log does not confirm the members' copies; replace the node";
                     result = self.mend(offset, Some(copy)).await?;
                 }
             }
@@ -138,7 +140,7 @@ impl Scrubber {
     /// Runs until the replica stops.
     pub(in crate::raft) async fn run(self) {
         let (mut height, mut rest, mut is_failing) = (Height::GENESIS, 0_u64, false);
-        let mut reported = BTreeSet::new();
+        let (mut reported, mut last) = (BTreeSet::new(), Height::GENESIS);
         for number in 0.. {
             sleep(self.every).await;
             if self.raft.metrics().borrow_watched().running_state.is_err() {
@@ -147,6 +149,10 @@ impl Scrubber {
             if rest > 0 {
                 rest -= 1;
             } else if self.chain.has_begun() {
+                // A pass ends at the tip of its start. Following the writes, it would never begin again.
+                if height > last || height == Height::GENESIS {
+                    (height, last) = (Height::GENESIS, self.chain.chain().height());
+                }
                 let chain = Arc::clone(&self.chain);
                 match blocking(move || chain.scrub(height)).await {
                     Ok(Ok(next)) => ((height, rest), is_failing) = (next, false),
