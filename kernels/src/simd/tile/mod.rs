@@ -82,7 +82,7 @@ pub(crate) fn products(
 pub(super) type Prepared = Option<amx::Configured>;
 /// Nothing to hold here.
 #[cfg(not(target_arch = "x86_64"))]
-pub(super) type Prepared = ();
+pub(super) struct Prepared;
 
 /// What multiplying blocks needs.
 #[cfg(target_arch = "x86_64")]
@@ -95,7 +95,9 @@ pub(super) fn prepare(level: Level) -> Prepared {
 
 /// Nothing to prepare here.
 #[cfg(not(target_arch = "x86_64"))]
-pub(super) fn prepare(_: Level) -> Prepared {}
+pub(super) const fn prepare(_: Level) -> Prepared {
+    Prepared
+}
 
 struct Products<'a, P, T> {
     level: Level,

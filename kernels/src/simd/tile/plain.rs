@@ -5,7 +5,7 @@ use super::{Block, Dots, SIDE};
 #[inline(always)]
 pub(super) fn times(left: Block<'_>, panel: &[u8], dots: &mut Dots) {
     let (quads, _) = panel.as_chunks::<{ 4 * SIDE }>();
-    for row in 0..left.rows {
+    for (row, dots) in dots.iter_mut().enumerate().take(left.rows) {
         let [words] = left.words::<1>(row, quads.len());
         let mut sums = [left.starts[row][0]; SIDE];
         for (q, quad) in quads.iter().enumerate() {
@@ -17,6 +17,6 @@ pub(super) fn times(left: Block<'_>, panel: &[u8], dots: &mut Dots) {
                 }
             }
         }
-        dots[row] = sums;
+        *dots = sums;
     }
 }
