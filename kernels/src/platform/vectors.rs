@@ -124,3 +124,21 @@ pub(crate) fn near_points<const D: usize>(
     }
     near
 }
+
+/// For each of sixteen keys, how many of `all` are lower.
+#[inline(always)]
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables, reason = "only x86-64 has two versions"))]
+pub(crate) fn count_lower(level: Option<Level>, all: &[i32], keys: &[i32; 16]) -> [u32; 16] {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(simd) = avx2(level) {
+        let (keys, mut counts): ([__m256i; 2], _) = (cast(*keys), [simd.avx._mm256_setzero_si256(); 2]);
+        for &other in all {
+            for (count, keys) in counts.iter_mut().zip(keys) {
+                let is_lower = simd.avx2._mm256_cmpgt_epi32(keys, simd.avx._mm256_set1_epi32(other));
+                *count = simd.avx2._mm256_sub_epi32(*count, is_lower);
+            }
+        }
+        return cast(counts);
+    }
+    keys.map(|key| all.iter().map(|&other| u32::from(other < key)).sum())
+}

@@ -6,4 +6,5 @@ pub(crate) mod kd_tree;
 pub(crate) mod kmeans_stream;
 pub(crate) mod quantize;
 pub(crate) mod score_matrix;
+pub(crate) mod short_sort;
 pub(crate) mod sparse_search;

@@ -92,9 +92,7 @@ impl<'a> TreeJoin<'a> {
                     return None;
                 }
                 let left = row_of(entry);
-                walk.within(&query, self.pairs.first_partner(left) as u32, |near| {
-                    found.push(ScoredPair { left: left as u32, right: near.row, score: near.score });
-                });
+                walk.within(&query, (left as u32, self.pairs.first_partner(left) as u32), &mut found);
                 // All threads share the counter, so it is written seldom.
                 if found.len() - counted >= TASK {
                     total.fetch_add(found.len() - counted, Relaxed);

@@ -15,7 +15,8 @@ use super::{MAX_DIM, Point};
 use crate::exact::Refiner;
 use crate::platform::isa::{Level, compiled_for};
 use crate::platform::vectors::near_points;
-use crate::types::{Goal, Metric, Neighbor, SearchRows, SearchStats};
+use crate::shared::short_sort::{SHORT, ShortSort};
+use crate::types::{Goal, Metric, Neighbor, ScoredPair, SearchRows, SearchStats};
 
 const MARGIN: f64 = 1.0 + 7.0 * f64::EPSILON;
 /// Up to this `k`, the least sums are kept in order; beyond it they are selected now and then.
@@ -40,6 +41,7 @@ pub(super) struct Walk<'a> {
     prune_at: usize,
     /// Rows that were within reach, with their sums as scores.
     found: Vec<Neighbor>,
+    sorter: ShortSort,
     pub(super) stats: SearchStats,
 }
 
@@ -52,7 +54,7 @@ impl<'a> Walk<'a> {
             Some(t) => t * t,
         };
         let (least, waiting) = ([0.0; FEW], vec![(&tree.root, 0.0); tree.depth + 1]);
-        let (found, stats) = Default::default();
+        let (found, sorter, stats) = Default::default();
         Self {
             level,
             tree,
@@ -65,6 +67,7 @@ impl<'a> Walk<'a> {
             waiting,
             prune_at: 0,
             found,
+            sorter,
             stats,
         }
     }
@@ -82,17 +85,22 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Visits the rows from `first` on that are within the threshold, in ascending order. The goal has no `k`.
-    pub(super) fn within(&mut self, query: &Point, first: u32, visit: impl FnMut(Neighbor)) {
+    /// Appends the pairs of a query, the row `left`, with the rows from `first` on that are within the threshold, in
+    /// ascending order. The goal has no `k`.
+    pub(super) fn within(&mut self, query: &Point, (left, first): (u32, u32), pairs: &mut Vec<ScoredPair>) {
         self.collect(query, first);
-        if self.is_inside() {
-            sort_by_row(&mut self.found);
-            self.roots().for_each(visit);
-        } else {
+        let pair = |near: Neighbor| ScoredPair { left, right: near.row, score: near.score };
+        if !self.is_inside() {
             let mut found = self.refine(query);
             found.sort_unstable_by_key(|near| near.row);
-            found.into_iter().for_each(visit);
+            return pairs.extend(found.into_iter().map(pair));
         }
+        if self.found.len() <= SHORT {
+            self.sorter.sort(self.level, &mut self.found, |_, near| near.row.cast_signed() ^ i32::MIN);
+        } else {
+            self.found.sort_unstable_by_key(|near| near.row);
+        }
+        pairs.extend(self.roots().map(pair));
     }
 
     /// Whether all rows found are certainly within the threshold.
@@ -236,21 +244,6 @@ impl<'a> Walk<'a> {
         }
         self.found.truncate(kept);
         self.prune_at = kept + kept / 2;
-    }
-}
-
-/// Rows are distinct, so each one's place is the number of lower ones. For few, counting beats a sort's wrong branches.
-fn sort_by_row(found: &mut [Neighbor]) {
-    if !(2..=FEW).contains(&found.len()) {
-        return found.sort_unstable_by_key(|near| near.row);
-    }
-    let (mut rows, mut scores) = ([u32::MAX; FEW], [0.0; FEW]);
-    for (at, near) in found.iter().enumerate() {
-        (rows[at], scores[at]) = (near.row, near.score);
-    }
-    for (row, score) in rows.into_iter().zip(scores).take(found.len()) {
-        found[rows.iter().map(|&other| u32::from(other < row)).sum::<u32>() as usize] =
-            Neighbor { row, score };
     }
 }
 

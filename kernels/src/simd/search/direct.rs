@@ -8,6 +8,7 @@ use rayon::prelude::*;
 use super::{Search, count, fetch};
 use crate::exact::ScoreError;
 use crate::shared::score_matrix::{GROUP, Strip};
+use crate::shared::short_sort::{SHORT, ShortSort};
 use crate::simd::score_matrix;
 use crate::types::{DensePairs, Metric, Neighbor, SearchRows, SearchSpec};
 
@@ -70,13 +71,14 @@ struct Reader<'a> {
     sign: f64,
     keys: Vec<f64>,
     found: Vec<Neighbor>,
+    sorter: ShortSort,
 }
 
 impl<'a> Reader<'a> {
     fn new(search: &'a Search<'a>, rows: &'a [u32]) -> Self {
         let sign = if search.spec.metric == Metric::L2 { -1.0 } else { 1.0 };
         let found = vec![Neighbor { row: 0, score: 0.0 }; rows.len()];
-        Self { search, rows, sign, keys: Vec::new(), found }
+        Self { search, rows, sign, keys: Vec::new(), found, sorter: ShortSort::default() }
     }
 
     fn nearest(
@@ -95,6 +97,12 @@ impl<'a> Reader<'a> {
             len += usize::from(sign * score >= floor);
         }
         let found = &mut self.found[..len];
+        if len <= SHORT {
+            // By the leading bits, which leaves little to the sort below. The position keeps the keys apart.
+            let key =
+                |at: usize, near: &Neighbor| rough(-sign * near.score) << u8::BITS | i32::from(at as u8);
+            self.sorter.sort(Some(self.search.level), found, key);
+        }
         found.sort_unstable_by_key(|near| ordered(-sign * near.score));
         let (search, mut nearest) = (self.search, Vec::with_capacity(k.min(len)));
         let threshold = search.threshold();
@@ -145,4 +153,10 @@ impl<'a> Reader<'a> {
 const fn ordered(value: f64) -> i64 {
     let bits = value.to_bits().cast_signed();
     bits ^ ((bits >> 63) & i64::MAX)
+}
+
+/// The same in 24 bits, for which close numbers are equal.
+const fn rough(value: f64) -> i32 {
+    let bits = (value as f32).to_bits().cast_signed();
+    (bits ^ ((bits >> 31) & i32::MAX)) >> u8::BITS
 }
