@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::ops::ControlFlow;
 
 use crate::corpus::Corpus;
-use crate::exact::{AnyComparison, ConflictInput};
+use crate::exact::ConflictInput;
 use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::{Isa, Level};
@@ -13,18 +13,23 @@ use crate::simd::variant::Explanation;
 use crate::types::{
     ClassMatrix, Codebook, ConflictCounts, ConflictList, ConflictPair, ConsensusCodebook, CosineRows,
     Decimal, DeltaBatch, DenseView, HalfKind, HalfRows, HalfView, Int8Rows, KernelError, Measure, Metric,
-    Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, SearchSpec,
-    SearchStats, Similarity, SparseBatch, Threshold, Thresholds,
+    Neighbor, PairScores, Pairs, PreparedSparse, ScoredPair, SearchOptions, SearchRows, SearchStats,
+    Similarity, SparseBatch, Threshold, Thresholds,
 };
-use crate::{scalar, simd};
 
-mod portable;
+mod engine;
+mod joins;
+mod operations;
 
-pub(crate) use portable::PortableBackend;
+pub(crate) use engine::Engine;
 
-/// A provider of every batch operation. Inputs are validated; outputs of `Exact` operations are
-/// identical for every backend, level and number of threads. [`Kernels`](crate::Kernels) documents
-/// each operation.
+/// The operations that a caller can replace, through [`Kernels::with_backend`](crate::Kernels::with_backend). Inputs are
+/// validated; outputs of `Exact` operations are identical for every backend, level and number of threads.
+/// [`Kernels`](crate::Kernels) documents each operation.
+///
+/// Other operations, such as `dense_join`, `sparse_join`, `score_matrix`, `search_sparse` and `kmeans_fit`, run the
+/// built-in code of the backend's [`level`](Self::level). So do searches by k-d tree, and some by `search_slice` or in an
+/// `Index`. A method that calls [`ScalarBackend`] or [`SimdBackend`] on its own thread passes on cancellation and progress.
 pub trait Backend: Send + Sync + Debug {
     /// Which kind this is.
     fn kind(&self) -> BackendKind;
@@ -130,7 +135,7 @@ pub trait Backend: Send + Sync + Debug {
         k: Option<usize>,
         threshold: Option<Threshold>,
     ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        scalar::search::search_with_stats(corpus.rows(), queries, SearchSpec::new(metric, k, threshold))
+        ScalarBackend.search_with_stats(corpus, queries, metric, k, threshold)
     }
 
     /// Nearest entry of each row; `None` where the codebook is empty.
@@ -182,306 +187,6 @@ impl SimdBackend {
     /// One particular level, or `None` where this machine lacks it (`Isa::Scalar` is no SIMD level).
     #[must_use]
     pub fn open(isa: Isa) -> Option<Self> {
-        Self::at_level(CpuLevel::serving(isa))
-    }
-
-    /// `None` where this machine lacks the level, and for those that have a backend of their own.
-    pub(crate) fn at_level(level: CpuLevel) -> Option<Self> {
-        Level::open(level).map(|level| Self { level })
-    }
-}
-
-impl Backend for ScalarBackend {
-    fn kind(&self) -> BackendKind {
-        BackendKind::Scalar
-    }
-
-    fn isa(&self) -> Isa {
-        Isa::Scalar
-    }
-
-    fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList {
-        match &input.comparison {
-            AnyComparison::Sparse(job) => scalar::conflict_matrix::conflict_matrix(job, thresholds),
-            AnyComparison::Deltas(job) => scalar::conflict_matrix::conflict_matrix(job, thresholds),
-        }
-    }
-
-    fn cosine_classes(&self, rows: CosineRows<'_>, thresholds: &Thresholds, out: &mut ClassMatrix) {
-        scalar::cosine_classes::cosine_classes(rows, thresholds, out);
-    }
-
-    fn cosine_conflicts(&self, rows: CosineRows<'_>, thresholds: &Thresholds) -> ConflictList {
-        let mut matrix = ClassMatrix::of(rows.rows());
-        self.cosine_classes(rows, thresholds, &mut matrix);
-        matrix.to_list()
-    }
-
-    fn conflict_counts(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictCounts {
-        match &input.comparison {
-            AnyComparison::Sparse(job) => scalar::conflict_matrix::conflict_counts(job, thresholds),
-            AnyComparison::Deltas(job) => scalar::conflict_matrix::conflict_counts(job, thresholds),
-        }
-    }
-
-    fn conflict_rows(
-        &self,
-        input: &ConflictInput<'_>,
-        thresholds: &Thresholds,
-        sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
-    ) -> ControlFlow<()> {
-        match &input.comparison {
-            AnyComparison::Sparse(job) => scalar::conflict_matrix::conflict_rows(job, thresholds, sink),
-            AnyComparison::Deltas(job) => scalar::conflict_matrix::conflict_rows(job, thresholds, sink),
-        }
-    }
-
-    fn all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal) -> Vec<ScoredPair> {
-        scalar::all_pairs::all_pairs(pairs, similarity, at_least)
-    }
-
-    fn all_pairs_scores(&self, pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]) {
-        scalar::all_pairs_scores::all_pairs_scores(pairs, similarity, scores);
-    }
-
-    fn delta(&self, rows: &SparseBatch<'_>) -> Result<DeltaBatch, KernelError> {
-        scalar::delta::delta(rows)
-    }
-
-    fn sparse_pair(
-        &self,
-        left: &SparseBatch<'_>,
-        right: &SparseBatch<'_>,
-        pairs: &[(u32, u32)],
-        measure: Measure,
-    ) -> Vec<f64> {
-        scalar::sparse_pair::sparse_pair(left, right, pairs, measure)
-    }
-
-    fn prepared_pair(&self, left: &PreparedSparse, right: &PreparedSparse) -> PairScores {
-        scalar::prepared_pair::prepared_pair(left, right)
-    }
-
-    fn prepared_one_to_many(&self, query: &PreparedSparse, rows: &[PreparedSparse]) -> Vec<PairScores> {
-        rows.iter().map(|row| scalar::prepared_pair::prepared_pair(query, row)).collect()
-    }
-
-    fn int8_quantize(&self, rows: DenseView<'_>, out: &mut Int8Rows) {
-        scalar::int8::quantize(rows, out);
-    }
-
-    fn int8_dequantize(&self, rows: &Int8Rows, out: &mut [f32]) {
-        scalar::int8::dequantize(rows, out);
-    }
-
-    fn half_widen(&self, rows: HalfView<'_>, out: &mut [f32]) {
-        scalar::half::widen(rows, out);
-    }
-
-    fn half_narrow(&self, rows: DenseView<'_>, kind: HalfKind) -> Result<HalfRows, KernelError> {
-        scalar::half::narrow(rows, kind)
-    }
-
-    fn corpus<'a>(&self, rows: SearchRows<'a>) -> Corpus<'a> {
-        Corpus::unpacked(rows)
-    }
-
-    fn search(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
-    ) -> Vec<Vec<Neighbor>> {
-        scalar::search::search(corpus.rows(), queries, options)
-    }
-
-    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
-        scalar::quantize::quantize(book, rows)
-    }
-
-    fn quantize_deltas(
-        &self,
-        book: &ConsensusCodebook,
-        deltas: &DeltaBatch,
-        metric: Metric,
-    ) -> Vec<Option<Neighbor>> {
-        scalar::quantize::quantize_deltas(book, deltas, metric)
-    }
-
-    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError> {
-        scalar::kmeans::kmeans(&rows, options)
-    }
-
-    fn kmeans_codes(
-        &self,
-        codes: &[i8],
-        dim: u32,
-        options: &KMeansCodesOptions,
-    ) -> Result<KMeansCodes, KernelError> {
-        scalar::kmeans_codes::kmeans_codes(codes, dim, options)
-    }
-}
-
-impl Backend for SimdBackend {
-    fn kind(&self) -> BackendKind {
-        BackendKind::Simd
-    }
-
-    fn isa(&self) -> Isa {
-        self.level.isa()
-    }
-
-    fn level(&self) -> CpuLevel {
-        self.level.cpu_level()
-    }
-
-    fn conflict_matrix(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictList {
-        match &input.comparison {
-            AnyComparison::Sparse(job) => simd::conflict_matrix::conflict_matrix(self.level, job, thresholds),
-            AnyComparison::Deltas(job) => simd::conflict_matrix::conflict_matrix(self.level, job, thresholds),
-        }
-    }
-
-    fn cosine_classes(&self, rows: CosineRows<'_>, thresholds: &Thresholds, out: &mut ClassMatrix) {
-        simd::cosine_classes::cosine_classes(self.level, rows, thresholds, out);
-    }
-
-    fn cosine_conflicts(&self, rows: CosineRows<'_>, thresholds: &Thresholds) -> ConflictList {
-        simd::cosine_classes::cosine_conflicts(self.level, rows, thresholds)
-    }
-
-    fn conflict_counts(&self, input: &ConflictInput<'_>, thresholds: &Thresholds) -> ConflictCounts {
-        match &input.comparison {
-            AnyComparison::Sparse(job) => simd::conflict_matrix::conflict_counts(self.level, job, thresholds),
-            AnyComparison::Deltas(job) => simd::conflict_matrix::conflict_counts(self.level, job, thresholds),
-        }
-    }
-
-    fn conflict_rows(
-        &self,
-        input: &ConflictInput<'_>,
-        thresholds: &Thresholds,
-        sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
-    ) -> ControlFlow<()> {
-        match &input.comparison {
-            AnyComparison::Sparse(job) => {
-                simd::conflict_matrix::conflict_rows(self.level, job, thresholds, sink)
-            }
-            AnyComparison::Deltas(job) => {
-                simd::conflict_matrix::conflict_rows(self.level, job, thresholds, sink)
-            }
-        }
-    }
-
-    fn all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal) -> Vec<ScoredPair> {
-        simd::all_pairs::all_pairs(self.level, pairs, similarity, at_least)
-    }
-
-    fn all_pairs_scores(&self, pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]) {
-        simd::all_pairs_scores::all_pairs_scores(self.level, pairs, similarity, scores);
-    }
-
-    fn explain_all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
-        Some(simd::sparse_join::explain_scan(self.level, pairs, similarity))
-    }
-
-    fn explain_conflicts(&self, input: &ConflictInput<'_>) -> Option<Explanation> {
-        Some(match &input.comparison {
-            AnyComparison::Sparse(job) => simd::conflict_matrix::explain(self.level, job),
-            AnyComparison::Deltas(job) => simd::conflict_matrix::explain(self.level, job),
-        })
-    }
-
-    fn delta(&self, rows: &SparseBatch<'_>) -> Result<DeltaBatch, KernelError> {
-        simd::delta::delta(self.level, rows)
-    }
-
-    fn sparse_pair(
-        &self,
-        left: &SparseBatch<'_>,
-        right: &SparseBatch<'_>,
-        pairs: &[(u32, u32)],
-        measure: Measure,
-    ) -> Vec<f64> {
-        simd::sparse_pair::sparse_pair(self.level, left, right, pairs, measure)
-    }
-
-    fn prepared_pair(&self, left: &PreparedSparse, right: &PreparedSparse) -> PairScores {
-        simd::prepared_pair::prepared_pair(self.level, left, right)
-    }
-
-    fn prepared_one_to_many(&self, query: &PreparedSparse, rows: &[PreparedSparse]) -> Vec<PairScores> {
-        simd::prepared_pair::prepared_one_to_many(self.level, query, rows)
-    }
-
-    fn int8_quantize(&self, rows: DenseView<'_>, out: &mut Int8Rows) {
-        simd::int8::quantize(self.level, rows, out);
-    }
-
-    fn int8_dequantize(&self, rows: &Int8Rows, out: &mut [f32]) {
-        simd::int8::dequantize(self.level, rows, out);
-    }
-
-    fn half_widen(&self, rows: HalfView<'_>, out: &mut [f32]) {
-        simd::half::widen(self.level, rows, out);
-    }
-
-    fn half_narrow(&self, rows: DenseView<'_>, kind: HalfKind) -> Result<HalfRows, KernelError> {
-        simd::half::narrow(self.level, rows, kind)
-    }
-
-    fn corpus<'a>(&self, rows: SearchRows<'a>) -> Corpus<'a> {
-        Corpus::pack(self.level, rows)
-    }
-
-    fn search(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        options: &SearchOptions<'_>,
-    ) -> Vec<Vec<Neighbor>> {
-        simd::search::search(self.level, corpus.view(), queries, options)
-    }
-
-    fn search_with_stats(
-        &self,
-        corpus: &Corpus<'_>,
-        queries: SearchRows<'_>,
-        metric: Metric,
-        k: Option<usize>,
-        threshold: Option<Threshold>,
-    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-        simd::search::search_with_stats(
-            self.level,
-            corpus.view(),
-            queries,
-            SearchSpec::new(metric, k, threshold),
-        )
-    }
-
-    fn quantize(&self, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
-        simd::quantize::quantize(self.level, book, rows)
-    }
-
-    fn quantize_deltas(
-        &self,
-        book: &ConsensusCodebook,
-        deltas: &DeltaBatch,
-        metric: Metric,
-    ) -> Vec<Option<Neighbor>> {
-        simd::quantize::quantize_deltas(self.level, book, deltas, metric)
-    }
-
-    fn kmeans(&self, rows: DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError> {
-        simd::kmeans::kmeans(self.level, &rows, options)
-    }
-
-    fn kmeans_codes(
-        &self,
-        codes: &[i8],
-        dim: u32,
-        options: &KMeansCodesOptions,
-    ) -> Result<KMeansCodes, KernelError> {
-        simd::kmeans_codes::kmeans_codes(self.level, codes, dim, options)
+        Level::open(CpuLevel::serving(isa)).map(|level| Self { level })
     }
 }

@@ -7,7 +7,9 @@ use crate::kmeans::{KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, on_d
 use crate::run::Run;
 use crate::shared::kmeans_stream::KMeansStream;
 use crate::shared::quantize::{HierarchicalCodes, hierarchical_codes};
-use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor};
+use crate::types::{
+    Codebook, ConsensusCodebook, DeltaBatch, DenseView, KernelError, Metric, Neighbor, Watch,
+};
 
 impl Kernels {
     /// The nearest entry of each row by the codebook's metric, ties to the lowest entry; `None` if the codebook is
@@ -28,8 +30,11 @@ impl Kernels {
         self.watched(|watch| {
             self.run_task(
                 &Task::Quantize(book, rows),
-                |accelerator| watch.lend(|| accelerator.quantize(book, rows)),
-                || self.run(|backend| watch.lend(|| backend.quantize(book, rows))),
+                |accelerator| {
+                    let _loan = watch.lend();
+                    accelerator.quantize(book, rows)
+                },
+                || self.run(|engine| engine.quantize(book, rows, watch)),
             )
         })
     }
@@ -53,7 +58,7 @@ impl Kernels {
         Ok(self.run_task(
             &Task::QuantizeDeltas(book, deltas),
             |accelerator| accelerator.quantize_deltas(book, deltas, metric),
-            || self.run(|backend| backend.quantize_deltas(book, deltas, metric)),
+            || self.run(|engine| engine.quantize_deltas(book, deltas, metric)),
         ))
     }
 
@@ -68,8 +73,10 @@ impl Kernels {
         books: &[Codebook],
         rows: DenseView<'_>,
     ) -> Result<Run<HierarchicalCodes>, KernelError> {
-        self.run(|backend| hierarchical_codes(books, rows, |book, rows| backend.quantize(book, rows)))
-            .transpose()
+        self.run(|engine| {
+            hierarchical_codes(books, rows, |book, rows| engine.quantize(book, rows, Watch::NONE))
+        })
+        .transpose()
     }
 
     /// Greedy k-means++ (Arthur and Vassilvitskii 2007) and Lloyd's iteration on f32 rows.
@@ -90,11 +97,7 @@ impl Kernels {
                     let train = |rows: DenseView<'_>| train_on(accelerator, watch, rows, &options.into());
                     Stopped::split(on_directions(rows, metric, train))
                 },
-                || {
-                    self.run(|backend| {
-                        on_directions(rows, metric, |rows| watch.lend(|| backend.kmeans(rows, options)))
-                    })
-                },
+                || self.run(|engine| on_directions(rows, metric, |rows| engine.kmeans(rows, options, watch))),
             )
         })?
         .transpose()
@@ -116,7 +119,8 @@ impl Kernels {
         if batch.rows() > 0 && !stream.codebook().is_empty() {
             same_dim(batch.dim(), stream.codebook().dim())?;
         }
-        self.run(|backend| stream.update(batch, |book, rows| backend.quantize(book, rows))).transpose()
+        self.run(|engine| stream.update(batch, |book, rows| engine.quantize(book, rows, Watch::NONE)))
+            .transpose()
     }
 
     /// [`kmeans`](Self::kmeans) on int8 rows in integer arithmetic, so that every node trains the same codebook.
@@ -134,7 +138,7 @@ impl Kernels {
         self.run_accelerated(
             &Request::KMeansCodes(codes, dim, options),
             |accelerator| accelerator.kmeans_codes(codes, dim, options).map(Ok),
-            || self.run(|backend| backend.kmeans_codes(codes, dim, options)),
+            || self.run(|engine| engine.kmeans_codes(codes, dim, options)),
         )
         .transpose()
     }

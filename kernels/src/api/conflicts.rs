@@ -73,7 +73,8 @@ impl Kernels {
         let on_cpu = || {
             let start = Instant::now();
             let list = |input: &ConflictInput<'_>| {
-                self.run_sized(input.size(), |backend| backend.conflict_matrix(input, thresholds)).value
+                self.run_sized(input.size(), |engine| engine.conflict_matrix(input, thresholds, Watch::NONE))
+                    .value
             };
             let lists = inputs.iter().map(list).collect();
             self.ran(lists, start)
@@ -101,7 +102,7 @@ impl Kernels {
     ) -> Result<Run<ConflictCounts>, KernelError> {
         let input = ConflictInput::all_pairs(vectors, keys)?;
         self.watched(|watch| {
-            self.run_sized(input.size(), |backend| watch.lend(|| backend.conflict_counts(&input, thresholds)))
+            self.run_sized(input.size(), |engine| engine.conflict_counts(&input, thresholds, watch))
         })
     }
 
@@ -123,9 +124,7 @@ impl Kernels {
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let input = ConflictInput::all_pairs(vectors, keys)?;
         self.watched(|watch| {
-            self.run_sized(input.size(), |backend| {
-                watch.lend(|| backend.conflict_rows(&input, thresholds, sink))
-            })
+            self.run_sized(input.size(), |engine| engine.conflict_rows(&input, thresholds, sink, watch))
         })
     }
 
@@ -181,7 +180,7 @@ impl Kernels {
     ) -> Run<ClassMatrix> {
         let rows = rows.into();
         let mut matrix = ClassMatrix::of(rows.rows());
-        self.run(|backend| backend.cosine_classes(rows, thresholds, &mut matrix)).map(|()| matrix)
+        self.run(|engine| engine.cosine_classes(rows, thresholds, &mut matrix, Watch::NONE)).map(|()| matrix)
     }
 
     /// [`cosine_classes`](Self::cosine_classes) into the caller's buffer. Reusing a buffer avoids page faults.
@@ -196,7 +195,7 @@ impl Kernels {
     ) -> Result<Run<()>, KernelError> {
         let rows = rows.into();
         same_len("out", out.rows(), rows.rows())?;
-        self.run_watched(|backend, watch| watch.lend(|| backend.cosine_classes(rows, thresholds, out)))
+        self.run_watched(|engine, watch| engine.cosine_classes(rows, thresholds, out, watch))
     }
 
     /// The pairs of [`cosine_classes`](Self::cosine_classes) that are not orthogonal: less memory where they are few.
@@ -206,7 +205,7 @@ impl Kernels {
         rows: impl Into<CosineRows<'a>>,
         thresholds: &Thresholds,
     ) -> Run<ConflictList> {
-        self.run_cosine_conflicts(rows.into(), thresholds, &Watch::default())
+        self.run_cosine_conflicts(rows.into(), thresholds, Watch::NONE)
     }
 
     /// [`cosine_conflicts`](Self::cosine_conflicts) that can be [cancelled](Self::with_control).
@@ -230,7 +229,7 @@ impl Kernels {
         self.run_accelerated(
             &Request::CosineConflicts(rows, thresholds),
             |accelerator| accelerator.cosine_conflicts(rows, thresholds),
-            || self.run(|backend| watch.lend(|| backend.cosine_conflicts(rows, thresholds))),
+            || self.run(|engine| engine.cosine_conflicts(rows, thresholds, watch)),
         )
     }
 
@@ -238,7 +237,7 @@ impl Kernels {
     /// one.
     #[must_use]
     pub fn explain_conflicts(&self, vectors: Vectors<'_>) -> Option<Explanation> {
-        self.backend.explain_conflicts(&ConflictInput::triangle(vectors, None))
+        self.engine.explain_conflicts(&ConflictInput::triangle(vectors, None))
     }
 
     fn run_conflict_matrix(
@@ -253,11 +252,7 @@ impl Kernels {
                     let mut lists = accelerator.conflict_matrices(std::slice::from_ref(input), thresholds)?;
                     lists.pop().ok_or(Fallback::Mismatch)
                 },
-                || {
-                    self.run_sized(input.size(), |backend| {
-                        watch.lend(|| backend.conflict_matrix(input, thresholds))
-                    })
-                },
+                || self.run_sized(input.size(), |engine| engine.conflict_matrix(input, thresholds, watch)),
             )
         })
     }

@@ -1,5 +1,6 @@
 //! Long calls report progress and stop when they are cancelled.
 
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -7,8 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::{
-    Control, DenseView, Index, Isa, KernelError, Kernels, Metric, Pairs, Similarity, SparseBatch,
-    SparseIndex, SparseMetric, Threads, Thresholds, Wanted,
+    Backend, Codebook, ConflictInput, Control, DenseView, Index, Isa, KernelError, Kernels, Metric, Pairs,
+    ScalarBackend, SimdBackend, Similarity, SparseBatch, SparseIndex, SparseMetric, Threads, Thresholds,
+    Wanted,
 };
 
 const DIM: usize = 32;
@@ -82,6 +84,39 @@ fn a_control_affects_only_its_own_handle_and_ends_at_its_total() {
             assert_eq!(control.progress().fraction(), 1.0, "{name}");
         }
     });
+}
+
+#[test]
+fn a_custom_backend_passes_the_control_on_to_a_built_in_one() {
+    let simd = SimdBackend::detect().map(|simd| Arc::new(simd) as Arc<dyn Backend>);
+    for backend in simd.into_iter().chain([Arc::new(ScalarBackend) as _]) {
+        let built_in = Kernels::at_level(backend.level(), Threads::from_count(2)).unwrap();
+        let custom = Kernels::with_backend(backend, Threads::from_count(2)).unwrap();
+        for_each_call(200, |name, call| {
+            let progress = |kernels: &Kernels| {
+                let control = Control::new();
+                call(&kernels.with_control(&control)).map(|()| control.progress()).unwrap()
+            };
+            assert_eq!(progress(&custom), progress(&built_in), "{name} {custom:?}");
+        });
+    }
+}
+
+#[test]
+fn calls_that_cannot_be_cancelled_run_to_their_end() {
+    let rows = DenseView::new(&[3.0, 4.0, 4.0, 3.0], 2, 2).unwrap();
+    let sparse = SparseBatch::view(2, &[0, 2, 4], &[0, 1, 0, 1], &[3.0, 4.0, 4.0, 3.0]).unwrap();
+    let inputs = [ConflictInput::all_pairs((&sparse).into(), None).unwrap()];
+    let books = [Codebook::new(Metric::L2, 0, 2, vec![4.0, 3.0, 3.0, 4.0]).unwrap()];
+    let (at, cancelled) = (Thresholds::default(), Control::new());
+    cancelled.cancel();
+    let results = |k: &Kernels| {
+        let conflicts = (k.conflict_matrices(&inputs, &at).value, k.cosine_conflicts(rows, &at).value);
+        (conflicts, k.cosine_classes(rows, &at).value, k.hierarchical_codes(&books, rows).unwrap().value)
+    };
+    for kernels in backends() {
+        assert_eq!(results(&kernels.with_control(&cancelled)), results(&kernels), "{kernels:?}");
+    }
 }
 
 #[test]

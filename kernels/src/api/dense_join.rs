@@ -3,23 +3,10 @@
 use std::ops::ControlFlow;
 use std::time::Instant;
 
-use rayon::prelude::*;
-
 use super::Kernels;
-use crate::platform::aligned::zeroed_vec;
-use crate::platform::isa::Level;
 use crate::run::Run;
-use crate::shared::score_matrix::{Strip, is_mirrored, mirror};
-use crate::simd::search::join::Join;
 use crate::types::{DensePairs, KernelError, Metric, ScoredPair, SearchRows, Threshold};
-use crate::{scalar, simd};
 
-/// Left rows of one task: whole tiles, and enough to pay for a pass over the right rows.
-const TASK_ROWS: usize = 64;
-/// The fewest pairs that are compared between two rounds of calls to the sink.
-const ROUND_PAIRS: usize = 1 << 22;
-/// The most components of the left rows in a tall strip of scores.
-const STRIP_VALUES: usize = 1 << 17;
 /// The most scores of a matrix: 8 GiB.
 const MAX_SCORES: usize = 1 << 30;
 
@@ -71,41 +58,16 @@ impl Kernels {
         sink: &mut dyn FnMut(&[ScoredPair]) -> ControlFlow<()>,
     ) -> Result<Run<ControlFlow<()>>, KernelError> {
         let (start, pairs) = (Instant::now(), pairs.for_metric(metric));
-        let flow = self.watched(|watch| {
-            if pairs.count() == 0 {
-                return Ok(ControlFlow::Continue(()));
-            }
-            watch.begin(pairs.count());
-            if self.dense_join_uses_tree(pairs, metric) {
-                return self.join_by_tree(pairs, metric, threshold, sink);
-            }
-            let prepare = |level| self.install(|| Join::new(level, pairs, metric, threshold, watch));
-            let join = Level::open(self.level()).map(prepare);
-            let (left, right) = (pairs.left.rows(), pairs.right.rows());
-            let task = |task: usize| {
-                let rows = task * TASK_ROWS..((task + 1) * TASK_ROWS).min(left);
-                let found = match &join {
-                    Some(join) => join.pairs_of(rows.clone()),
-                    None => scalar::dense_join::pairs_of(pairs, rows.clone(), metric, threshold, watch),
-                };
-                watch.advance(rows.map(|row| (right - pairs.first_partner(row)) as u64).sum());
-                found
-            };
-            let tasks = left.div_ceil(TASK_ROWS);
-            let round = (ROUND_PAIRS / TASK_ROWS / right).max(2 * self.threads());
-            for first in (0..tasks).step_by(round) {
-                let tasks = (first..(first + round).min(tasks)).into_par_iter();
-                let batches: Vec<_> = self.install(|| tasks.map(task).collect());
-                if watch.is_cancelled() {
-                    break;
-                }
-                if batches.iter().filter(|batch| !batch.is_empty()).any(|batch| sink(batch).is_break()) {
-                    return Ok(ControlFlow::Break(()));
-                }
-            }
-            Ok(ControlFlow::Continue(()))
-        })??;
+        let flow =
+            self.watched(|watch| self.engine.dense_join(&self.pool, pairs, metric, threshold, sink, watch))??;
         Ok(self.ran(flow, start))
+    }
+
+    /// Whether [`dense_join`](Self::dense_join) finds these pairs with a k-d tree: by distance or cosine, in up to four
+    /// dimensions, and among enough rows to repay building it. The result is the same either way.
+    #[must_use]
+    pub fn dense_join_uses_tree(&self, pairs: DensePairs<'_>, metric: Metric) -> bool {
+        self.engine.dense_join_uses_tree(pairs, metric)
     }
 
     /// The dot product, cosine or Euclidean distance of every left row with every right row: `left × right` values,
@@ -134,35 +96,7 @@ impl Kernels {
         if count > MAX_SCORES {
             return Err(KernelError::TooLarge { what: "scores in a matrix", got: count, limit: MAX_SCORES });
         }
-        self.run_watched(|backend, watch| {
-            watch.begin(count as u64);
-            let (level, mut all) = (Level::open(backend.level()), zeroed_vec(count));
-            // Each strip transposes all right rows, so strips are tall while threads can still share them evenly.
-            let is_mirrored = is_mirrored(pairs);
-            let strips = if is_mirrored { 4 * self.threads() } else { 4 * self.threads() - 3 };
-            let tall = (pairs.left.rows() / strips).min(STRIP_VALUES / pairs.left.dim().max(1));
-            let height = TASK_ROWS * tall.div_ceil(TASK_ROWS).clamp(1, 4);
-            let strips = all.par_chunks_mut(height * pairs.right.rows().max(1));
-            strips.enumerate().for_each(|(task, scores)| {
-                let first = task * height;
-                let strip = Strip {
-                    pairs,
-                    metric,
-                    first,
-                    first_right: if is_mirrored { first } else { 0 },
-                    scores,
-                    watch,
-                };
-                match level {
-                    Some(level) => simd::score_matrix::fill(level, strip),
-                    None => strip.fill(),
-                }
-            });
-            if is_mirrored {
-                mirror(&mut all, pairs.right.rows(), 0, height, watch);
-            }
-            all
-        })
+        self.run_watched(|engine, watch| engine.score_matrix(pairs, metric, watch))
     }
 }
 

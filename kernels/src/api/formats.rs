@@ -18,7 +18,7 @@ impl Kernels {
     /// # Errors
     /// As [`DeltaVector::from_sparse`](crate::DeltaVector::from_sparse), for the first row refused.
     pub fn delta(&self, rows: &SparseBatch<'_>) -> Result<Run<DeltaBatch>, KernelError> {
-        self.run(|backend| backend.delta(rows)).transpose()
+        self.run(|engine| engine.delta(rows)).transpose()
     }
 
     /// Quantises dense rows to int8 with one scale per row. [`Int8Rows`] states the error bound.
@@ -31,7 +31,7 @@ impl Kernels {
             |accelerator| accelerator.int8_quantize(rows, mode),
             || {
                 let mut out = Int8Rows::zeroed_like(mode, rows.rows(), rows.dim());
-                self.run(|backend| backend.int8_quantize(rows, &mut out)).map(|()| out)
+                self.run(|engine| engine.int8_quantize(rows, &mut out)).map(|()| out)
             },
         )
     }
@@ -52,7 +52,7 @@ impl Kernels {
         let run = self.run_task(
             &Task::Int8Quantize(rows),
             |accelerator| accelerator.int8_quantize(rows, mode).map(Some),
-            || self.run(|backend| backend.int8_quantize(rows, out)).map(|()| None),
+            || self.run(|engine| engine.int8_quantize(rows, out)).map(|()| None),
         );
         Ok(run.map(|from_device| {
             if let Some(quantized) = from_device {
@@ -67,7 +67,7 @@ impl Kernels {
     #[must_use]
     pub fn int8_dequantize(&self, rows: &Int8Rows) -> Run<AlignedBuf<f32>> {
         let mut values = AlignedBuf::zeroed(rows.codes().len());
-        self.run(|backend| backend.int8_dequantize(rows, &mut values)).map(|()| values)
+        self.run(|engine| engine.int8_dequantize(rows, &mut values)).map(|()| values)
     }
 
     /// [`int8_dequantize`](Self::int8_dequantize) into the caller's buffer.
@@ -76,7 +76,7 @@ impl Kernels {
     /// `out` of another length than the codes.
     pub fn int8_dequantize_into(&self, rows: &Int8Rows, out: &mut [f32]) -> Result<Run<()>, KernelError> {
         same_len("out", out.len(), rows.codes().len())?;
-        Ok(self.run(|backend| backend.int8_dequantize(rows, out)))
+        Ok(self.run(|engine| engine.int8_dequantize(rows, out)))
     }
 
     /// The values of f16 or bf16 rows, row-major; every one is exact.
@@ -85,7 +85,7 @@ impl Kernels {
     #[must_use]
     pub fn half_widen(&self, rows: HalfView<'_>) -> Run<AlignedBuf<f32>> {
         let mut values = AlignedBuf::zeroed(rows.bits().len());
-        self.run(|backend| backend.half_widen(rows, &mut values)).map(|()| values)
+        self.run(|engine| engine.half_widen(rows, &mut values)).map(|()| values)
     }
 
     /// [`half_widen`](Self::half_widen) into the caller's memory.
@@ -94,7 +94,7 @@ impl Kernels {
     /// `out` of another length than the rows.
     pub fn half_widen_into(&self, rows: HalfView<'_>, out: &mut [f32]) -> Result<Run<()>, KernelError> {
         same_len("out", out.len(), rows.bits().len())?;
-        Ok(self.run(|backend| backend.half_widen(rows, out)))
+        Ok(self.run(|engine| engine.half_widen(rows, out)))
     }
 
     /// The nearest f16 or bf16 of each component, half to even: within 2⁻¹¹ (f16) or 2⁻⁸ (bf16) of its
@@ -106,6 +106,6 @@ impl Kernels {
     /// [`KernelError::MagnitudeOutOfRange`] for the first component that would become infinite, as from
     /// 65,520 on in f16.
     pub fn half_narrow(&self, rows: DenseView<'_>, kind: HalfKind) -> Result<Run<HalfRows>, KernelError> {
-        self.run(|backend| backend.half_narrow(rows, kind)).transpose()
+        self.run(|engine| engine.half_narrow(rows, kind)).transpose()
     }
 }

@@ -6,16 +6,14 @@ use rayon::prelude::*;
 
 use super::{Kernels, same_dim, same_len};
 use crate::accelerator::{Accelerator, Task};
+use crate::backend::Engine;
 use crate::kmeans::draws::Draws;
 use crate::kmeans::{
     DensePoints, FloatPoints, KMeans, KMeansFitOptions, KMeansInit, KMeansPrediction, KMeansRows,
     SparsePoints, fit, for_metric, quick_squared_distance, random_rows,
 };
-use crate::platform::cpu_level::CpuLevel;
-use crate::platform::isa::Level;
 use crate::run::{Fallback, Run};
 use crate::types::{Codebook, DenseView, KernelError, Metric, SearchRows, Watch};
-use crate::{scalar, simd};
 
 /// Rows that [`Kernels::kmeans_predict`] prepares at a time, which bounds its copies.
 const BATCH: usize = 1 << 16;
@@ -58,7 +56,7 @@ impl Kernels {
         }
         let KMeansFitOptions { k, max_iterations, metric, .. } = *options;
         self.watched(|watch| {
-            let job = || Job::new(self.level(), watch, rows, metric, options.init.centroids());
+            let job = || Job::new(&self.engine, watch, rows, metric, options.init.centroids());
             let on_cpu = || self.run(|_| job()?.fit(options, Job::train));
             let KMeansRows::Dense(dense) = rows else { return on_cpu() };
             let on_device = |accelerator: &dyn Accelerator| {
@@ -85,7 +83,7 @@ impl Kernels {
         let (start, mut seeds) = (Instant::now(), Draws::new(options.seed));
         let run = |seed| {
             let options = KMeansFitOptions { seed, runs: 1, ..*options };
-            let job = |watch| Job::new(self.level(), watch, rows, options.metric, None);
+            let job = |watch| Job::new(&self.engine, watch, rows, options.metric, None);
             let first = self.run_watched(|_, _| job(&self.watch)?.seed_on_sample(&options))?.value?;
             let init = first.as_ref().map_or(KMeansInit::PlusPlus, |book| KMeansInit::Given(book.view()));
             self.kmeans_fit(rows, &KMeansFitOptions { init, ..options })
@@ -112,9 +110,9 @@ impl Kernels {
         book: &Codebook,
         rows: KMeansRows<'_>,
     ) -> Result<Run<KMeansPrediction>, KernelError> {
-        self.run_watched(|backend, watch| {
+        self.run_watched(|engine, watch| {
             watch.begin(rows.rows() as u64);
-            Job::new(backend.level(), watch, rows, book.metric(), Some(book.view()))?.predict()
+            Job::new(engine, watch, rows, book.metric(), Some(book.view()))?.predict()
         })?
         .transpose()
     }
@@ -133,9 +131,9 @@ impl Kernels {
         out: &mut [f64],
     ) -> Result<Run<()>, KernelError> {
         same_len("out", out.len(), rows.rows().saturating_mul(book.len()))?;
-        self.run_watched(|backend, watch| {
+        self.run_watched(|engine, watch| {
             watch.begin(rows.rows() as u64);
-            Job::new(backend.level(), watch, rows, book.metric(), Some(book.view()))?.transform(out)
+            Job::new(engine, watch, rows, book.metric(), Some(book.view()))?.transform(out)
         })?
         .transpose()
     }
@@ -173,7 +171,8 @@ pub(super) fn train_on(
     rows: DenseView<'_>,
     options: &KMeansFitOptions<'_>,
 ) -> Result<KMeans, Stopped> {
-    let trained = watch.lend(|| accelerator.kmeans(rows, options));
+    let _loan = watch.lend();
+    let trained = accelerator.kmeans(rows, options);
     watch.check()?;
     trained.map_err(Stopped::Device)
 }
@@ -188,7 +187,7 @@ fn with_view<T>(rows: SearchRows<'_>, kept: &[usize], work: impl FnOnce(DenseVie
 
 /// The checked inputs of one call.
 struct Job<'a> {
-    level: CpuLevel,
+    engine: &'a Engine,
     watch: &'a Watch,
     rows: KMeansRows<'a>,
     metric: Metric,
@@ -198,7 +197,7 @@ struct Job<'a> {
 
 impl<'a> Job<'a> {
     fn new(
-        level: CpuLevel,
+        engine: &'a Engine,
         watch: &'a Watch,
         rows: KMeansRows<'a>,
         metric: Metric,
@@ -214,7 +213,7 @@ impl<'a> Job<'a> {
             same_dim(rows.dim(), centroids.dim()).and_then(|()| for_metric(centroids, metric))
         };
         let centroids = centroids.map_or(Ok(Vec::new()), checked)?;
-        Ok(Self { level, watch, rows, metric, centroids })
+        Ok(Self { engine, watch, rows, metric, centroids })
     }
 
     /// Has `train` cluster the rows with a weight and a direction, then assigns the others.
@@ -344,7 +343,7 @@ impl<'a> Job<'a> {
         (0..rows).step_by(BATCH).map(move |first| (first..rows.min(first + BATCH)).collect())
     }
 
-    /// Calls `work` with the rows `kept`, which ascend, prepared for this level.
+    /// Calls `work` with the rows `kept`, which ascend, prepared for the engine.
     fn with_points<T>(
         &self,
         kept: &[usize],
@@ -357,14 +356,7 @@ impl<'a> Job<'a> {
             }
             KMeansRows::Dense(rows) => with_view(rows, kept, |view| {
                 let points = DensePoints::new(view, self.metric)?.weighted(weights).covering(&self.centroids);
-                let watch = self.watch.clone();
-                match Level::open(self.level) {
-                    Some(level) => work(&simd::kmeans::Rows::pack(level, points, watch)),
-                    None if self.level == CpuLevel::Portable => {
-                        work(&simd::kmeans::portable::Rows::new(points, watch))
-                    }
-                    None => work(&scalar::kmeans::Rows::new(points, watch)),
-                }
+                work(&*self.engine.kmeans_points(points, self.watch))
             }),
         }
     }

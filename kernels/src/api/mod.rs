@@ -1,4 +1,4 @@
-//! The public entry point: [`Kernels`] validates shapes, runs a backend on its threads and reports what ran.
+//! The public entry point: [`Kernels`] validates shapes, runs an engine on its threads and reports what ran.
 
 mod check_regions;
 mod codebooks;
@@ -9,7 +9,6 @@ mod dense_join;
 mod dispatch;
 mod formats;
 mod isa_setting;
-mod kd_tree;
 mod kmeans;
 mod pairs;
 mod search;
@@ -26,7 +25,7 @@ use std::time::Instant;
 use self::dispatch::Accelerated;
 use crate::accelerator::selector::{Both, Selector, Work};
 use crate::accelerator::{Accelerator, Request, Task};
-use crate::backend::{Backend, PortableBackend, ScalarBackend, SimdBackend};
+use crate::backend::{Backend, Engine};
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Isa;
 use crate::platform::pool::install;
@@ -47,7 +46,7 @@ use crate::types::{Control, KernelError, Watch};
 /// ```
 #[derive(Clone)]
 pub struct Kernels {
-    backend: Arc<dyn Backend>,
+    engine: Engine,
     pool: Arc<rayon::ThreadPool>,
     accelerated: Option<Accelerated>,
     watch: Watch,
@@ -85,12 +84,7 @@ impl Kernels {
     /// [`KernelError::IsaUnavailable`] or, for a level that is no [`Isa`], [`KernelError::LevelUnavailable`] if this
     /// machine lacks it. There is no fallback to another level.
     pub fn at_level(level: CpuLevel, threads: Threads) -> Result<Self, KernelError> {
-        let backend: Arc<dyn Backend> = match level {
-            CpuLevel::Scalar => Arc::new(ScalarBackend),
-            CpuLevel::Portable => Arc::new(PortableBackend),
-            _ => Arc::new(SimdBackend::at_level(level).ok_or_else(|| level.unavailable())?),
-        };
-        Self::with_backend(backend, threads)
+        Self::with_engine(Engine::open(level).ok_or_else(|| level.unavailable())?, threads)
     }
 
     /// A custom backend, such as a test's mock that records calls or injects failures.
@@ -98,10 +92,14 @@ impl Kernels {
     /// # Errors
     /// [`KernelError::Threads`] where the threads cannot be started.
     pub fn with_backend(backend: Arc<dyn Backend>, threads: Threads) -> Result<Self, KernelError> {
+        Self::with_engine(Engine::Custom(backend), threads)
+    }
+
+    fn with_engine(engine: Engine, threads: Threads) -> Result<Self, KernelError> {
         let threads = threads.count();
         let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build();
         let pool = pool.map_err(|error| KernelError::Threads { threads, reason: error.to_string() })?;
-        Ok(Self { backend, pool: Arc::new(pool), accelerated: None, watch: Watch::default() })
+        Ok(Self { engine, pool: Arc::new(pool), accelerated: None, watch: Watch::default() })
     }
 
     /// Adds an accelerator, which is tried first for the operations that it implements. Each [`RunInfo`] names the side
@@ -174,19 +172,19 @@ impl Kernels {
     /// Which kind of backend this runs on the CPU.
     #[must_use]
     pub fn kind(&self) -> BackendKind {
-        self.backend.kind()
+        self.engine.kind()
     }
 
     /// The level this runs.
     #[must_use]
     pub fn level(&self) -> CpuLevel {
-        self.backend.level()
+        self.engine.level()
     }
 
     /// The instruction set that is nearest to its [`level`](Self::level).
     #[must_use]
     pub fn isa(&self) -> Isa {
-        self.backend.isa()
+        self.engine.isa()
     }
 
     /// Number of worker threads.
@@ -232,7 +230,7 @@ impl Kernels {
 
     /// Both sides, to be measured.
     pub(crate) fn both<'a>(&'a self, accelerator: &'a dyn Accelerator) -> Both<'a> {
-        Both { accelerator, backend: &*self.backend, pool: &self.pool }
+        Both { accelerator, engine: &self.engine, pool: &self.pool }
     }
 
     /// Runs something on the worker threads.
@@ -244,29 +242,29 @@ impl Kernels {
     fn run_sized<T: Send>(
         &self,
         (left_rows, entries): (usize, usize),
-        operation: impl FnOnce(&dyn Backend) -> T + Send,
+        operation: impl FnOnce(&Engine) -> T + Send,
     ) -> Run<T> {
         if !is_small(left_rows, entries) {
             return self.run(operation);
         }
         let start = Instant::now();
-        let value = operation(&*self.backend);
+        let value = operation(&self.engine);
         self.ran(value, start)
     }
 
     /// Runs one operation on the pool and notes what ran.
-    fn run<T: Send>(&self, operation: impl FnOnce(&dyn Backend) -> T + Send) -> Run<T> {
+    fn run<T: Send>(&self, operation: impl FnOnce(&Engine) -> T + Send) -> Run<T> {
         let start = Instant::now();
-        let value = self.install(|| operation(&*self.backend));
+        let value = self.install(|| operation(&self.engine));
         self.ran(value, start)
     }
 
     /// As [`run`](Self::run), for an operation that can be cancelled.
     pub(crate) fn run_watched<T: Send>(
         &self,
-        operation: impl FnOnce(&dyn Backend, &Watch) -> T + Send,
+        operation: impl FnOnce(&Engine, &Watch) -> T + Send,
     ) -> Result<Run<T>, KernelError> {
-        self.watched(|watch| self.run(|backend| operation(backend, watch)))
+        self.watched(|watch| self.run(|engine| operation(engine, watch)))
     }
 
     /// Makes a call that can be cancelled, and discards its result if it was.

@@ -43,8 +43,8 @@ impl Kernels {
                 &Request::AllPairs(pairs, similarity, at_least),
                 |accelerator| accelerator.all_pairs(pairs, similarity, at_least),
                 || {
-                    self.run_sized(pairs.size(), |backend| {
-                        watch.lend(|| backend.all_pairs(pairs, similarity, at_least))
+                    self.run_sized(pairs.size(), |engine| {
+                        engine.all_pairs(pairs, similarity, at_least, watch)
                     })
                 },
             )
@@ -89,9 +89,7 @@ impl Kernels {
             return Err(KernelError::LengthMismatch { what: "scores", got: scores.len(), expected });
         }
         self.watched(|watch| {
-            self.run_sized(pairs.size(), |backend| {
-                watch.lend(|| backend.all_pairs_scores(pairs, similarity, scores))
-            })
+            self.run_sized(pairs.size(), |engine| engine.all_pairs_scores(pairs, similarity, scores, watch))
         })
     }
 
@@ -109,7 +107,7 @@ impl Kernels {
     /// ```
     #[must_use]
     pub fn explain_all_pairs(&self, pairs: &Pairs<'_>, similarity: Similarity) -> Option<Explanation> {
-        self.backend.explain_all_pairs(pairs, similarity)
+        self.engine.explain_all_pairs(pairs, similarity)
     }
 
     /// A measure of each listed pair of a row of `left` and a row of `right`.
@@ -134,7 +132,7 @@ impl Kernels {
                 }
             }
         }
-        Ok(self.run(|backend| backend.sparse_pair(left, right, pairs, measure)))
+        Ok(self.run(|engine| engine.sparse_pair(left, right, pairs, measure)))
     }
 
     /// A measure of one vector against every row of a batch; otherwise as [`sparse_pair`](Self::sparse_pair).
@@ -176,7 +174,7 @@ impl Kernels {
         right: &PreparedSparse,
     ) -> Result<PairScores, KernelError> {
         same_dim(right.vector().dim() as usize, left.vector().dim() as usize)?;
-        Ok(self.backend.prepared_pair(left, right))
+        Ok(self.engine.prepared_pair(left, right))
     }
 
     /// [`prepared_pair`](Self::prepared_pair) of one vector with each of many.
@@ -191,6 +189,6 @@ impl Kernels {
         for row in rows {
             same_dim(row.vector().dim() as usize, query.vector().dim() as usize)?;
         }
-        Ok(self.run(|backend| backend.prepared_one_to_many(query, rows)))
+        Ok(self.run(|engine| engine.prepared_one_to_many(query, rows)))
     }
 }

@@ -4,17 +4,12 @@ use super::{Kernels, same_dim};
 use crate::accelerator::{Accelerator, Request};
 use crate::corpus::Corpus;
 use crate::corpus::batching::BatchKey;
-use crate::platform::cpu_level::CpuLevel;
-use crate::platform::isa::Level;
-use crate::run::Run;
+use crate::run::{BackendKind, Run};
+use crate::shared::kd_tree::TreeSearch;
 use crate::types::{
     FloatSlice, Goal, KernelError, Metric, Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats,
     Threshold, Wanted, Watch,
 };
-use crate::{scalar, simd};
-
-/// For more queries, checking the values first is a small part of a search.
-const FEW_QUERIES: usize = 32;
 
 /// For each query its neighbours.
 type Answers = Vec<Vec<Neighbor>>;
@@ -43,7 +38,7 @@ impl Kernels {
     #[must_use]
     pub fn corpus<'a>(&self, rows: impl Into<SearchRows<'a>>) -> Run<Corpus<'a>> {
         let rows = rows.into();
-        self.run(|backend| backend.corpus(rows))
+        self.run(|engine| engine.corpus(rows, Watch::NONE))
     }
 
     /// [`corpus`](Self::corpus) that can be [cancelled](Self::with_control).
@@ -52,7 +47,7 @@ impl Kernels {
     /// [`KernelError::Cancelled`].
     pub fn try_corpus<'a>(&self, rows: impl Into<SearchRows<'a>>) -> Result<Run<Corpus<'a>>, KernelError> {
         let rows = rows.into();
-        self.run_watched(|backend, watch| watch.lend(|| backend.corpus(rows)))
+        self.run_watched(|engine, watch| engine.corpus(rows, watch))
     }
 
     /// [`search`](Self::search) in a corpus that is kept, or among some of its rows.
@@ -122,18 +117,13 @@ impl Kernels {
         threshold: Option<Threshold>,
     ) -> Result<Run<Answers>, KernelError> {
         let queries = queries.into();
-        let is_one_pass = (1..=FEW_QUERIES).contains(&queries.rows()) && queries.dim() == dim && k != Some(0);
-        if let (Some(level), Some(rows)) = (Level::open(self.level()), values.shaped(rows, dim))
-            && is_one_pass
-            && !self.may_accelerate()
-            && (metric == Metric::L2 || !has_zero_row(queries))
+        let spec = SearchSpec::new(metric, k, threshold);
+        if !self.may_accelerate()
+            && let Some(search) = self.engine.one_pass_search(values, (rows, dim), queries, spec)
+            && let Run { value: Some(mut value), info } = self.run_watched(|_, watch| search(watch))?
         {
-            let spec = SearchSpec::new(metric, k, threshold);
-            let search = || simd::search::search_unchecked(level, rows, queries, spec);
-            if let Run { value: Some(mut value), info } = self.run_watched(|_, watch| watch.lend(search))? {
-                metric.clamp_lists(&mut value);
-                return Ok(Run { value, info });
-            }
+            metric.clamp_lists(&mut value);
+            return Ok(Run { value, info });
         }
         let corpus = Corpus::unpacked(values.checked(rows, dim)?);
         Ok(self.search_with_stats(&corpus, queries, metric, k, threshold)?.0)
@@ -155,14 +145,7 @@ impl Kernels {
                 &SearchOptions { metric: spec.metric, wanted, only: spec.only },
             );
         }
-        let search = || match Level::open(self.level()) {
-            Some(level) => simd::search::search_with_stats(level, corpus.view(), queries, spec),
-            None if self.level() == CpuLevel::Portable => {
-                simd::search::portable::search_with_stats(corpus.rows(), queries, spec)
-            }
-            None => scalar::search::search_with_stats(corpus.rows(), queries, spec),
-        };
-        let by_scan = |watch: &Watch| self.run(|_| watch.lend(search));
+        let by_scan = |watch: &Watch| self.run(|engine| engine.search_to_spec(corpus, queries, spec, watch));
         let run = self
             .watched(|watch| self.search_by_tree(corpus, queries, spec).unwrap_or_else(|| by_scan(watch)))?;
         let mut run = run.map(|(answers, _)| answers);
@@ -218,9 +201,7 @@ impl Kernels {
         let queries = queries.into();
         check_dim(corpus.rows(), queries)?;
         let on_cpu = || {
-            self.run(|backend| {
-                self.watch.lend(|| backend.search_with_stats(corpus, queries, metric, k, threshold))
-            })
+            self.run(|engine| engine.search_with_stats(corpus, queries, metric, k, threshold, &self.watch))
         };
         let Run { value: (mut value, stats), info } =
             self.watched(|_| match (Goal { k, threshold }).to_wanted() {
@@ -258,7 +239,7 @@ impl Kernels {
             self.run_accelerated(
                 &Request::Search(corpus, queries, options),
                 |accelerator| accelerator.search(corpus, queries, options),
-                || self.run(|backend| self.watch.lend(|| backend.search(corpus, queries, options))),
+                || self.run(|engine| engine.search(corpus, queries, options, &self.watch)),
             )
         };
         match &self.accelerated {
@@ -278,12 +259,21 @@ impl Kernels {
             _ => search(queries),
         }
     }
-}
 
-/// By dot product and cosine, all rows tie for such a query, and no scan could drop any.
-fn has_zero_row(queries: SearchRows<'_>) -> bool {
-    let mut room = queries.room();
-    (0..queries.rows()).any(|query| queries.row(query, &mut room).iter().all(|&x| x == 0.0))
+    /// The result of a search, if a tree is the fastest way to it. The reference backend always scans, and an accelerator
+    /// without a selector is always asked.
+    fn search_by_tree(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: SearchRows<'_>,
+        spec: SearchSpec<'_>,
+    ) -> Option<Run<(Vec<Vec<Neighbor>>, SearchStats)>> {
+        if self.kind() == BackendKind::Scalar || self.accelerator().is_some() && self.selector().is_none() {
+            return None;
+        }
+        let search = TreeSearch::choose(corpus.rows(), corpus.tree(), queries, spec)?;
+        Some(self.run(|engine| engine.search_tree(&search, &self.watch)))
+    }
 }
 
 /// An empty corpus, or no queries, may have any dimension.

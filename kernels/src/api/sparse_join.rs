@@ -6,18 +6,11 @@ use std::time::Instant;
 
 use super::Kernels;
 use crate::accelerator::{Accelerator, Task};
-use crate::exact::{AnyComparison, ConflictInput, Cutoff};
-use crate::platform::isa::Level;
+use crate::exact::{ConflictInput, Cutoff};
 use crate::run::Run;
-use crate::scalar;
-use crate::simd::sparse_join::{self, Join};
 use crate::types::{
-    ConflictClass, ConflictPair, Decimal, KernelError, Pairs, ScoredPair, SparseJoinExplanation,
-    SparseJoinOptions, Thresholds, Watch,
+    ConflictPair, KernelError, Pairs, ScoredPair, SparseJoinExplanation, SparseJoinOptions, Thresholds,
 };
-
-/// Pairs that a chunk aims at: 4 MiB.
-const CHUNK_PAIRS: usize = 1 << 18;
 
 impl Kernels {
     /// The pairs of sparse rows that reach a threshold, in ascending order of rows, with their scores.
@@ -95,10 +88,11 @@ impl Kernels {
             };
             let on_cpu = || {
                 let start = Instant::now();
-                let flow = self.join_on_cpu(pairs, options, at_least, watch, &|mut chunk| {
-                    chunk.drain(..chunk.partition_point(|pair| (pair.left as usize) < rows_done.get()));
-                    give(chunk)
-                });
+                let flow =
+                    self.engine.sparse_join(&self.pool, pairs, options, at_least, watch, &|mut chunk| {
+                        chunk.drain(..chunk.partition_point(|pair| (pair.left as usize) < rows_done.get()));
+                        give(chunk)
+                    });
                 self.ran(flow, start)
             };
             match options.method {
@@ -108,39 +102,6 @@ impl Kernels {
                 }
             }
         })
-    }
-
-    /// Passes the pairs that score `at_least` to `give`, in chunks.
-    fn join_on_cpu(
-        &self,
-        pairs: &Pairs<'_>,
-        options: &SparseJoinOptions,
-        at_least: Decimal,
-        watch: &Watch,
-        give: &dyn Fn(Vec<ScoredPair>) -> ControlFlow<()>,
-    ) -> ControlFlow<()> {
-        let Some(level) = Level::open(self.level()) else {
-            return watch.clone().rows(pairs.left().rows()).try_for_each(|row| {
-                if options.skip_empty_rows && pairs.left().row(row).0.is_empty() {
-                    return ControlFlow::Continue(());
-                }
-                give(scalar::sparse_join::of_row(pairs, row, options.similarity, at_least))
-            });
-        };
-        let join = self.install(|| Join::new(level, pairs, options, at_least, watch));
-        let (mut first, mut tasks_per_thread) = (0, 1);
-        while first < join.tasks() {
-            let tasks = first..join.tasks().min(first + tasks_per_thread * self.threads());
-            first = tasks.end;
-            let chunk = self.install(|| join.run(tasks));
-            // Larger chunks keep the threads busier, and smaller ones need less memory.
-            tasks_per_thread = match chunk.len() {
-                ..CHUNK_PAIRS => (tasks_per_thread * 2).min(32),
-                _ => tasks_per_thread.div_ceil(2),
-            };
-            give(chunk)?;
-        }
-        ControlFlow::Continue(())
     }
 
     /// Which method [`sparse_join`](Self::sparse_join) would use and why; `None` on the scalar backend, which compares
@@ -154,15 +115,13 @@ impl Kernels {
         options: &SparseJoinOptions,
     ) -> Result<Option<SparseJoinExplanation>, KernelError> {
         let at_least = Cutoff::new(options.at_least)?.floor();
-        let run = self.run_watched(|_, watch| {
-            Level::open(self.level())
-                .map(|level| sparse_join::choose(level, pairs, options, at_least, watch).0)
-        })?;
-        Ok(run.value)
+        Ok(self
+            .run_watched(|engine, watch| engine.explain_sparse_join(pairs, options, at_least, watch))?
+            .value)
     }
 
-    /// Only the pairs of [`conflict_matrix`](Self::conflict_matrix) that are [`ConflictClass::Conflicting`], in order.
-    /// Their thresholds are high, so prefix filters can skip most other pairs. It runs on the CPU.
+    /// Only the pairs of [`conflict_matrix`](Self::conflict_matrix) that are [`Conflicting`](crate::ConflictClass::Conflicting),
+    /// in order. Their thresholds are high, so prefix filters can skip most other pairs. It runs on the CPU.
     ///
     /// ```
     /// use tensor_kernels::{ConflictInput, Kernels, SparseBatch, Thresholds};
@@ -180,24 +139,6 @@ impl Kernels {
         input: &ConflictInput<'_>,
         thresholds: &Thresholds,
     ) -> Result<Run<Vec<ConflictPair>>, KernelError> {
-        self.run_watched(|backend, watch| {
-            let filtered = Level::open(self.level()).and_then(|level| match &input.comparison {
-                AnyComparison::Sparse(job) => sparse_join::conflicting(level, job, thresholds, watch),
-                AnyComparison::Deltas(job) => sparse_join::conflicting(level, job, thresholds, watch),
-            });
-            filtered.unwrap_or_else(|| {
-                let (sender, receiver) = std::sync::mpsc::channel();
-                let sink = |pairs: &[ConflictPair]| {
-                    let conflicting = pairs.iter().filter(|pair| pair.class == ConflictClass::Conflicting);
-                    let sent = sender.send(conflicting.copied().collect::<Vec<_>>());
-                    if sent.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-                };
-                // It breaks only if the call is cancelled, which discards the result.
-                let _ = watch.lend(|| backend.conflict_rows(input, thresholds, &sink));
-                let mut found: Vec<_> = receiver.try_iter().flatten().collect();
-                found.sort_unstable();
-                found
-            })
-        })
+        self.run_watched(|engine, watch| engine.conflicting_pairs(input, thresholds, watch))
     }
 }

@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 use super::{Kernels, same_dim};
-use crate::platform::isa::Level;
 use crate::run::Run;
-use crate::shared::sparse_search::{Goal, SparseCorpus, search};
+use crate::shared::sparse_search::{Goal, SparseCorpus};
 use crate::types::{KernelError, Neighbor, SparseBatch, SparseMetric, Threshold};
 
 impl Kernels {
@@ -56,9 +55,10 @@ impl Kernels {
         if corpus.rows().rows() > 0 && !range.is_empty() {
             same_dim(queries.dim() as usize, corpus.rows().dim() as usize)?;
         }
-        let (level, goal) = (Level::open(self.level()), Goal::new(metric, k, threshold));
-        let mut run =
-            self.run_watched(|_, watch| search(level, corpus, queries, range, goal, watch))?.transpose()?;
+        let goal = Goal::new(metric, k, threshold);
+        let mut run = self
+            .run_watched(|engine, watch| engine.search_sparse(corpus, queries, range, goal, watch))?
+            .transpose()?;
         metric.order().clamp_lists(&mut run.value);
         Ok(run)
     }

@@ -43,11 +43,10 @@ impl<'a> Corpus<'a> {
     }
 
     /// Packs the rows for repeated search.
-    pub(crate) fn pack(level: Level, rows: SearchRows<'a>) -> Self {
-        let watch = Watch::claim();
+    pub(crate) fn pack(level: Level, rows: SearchRows<'a>, watch: &Watch) -> Self {
         watch.begin(rows.rows() as u64);
         let packed = (rows.dim() < DIM_LIMIT)
-            .then(|| CodedPanels::pack(level, rows, Picks::all(rows.rows()), None, &watch));
+            .then(|| CodedPanels::pack(level, rows, Picks::all(rows.rows()), None, watch));
         Self::new(rows, packed)
     }
 

@@ -68,7 +68,7 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
                 for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
                     let options = SearchOptions::new(metric, wanted);
                     let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
-                    if found != scalar::search::search(view, view, &options) {
+                    if found != scalar::search::search(view, view, (&options).into(), Watch::NONE).0 {
                         return Ok(false);
                     }
                 }
@@ -103,8 +103,8 @@ pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let asked = DenseView::new(&asked, rows, dim).map_err(refused)?;
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
-            let found = quantize::quantize(gpu, level, &book, asked, &Watch::default())?;
-            if found != scalar::quantize::quantize(&book, asked) {
+            let found = quantize::quantize(gpu, level, &book, asked, Watch::NONE)?;
+            if found != scalar::quantize::quantize(&book, asked, Watch::NONE) {
                 return Ok(false);
             }
         }
@@ -149,7 +149,7 @@ fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let at_least = Decimal::from_ten_thousandths(7_000);
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
             let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
-            if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least) {
+            if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least, Watch::NONE) {
                 return Ok(false);
             }
         }
@@ -170,7 +170,9 @@ fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
         for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
             let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
-            if found != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least) {
+            if found
+                != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least, Watch::NONE)
+            {
                 return Ok(false);
             }
         }

@@ -53,7 +53,7 @@ pub(super) fn on_cpu(
     some: &[usize],
 ) -> Vec<Option<Neighbor>> {
     let rows = SearchRows::from(rows);
-    simd::quantize::quantize(level, book, rows.view_of(&rows.gather(some.iter().copied())))
+    simd::quantize::quantize(level, book, rows.view_of(&rows.gather(some.iter().copied())), Watch::NONE)
 }
 
 /// The nearest entry of each delta: the answer of every backend.

@@ -4,7 +4,11 @@ use super::sparse_join::of_row;
 use crate::types::{Decimal, Pairs, ScoredPair, Similarity, Watch};
 
 /// The pairs whose score is `at_least`. Cost: pairs × nnz.
-pub(crate) fn all_pairs(pairs: &Pairs<'_>, similarity: Similarity, at_least: Decimal) -> Vec<ScoredPair> {
-    let rows = Watch::claim().rows(pairs.left().rows());
-    rows.flat_map(|i| of_row(pairs, i, similarity, at_least)).collect()
+pub(crate) fn all_pairs(
+    pairs: &Pairs<'_>,
+    similarity: Similarity,
+    at_least: Decimal,
+    watch: &Watch,
+) -> Vec<ScoredPair> {
+    watch.rows(pairs.left().rows()).flat_map(|i| of_row(pairs, i, similarity, at_least)).collect()
 }

@@ -10,8 +10,9 @@ use crate::types::{ConflictClass, ConflictCounts, ConflictList, ConflictPair, Th
 pub(crate) fn conflict_matrix<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
+    watch: &Watch,
 ) -> ConflictList {
-    let pairs = rows(job, thresholds).flatten().collect();
+    let pairs = rows(job, thresholds, watch).flatten().collect();
     job.list(pairs)
 }
 
@@ -19,9 +20,10 @@ pub(crate) fn conflict_matrix<B: ExactRows>(
 pub(crate) fn conflict_counts<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
+    watch: &Watch,
 ) -> ConflictCounts {
     let mut counts = ConflictCounts::new(job.pairs());
-    rows(job, thresholds).for_each(|pairs| counts.extend(&pairs));
+    rows(job, thresholds, watch).for_each(|pairs| counts.extend(&pairs));
     counts
 }
 
@@ -30,17 +32,19 @@ pub(crate) fn conflict_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
+    watch: &Watch,
 ) -> ControlFlow<()> {
-    rows(job, thresholds).filter(|pairs| !pairs.is_empty()).try_for_each(|pairs| sink(&pairs))
+    rows(job, thresholds, watch).filter(|pairs| !pairs.is_empty()).try_for_each(|pairs| sink(&pairs))
 }
 
 /// The pairs of each left row that are not orthogonal.
 fn rows<'a, B: ExactRows>(
     job: &'a Comparison<'a, B>,
     thresholds: &'a Thresholds,
+    watch: &'a Watch,
 ) -> impl Iterator<Item = Vec<ConflictPair>> + use<'a, B> {
     let classifier = ExactClassifier::new(job, thresholds);
-    Watch::claim().rows(job.left.rows()).map(move |i| {
+    watch.rows(job.left.rows()).map(move |i| {
         let first = if job.triangle { i + 1 } else { 0 };
         (first..job.right.rows()).filter_map(|j| classifier.verdict(i, j)).collect()
     })

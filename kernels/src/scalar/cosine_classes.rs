@@ -4,10 +4,15 @@ use crate::exact::Directions;
 use crate::types::{ClassMatrix, CosineRows, Thresholds, Watch};
 
 /// The class of every pair.
-pub(crate) fn cosine_classes(rows: CosineRows<'_>, thresholds: &Thresholds, matrix: &mut ClassMatrix) {
+pub(crate) fn cosine_classes(
+    rows: CosineRows<'_>,
+    thresholds: &Thresholds,
+    matrix: &mut ClassMatrix,
+    watch: &Watch,
+) {
     let judge = Directions::new(rows);
     let shape = matrix.shape();
-    for i in Watch::claim().rows(rows.rows()) {
+    for i in watch.rows(rows.rows()) {
         for j in i + 1..rows.rows() {
             matrix.rules_mut()[shape.position(i, j)] = judge.rule(i, j, thresholds);
         }

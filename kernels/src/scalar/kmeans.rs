@@ -1,19 +1,9 @@
 //! k-means on f32 rows: one row and one centroid at a time.
 
-use crate::kmeans::{
-    BLOCK, Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, fit, nearest, potentials,
-};
-use crate::types::{DenseView, KernelError, Watch};
+use crate::kmeans::{BLOCK, Clusters, DensePoints, Points, TASK, nearest, potentials};
+use crate::types::Watch;
 
-/// Clusters the rows of `view`. Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
-///
-/// # Errors
-/// As [`DensePoints::new`].
-pub(crate) fn kmeans(view: &DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError> {
-    let rows = Rows::new(DensePoints::new(*view, options.metric)?, Watch::claim());
-    fit(&rows, view.dim(), &options.into(), &[])
-}
-
+/// Cost: `rows × k × dim` multiply-adds a move, and as many per trial to seed.
 pub(crate) struct Rows<'a> {
     pub(crate) points: DensePoints<'a>,
     watch: Watch,

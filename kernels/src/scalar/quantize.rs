@@ -2,14 +2,13 @@
 
 use super::search::search;
 use crate::exact::DeltaRow;
-use crate::types::{
-    Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchOptions, Wanted,
-};
+use crate::types::{Codebook, ConsensusCodebook, DeltaBatch, DenseView, Metric, Neighbor, SearchSpec, Watch};
 
 /// The nearest entry of each row by the codebook's metric, the lowest id among equals; `row` is the
 /// entry's id. `None` where the codebook is empty.
-pub(crate) fn quantize(book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
-    let nearest = search(book.view().into(), rows.into(), &SearchOptions::new(book.metric(), Wanted::Top(1)));
+pub(crate) fn quantize(book: &Codebook, rows: DenseView<'_>, watch: &Watch) -> Vec<Option<Neighbor>> {
+    let spec = SearchSpec::new(book.metric(), Some(1), None);
+    let (nearest, _) = search(book.view().into(), rows.into(), spec, watch);
     nearest.into_iter().map(|found| found.first().copied()).collect()
 }
 

@@ -1,25 +1,16 @@
 //! Exact search by the shortest route: score every row, then sort.
 
 use crate::exact::{Candidate, Refiner};
-use crate::types::{Neighbor, SearchOptions, SearchRows, SearchSpec, SearchStats, Watch};
+use crate::types::{Neighbor, SearchRows, SearchSpec, SearchStats, Watch};
 
-/// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
+/// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each stage.
 /// Cost: queries × rows × dim.
 pub(crate) fn search(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,
-    options: &SearchOptions<'_>,
-) -> Vec<Vec<Neighbor>> {
-    search_with_stats(corpus, queries, options.into()).0
-}
-
-/// The same for any goal, with the row counts of each stage.
-pub(crate) fn search_with_stats(
-    corpus: SearchRows<'_>,
-    queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
+    watch: &Watch,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-    let watch = Watch::claim();
     let corpus = corpus.for_metric(spec.metric);
     let asked = queries.for_metric(spec.metric).gather(0..queries.rows());
     let mut room = corpus.room();
@@ -36,8 +27,7 @@ pub(crate) fn search_with_stats(
         nearest
     };
     let asked = queries.view_of(&asked);
-    let answers: Vec<_> =
-        watch.clone().rows(asked.rows()).map(|query| asked.row(query)).map(answer).collect();
+    let answers: Vec<_> = watch.rows(asked.rows()).map(|query| asked.row(query)).map(answer).collect();
     let stats = SearchStats { candidates: scored, scored, exact, ..SearchStats::of(corpus.rows(), &answers) };
     (answers, stats)
 }

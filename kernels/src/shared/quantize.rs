@@ -135,14 +135,18 @@ mod tests {
         Codebook::new(Metric::L2, centroids.len() / 2, 2, centroids.to_vec()).unwrap()
     }
 
+    fn quantize(book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
+        scalar::quantize::quantize(book, rows, crate::types::Watch::NONE)
+    }
+
     #[test]
     fn each_stage_quantises_what_the_stages_before_it_left() {
         let books = [book(&[0.0, 0.0, 8.0, 8.0]), book(&[1.0, 0.0, 0.0, -1.0]), book(&[0.25, 0.25])];
         let rows = DenseView::new(&[9.5, 8.0, 0.25, -0.75], 2, 2).unwrap();
-        let coded = hierarchical_codes(&books, rows, scalar::quantize::quantize).unwrap();
+        let coded = hierarchical_codes(&books, rows, quantize).unwrap();
         assert_eq!((coded.codes(0), coded.residual(0)), (&[1, 0, 0][..], &[0.25, -0.25][..]));
         assert_eq!((coded.codes(1), coded.residual(1)), (&[0, 1, 0][..], &[0.0, 0.0][..]));
-        let none = hierarchical_codes(&[], rows, scalar::quantize::quantize).unwrap();
+        let none = hierarchical_codes(&[], rows, quantize).unwrap();
         assert_eq!((none.codes(1), none.residual(1)), (&[][..], &[0.25, -0.75][..]));
     }
 
@@ -150,7 +154,7 @@ mod tests {
     fn refuses_what_does_not_fit() {
         let (one, empty) = (book(&[-1.0, 0.0]), book(&[]));
         let rows = DenseView::new(&[1.0], 1, 1).unwrap();
-        let code = |books: &[Codebook], rows| hierarchical_codes(books, rows, scalar::quantize::quantize);
+        let code = |books: &[Codebook], rows| hierarchical_codes(books, rows, quantize);
         assert_eq!(
             code(std::slice::from_ref(&one), rows),
             Err(KernelError::DimensionMismatch { got: 2, expected: 1 })

@@ -10,8 +10,8 @@ pub(crate) fn all_pairs(
     pairs: &Pairs<'_>,
     similarity: Similarity,
     at_least: Decimal,
+    watch: &Watch,
 ) -> Vec<ScoredPair> {
-    let watch = Watch::claim();
-    let join = Join::new(level, pairs, &SparseJoinOptions::new(similarity, at_least), at_least, &watch);
+    let join = Join::new(level, pairs, &SparseJoinOptions::new(similarity, at_least), at_least, watch);
     join.run(0..join.tasks())
 }

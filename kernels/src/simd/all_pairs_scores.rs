@@ -18,8 +18,13 @@ const STREAMED: usize = 1 << 20;
 const EXACT_IN_F32: usize = 1 << 24;
 
 /// Writes the score of every pair to its place.
-pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Similarity, scores: &mut [f32]) {
-    let watch = Watch::claim();
+pub(crate) fn all_pairs_scores(
+    level: Level,
+    pairs: &Pairs<'_>,
+    similarity: Similarity,
+    scores: &mut [f32],
+    watch: &Watch,
+) {
     let wants = match similarity {
         Similarity::Cosine => Cosines::WANTS,
         Similarity::Jaccard => Jaccards::WANTS,
@@ -40,7 +45,7 @@ pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Simi
             let start = |range: Range<usize>, scores| Cosines {
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, &watch, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, watch, parts, start, done);
         }
         Similarity::Jaccard => {
             let lens = row_lens(pairs.right());
@@ -49,7 +54,7 @@ pub(crate) fn all_pairs_scores(level: Level, pairs: &Pairs<'_>, similarity: Simi
                 left: pairs.left(),
                 output: ScoreRows { pairs, first: range.start, streams, scores },
             };
-            let Ok(_) = scan(level, &index, rows, &watch, parts, start, done);
+            let Ok(_) = scan(level, &index, rows, watch, parts, start, done);
         }
     }
 }

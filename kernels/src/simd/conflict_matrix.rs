@@ -22,9 +22,9 @@ pub(crate) fn conflict_matrix<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
+    watch: &Watch,
 ) -> ConflictList {
-    let Ok(found) =
-        run::<B, true, _, Infallible>(level, job, thresholds, &Watch::claim(), |found| Ok(found.sorted()));
+    let Ok(found) = run::<B, true, _, Infallible>(level, job, thresholds, watch, |found| Ok(found.sorted()));
     job.list(with_zero_rows(job, found.concat()))
 }
 
@@ -33,9 +33,9 @@ pub(crate) fn conflict_counts<B: ExactRows>(
     level: Level,
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
+    watch: &Watch,
 ) -> ConflictCounts {
-    let Ok(found) =
-        run::<B, false, _, Infallible>(level, job, thresholds, &Watch::claim(), |found| Ok(found.counts));
+    let Ok(found) = run::<B, false, _, Infallible>(level, job, thresholds, watch, |found| Ok(found.counts));
     let mut counts = ConflictCounts::new(job.pairs());
     pairs_of_zero_rows(job).for_each(|pairs| counts.extend(&pairs));
     found.iter().fold(counts, ConflictCounts::plus)
@@ -47,8 +47,8 @@ pub(crate) fn conflict_rows<B: ExactRows>(
     job: &Comparison<'_, B>,
     thresholds: &Thresholds,
     sink: &(dyn Fn(&[ConflictPair]) -> ControlFlow<()> + Sync),
+    watch: &Watch,
 ) -> ControlFlow<()> {
-    let watch = Watch::claim();
     let give = |pairs: &[ConflictPair]| match pairs {
         _ if watch.is_cancelled() => ControlFlow::Break(()),
         [] => ControlFlow::Continue(()),
@@ -59,7 +59,7 @@ pub(crate) fn conflict_rows<B: ExactRows>(
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(()),
     };
-    match run::<B, true, _, ()>(level, job, thresholds, &watch, finish) {
+    match run::<B, true, _, ()>(level, job, thresholds, watch, finish) {
         Ok(_) => ControlFlow::Continue(()),
         Err(()) => ControlFlow::Break(()),
     }

@@ -40,8 +40,9 @@ pub(crate) fn cosine_classes(
     rows: CosineRows<'_>,
     thresholds: &Thresholds,
     matrix: &mut ClassMatrix,
+    watch: &Watch,
 ) {
-    let watch = &watch_pairs(rows);
+    begin(rows, watch);
     let shape = matrix.shape();
     let step = shape.blocks() / (8 * rayon::current_num_threads());
     let mut rest = matrix.rules_mut();
@@ -68,8 +69,13 @@ pub(crate) fn cosine_classes(
 }
 
 /// The pairs that are not orthogonal. Memory: the pairs, and `128 · rows` bytes a thread.
-pub(crate) fn cosine_conflicts(level: Level, rows: CosineRows<'_>, thresholds: &Thresholds) -> ConflictList {
-    let watch = &watch_pairs(rows);
+pub(crate) fn cosine_conflicts(
+    level: Level,
+    rows: CosineRows<'_>,
+    thresholds: &Thresholds,
+    watch: &Watch,
+) -> ConflictList {
+    begin(rows, watch);
     let shape = ClassShape::new(rows.rows());
     if !fills_tiles(rows) {
         let judge = Directions::new(rows);
@@ -99,11 +105,10 @@ pub(crate) fn cosine_conflicts(level: Level, rows: CosineRows<'_>, thresholds: &
     shape.conflict_list(found.concat())
 }
 
-/// The watch of this call. Its progress counts pairs.
-fn watch_pairs(rows: CosineRows<'_>) -> Watch {
-    let (watch, rows) = (Watch::claim(), rows.rows() as u64);
+/// Progress counts pairs.
+fn begin(rows: CosineRows<'_>, watch: &Watch) {
+    let rows = rows.rows() as u64;
     watch.begin(rows * rows.saturating_sub(1) / 2);
-    watch
 }
 
 /// The rows behind row `i`, counted as progress; none once the call is cancelled.

@@ -20,25 +20,12 @@ use self::seeds::Seeds;
 use super::nearest::{BytePoints, Frame};
 use super::stream::prefetch_lines;
 use super::tile::{DIM_LIMIT, SEVEN_BITS};
-use crate::kmeans::{Clusters, DensePoints, KMeans, KMeansOptions, Points, TASK, Weight, fit, potentials};
+use crate::kmeans::{Clusters, DensePoints, Points, TASK, Weight, potentials};
 use crate::platform::isa::Level;
-use crate::types::{DenseView, KernelError, Watch};
+use crate::types::Watch;
 
 /// Rows from which the centre is taken, at least.
 const SAMPLE: usize = 1024;
-
-/// Clusters the rows of `view`: the answer of the scalar `kmeans`.
-///
-/// # Errors
-/// As [`DensePoints::new`].
-pub(crate) fn kmeans(
-    level: Level,
-    view: &DenseView<'_>,
-    options: &KMeansOptions,
-) -> Result<KMeans, KernelError> {
-    let watch = Watch::claim();
-    fit(&Rows::pack(level, DensePoints::new(*view, options.metric)?, watch), view.dim(), &options.into(), &[])
-}
 
 /// Seven-bit centroids make the products a fifth faster without VNNI, and leave more rows in doubt. That pays for rows that
 /// are neither short nor very long, if the products take most of the time.
@@ -192,7 +179,7 @@ mod tests {
     use crate::kmeans::{BLOCK, nearest};
     use crate::platform::cpu_level::CpuLevel;
     use crate::simd::nearest::{ByteCentroids, perhaps_gains};
-    use crate::types::Metric;
+    use crate::types::{DenseView, Metric};
     use proptest::prelude::*;
 
     /// Calls `check` with `data` packed for every level of this machine.

@@ -39,9 +39,7 @@ use self::shortlist::Shortlist;
 use crate::platform::cpu_level::CpuLevel;
 use crate::platform::isa::Level;
 use crate::simd::tile::{DIM_LIMIT, SIDE};
-use crate::types::{
-    Metric, Neighbor, RowMask, SearchOptions, SearchRows, SearchSpec, SearchStats, Threshold, Watch,
-};
+use crate::types::{Metric, Neighbor, RowMask, SearchRows, SearchSpec, SearchStats, Threshold, Watch};
 
 /// From this many queries on, rows that are scanned only once are worth packing: coding a row takes about as long as
 /// this many f32 dot products.
@@ -65,26 +63,17 @@ pub(crate) struct CorpusView<'a> {
     pub(crate) coded: Option<&'a CodedPanels>,
 }
 
-/// For each query the wanted rows of the corpus, nearest first, ties by the lower row.
+/// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each stage.
 /// Cost: queries × rows × dim, at the speed of multiply-adds or of reading the corpus.
 pub(crate) fn search(
     level: Level,
     corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
-    options: &SearchOptions<'_>,
-) -> Vec<Vec<Neighbor>> {
-    search_with_stats(level, corpus, queries, options.into()).0
-}
-
-/// The same for any goal, with the row counts of each stage.
-pub(crate) fn search_with_stats(
-    level: Level,
-    corpus: CorpusView<'_>,
-    queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
+    watch: &Watch,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
     let queries = queries.for_metric(spec.metric);
-    let search = Search::new(level, corpus, queries, spec);
+    let search = Search::new(level, corpus, queries, spec, watch);
     let mut answers = Vec::with_capacity(queries.rows());
     // The filters compare squared distances, so they would keep every row within a negative radius.
     let is_negative_radius =
@@ -119,8 +108,9 @@ pub(crate) fn search_unchecked(
     rows: SearchRows<'_>,
     queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
+    watch: &Watch,
 ) -> Option<Vec<Vec<Neighbor>>> {
-    let search = Search::new(level, CorpusView { rows, coded: None }, queries, spec);
+    let search = Search::new(level, CorpusView { rows, coded: None }, queries, spec, watch);
     let (queries, mut room) = (queries.for_metric(spec.metric), Vec::new());
     let answers = float::search(&search, &search.queries(queries, 0..queries.rows(), &mut room));
     (!search.met_non_finite.into_inner()).then_some(answers)
@@ -132,11 +122,11 @@ pub(crate) fn among(
     level: Level,
     corpus: CorpusView<'_>,
     queries: SearchRows<'_>,
-    options: &SearchOptions<'_>,
+    options: &crate::types::SearchOptions<'_>,
     candidates: Vec<Option<Vec<u32>>>,
 ) -> Vec<Vec<Neighbor>> {
     let queries = queries.for_metric(options.metric);
-    let search = Search::new(level, corpus, queries, options.into());
+    let search = Search::new(level, corpus, queries, options.into(), Watch::NONE);
     let mut room = Vec::new();
     let queries = search.queries(queries, 0..queries.rows(), &mut room);
     let nearest =
@@ -181,8 +171,13 @@ struct Counts {
 }
 
 impl<'a> Search<'a> {
-    fn new(level: Level, corpus: CorpusView<'a>, queries: SearchRows<'_>, mut spec: SearchSpec<'a>) -> Self {
-        let watch = Watch::claim();
+    fn new(
+        level: Level,
+        corpus: CorpusView<'a>,
+        queries: SearchRows<'_>,
+        mut spec: SearchSpec<'a>,
+        watch: &Watch,
+    ) -> Self {
         let rows = corpus.rows.for_metric(spec.metric);
         watch.begin(queries.rows() as u64 * rows.rows() as u64);
         spec.goal.k = spec.goal.k.filter(|&k| k < rows.rows());
@@ -190,7 +185,17 @@ impl<'a> Search<'a> {
         let listed = spec.only.filter(|mask| corpus.coded.is_none() || listing_pays(mask, queries.rows()));
         let (coded, listed) = (corpus.coded, listed.map(RowMask::to_rows));
         let (counts, met_non_finite) = Default::default();
-        Self { level, rows, coded, listed, spec, has_byte_queries, counts, met_non_finite, watch }
+        Self {
+            level,
+            rows,
+            coded,
+            listed,
+            spec,
+            has_byte_queries,
+            counts,
+            met_non_finite,
+            watch: watch.clone(),
+        }
     }
 
     /// The rows that the scans visit.

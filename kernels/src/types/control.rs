@@ -86,6 +86,9 @@ thread_local! {
 }
 
 impl Watch {
+    /// For work that must run to its end, or that is a part of a call and must not restart its progress.
+    pub(crate) const NONE: &Self = &Self(None);
+
     pub(crate) fn of(control: &Control) -> Self {
         Self(Some(control.clone()))
     }
@@ -121,7 +124,7 @@ impl Watch {
     }
 
     /// `0..rows` for a loop on one thread: reports each row as progress, and ends early if the call is cancelled.
-    pub(crate) fn rows(self, rows: usize) -> impl Iterator<Item = usize> {
+    pub(crate) fn rows(&self, rows: usize) -> impl Iterator<Item = usize> {
         self.begin(rows as u64);
         (0..rows).take_while(move |&row| {
             self.advance(u64::from(row > 0));
@@ -139,11 +142,13 @@ impl Watch {
         Ok(())
     }
 
-    /// Passes this watch to the [`Backend`](crate::Backend) method that `call` runs, which has no parameter for it.
+    /// Passes this watch to a method of a custom [`Backend`](crate::Backend) or of an accelerator, which has no parameter
+    /// for it, until the result is dropped.
     ///
     /// The method must [`claim`](Self::claim) it before it starts parallel work: a waiting pool thread runs the jobs of
     /// other calls, and they must not find it.
-    pub(crate) fn lend<T>(&self, call: impl FnOnce() -> T) -> T {
+    #[must_use]
+    pub(crate) fn lend(&self) -> Option<impl Drop> {
         /// Takes the watch back from a backend that did not claim it, even one that panics.
         struct Loan;
         impl Drop for Loan {
@@ -151,11 +156,10 @@ impl Watch {
                 LENT.take();
             }
         }
-        let _loan = self.0.is_some().then(|| {
+        self.0.is_some().then(|| {
             LENT.set(self.clone());
             Loan
-        });
-        call()
+        })
     }
 
     /// The watch that was [lent](Self::lend) to this call, or one that is never cancelled.

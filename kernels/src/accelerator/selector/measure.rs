@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use super::calibration::{Line, Rates};
 use super::work::Work;
 use crate::accelerator::{Accelerator, Link, Request};
-use crate::backend::Backend;
+use crate::backend::Engine;
 use crate::exact::ConflictInput;
 use crate::kmeans::KMeansCodesOptions;
 use crate::platform::pool::install;
 use crate::run::{Class, Fallback};
 use crate::types::{
     ByteView, Decimal, DeltaBatch, KernelError, MIN_EXPONENT, Metric, Pairs, SearchOptions, Similarity,
-    SparseBatch, Thresholds, Wanted,
+    SparseBatch, Thresholds, Wanted, Watch,
 };
 
 /// Numbers of rows; searches and k-means, which do not compare all rows with all, take eight times as many.
@@ -29,7 +29,7 @@ const NEXT: u32 = 4;
 #[derive(Clone, Copy)]
 pub(crate) struct Both<'a> {
     pub(crate) accelerator: &'a dyn Accelerator,
-    pub(crate) backend: &'a dyn Backend,
+    pub(crate) engine: &'a Engine,
     pub(crate) pool: &'a rayon::ThreadPool,
 }
 
@@ -110,16 +110,18 @@ impl Both<'_> {
     }
 
     fn on_cpu(self, request: &Request<'_>) {
-        let backend = self.backend;
+        let (engine, watch) = (self.engine, Watch::NONE);
         install(self.pool, || match *request {
             Request::ConflictMatrices(inputs, thresholds) => {
-                inputs.iter().for_each(|input| drop(backend.conflict_matrix(input, thresholds)));
+                inputs.iter().for_each(|input| drop(engine.conflict_matrix(input, thresholds, watch)));
             }
-            Request::CosineConflicts(rows, thresholds) => drop(backend.cosine_conflicts(rows, thresholds)),
-            Request::Search(corpus, queries, options) => drop(backend.search(corpus, queries, options)),
-            Request::KMeansCodes(codes, dim, options) => drop(backend.kmeans_codes(codes, dim, options)),
+            Request::CosineConflicts(rows, thresholds) => {
+                drop(engine.cosine_conflicts(rows, thresholds, watch))
+            }
+            Request::Search(corpus, queries, options) => drop(engine.search(corpus, queries, options, watch)),
+            Request::KMeansCodes(codes, dim, options) => drop(engine.kmeans_codes(codes, dim, options)),
             Request::AllPairs(pairs, similarity, at_least) => {
-                drop(backend.all_pairs(pairs, similarity, at_least))
+                drop(engine.all_pairs(pairs, similarity, at_least, watch))
             }
         });
     }
@@ -158,7 +160,7 @@ impl Both<'_> {
             Class::SearchFew | Class::SearchMany => {
                 let (rows, queries) = (rows * MORE_ROWS, if class == Class::SearchFew { 1 } else { 64 });
                 let codes = codes(rows);
-                let corpus = self.backend.corpus(ByteView::new(&codes, rows, DIM)?.into());
+                let corpus = self.engine.corpus(ByteView::new(&codes, rows, DIM)?.into(), Watch::NONE);
                 let queries = ByteView::new(&codes[..queries * DIM], queries, DIM)?;
                 let options = SearchOptions::new(Metric::Dot, Wanted::Top(10));
                 run(&Request::Search(&corpus, queries.into(), &options))

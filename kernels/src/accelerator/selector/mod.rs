@@ -223,7 +223,7 @@ impl Selector {
             return;
         };
         let Opened { adapter, driver, kernels, link } = opened;
-        let (isa, threads) = (both.backend.level().to_string(), both.pool.current_num_threads());
+        let (isa, threads) = (both.engine.level().to_string(), both.pool.current_num_threads());
         let (cpu, version, open_s) = (self.cpu.clone(), VERSION.to_owned(), start.elapsed().as_secs_f64());
         let key = Key { adapter, driver, kernels, cpu, isa, threads, version };
         state.device = Device::Open;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use super::*;
 use crate::accelerator::{Accelerator, Link, Opened, Request};
 use crate::api::Kernels;
-use crate::backend::{Backend, ScalarBackend};
+use crate::backend::{Backend, Engine, ScalarBackend};
 use crate::run::Threads;
 use crate::types::{ConflictList, CosineRows, Thresholds};
 
@@ -45,7 +45,7 @@ impl Accelerator for Toy {
 fn beside<T>(is_there: bool, test: impl FnOnce(Both<'_>, &Toy) -> T) -> T {
     let toy = Toy { is_there, opened: AtomicUsize::new(0) };
     let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
-    test(Both { accelerator: &toy, backend: &ScalarBackend, pool: &pool }, &toy)
+    test(Both { accelerator: &toy, engine: &Engine::Scalar, pool: &pool }, &toy)
 }
 
 fn not_asked(reason: Fallback) -> Decision {

@@ -4,9 +4,8 @@ use std::sync::OnceLock;
 
 use crate::api::Kernels;
 use crate::index::segment::Rows;
-use crate::platform::isa::Level;
 use crate::run::Run;
-use crate::shared::sparse_search::{Goal, SparseCorpus, search};
+use crate::shared::sparse_search::{Goal, SparseCorpus};
 use crate::types::sparse_score::Row;
 use crate::types::{KernelError, Neighbor, SparseBatch};
 
@@ -62,8 +61,8 @@ impl Sparse {
                 }
             };
             kernels
-                .run_watched(|backend, watch| {
-                    search(Level::open(backend.level()), corpus, queries, 0..queries.rows(), goal, watch)
+                .run_watched(|engine, watch| {
+                    engine.search_sparse(corpus, queries, 0..queries.rows(), goal, watch)
                 })?
                 .transpose()
         })

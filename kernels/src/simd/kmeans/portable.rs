@@ -10,21 +10,12 @@ use wide::{f32x4, f64x4, u32x4};
 
 use super::float::Bound;
 use crate::kmeans::{
-    BLOCK, Clusters, CodePoints, DensePoints, KMeans, KMeansCodes, KMeansCodesOptions, KMeansOptions, Points,
-    TASK, Weight, fit, nearest, potentials, train_codes,
+    BLOCK, Clusters, CodePoints, DensePoints, KMeansCodes, KMeansCodesOptions, Points, TASK, Weight, nearest,
+    potentials, train_codes,
 };
 use crate::scalar;
 use crate::simd::portable::{CodeDistance, Distance, GROUP, Group, Padded, depth};
-use crate::types::{DenseView, KernelError, Watch};
-
-/// The result of the scalar `kmeans`.
-///
-/// # Errors
-/// As [`DensePoints::new`].
-pub(crate) fn kmeans(view: &DenseView<'_>, options: &KMeansOptions) -> Result<KMeans, KernelError> {
-    let rows = Rows::new(DensePoints::new(*view, options.metric)?, Watch::claim());
-    fit(&rows, view.dim(), &options.into(), &[])
-}
+use crate::types::{KernelError, Watch};
 
 /// The result of the scalar `kmeans_codes`.
 ///

@@ -12,7 +12,7 @@ use crate::simd::nearest::{ByteCentroids, BytePoints, Candidates, Filter, Found,
 use crate::simd::scores::scores;
 use crate::simd::search::{CorpusView, search};
 use crate::simd::tile::{DIM_LIMIT, SIDE};
-use crate::types::{Codebook, DenseView, Metric, Neighbor, SearchOptions, Wanted, Watch};
+use crate::types::{Codebook, DenseView, Metric, Neighbor, SearchSpec, Wanted, Watch};
 
 /// Rows of one task: few enough that they are still in a near cache when they are scored.
 const ROWS_PER_TASK: usize = 256;
@@ -21,15 +21,19 @@ const MANY: u32 = 16;
 
 /// The nearest entry of each row by the codebook's metric, the lowest id among equals; `row` is the
 /// entry's id. `None` where the codebook is empty.
-pub(crate) fn quantize(level: Level, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
+pub(crate) fn quantize(
+    level: Level,
+    book: &Codebook,
+    rows: DenseView<'_>,
+    watch: &Watch,
+) -> Vec<Option<Neighbor>> {
     let dim = rows.dim();
     if rows.rows() == 0 {
         return Vec::new(); // of any dimension
     }
     if book.is_empty() || dim >= DIM_LIMIT {
-        return searched(level, book, rows);
+        return searched(level, book, rows, watch);
     }
-    let watch = Watch::claim();
     watch.begin(rows.rows() as u64);
     let (frame, centroids) = centroids(book);
     let room = || BytePoints::with_room(ROWS_PER_TASK.min(rows.rows()), dim);
@@ -50,7 +54,7 @@ pub(crate) fn quantize(level: Level, book: &Codebook, rows: DenseView<'_>) -> Ve
         }
         let mut nearest = level.dispatch(Score { level, book, rows, first, ids: &ids });
         let hard_rows: Vec<f32> = hard.iter().flat_map(|&row| rows.row(row)).copied().collect();
-        let found = searched(level, book, DenseView::from_checked(&hard_rows, hard.len(), dim));
+        let found = searched(level, book, DenseView::from_checked(&hard_rows, hard.len(), dim), Watch::NONE);
         for (row, found) in hard.into_iter().zip(found) {
             nearest[row - first] = found;
         }
@@ -127,13 +131,10 @@ impl WithSimd for Score<'_> {
 }
 
 /// The same by search.
-fn searched(level: Level, book: &Codebook, rows: DenseView<'_>) -> Vec<Option<Neighbor>> {
-    let nearest = search(
-        level,
-        CorpusView { rows: book.view().into(), coded: None },
-        rows.into(),
-        &SearchOptions::new(book.metric(), Wanted::Top(1)),
-    );
+fn searched(level: Level, book: &Codebook, rows: DenseView<'_>, watch: &Watch) -> Vec<Option<Neighbor>> {
+    let entries = CorpusView { rows: book.view().into(), coded: None };
+    let (nearest, _) =
+        search(level, entries, rows.into(), SearchSpec::new(book.metric(), Some(1), None), watch);
     nearest.into_iter().map(|found| found.first().copied()).collect()
 }
 

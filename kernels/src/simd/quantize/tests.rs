@@ -6,8 +6,8 @@ use super::{quantize, quantize_deltas};
 use crate::platform::isa::Level;
 use crate::scalar;
 use crate::types::{
-    Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, Neighbor, SearchOptions,
-    SparseVec, Wanted,
+    Codebook, ConsensusCodebook, DeltaBatch, DeltaVector, DenseView, Metric, Neighbor, SearchSpec, SparseVec,
+    Watch,
 };
 
 const METRICS: [Metric; 3] = [Metric::Dot, Metric::Cosine, Metric::L2];
@@ -39,8 +39,12 @@ fn by_search(book: &ConsensusCodebook, deltas: &DeltaBatch, metric: Metric) -> V
         (0..deltas.rows()).flat_map(|row| deltas.delta(row).unwrap().to_sparse().to_dense()).collect();
     let entries = DenseView::new(&entries, book.len(), dim).unwrap();
     let rows = DenseView::new(&rows, deltas.rows(), dim).unwrap();
-    let found =
-        scalar::search::search(entries.into(), rows.into(), &SearchOptions::new(metric, Wanted::Top(1)));
+    let (found, _) = scalar::search::search(
+        entries.into(),
+        rows.into(),
+        SearchSpec::new(metric, Some(1), None),
+        Watch::NONE,
+    );
     found.into_iter().map(|found| found.first().copied()).collect()
 }
 
@@ -103,10 +107,10 @@ proptest! {
         let book = Codebook::new(metric, entries.len(), dim, values(&entries)).unwrap();
         let data = values(&rows);
         let view = DenseView::new(&data, rows.len(), dim).unwrap();
-        let expected = scalar::quantize::quantize(&book, view);
+        let expected = scalar::quantize::quantize(&book, view, Watch::NONE);
         prop_assert!(expected.iter().all(|found| found.is_some() != entries.is_empty()));
         for level in levels() {
-            prop_assert_eq!(bits(&quantize(level, &book, view)), bits(&expected));
+            prop_assert_eq!(bits(&quantize(level, &book, view, Watch::NONE)), bits(&expected));
         }
     }
 }

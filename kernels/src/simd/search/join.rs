@@ -78,7 +78,7 @@ impl<'a> Join<'a> {
             (!pairs.triangle).then(|| Coded::new(space, basis, pairs.right, pairs.right.rows(), &|row| row));
         let corpus = CorpusView { rows: pairs.right, coded: None };
         let spec = SearchSpec::new(space.metric, None, Some(space.threshold));
-        let search = Search::new(space.level, corpus, pairs.left, spec);
+        let search = Search::new(space.level, corpus, pairs.left, spec, Watch::NONE);
         Self { pairs, left, right, threshold: space.threshold, search, watch: space.watch }
     }
 

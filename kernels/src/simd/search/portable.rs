@@ -19,12 +19,12 @@ const BATCH: usize = 64;
 const STRETCH: usize = 1_024;
 
 /// For each query the wanted rows of the corpus, nearest first, ties by the lower row; and the row counts of each stage.
-pub(crate) fn search_with_stats(
+pub(crate) fn search(
     corpus: SearchRows<'_>,
     queries: SearchRows<'_>,
     spec: SearchSpec<'_>,
+    watch: &Watch,
 ) -> (Vec<Vec<Neighbor>>, SearchStats) {
-    let watch = Watch::claim();
     let (corpus, queries) = (corpus.for_metric(spec.metric), queries.for_metric(spec.metric));
     watch.begin(queries.rows() as u64 * corpus.rows() as u64);
     // An empty corpus may have any dimension.
@@ -39,7 +39,7 @@ pub(crate) fn search_with_stats(
         let first = batch * BATCH;
         let fill = |query, out: &mut [f32]| widen(queries, first + query, out);
         let queries = Padded::new(BATCH.min(queries.rows() - first), corpus.dim(), fill);
-        Batch { corpus, queries, spec, watch: &watch }.answer(parts)
+        Batch { corpus, queries, spec, watch }.answer(parts)
     };
     let (answers, counts): (Vec<_>, Vec<_>) = (0..batches).into_par_iter().flat_map_iter(answer).unzip();
     let mut stats = SearchStats::of(corpus.rows(), &answers);

@@ -10,7 +10,7 @@ use super::{SIDE, Search, direct, float, search};
 use crate::corpus::Corpus;
 use crate::platform::isa::Level;
 use crate::scalar;
-use crate::types::{Decimal, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted};
+use crate::types::{Decimal, DenseView, Metric, Neighbor, SearchOptions, SearchRows, Wanted, Watch};
 
 mod hard;
 mod order;
@@ -54,26 +54,27 @@ fn agreed_in(
     queries: SearchRows<'_>,
     options: &SearchOptions<'_>,
 ) -> Vec<Vec<Neighbor>> {
-    let expected = scalar::search::search(corpus, queries, options);
-    let (portable, _) = super::portable::search_with_stats(corpus, queries, options.into());
+    let (spec, watch) = (options.into(), Watch::NONE);
+    let (expected, _) = scalar::search::search(corpus, queries, spec, watch);
+    let (portable, _) = super::portable::search(corpus, queries, spec, watch);
     assert_eq!(bits(&portable), bits(&expected), "{options:?} on portable");
     for level in levels() {
-        let (lying, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus));
+        let (lying, packed) = (Corpus::unpacked(corpus), Corpus::pack(level, corpus, watch));
         let mut got = vec![
-            search(level, lying.view(), queries, options),
-            search(level, packed.view(), queries, options),
+            search(level, lying.view(), queries, spec, watch).0,
+            search(level, packed.view(), queries, spec, watch).0,
         ];
         if options.wanted != Wanted::Top(0) && queries.rows() > 0 {
             let (queries, mut room) = (queries.for_metric(options.metric), Vec::new());
             for corpus in [&packed, &lying] {
-                let search = Search::new(level, corpus.view(), queries, options.into());
+                let search = Search::new(level, corpus.view(), queries, spec, watch);
                 got.push(search.by_int8(
                     &search.queries(queries, 0..queries.rows(), &mut room),
                     2 * SIDE,
                     true,
                 ));
             }
-            let search = Search::new(level, lying.view(), queries, options.into());
+            let search = Search::new(level, lying.view(), queries, spec, watch);
             got.push(float::search(&search, &search.queries(queries, 0..queries.rows(), &mut room)));
             if corpus.dim() > 0 && search.picks().len() > 0 {
                 got.push(direct::search(&search, queries));

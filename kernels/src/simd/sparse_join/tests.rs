@@ -185,7 +185,8 @@ fn many_short_rows_are_filtered_and_long_ones_scanned() {
 fn conflicting_pairs_are_those_of_the_conflict_matrix() {
     let (batch, thresholds) = (rows(200, 6, 60, 1), Thresholds::default());
     let job = Comparison { left: &batch, right: &batch, triangle: true, keys: None };
-    let mut expected = crate::scalar::conflict_matrix::conflict_matrix(&job, &thresholds).pairs().to_vec();
+    let mut expected =
+        crate::scalar::conflict_matrix::conflict_matrix(&job, &thresholds, Watch::NONE).pairs().to_vec();
     expected.retain(|pair| pair.class == ConflictClass::Conflicting);
     let rules: std::collections::BTreeSet<_> = expected.iter().map(|pair| pair.rule.number()).collect();
     assert_eq!(Vec::from_iter(rules), [4, 5, 7]);

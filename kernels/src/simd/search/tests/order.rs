@@ -1,13 +1,13 @@
 //! The work of a search does not depend on the order of its rows, and shrinks with a mask or a limit.
 
 use super::super::picks::spread;
-use super::super::{SIDE, Search, search_with_stats};
+use super::super::{SIDE, Search, search};
 use super::ordinary::stats;
 use super::{METRICS, agreed_on, bits, levels};
 use crate::corpus::Corpus;
 use crate::kmeans::draws::Draws;
 use crate::scalar;
-use crate::types::{DenseView, Metric, RowMask, SearchOptions, SearchSpec, Wanted};
+use crate::types::{DenseView, Metric, RowMask, SearchOptions, SearchSpec, Wanted, Watch};
 
 const DIM: usize = 64;
 type Row = [f32; DIM];
@@ -81,11 +81,13 @@ fn masks_of_any_share_and_shape_agree() {
 fn only_the_rows_of_a_thin_mask_are_visited() {
     let (rows, queries) = (noise(3_200, 4), noise(70, 5));
     for level in levels() {
-        let corpus = Corpus::pack(level, view(&rows).into());
+        let corpus = Corpus::pack(level, view(&rows).into(), Watch::NONE);
         let visited = |allows: fn(usize) -> bool| {
             let mask = RowMask::from_fn(rows.len(), allows);
             let options = SearchOptions::new(Metric::L2, Wanted::Top(10)).only(&mask);
-            Search::new(level, corpus.view(), view(&queries).into(), (&options).into()).picks().len()
+            Search::new(level, corpus.view(), view(&queries).into(), (&options).into(), Watch::NONE)
+                .picks()
+                .len()
         };
         assert_eq!([visited(|row| row % 100 == 0), visited(|row| row % 5 != 0)], [32, 3_200]);
     }
@@ -97,12 +99,12 @@ fn rows_that_miss_a_limit_are_not_scored() {
     let (rows, queries) = (view(&rows).into(), view(&queries).into());
     for (level, metric) in levels().flat_map(|level| METRICS.map(|metric| (level, metric))) {
         let spec = SearchSpec::new(metric, Some(200), None);
-        let (mut expected, _) = scalar::search::search_with_stats(rows, queries, spec);
+        let (mut expected, _) = scalar::search::search(rows, queries, spec, Watch::NONE);
         let limits: Vec<_> = expected.iter().map(|list| Some(list[5].score)).collect();
         expected.iter_mut().for_each(|list| list.truncate(5));
-        for corpus in [Corpus::unpacked(rows), Corpus::pack(level, rows)] {
+        for corpus in [Corpus::unpacked(rows), Corpus::pack(level, rows, Watch::NONE)] {
             let (mut found, stats) =
-                search_with_stats(level, corpus.view(), queries, SearchSpec { limits: &limits, ..spec });
+                search(level, corpus.view(), queries, SearchSpec { limits: &limits, ..spec }, Watch::NONE);
             found.iter_mut().for_each(|list| list.truncate(5));
             assert_eq!(bits(&found), bits(&expected), "{metric}");
             assert!(stats.scored < 60, "{metric}: {stats}");

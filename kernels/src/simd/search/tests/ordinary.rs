@@ -5,13 +5,13 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::super::queries::prepare;
 use super::super::terms::PanelTerms;
-use super::super::{SIDE, Search, search_with_stats};
+use super::super::{SIDE, Search, search};
 use super::{METRICS, agreed, bits, levels};
 use crate::corpus::Corpus;
 use crate::exact::Dyadic;
 use crate::scalar;
 use crate::simd::tile::{Dots, Sink, products};
-use crate::types::{DenseView, Metric, SearchSpec, SearchStats, Threshold, Wanted};
+use crate::types::{DenseView, Metric, SearchSpec, SearchStats, Threshold, Wanted, Watch};
 
 const ROWS: usize = 3_000;
 const QUERIES: usize = 3;
@@ -69,10 +69,10 @@ fn split(data: &[f32], dim: usize) -> (DenseView<'_>, DenseView<'_>) {
 
 /// The counts of a packed search on each instruction set, after its result has been compared with the oracle's.
 pub(super) fn stats(rows: DenseView<'_>, queries: DenseView<'_>, spec: SearchSpec<'_>) -> Vec<SearchStats> {
-    let (expected, _) = scalar::search::search_with_stats(rows.into(), queries.into(), spec);
+    let (expected, _) = scalar::search::search(rows.into(), queries.into(), spec, Watch::NONE);
     let on_level = |level| {
-        let corpus = Corpus::pack(level, rows.into());
-        let (found, stats) = search_with_stats(level, corpus.view(), queries.into(), spec);
+        let corpus = Corpus::pack(level, rows.into(), Watch::NONE);
+        let (found, stats) = search(level, corpus.view(), queries.into(), spec, Watch::NONE);
         assert_eq!(bits(&found), bits(&expected), "{spec:?}");
         stats
     };
@@ -165,9 +165,14 @@ fn the_exact_key_lies_within_the_bounds_of_the_int8_scan() {
         let (data, dim) = generate(kind);
         let (rows, queries) = split(&data, dim);
         for (level, metric) in levels().flat_map(|level| METRICS.map(|metric| (level, metric))) {
-            let corpus = Corpus::pack(level, rows.into());
-            let search =
-                Search::new(level, corpus.view(), queries.into(), SearchSpec::new(metric, Some(1), None));
+            let corpus = Corpus::pack(level, rows.into(), Watch::NONE);
+            let search = Search::new(
+                level,
+                corpus.view(),
+                queries.into(),
+                SearchSpec::new(metric, Some(1), None),
+                Watch::NONE,
+            );
             let packed = search.coded.unwrap();
             let (codes, terms) = prepare(&search, &packed.frame, &queries.iter().collect::<Vec<_>>());
             let (terms, mut dots) = (&terms[0], FirstQuery(Vec::new()));
