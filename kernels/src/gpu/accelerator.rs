@@ -141,7 +141,7 @@ impl Accelerator for Gpu {
     ) -> Result<Vec<ScoredPair>, Fallback> {
         sparse_join::is_for_gpu(self.options().least_pairs, pairs, similarity, at_least)?;
         self.answer(|gpu| {
-            gpu.first_use().pair_lists(gpu, similarity)?;
+            first_use::pair_lists(gpu, similarity)?;
             all_pairs::all_pairs(gpu, pairs, similarity, at_least)
         })
     }
@@ -155,7 +155,7 @@ impl Accelerator for Gpu {
     ) -> Result<JoinChunks<'a>, Fallback> {
         sparse_join::is_for_gpu(self.options().least_pairs, pairs, similarity, at_least)?;
         let mut join = self.answer(|gpu| {
-            gpu.first_use().pair_lists(gpu, similarity)?;
+            first_use::pair_lists(gpu, similarity)?;
             sparse_join::Join::new(self, pairs, similarity, at_least, skip_empty_rows)
         })?;
         Ok(Box::new(std::iter::from_fn(move || self.answer(|_| join.next_chunk()).transpose())))
@@ -164,7 +164,7 @@ impl Accelerator for Gpu {
     fn candidate_entries(&self, checks: &[(Point<'_>, Region<'_>)]) -> Result<Vec<Vec<u32>>, Fallback> {
         let searches = check_regions::for_gpu(checks)?;
         self.answer(|gpu| {
-            gpu.first_use().pair_lists(gpu, Similarity::Cosine)?;
+            first_use::pair_lists(gpu, Similarity::Cosine)?;
             check_regions::candidates(gpu, &searches, checks.len())
         })
     }

@@ -10,8 +10,8 @@ use tensor_shaders::{MAX_BINDINGS, MAX_INVOCATIONS, MAX_SHARED_BYTES};
 
 use super::adapters::{Adapter, found, instance};
 use super::fault::Fault;
-use super::first_use::FirstUse;
 use super::memory::Memory;
+use super::passed::FirstUse;
 use super::pipelines::Pipelines;
 use super::{known_answers, rate};
 use crate::run::Fallback;

@@ -2,8 +2,6 @@
 //!
 //! As in `known_answers.rs`: the kernels of production, the extreme codes in every place, rows that fill no tile.
 
-use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Release};
-
 use super::device::Gpu;
 use super::fault::Fault;
 use super::{all_pairs, int8, kmeans, quantize, search};
@@ -19,39 +17,11 @@ use crate::types::{
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
 const SHAPES: [(usize, usize); 3] = [(3, 1), (65, 67), (200, 1_100)];
 
-/// Which operations have passed.
-#[derive(Debug, Default)]
-pub(super) struct FirstUse {
-    pub(super) search: Once,
-    pub(super) kmeans: Once,
-    pub(super) nearest: Once,
-    pub(super) int8: Once,
-    jaccard_pairs: Once,
-    cosine_pairs: Once,
-}
-
-impl FirstUse {
-    /// Tests the shader that lists pairs by this measure, unless it has passed before.
-    pub(super) fn pair_lists(&self, gpu: &Gpu, similarity: Similarity) -> Result<(), Fault> {
-        match similarity {
-            Similarity::Jaccard => self.jaccard_pairs.pass(|| jaccard_pairs(gpu)),
-            Similarity::Cosine => self.cosine_pairs.pass(|| cosine_pairs(gpu)),
-        }
-    }
-}
-
-/// Whether one operation has passed.
-#[derive(Debug, Default)]
-pub(super) struct Once(AtomicBool);
-
-impl Once {
-    /// Makes the test unless it has been passed before.
-    pub(super) fn pass(&self, test: impl FnOnce() -> Result<bool, Fault>) -> Result<(), Fault> {
-        if !self.0.load(Acquire) {
-            test()?.then_some(()).ok_or(Fault::Mismatch("a known answer"))?;
-            self.0.store(true, Release);
-        }
-        Ok(())
+/// Tests the shader that lists pairs by this measure, unless it has passed before.
+pub(super) fn pair_lists(gpu: &Gpu, similarity: Similarity) -> Result<(), Fault> {
+    match similarity {
+        Similarity::Jaccard => gpu.first_use().jaccard_pairs.pass(|| jaccard_pairs(gpu)),
+        Similarity::Cosine => gpu.first_use().cosine_pairs.pass(|| cosine_pairs(gpu)),
     }
 }
 

@@ -34,7 +34,7 @@
 //! | file | what it holds |
 //! |---|---|
 //! | `adapters.rs` | which adapters there are |
-//! | `device.rs`, `lazy.rs` | an open device with its limits and faults; opening on demand |
+//! | `device.rs`, `passed.rs`, `lazy.rs` | an open device with its limits, faults and passed tests; opening on demand |
 //! | `accelerator.rs` | the entry point of each operation |
 //! | `accepts.rs`, `link.rs`, `rate.rs` | supported requests; latency and bandwidth; the size of a submission |
 //! | `memory.rs`, `pipelines.rs`, `submit.rs` | buffers, compiled kernels, submissions |
@@ -68,6 +68,7 @@ mod link;
 mod memory;
 mod nearest;
 mod pair_lists;
+mod passed;
 mod pipelines;
 mod quantize;
 mod rate;
