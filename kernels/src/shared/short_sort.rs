@@ -54,7 +54,7 @@ mod tests {
     fn every_level_sorts_every_length() {
         let key = |near: &Neighbor| near.row.wrapping_mul(0x9E37_79B9).cast_signed();
         let mut sorter = ShortSort::default();
-        for level in Level::all().into_iter().map(Some).chain([None]) {
+        for level in Level::all().map(Some).chain([None]) {
             for len in 0..=SHORT as u32 {
                 let mut list: Vec<_> = (0..len).map(|row| Neighbor { row, score: row.into() }).collect();
                 let mut expected = list.clone();
