@@ -107,7 +107,7 @@ fn calls_that_cannot_be_cancelled_run_to_their_end() {
     let rows = DenseView::new(&[3.0, 4.0, 4.0, 3.0], 2, 2).unwrap();
     let sparse = SparseBatch::view(2, &[0, 2, 4], &[0, 1, 0, 1], &[3.0, 4.0, 4.0, 3.0]).unwrap();
     let inputs = [ConflictInput::all_pairs((&sparse).into(), None).unwrap()];
-    let books = [Codebook::new(Metric::L2, 0, 2, vec![4.0, 3.0, 3.0, 4.0]).unwrap()];
+    let books = [Codebook::new(Metric::L2, 2, 2, vec![4.0, 3.0, 3.0, 4.0]).unwrap()];
     let (at, cancelled) = (Thresholds::default(), Control::new());
     cancelled.cancel();
     let results = |k: &Kernels| {
