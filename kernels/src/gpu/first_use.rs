@@ -2,8 +2,6 @@
 //!
 //! As in `known_answers.rs`: the kernels of production, the extreme codes in every place, rows that fill no tile.
 
-use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Release};
-
 use super::device::Gpu;
 use super::fault::Fault;
 use super::{all_pairs, int8, kmeans, quantize, search};
@@ -19,39 +17,11 @@ use crate::types::{
 /// Rows and dimensions: less than a tile, a row more than one, and sums above 2²⁴.
 const SHAPES: [(usize, usize); 3] = [(3, 1), (65, 67), (200, 1_100)];
 
-/// Which operations have passed.
-#[derive(Debug, Default)]
-pub(super) struct FirstUse {
-    pub(super) search: Once,
-    pub(super) kmeans: Once,
-    pub(super) nearest: Once,
-    pub(super) int8: Once,
-    jaccard_pairs: Once,
-    cosine_pairs: Once,
-}
-
-impl FirstUse {
-    /// Tests the shader that lists pairs by this measure, unless it has passed before.
-    pub(super) fn pair_lists(&self, gpu: &Gpu, similarity: Similarity) -> Result<(), Fault> {
-        match similarity {
-            Similarity::Jaccard => self.jaccard_pairs.pass(|| jaccard_pairs(gpu)),
-            Similarity::Cosine => self.cosine_pairs.pass(|| cosine_pairs(gpu)),
-        }
-    }
-}
-
-/// Whether one operation has passed.
-#[derive(Debug, Default)]
-pub(super) struct Once(AtomicBool);
-
-impl Once {
-    /// Makes the test unless it has been passed before.
-    pub(super) fn pass(&self, test: impl FnOnce() -> Result<bool, Fault>) -> Result<(), Fault> {
-        if !self.0.load(Acquire) {
-            test()?.then_some(()).ok_or(Fault::Mismatch("a known answer"))?;
-            self.0.store(true, Release);
-        }
-        Ok(())
+/// Tests the shader that lists pairs by this measure, unless it has passed before.
+pub(super) fn pair_lists(gpu: &Gpu, similarity: Similarity) -> Result<(), Fault> {
+    match similarity {
+        Similarity::Jaccard => gpu.first_use().jaccard_pairs.pass(|| jaccard_pairs(gpu)),
+        Similarity::Cosine => gpu.first_use().cosine_pairs.pass(|| cosine_pairs(gpu)),
     }
 }
 
@@ -68,7 +38,7 @@ pub(super) fn search(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
                 for wanted in [Wanted::Top(2), Wanted::Within(Decimal::from_ten_thousandths(7_000))] {
                     let options = SearchOptions::new(metric, wanted);
                     let found = search::search(gpu, level, &Corpus::unpacked(view), view, &options)?;
-                    if found != scalar::search::search(view, view, &options) {
+                    if found != scalar::search::search(view, view, (&options).into(), Watch::NONE).0 {
                         return Ok(false);
                     }
                 }
@@ -103,8 +73,8 @@ pub(super) fn nearest(gpu: &Gpu, level: Level) -> Result<bool, Fault> {
         let asked = DenseView::new(&asked, rows, dim).map_err(refused)?;
         for metric in [Metric::Dot, Metric::Cosine, Metric::L2] {
             let book = Codebook::new(metric, entries, dim, book.to_vec()).map_err(refused)?;
-            let found = quantize::quantize(gpu, level, &book, asked, &Watch::default())?;
-            if found != scalar::quantize::quantize(&book, asked) {
+            let found = quantize::quantize(gpu, level, &book, asked, Watch::NONE)?;
+            if found != scalar::quantize::quantize(&book, asked, Watch::NONE) {
                 return Ok(false);
             }
         }
@@ -149,7 +119,7 @@ fn jaccard_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let at_least = Decimal::from_ten_thousandths(7_000);
         for pairs in [Pairs::of(&batch), Pairs::between(&batch, &batch).map_err(refused)?] {
             let found = all_pairs::all_pairs(gpu, &pairs, Similarity::Jaccard, at_least)?;
-            if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least) {
+            if found != scalar::all_pairs::all_pairs(&pairs, Similarity::Jaccard, at_least, Watch::NONE) {
                 return Ok(false);
             }
         }
@@ -170,7 +140,9 @@ fn cosine_pairs(gpu: &Gpu) -> Result<bool, Fault> {
         let batch = SparseBatch::new(dim as u32, indptr, indices, values).map_err(refused)?;
         for at_least in [2_000, 10_000].map(Decimal::from_ten_thousandths) {
             let found = all_pairs::all_pairs(gpu, &Pairs::of(&batch), Similarity::Cosine, at_least)?;
-            if found != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least) {
+            if found
+                != scalar::all_pairs::all_pairs(&Pairs::of(&batch), Similarity::Cosine, at_least, Watch::NONE)
+            {
                 return Ok(false);
             }
         }
