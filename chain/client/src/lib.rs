@@ -6,6 +6,9 @@
 //! [`Credentials`] holds the CAs for `https://` endpoints and the bearer token.
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod answers;
+pub mod at;
 pub mod blocking;
 pub mod text;
 pub mod wire;

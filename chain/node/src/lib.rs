@@ -4,8 +4,6 @@
 //! [`commands`] (one file each) → [`output`] (the only place that writes to stdout) → [`exit`].
 #![forbid(unsafe_code)]
 
-pub mod answers;
-pub mod at;
 #[cfg(feature = "gpu")]
 pub mod calibration;
 pub mod chain_dir;
@@ -36,3 +34,4 @@ mod token_store;
 pub mod upstream;
 
 pub use demo::report;
+pub use tensor_client::{answers, at};

@@ -59,7 +59,9 @@ impl TryFrom<String> for At {
 }
 
 /// Formats a block's timestamp so that [`At`] reads it back exactly.
-pub(crate) fn rfc3339(unix_ms: u64) -> String {
+#[doc(hidden)]
+#[must_use]
+pub fn rfc3339(unix_ms: u64) -> String {
     let time = i64::try_from(unix_ms).ok().and_then(DateTime::from_timestamp_millis);
     time.map_or_else(|| format!("{unix_ms} ms"), |time| time.to_rfc3339_opts(SecondsFormat::Millis, true))
 }

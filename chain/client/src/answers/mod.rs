@@ -5,14 +5,14 @@ mod contract;
 
 use std::num::NonZeroUsize;
 
+use crate::text::{Data, hex};
+use crate::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
 use tensor_chain::encoding::Encode;
 use tensor_chain::verdict::Commit;
 use tensor_chain::{
     Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, TensorChain,
     Transaction, VectorError,
 };
-use tensor_client::text::{Data, hex};
-use tensor_client::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
 use tensor_kernels::{Metric, SparseVec};
 
 pub use contract::{QueryError, check_contract, contract, put_rule, remove_rule};
@@ -100,14 +100,14 @@ pub fn proof(chain: &TensorChain, key: &str) -> Result<wire::Proof, ChainError> 
 }
 
 /// Refuses a vector whose dimension is not the chain's. Call it before making a sparse vector dense.
-pub(crate) fn check_dimension(chain: &TensorChain, vector: &SparseVec) -> Result<(), VectorError> {
+pub fn check_dimension(chain: &TensorChain, vector: &SparseVec) -> Result<(), VectorError> {
     let expected = chain.params().map_err(VectorError::Chain)?.embedding_dim.get() as usize;
     let got = vector.dim() as usize;
     if got == expected { Ok(()) } else { Err(VectorError::Dimension { got, expected }) }
 }
 
 /// The `k` keys with a prefix whose vectors are nearest to `vector`, at a height or at the tip.
-pub(crate) fn nearest(
+pub fn nearest(
     chain: &TensorChain,
     vector: &SparseVec,
     k: usize,
@@ -130,7 +130,7 @@ pub(crate) fn nearest(
 }
 
 /// The `k` transactions between two heights whose supplied deltas are most similar to `vector`.
-pub(crate) fn similar_transactions(
+pub fn similar_transactions(
     chain: &TensorChain,
     vector: &SparseVec,
     k: usize,
@@ -235,7 +235,7 @@ pub fn block(block: &Block) -> wire::Block {
 }
 
 /// Gives the vector writes among a block's operations their stored bytes as values.
-pub(crate) fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
+pub fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
     for (operation, transaction) in operations.iter_mut().zip(block.transactions()) {
         if matches!(transaction, Transaction::Embed { .. }) {
             operation.value = transaction.written().map(|bytes| Data::of(&bytes));
@@ -244,7 +244,7 @@ pub(crate) fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
 }
 
 /// As [`block`], with the block's delta and codes.
-pub(crate) fn block_with_delta(stored: &Block) -> Result<wire::BlockWithDelta, ChainError> {
+pub fn block_with_delta(stored: &Block) -> Result<wire::BlockWithDelta, ChainError> {
     Ok(wire::BlockWithDelta {
         block: block(stored),
         delta: (&stored.header.delta.to_sparse()?).into(),

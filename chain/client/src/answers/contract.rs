@@ -1,8 +1,8 @@
 //! Reading and checking the contract, and the changesets that change it.
 
+use crate::wire;
 use tensor_chain::contract::{ContractError, MAX_FINDINGS, MAX_RULES, Rule};
 use tensor_chain::{ChainError, Changeset, Height, TensorChain};
-use tensor_client::wire;
 
 /// Violations that a check lists if the query names no limit.
 const DEFAULT_FINDINGS: usize = 20;
