@@ -18,6 +18,16 @@ pub enum At {
 }
 
 impl At {
+    /// Whether it is a time, and its number.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn parts(self) -> (bool, u64) {
+        match self {
+            Self::Height(height) => (false, height),
+            Self::Time(unix_ms) => (true, unix_ms),
+        }
+    }
+
     /// The height that it names. A time before the first block names that block, whose state is empty.
     ///
     /// # Errors

@@ -33,7 +33,8 @@ impl Source {
         Ok(match (self, at) {
             (Self::Dir(chain), at) => at.height(chain)?.0,
             (Self::Cluster(_), At::Height(height)) => height,
-            (Self::Cluster(node), At::Time(unix_ms)) => {
+            (Self::Cluster(node), time) => {
+                let (_, unix_ms) = time.parts();
                 node.wait(reader(node, freshness).height_at_time(unix_ms))?.unwrap_or(0)
             }
         })

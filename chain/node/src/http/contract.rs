@@ -101,6 +101,7 @@ impl AsProblem for QueryError {
             Self::Chain(error) => error.problem(),
             Self::Invalid { what, reason } => invalid(what, reason).0,
             Self::NoSuchRule(_) => Refused::NoSuchRule.problem(),
+            other => invalid("request", other).0,
         }
     }
 }

@@ -87,11 +87,7 @@ pub(in crate::http) mod at {
     use crate::at::At;
 
     pub(in crate::http) fn serialize<S: Serializer>(at: &Option<At>, to: S) -> Result<S::Ok, S::Error> {
-        let pair = |at| match at {
-            At::Height(height) => (false, height),
-            At::Time(unix_ms) => (true, unix_ms),
-        };
-        at.map(pair).serialize(to)
+        at.map(At::parts).serialize(to)
     }
 
     pub(in crate::http) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<At>, D::Error> {
