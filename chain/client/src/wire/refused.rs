@@ -4,6 +4,8 @@
 //! therefore travels as its nearest `Problem`, with its own HTTP status and with its own code under `cause`.
 
 use serde::{Deserialize, Serialize};
+use tensor_chain::addition::Fault;
+use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::verdict::Refusal;
 
 use super::problem::{Problem, ProblemBody, ProblemDetail};
@@ -92,7 +94,23 @@ impl Refused {
     /// Returns the specific error for a refusal by the ledger, if there is one.
     #[must_use]
     pub fn from_refusal(refusal: &Refusal) -> Option<Self> {
-        Self::from_verdict_text(&refusal.to_string())
+        use AbortCause::{Abandoned, Deadlock, LockTimeout, Overloaded, TooOld};
+        let reason = refusal.to_string();
+        match refusal {
+            Refusal::Aborted(Deadlock | LockTimeout | Abandoned | Overloaded | TooOld) => {
+                Some(Self::Aborted { reason })
+            }
+            Refusal::Contract(violation) => {
+                // The digits of an f32, as in the message.
+                let margin = violation.margin().and_then(|margin| (margin as f32).to_string().parse().ok());
+                let margin = margin.filter(|margin: &f64| margin.is_finite());
+                Some(Self::ContractViolated { rule: violation.rule.clone(), margin, reason })
+            }
+            Refusal::Addition(Fault::Conflict { with, .. }) => {
+                Some(Self::AdditionConflict { with: with.0, reason })
+            }
+            _ => None,
+        }
     }
 
     /// Reads the fields from the ledger's message, which is all that a [`Problem`] carries. The user's key comes between
@@ -154,7 +172,7 @@ impl Refused {
         }
     }
 
-    /// The inverse of [`nearest`](Self::nearest).
+    /// The inverse of [`nearest`](Self::nearest). It reads the message, so use it only where the field `cause` is missing.
     #[must_use]
     pub fn from_problem(problem: &Problem) -> Option<Self> {
         if let Problem::TransactionFailed { reason } = problem
@@ -219,7 +237,6 @@ impl From<Refused> for RefusedBody {
 mod tests {
     use super::*;
     use crate::wire::parse_vector;
-    use tensor_chain::addition::Fault;
     use tensor_chain::contract::{Rule, Shape, Subject};
     use tensor_chain::{Changeset, CommitError, Height, TensorChain, TensorStore, Transaction};
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::auth::caller;
 use super::body::Json;
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::Consistency;
 use super::service::Service;
 use crate::upstream::AdminRequest;
@@ -70,15 +70,17 @@ fn node_id(text: &str) -> Result<NodeId, Refusal> {
     text.parse().map_err(|error| invalid(error).into())
 }
 
-impl AsProblem for PlacementError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Admin(error) => error.problem(),
-            Self::Count(_) => Problem::InvalidRequest { what: "shards".to_owned(), reason: self.to_string() },
+impl From<PlacementError> for Refusal {
+    fn from(error: PlacementError) -> Self {
+        Self::from(match error {
+            PlacementError::Admin(error) => return error.into(),
+            PlacementError::Count(_) => {
+                Problem::InvalidRequest { what: "shards".to_owned(), reason: error.to_string() }
+            }
             // Clients retry this one.
-            Self::Creating | Self::Moving { .. } => Problem::MembershipChangeInProgress,
+            PlacementError::Creating | PlacementError::Moving { .. } => Problem::MembershipChangeInProgress,
             refused => Problem::AdminRefused { reason: refused.to_string() },
-        }
+        })
     }
 }
 
@@ -223,7 +225,7 @@ pub(super) async fn remove(
     let node = node_id(&node).or_else(|invalid| service.upstream.former_member(&node).ok_or(invalid))?;
     let removed = hand_over_and_remove(&service, node).await;
     // After any other failure the client is told to repeat the request, and the replicas keep moving until then.
-    let is_refused = |refusal: &Refusal| refusal.0.kind() == Kind::Final;
+    let is_refused = |refusal: &Refusal| refusal.problem.kind() == Kind::Final;
     if let Some(sharding) = service.upstream.sharding().filter(|_| removed.as_ref().is_err_and(is_refused)) {
         sharding.placement.cancel_evacuation(node).await;
     }
@@ -253,7 +255,7 @@ async fn hand_over_and_remove(service: &Service, node: NodeId) -> Done {
         Err(refusal) => Err(refusal),
     };
     // After an unknown outcome it may be gone. If it is not, it resumes by itself.
-    if removed.as_ref().is_err_and(|refusal| refusal.0 != Problem::UnknownOutcome) {
+    if removed.as_ref().is_err_and(|refusal| refusal.problem != Problem::UnknownOutcome) {
         // Before the response, so that it cannot end the drain of a retry.
         let _ = timeout(RESUME_TIMEOUT, gossip.resume(node)).await;
     }

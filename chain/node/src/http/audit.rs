@@ -11,7 +11,7 @@ use tensor_chain::{Height, TensorChain};
 use tensor_client::wire::{self, Problem};
 use tensor_cluster::audit::{Auditor, AuditorError};
 
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::{Consistency, Key, Params};
 use super::service::Service;
 
@@ -113,17 +113,17 @@ async fn signed<T: Display + 'static>(
     Ok(auditor.signed(make).await?.to_string())
 }
 
-impl AsProblem for AuditorError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Audit(AuditError::Chain(error)) => error.problem(),
-            Self::Audit(AuditError::Shorter { old, .. }) => Problem::NoBlock { height: old - 1 },
-            Self::Audit(error) => {
+impl From<AuditorError> for Refusal {
+    fn from(error: AuditorError) -> Self {
+        Self::from(match error {
+            AuditorError::Audit(AuditError::Chain(error)) => return error.into(),
+            AuditorError::Audit(AuditError::Shorter { old, .. }) => Problem::NoBlock { height: old - 1 },
+            AuditorError::Audit(error) => {
                 Problem::InvalidRequest { what: "query".to_owned(), reason: error.to_string() }
             }
-            Self::CatchingUp => Problem::Busy,
-            Self::NoQuorum { .. } => Problem::NoQuorum,
+            AuditorError::CatchingUp => Problem::Busy,
+            AuditorError::NoQuorum { .. } => Problem::NoQuorum,
             error => Problem::NodeFailed { reason: error.to_string() },
-        }
+        })
     }
 }

@@ -147,11 +147,11 @@ pub(super) async fn respond(
 ) -> Result<Response, Refusal> {
     match verdict.map_err(|error| of_write(error, session)) {
         Ok(written) => Ok(kv::receipt(written)),
-        Err(problem @ Problem::DeltaConflict { .. }) => {
+        Err(Refusal { problem: problem @ Problem::DeltaConflict { .. }, .. }) => {
             let body = conflict::explained(service, problem, delta).await;
             Ok((StatusCode::CONFLICT, Answer(body)).into_response())
         }
-        Err(problem) => Err(problem.into()),
+        Err(refusal) => Err(refusal),
     }
 }
 
@@ -186,13 +186,13 @@ pub(super) async fn batches(
     }
     let mut writes: Vec<Write> = Vec::with_capacity(count);
     let mut parse = |(number, batch): (u64, WriteBatch)| {
-        let changeset = checked(&service, shard, batch).map_err(|refusal| refusal.0)?;
+        let changeset = checked(&service, shard, batch)?;
         let session = session.map(|first| SessionRequest { sequence: first.sequence + number, ..first });
         let delta = conflict::delta_at_risk(&changeset);
         writes.push(Write { changeset, session });
         Ok(delta)
     };
-    let parsed: Vec<Result<_, Problem>> = (0..).zip(batches).map(&mut parse).collect();
+    let parsed: Vec<Result<_, Refusal>> = (0..).zip(batches).map(&mut parse).collect();
     let submitted = service.commit_many(writes).await?;
     if let Some(problem) = answer_of_all(&submitted, session.is_some()) {
         return Err(problem.into());
@@ -201,17 +201,20 @@ pub(super) async fn batches(
     let (mut outcomes, mut explained) = (Vec::with_capacity(count), 0);
     for parsed in parsed {
         let (outcome, delta) = match parsed {
-            Ok(delta) => (submitted.next().unwrap_or(Err(Problem::UnknownOutcome)), delta),
-            Err(problem) => (Err(problem), None),
+            Ok(delta) => (submitted.next().unwrap_or(Err(Problem::UnknownOutcome.into())), delta),
+            Err(refusal) => (Err(refusal), None),
         };
         let shard = outcome.as_ref().ok().and_then(|written| written.shard);
         let outcome = match outcome {
             Ok(written) => CommitOutcome::Durable(kv::receipt_body(&written.applied)),
-            Err(problem @ Problem::DeltaConflict { .. }) if explained < MAX_EXPLAINED => {
+            Err(Refusal { problem: problem @ Problem::DeltaConflict { .. }, .. })
+                if explained < MAX_EXPLAINED =>
+            {
                 explained += 1;
                 CommitOutcome::Refused(conflict::explained(&service, problem, delta).await)
             }
-            Err(problem) => within(&mut room, problem).into(),
+            Err(Refusal { cause: Some(cause), .. }) => CommitOutcome::Specific((*cause).into()),
+            Err(Refusal { problem, .. }) => CommitOutcome::Refused(within(&mut room, problem).into()),
         };
         outcomes.push(wire::InShard::new(outcome, shard));
     }
@@ -241,15 +244,16 @@ fn within(room: &mut usize, problem: Problem) -> Problem {
 }
 
 /// Whether a batch was judged, or may have been.
-fn may_be_done<T>(outcome: &Result<T, Problem>) -> bool {
-    let Err(problem) = outcome else { return true };
+fn may_be_done<T>(outcome: &Result<T, Refusal>) -> bool {
+    let Err(Refusal { problem, .. }) = outcome else { return true };
     problem.is_verdict() || problem.kind() == Kind::Unknown
 }
 
 /// The problem that is the answer to all batches, if there is one, from what became of those that were submitted. It says
 /// that nothing was done only where that is true of each of them.
-fn answer_of_all<T>(submitted: &[Result<T, Problem>], in_session: bool) -> Option<Problem> {
-    let problems = submitted.iter().filter_map(|outcome| outcome.as_ref().err());
+fn answer_of_all<T>(submitted: &[Result<T, Refusal>], in_session: bool) -> Option<Problem> {
+    let problems =
+        submitted.iter().filter_map(|outcome| outcome.as_ref().err()).map(|refusal| &refusal.problem);
     let again: Vec<&Problem> = problems.filter(|problem| problem.kind() != Kind::Final).collect();
     let first = again.first().filter(|_| in_session || again.len() == submitted.len())?;
     Some(if submitted.iter().any(may_be_done) { Problem::UnknownOutcome } else { (*first).clone() })
@@ -262,8 +266,8 @@ mod tests {
     #[test]
     fn nothing_was_done_only_where_that_is_true_of_every_batch() {
         let durable = || Ok(());
-        let verdict = || Err(Problem::KeyAbsent { key: "a".to_owned() });
-        let (busy, unknown) = (|| Err(Problem::Busy), || Err(Problem::UnknownOutcome));
+        let verdict = || Err(Problem::KeyAbsent { key: "a".to_owned() }.into());
+        let (busy, unknown) = (|| Err(Problem::Busy.into()), || Err(Problem::UnknownOutcome.into()));
         for (outcomes, alone, in_session) in [
             (vec![], None, None),
             (vec![durable(), verdict()], None, None),

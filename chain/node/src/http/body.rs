@@ -133,7 +133,7 @@ async fn collect(mut body: Body, budget: &Semaphore, limit: usize) -> Result<(Ve
 }
 
 fn too_large(limit: usize) -> Refusal {
-    Refusal(Problem::TooLarge { what: "body".to_owned(), limit: limit as u64 })
+    Refusal::from(Problem::TooLarge { what: "body".to_owned(), limit: limit as u64 })
 }
 
 /// A parser's message quotes the offending value, which may be the whole body. Its end says what was expected, and where.
@@ -147,7 +147,7 @@ fn shortened(message: String) -> String {
 }
 
 fn invalid(what: &str, reason: String) -> Refusal {
-    Refusal(Problem::InvalidRequest { what: what.to_owned(), reason })
+    Refusal::from(Problem::InvalidRequest { what: what.to_owned(), reason })
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use tensor_kernels::Decimal;
 
 use super::body::Json;
 use super::kv;
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::{Consistency, Params, Session, invalid};
 use super::search::as_of;
 use super::service::Service;
@@ -223,14 +223,14 @@ async fn report<T: Serialize + Send + 'static>(
     Ok(as_of(point, service.search(compute).await?))
 }
 
-impl AsProblem for Error {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Chain(error) => error.problem(),
-            Self::NoCodebook => Refused::NoCodebook.problem(),
-            Self::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
-            Self::NoVectors | Self::Invalid(_) => invalid("request", self).0,
-            _ => invalid("codebook", self).0,
-        }
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        Self::from(match error {
+            Error::Chain(error) => return error.into(),
+            Error::NoCodebook => return Refused::NoCodebook.into(),
+            Error::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
+            Error::NoVectors | Error::Invalid(_) => return invalid("request", error),
+            _ => return invalid("codebook", error),
+        })
     }
 }

@@ -51,9 +51,11 @@ pub(super) async fn write(
         }
     };
     match commit(service, session, None, transaction).await {
-        Err(Refusal(
-            Problem::KeyAbsent { .. } | Problem::ValueDiffers { .. } | Problem::LongValueDiffers { .. },
-        )) => Err(Refused::PreconditionFailed.into()),
+        Err(Refusal {
+            problem:
+                Problem::KeyAbsent { .. } | Problem::ValueDiffers { .. } | Problem::LongValueDiffers { .. },
+            ..
+        }) => Err(Refused::PreconditionFailed.into()),
         outcome => outcome,
     }
 }
@@ -84,8 +86,10 @@ async fn commit_if(
         // remember a failure too. So exactly one write goes to the log, even if the condition is false.
         let begin = evaluate(service, &condition, key, None).await?.unwrap_or(NEVER);
         return match commit(service, session, Some(begin), transaction.clone()).await {
-            Err(Refusal(Problem::BeginOutOfRange { begin, .. })) if begin == NEVER.0 => Ok(None),
-            Err(Refusal(conflict @ Problem::KeyConflict { with, .. })) => {
+            Err(Refusal { problem: Problem::BeginOutOfRange { begin, .. }, .. }) if begin == NEVER.0 => {
+                Ok(None)
+            }
+            Err(Refusal { problem: conflict @ Problem::KeyConflict { with, .. }, .. }) => {
                 match evaluate(service, &condition, key, Some(Height(with))).await? {
                     Some(_) => Err(conflict.into()),
                     None => Ok(None),
@@ -99,8 +103,9 @@ async fn commit_if(
         let Some(begin) = evaluate(service, &condition, key, None).await? else { return Ok(None) };
         attempts += 1;
         match commit(service, session, Some(begin), transaction.clone()).await {
-            Err(Refusal(Problem::KeyConflict { .. } | Problem::BeginOutOfRange { .. }))
-                if attempts < ATTEMPTS => {}
+            Err(Refusal {
+                problem: Problem::KeyConflict { .. } | Problem::BeginOutOfRange { .. }, ..
+            }) if attempts < ATTEMPTS => {}
             outcome => return outcome.map(Some),
         }
     }

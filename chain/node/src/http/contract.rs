@@ -11,7 +11,7 @@ use tensor_cluster::api::{Write, WriteError};
 
 use super::body::Json;
 use super::kv;
-use super::refusal::{AsProblem, Refusal, of_write};
+use super::refusal::{Refusal, of_write};
 use super::request::{Consistency, Params, RuleName, invalid};
 use super::search::{ReadParams, as_of};
 use super::service::Service;
@@ -71,7 +71,7 @@ async fn change(
         match service.commit(Write { changeset, session: None }).await? {
             Ok(written) => return Ok(kv::receipt(written)),
             Err(WriteError::Refused(verdict::Refusal::ContractRecord(RecordFault::Epoch { .. }))) => {}
-            Err(error) => return Err(of_write(error, None).into()),
+            Err(error) => return Err(of_write(error, None)),
         }
     }
     Err(Problem::Busy.into())
@@ -95,13 +95,12 @@ pub(super) async fn check(
     Ok(as_of(point, check))
 }
 
-impl AsProblem for QueryError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Chain(error) => error.problem(),
-            Self::Invalid { what, reason } => invalid(what, reason).0,
-            Self::NoSuchRule(_) => Refused::NoSuchRule.problem(),
-            other => invalid("request", other).0,
+impl From<QueryError> for Refusal {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Chain(error) => error.into(),
+            QueryError::Invalid { what, reason } => invalid(what, reason),
+            QueryError::NoSuchRule(_) => Refused::NoSuchRule.into(),
         }
     }
 }

@@ -178,7 +178,7 @@ pub(super) async fn commit(
     changeset: Changeset,
 ) -> Result<Written, Refusal> {
     let result = service.commit(Write { changeset, session }).await?;
-    Ok(result.map_err(|error| of_write(error, session))?)
+    result.map_err(|error| of_write(error, session))
 }
 
 /// The response that says where a write went, and how its additions merged.

@@ -25,7 +25,7 @@ pub(super) fn hold(bytes: &Arc<Semaphore>, mut response: Response) -> Response {
             response.extensions_mut().insert(IsHeld);
             response.map(|body| Body::new(Held { body, room: Arc::new(room) }))
         }
-        None => Refusal(Problem::Busy).into_response(),
+        None => Refusal::from(Problem::Busy).into_response(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use serde::{Deserialize, Serialize};
 use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure, verdict};
 use tensor_client::text::Data;
@@ -9,13 +10,53 @@ use tensor_client::wire::{BatchError, Leader, Problem, ProblemBody, Refused, Ref
 use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError, WriteError};
 use tensor_cluster::forward::Denied;
 
-/// A problem on its way to the client.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Refusal(pub(super) Problem);
+/// Why a request failed, on its way to the client.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Received")]
+pub(super) struct Refusal {
+    #[serde(flatten)]
+    pub(super) problem: Problem,
+    /// What `problem` only approximates.
+    pub(super) cause: Option<Box<Refused>>,
+}
 
-impl<E: AsProblem> From<E> for Refusal {
-    fn from(error: E) -> Self {
-        Self(error.problem())
+/// A refusal from another node. Those of earlier releases send no cause.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Received {
+    Current {
+        #[serde(flatten)]
+        problem: Problem,
+        // Naming a function makes the field required.
+        #[serde(deserialize_with = "Option::deserialize")]
+        cause: Option<Box<Refused>>,
+    },
+    Earlier(Problem),
+}
+
+impl From<Received> for Refusal {
+    fn from(received: Received) -> Self {
+        match received {
+            Received::Current { problem, cause } => Self { problem, cause },
+            Received::Earlier(problem) => {
+                Self { cause: Refused::from_problem(&problem).map(Box::new), problem }
+            }
+        }
+    }
+}
+
+impl From<Problem> for Refusal {
+    fn from(problem: Problem) -> Self {
+        Self {
+            cause: (problem == Problem::Unauthorized).then(|| Box::new(Refused::Unauthenticated)),
+            problem,
+        }
+    }
+}
+
+impl From<Refused> for Refusal {
+    fn from(cause: Refused) -> Self {
+        Self { problem: cause.nearest(), cause: Some(Box::new(cause)) }
     }
 }
 
@@ -29,23 +70,23 @@ pub(super) struct NeedsLeader;
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        if let Some(refused) = Refused::from_problem(&self.0) {
+        if let Some(refused) = self.cause {
             let status = StatusCode::from_u16(refused.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             let challenge = (status == StatusCode::UNAUTHORIZED)
                 .then(|| [(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))]);
-            return (status, challenge, axum::Json(RefusedBody::from(refused))).into_response();
+            return (status, challenge, axum::Json(RefusedBody::from(*refused))).into_response();
         }
-        let status = StatusCode::from_u16(self.0.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let leader = match &self.0 {
+        let status = StatusCode::from_u16(self.problem.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let leader = match &self.problem {
             Problem::NotLeader { leader } => Some(LeaderAddress(leader.http_address.clone())),
             _ => None,
         };
         let later = matches!(
-            self.0,
+            self.problem,
             Problem::Busy | Problem::DiskFull { .. } | Problem::NoLeader | Problem::NoQuorum
         );
-        let needs_leader = matches!(self.0, Problem::NotLeader { .. } | Problem::NoLeader);
-        let mut response = (status, axum::Json(ProblemBody::from(self.0))).into_response();
+        let needs_leader = matches!(self.problem, Problem::NotLeader { .. } | Problem::NoLeader);
+        let mut response = (status, axum::Json(ProblemBody::from(self.problem))).into_response();
         if needs_leader {
             response.extensions_mut().insert(NeedsLeader);
         }
@@ -70,104 +111,89 @@ pub(super) fn redirect(mut response: Response, scheme: &str, target: &str) -> Re
     response
 }
 
-/// The problem that an error of the node is for its clients. A trait of ours, because neither type is.
-pub(super) trait AsProblem {
-    fn problem(self) -> Problem;
-}
-
-impl AsProblem for Problem {
-    fn problem(self) -> Problem {
-        self
+impl From<Denied> for Refusal {
+    fn from(_: Denied) -> Self {
+        Refused::Unauthenticated.into()
     }
 }
 
-impl AsProblem for Refused {
-    fn problem(self) -> Problem {
-        self.nearest()
-    }
-}
-
-impl AsProblem for Denied {
-    fn problem(self) -> Problem {
-        Refused::Unauthenticated.nearest()
-    }
-}
-
-impl AsProblem for SubmitError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::NotLeader { leader } => not_leader(leader),
-            Self::Retry => Problem::NoLeader,
-            Self::Unknown => Problem::UnknownOutcome,
-            Self::Busy => Problem::Busy,
-            Self::DiskFull { used_percent, limit_percent } => {
+impl From<SubmitError> for Refusal {
+    fn from(error: SubmitError) -> Self {
+        Self::from(match error {
+            SubmitError::NotLeader { leader } => not_leader(leader),
+            SubmitError::Retry => Problem::NoLeader,
+            SubmitError::Unknown => Problem::UnknownOutcome,
+            SubmitError::Busy => Problem::Busy,
+            SubmitError::DiskFull { used_percent, limit_percent } => {
                 Problem::DiskFull { used_percent, limit_percent }
             }
-            Self::Rejected(rejection) => rejection.problem(),
-            Self::SessionExpired => Problem::SessionExpired,
-            Self::SequenceTooOld { oldest } => Problem::SequenceTooOld { oldest },
-            Self::Stopped => Problem::Stopping,
-        }
+            SubmitError::Rejected(rejection) => return rejection.into(),
+            SubmitError::SessionExpired => Problem::SessionExpired,
+            SubmitError::SequenceTooOld { oldest } => Problem::SequenceTooOld { oldest },
+            SubmitError::Stopped => Problem::Stopping,
+        })
     }
 }
 
-/// The problem of a write. Unlike the error alone, its session names a sequence number that was reused.
-pub(super) fn of_write(error: WriteError, session: Option<SessionRequest>) -> Problem {
+/// The refusal of a write. Unlike the error alone, its session names a sequence number that was reused.
+pub(super) fn of_write(error: WriteError, session: Option<SessionRequest>) -> Refusal {
     match (error, session) {
         (
             WriteError::Refused(verdict::Refusal::Aborted(AbortCause::SequenceReused)),
             Some(SessionRequest { sequence, .. }),
-        ) => Refused::SequenceReused { sequence }.problem(),
-        (WriteError::Refused(refusal), _) => refusal.problem(),
+        ) => Refused::SequenceReused { sequence }.into(),
+        (WriteError::Refused(refusal), _) => refusal.into(),
         (WriteError::Submit(error), Some(SessionRequest { sequence, .. }))
             if error == SubmitError::SEQUENCE_REUSED =>
         {
-            Refused::SequenceReused { sequence }.problem()
+            Refused::SequenceReused { sequence }.into()
         }
-        (error, _) => SubmitError::from(error).problem(),
+        (error, _) => SubmitError::from(error).into(),
     }
 }
 
-impl AsProblem for verdict::Refusal {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Rejected(rejection) => rejection.problem(),
-            Self::Locked { .. } => Problem::Busy,
-            Self::Aborted(AbortCause::SessionExpired) => Problem::SessionExpired,
-            Self::Aborted(AbortCause::SequenceTooOld { oldest }) => Problem::SequenceTooOld { oldest },
-            other => Refused::from_refusal(&other)
-                .map_or_else(|| Problem::TransactionFailed { reason: other.to_string() }, Refused::problem),
-        }
+impl From<verdict::Refusal> for Refusal {
+    fn from(error: verdict::Refusal) -> Self {
+        Self::from(match error {
+            verdict::Refusal::Rejected(rejection) => return rejection.into(),
+            verdict::Refusal::Locked { .. } => Problem::Busy,
+            verdict::Refusal::Aborted(AbortCause::SessionExpired) => Problem::SessionExpired,
+            verdict::Refusal::Aborted(AbortCause::SequenceTooOld { oldest }) => {
+                Problem::SequenceTooOld { oldest }
+            }
+            other if let Some(cause) = Refused::from_refusal(&other) => return cause.into(),
+            other => Problem::TransactionFailed { reason: other.to_string() },
+        })
     }
 }
 
-impl AsProblem for ReadError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::NotLeader { leader } => not_leader(leader),
-            Self::NoQuorum => Problem::NoQuorum,
-            Self::Stopped => Problem::Stopping,
-        }
+impl From<ReadError> for Refusal {
+    fn from(error: ReadError) -> Self {
+        Self::from(match error {
+            ReadError::NotLeader { leader } => not_leader(leader),
+            ReadError::NoQuorum => Problem::NoQuorum,
+            ReadError::Stopped => Problem::Stopping,
+        })
     }
 }
 
-impl AsProblem for AdminError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::NotLeader { leader } => not_leader(leader),
-            Self::MembershipChangeInProgress { .. } => Problem::MembershipChangeInProgress,
-            Self::LearnerLagging { lag, limit, .. } => Problem::LearnerLagging { lag, limit },
-            Self::MemberUnhealthy { .. } => Problem::MemberUnhealthy,
-            Self::NotALearner { .. } => Problem::NotALearner,
-            Self::QuorumAtRisk { voters, answering } => Problem::QuorumAtRisk { voters, answering },
-            Self::MembershipChangeTooRecent { wait } => {
+impl From<AdminError> for Refusal {
+    fn from(error: AdminError) -> Self {
+        Self::from(match error {
+            AdminError::NotLeader { leader } => not_leader(leader),
+            AdminError::MembershipChangeInProgress { .. } => Problem::MembershipChangeInProgress,
+            AdminError::LearnerLagging { lag, limit, .. } => Problem::LearnerLagging { lag, limit },
+            AdminError::MemberUnhealthy { .. } => Problem::MemberUnhealthy,
+            AdminError::NotALearner { .. } => Problem::NotALearner,
+            AdminError::QuorumAtRisk { voters, answering } => Problem::QuorumAtRisk { voters, answering },
+            AdminError::MembershipChangeTooRecent { wait } => {
                 Problem::MembershipChangeTooRecent { wait_s: wait.as_secs() }
             }
-            Self::TooManyVoters { limit } => Problem::TooManyVoters { limit },
-            Self::Unknown => Problem::UnknownOutcome,
-            Self::Stopped => Problem::Stopping,
+            AdminError::TooManyVoters { limit } => Problem::TooManyVoters { limit },
+            AdminError::Unknown => Problem::UnknownOutcome,
+            AdminError::Stopped => Problem::Stopping,
             refused => Problem::AdminRefused { reason: refused.to_string() },
-        }
+        })
     }
 }
 
@@ -177,48 +203,72 @@ fn not_leader(leader: Option<Peer>) -> Problem {
     })
 }
 
-impl AsProblem for Rejection {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Conflict { cause: ConflictCause::Key { key }, with } => {
+impl From<Rejection> for Refusal {
+    fn from(error: Rejection) -> Self {
+        Self::from(match error {
+            Rejection::Conflict { cause: ConflictCause::Key { key }, with } => {
                 Problem::KeyConflict { key, with: with.0 }
             }
-            Self::Conflict { cause: ConflictCause::Delta { similarity }, with } => {
+            Rejection::Conflict { cause: ConflictCause::Delta { similarity }, with } => {
                 Problem::DeltaConflict { similarity, with: with.0 }
             }
-            Self::BeginTooOld { begin, tip } | Self::BeginAboveTip { begin, tip } => {
+            Rejection::BeginTooOld { begin, tip } | Rejection::BeginAboveTip { begin, tip } => {
                 Problem::BeginOutOfRange { begin: begin.0, tip: tip.0 }
             }
-            Self::KeyAbsent { key } => Problem::KeyAbsent { key },
-            Self::ValueDiffers { key, expected, found } => {
+            Rejection::KeyAbsent { key } => Problem::KeyAbsent { key },
+            Rejection::ValueDiffers { key, expected, found } => {
                 let data = |value: Option<Vec<u8>>| value.as_deref().map(Data::of);
                 Problem::ValueDiffers { key, expected: data(expected), found: data(found) }
             }
-            Self::LongValueDiffers { key } => Problem::LongValueDiffers { key },
+            Rejection::LongValueDiffers { key } => Problem::LongValueDiffers { key },
             other => Problem::TransactionFailed { reason: other.to_string() },
-        }
+        })
     }
 }
 
-impl AsProblem for BatchError {
-    fn problem(self) -> Problem {
-        Problem::TransactionFailed { reason: self.to_string() }
+impl From<BatchError> for Refusal {
+    fn from(error: BatchError) -> Self {
+        Problem::TransactionFailed { reason: error.to_string() }.into()
     }
 }
 
-impl AsProblem for ChainError {
-    fn problem(self) -> Problem {
-        match self {
+impl From<ChainError> for Refusal {
+    fn from(error: ChainError) -> Self {
+        Self::from(match error {
             // A node that is new has no chain before a leader sends it one.
-            Self::NotInitialized => Problem::NoLeader,
-            Self::BlockNotFound(height) => Problem::NoBlock { height: height.0 },
-            Self::ConflictDetected { cause, with } => Rejection::Conflict { cause, with }.problem(),
-            Self::TransactionFailed(TransactionFailure::Rejected(rejection)) => rejection.problem(),
+            ChainError::NotInitialized => Problem::NoLeader,
+            ChainError::BlockNotFound(height) => Problem::NoBlock { height: height.0 },
+            ChainError::ConflictDetected { cause, with } => {
+                return Rejection::Conflict { cause, with }.into();
+            }
+            ChainError::TransactionFailed(TransactionFailure::Rejected(rejection)) => {
+                return rejection.into();
+            }
             // Vectors of another dimension, and codebooks that cannot be had.
-            error @ (Self::Kernel(_) | Self::InvalidEmbedding(_) | Self::CodebookError(_)) => {
+            error @ (ChainError::Kernel(_)
+            | ChainError::InvalidEmbedding(_)
+            | ChainError::CodebookError(_)) => {
                 Problem::InvalidRequest { what: "question".to_owned(), reason: error.to_string() }
             }
             error => Problem::NodeFailed { reason: error.to_string() },
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_reaches_another_node_in_any_words_and_earlier_nodes_understand_it() {
+        let reworded: Refused = serde_json::from_str(r#"{"code":"aborted","reason":"other words"}"#).unwrap();
+        let lookalike = Refused::PreconditionFailed.nearest();
+        for sent in [Refusal::from(reworded), lookalike.clone().into(), Problem::Busy.into()] {
+            let message = serde_json::to_string(&sent).unwrap();
+            assert_eq!(serde_json::from_str::<Refusal>(&message).unwrap(), sent);
+            assert_eq!(serde_json::from_str::<Problem>(&message).unwrap(), sent.problem);
         }
+        let of_earlier_node: Refusal = serde_json::from_value(serde_json::json!(lookalike)).unwrap();
+        assert_eq!(of_earlier_node, Refused::PreconditionFailed.into());
     }
 }

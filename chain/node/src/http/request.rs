@@ -32,7 +32,7 @@ pub(super) enum Consistency {
 }
 
 pub(super) fn invalid(what: &str, reason: impl ToString) -> Refusal {
-    Refusal(Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() })
+    Refusal::from(Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() })
 }
 
 /// Refuses a request that names another host, and one of another host's web page. Such a page can have its own name point

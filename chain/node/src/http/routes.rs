@@ -134,7 +134,7 @@ impl Router {
             routes.at(swap.as_deref().unwrap_or(request.uri().path()))
         else {
             return guard(service, None, request, |_| async {
-                Refusal(Problem::NoSuchRoute).into_response()
+                Refusal::from(Problem::NoSuchRoute).into_response()
             })
             .await;
         };
@@ -178,5 +178,5 @@ fn swap_address(method: &Method, path: &str) -> Option<String> {
 }
 
 pub(super) async fn no_such_method() -> Refusal {
-    Refusal(Problem::MethodNotAllowed)
+    Refusal::from(Problem::MethodNotAllowed)
 }

@@ -18,7 +18,7 @@ use super::auth::is_writer;
 use super::config::HttpConfig;
 use super::evaluator::{Seen, SlidingWindow};
 use super::metrics::{Fallbacks, Metrics};
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::{Consistency, invalid};
 use super::security::Security;
 use super::sql::{Sessions, SqlConfig};
@@ -221,7 +221,7 @@ impl Service {
     }
 
     /// Asks the chain something that reads much of it; refused while others do.
-    pub(super) async fn search<T: Send + 'static, E: AsProblem + Send + 'static>(
+    pub(super) async fn search<T: Send + 'static, E: Into<Refusal> + Send + 'static>(
         &self,
         question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
@@ -241,7 +241,7 @@ impl Service {
     }
 
     /// Searches the vector index, after waiting in a bounded queue.
-    pub(super) async fn search_index<T: Send + 'static, E: AsProblem + Send + 'static>(
+    pub(super) async fn search_index<T: Send + 'static, E: Into<Refusal> + Send + 'static>(
         &self,
         search: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
@@ -251,7 +251,7 @@ impl Service {
     }
 
     /// The work stops at its next block or page once nobody waits for it, and keeps its turn until then.
-    async fn ask<T: Send + 'static, E: AsProblem + Send + 'static>(
+    async fn ask<T: Send + 'static, E: Into<Refusal> + Send + 'static>(
         &self,
         turn: OwnedSemaphorePermit,
         max_bytes: usize,
@@ -272,7 +272,7 @@ impl Service {
         if waiting.0.is_exceeded() {
             return Err(too_much(format!("its result needs more than {} MiB", max_bytes >> 20)));
         }
-        Ok(answer.map_err(|error| Problem::NodeFailed { reason: error.to_string() })??)
+        answer.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?.map_err(Into::into)
     }
 }
 

@@ -14,7 +14,7 @@ use tensor_client::wire::{self, Problem};
 use tensor_cluster::TokenError;
 
 use super::body::Json;
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::Consistency;
 use super::service::Service;
 use crate::upstream::TokenStore;
@@ -105,14 +105,14 @@ fn described(record: &TokenRecord) -> wire::TokenInfo {
     wire::TokenInfo::new(record.name.clone(), record.role.to_string(), record.created_ms)
 }
 
-impl AsProblem for TokenError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Submit(error) => error.problem(),
-            Self::InvalidName => {
-                Problem::InvalidRequest { what: "name".to_owned(), reason: self.to_string() }
+impl From<TokenError> for Refusal {
+    fn from(error: TokenError) -> Self {
+        Self::from(match error {
+            TokenError::Submit(error) => return error.into(),
+            TokenError::InvalidName => {
+                Problem::InvalidRequest { what: "name".to_owned(), reason: error.to_string() }
             }
             refused => Problem::AdminRefused { reason: refused.to_string() },
-        }
+        })
     }
 }

@@ -13,7 +13,7 @@ use super::body::Json;
 use super::kv::{self, GetParams};
 use super::ledger::{Past, View, keys, search};
 use super::preconditions::{Fingerprint, Preconditions};
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::{Key, Params, Session, invalid};
 use super::search::{ReadParams, as_of};
 use super::service::Service;
@@ -131,19 +131,19 @@ fn point_in_past(when: When) -> Result<Past, Refusal> {
     }
 }
 
-impl AsProblem for InvalidVector {
-    fn problem(self) -> Problem {
-        invalid("vector", self).0
+impl From<InvalidVector> for Refusal {
+    fn from(error: InvalidVector) -> Self {
+        invalid("vector", error)
     }
 }
 
-impl AsProblem for VectorError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Chain(error) => error.problem(),
-            Self::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
-            Self::TooMany { .. } => invalid("k", self).0,
-            _ => invalid("vector", self).0,
-        }
+impl From<VectorError> for Refusal {
+    fn from(error: VectorError) -> Self {
+        Self::from(match error {
+            VectorError::Chain(error) => return error.into(),
+            VectorError::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
+            VectorError::TooMany { .. } => return invalid("k", error),
+            _ => return invalid("vector", error),
+        })
     }
 }

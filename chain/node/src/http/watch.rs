@@ -110,7 +110,7 @@ async fn latest(service: &Service, shard: Option<ShardId>) -> Result<Height, Ref
 }
 
 /// A block from a shard's replica, with the place that it takes while anyone has it.
-type Fetch = BoxFuture<'static, Result<Arc<(wire::BlockSeen, OwnedSemaphorePermit)>, Problem>>;
+type Fetch = BoxFuture<'static, Result<Arc<(wire::BlockSeen, OwnedSemaphorePermit)>, Refusal>>;
 
 /// The blocks that watchers are waiting for. Each is fetched once, however many they are.
 #[derive(Default)]
@@ -129,7 +129,7 @@ fn shard_block(service: &Arc<Service>, shard: ShardId, height: Height) -> Shared
         loop {
             let Ok(place) = service.lanes.enter(Lane::ShardBlocks, 1).await else { continue };
             let seen = calls::ask(sharding, shard, &Question::NextBlock(height.0)).await;
-            if let Some(seen) = seen.map_err(|Refusal(problem)| problem)? {
+            if let Some(seen) = seen? {
                 return Ok(Arc::new((seen, place)));
             }
         }
@@ -202,7 +202,7 @@ impl Watcher {
         };
         match event {
             Ok(event) => Some((event, Self { next: height.next(), ..self })),
-            Err(Refusal(problem)) => {
+            Err(Refusal { problem, .. }) => {
                 let data = serde_json::to_string(&ProblemBody::from(problem)).ok()?;
                 Some((format!("event: problem\ndata: {data}\n\n").into(), self))
             }

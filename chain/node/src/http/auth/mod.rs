@@ -81,7 +81,7 @@ pub(super) async fn guard<F: Future<Output = Response>>(
             if role.is_none() && request.body().size_hint().upper().is_none_or(|len| len > JOIN_BYTES) =>
         {
             let too_large = Problem::TooLarge { what: "body".to_owned(), limit: JOIN_BYTES };
-            return after_body(request, Refusal(too_large).into_response()).await;
+            return after_body(request, Refusal::from(too_large).into_response()).await;
         }
         Need::Ticket => return handle(request).await,
         Need::Probe if role.is_some() => return handle(request).await,
@@ -174,12 +174,12 @@ fn denial(
     }
     let allowed = route.and_then(|route| roles::other_methods(route, method));
     if let Some(allowed) = allowed {
-        return ([(ALLOW, allowed)], Refusal(Problem::MethodNotAllowed)).into_response();
+        return ([(ALLOW, allowed)], Refusal::from(Problem::MethodNotAllowed)).into_response();
     }
     match (service.requires_token(), &service.config.admin_token) {
         (true, _) => forbidden(needed).into_response(),
         (false, Some(_)) => unauthenticated(),
-        (false, None) => Refusal(Problem::AdminDisabled).into_response(),
+        (false, None) => Refusal::from(Problem::AdminDisabled).into_response(),
     }
 }
 
@@ -195,7 +195,7 @@ fn forbidden(needed: AccessRole) -> Refusal {
 fn status_only(response: Response) -> Response {
     match response.status() {
         // Whatever the cause: a constant body that clients can parse.
-        StatusCode::SERVICE_UNAVAILABLE => Refusal(Problem::NoLeader).into_response(),
+        StatusCode::SERVICE_UNAVAILABLE => Refusal::from(Problem::NoLeader).into_response(),
         _ => response,
     }
 }

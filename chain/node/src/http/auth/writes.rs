@@ -15,7 +15,7 @@ use tensor_shards::map::{ROOT, ShardId};
 use tokio::time::Instant;
 
 use super::{caller, forbidden, is_admin};
-use crate::http::refusal::{AsProblem, Refusal, of_write};
+use crate::http::refusal::{Refusal, of_write};
 use crate::http::request::invalid;
 use crate::http::service::Service;
 use crate::upstream::Sharding;
@@ -79,7 +79,7 @@ impl Service {
     pub(in crate::http) async fn commit_many(
         &self,
         writes: Vec<Write>,
-    ) -> Result<Vec<Result<Written, Problem>>, Refusal> {
+    ) -> Result<Vec<Result<Written, Refusal>>, Refusal> {
         writes.iter().try_for_each(authorise)?;
         if let Some(sharding) = self.sharded() {
             return Ok(Box::pin(self.commit_in_order(sharding, writes)).await);
@@ -153,8 +153,8 @@ impl Service {
         &self,
         sharding: &Sharding,
         writes: Vec<Write>,
-    ) -> Vec<Result<Written, Problem>> {
-        let mut results = vec![Err(Problem::Busy); writes.len()];
+    ) -> Vec<Result<Written, Refusal>> {
+        let mut results = vec![Err(Problem::Busy.into()); writes.len()];
         let placed = writes.into_iter().enumerate();
         let mut rest =
             placed.map(|(place, write)| (place, only_shard(sharding, &write.changeset), write)).peekable();
@@ -166,7 +166,7 @@ impl Service {
             let done: Vec<_> = match rest.next_if(|_| runs.is_empty()) {
                 Some((place, _, write)) => {
                     let session = write.session;
-                    let verdict = self.drive(sharding, write, None, 0).await.map_err(|refusal| refusal.0);
+                    let verdict = self.drive(sharding, write, None, 0).await;
                     vec![(
                         place,
                         verdict.and_then(|verdict| verdict.map_err(|error| of_write(error, session))),
@@ -179,7 +179,7 @@ impl Service {
                     join_all(runs.into_iter().map(run)).await.into_iter().flatten().collect()
                 }
             };
-            let is_open = |problem: &Problem| problem.kind() != Kind::Final;
+            let is_open = |refusal: &Refusal| refusal.problem.kind() != Kind::Final;
             let stops = done.iter().any(|(_, result)| result.as_ref().is_err_and(is_open));
             done.into_iter().for_each(|(place, result)| results[place] = result);
             if stops {
@@ -194,7 +194,7 @@ impl Service {
         sharding: &Sharding,
         shard: ShardId,
         writes: Vec<Write>,
-    ) -> Vec<Result<Written, Problem>> {
+    ) -> Vec<Result<Written, Refusal>> {
         let (began, sessions) =
             (Instant::now(), writes.iter().map(|write| write.session).collect::<Vec<_>>());
         let result = |(outcome, session): (WriteResult, _)| {
@@ -205,7 +205,7 @@ impl Service {
         };
         match sharding.shards.submit(shard, caller(), writes).await {
             Ok(outcomes) => outcomes.into_iter().zip(sessions).map(result).collect(),
-            Err(denied) => vec![Err(denied.problem()); sessions.len()],
+            Err(denied) => vec![Err(denied.into()); sessions.len()],
         }
     }
 }
@@ -228,17 +228,19 @@ fn authorise(write: &Write) -> Result<(), Refusal> {
     if is_reserved && !is_admin() { Err(forbidden(AccessRole::Admin)) } else { Ok(()) }
 }
 
-impl AsProblem for CommitError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Write(error) => of_write(error, None),
-            Self::Denied(denied) => denied.problem(),
-            Self::ForeignToken { .. } => invalid("begin", self).0,
-            Self::Changeset(_) | Self::Empty => Problem::TransactionFailed { reason: self.to_string() },
+impl From<CommitError> for Refusal {
+    fn from(error: CommitError) -> Self {
+        Self::from(match error {
+            CommitError::Write(error) => return of_write(error, None),
+            CommitError::Denied(denied) => return denied.into(),
+            CommitError::ForeignToken { .. } => return invalid("begin", error),
+            CommitError::Changeset(_) | CommitError::Empty => {
+                Problem::TransactionFailed { reason: error.to_string() }
+            }
             _ => {
-                tracing::error!(error = %self, "two-phase commit failed");
+                tracing::error!(error = %error, "two-phase commit failed");
                 Problem::UnknownOutcome
             }
-        }
+        })
     }
 }

@@ -30,7 +30,7 @@ impl<T: Serialize> IntoResponse for Local<T> {
 impl Service {
     /// Without gossip, its routes do not exist.
     pub(super) fn gossip(&self) -> Result<&Gossip, Refusal> {
-        self.upstream.gossip().ok_or(Refusal(Problem::NoSuchRoute))
+        self.upstream.gossip().ok_or(Refusal::from(Problem::NoSuchRoute))
     }
 }
 

@@ -5,64 +5,66 @@ use tensor_gossip::crdt::CrdtError;
 use tensor_gossip::service::GossipError;
 use tensor_gossip::store::{SearchError, StoreError};
 
-use crate::http::refusal::AsProblem;
+use crate::http::refusal::Refusal;
 use crate::http::request::invalid;
 
-impl AsProblem for GossipError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Store(error) => error.problem(),
-            Self::Invalid(error) => error.problem(),
-            Self::Search(error) => error.problem(),
-            Self::Interrupted => Problem::UnknownOutcome,
+impl From<GossipError> for Refusal {
+    fn from(error: GossipError) -> Self {
+        Self::from(match error {
+            GossipError::Store(error) => return error.into(),
+            GossipError::Invalid(error) => return error.into(),
+            GossipError::Search(error) => return error.into(),
+            GossipError::Interrupted => Problem::UnknownOutcome,
             // These codes make a client try another node.
-            Self::Draining | Self::Stopped => Problem::Stopping,
-            Self::NotMember => Problem::NoLeader,
-            Self::Unreachable { .. }
-            | Self::Unsupported { .. }
-            | Self::Diverged { .. }
-            | Self::Remote { .. } => Problem::AdminRefused { reason: self.to_string() },
-            _ => Problem::NodeFailed { reason: self.to_string() },
-        }
+            GossipError::Draining | GossipError::Stopped => Problem::Stopping,
+            GossipError::NotMember => Problem::NoLeader,
+            GossipError::Unreachable { .. }
+            | GossipError::Unsupported { .. }
+            | GossipError::Diverged { .. }
+            | GossipError::Remote { .. } => Problem::AdminRefused { reason: error.to_string() },
+            _ => Problem::NodeFailed { reason: error.to_string() },
+        })
     }
 }
 
-impl AsProblem for StoreError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Rejected(error) => error.problem(),
-            Self::InvalidKey(_) => invalid("key", self).0,
-            Self::InvalidIdempotencyKey => invalid(IDEMPOTENCY_KEY_HEADER, self).0,
-            Self::IdempotencyKeyReused => Refused::IdempotencyKeyReused.problem(),
-            Self::Full { .. } => invalid("write", self).0,
+impl From<StoreError> for Refusal {
+    fn from(error: StoreError) -> Self {
+        Self::from(match error {
+            StoreError::Rejected(error) => return error.into(),
+            StoreError::InvalidKey(_) => return invalid("key", error),
+            StoreError::InvalidIdempotencyKey => return invalid(IDEMPOTENCY_KEY_HEADER, error),
+            StoreError::IdempotencyKeyReused => return Refused::IdempotencyKeyReused.into(),
+            StoreError::Full { .. } => return invalid("write", error),
             // The write may be on disk, so a client must not repeat it at another node.
-            Self::Io { .. } => Problem::UnknownOutcome,
-            _ => Problem::NodeFailed { reason: self.to_string() },
-        }
+            StoreError::Io { .. } => Problem::UnknownOutcome,
+            _ => Problem::NodeFailed { reason: error.to_string() },
+        })
     }
 }
 
-impl AsProblem for SearchError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::Index(_) => Problem::NodeFailed { reason: self.to_string() },
-            _ => invalid("search", self).0,
-        }
+impl From<SearchError> for Refusal {
+    fn from(error: SearchError) -> Self {
+        Self::from(match error {
+            SearchError::Index(_) => Problem::NodeFailed { reason: error.to_string() },
+            _ => return invalid("search", error),
+        })
     }
 }
 
-impl AsProblem for CrdtError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::WrongType { holds, .. } => Refused::WrongCrdtType { found: holds.to_string() }.problem(),
-            Self::TooLarge { what, limit, .. } => {
+impl From<CrdtError> for Refusal {
+    fn from(error: CrdtError) -> Self {
+        Self::from(match error {
+            CrdtError::WrongType { holds, .. } => {
+                return Refused::WrongCrdtType { found: holds.to_string() }.into();
+            }
+            CrdtError::TooLarge { what, limit, .. } => {
                 Problem::TooLarge { what: what.to_owned(), limit: limit as u64 }
             }
-            Self::Dimension(_) => invalid("vector", self).0,
-            Self::NoSuchVersion(_) => invalid("keep", self).0,
-            Self::NoPattern => invalid("key", self).0,
-            Self::Invalid(_) => invalid("body", self).0,
-            _ => Problem::NodeFailed { reason: self.to_string() },
-        }
+            CrdtError::Dimension(_) => return invalid("vector", error),
+            CrdtError::NoSuchVersion(_) => return invalid("keep", error),
+            CrdtError::NoPattern => return invalid("key", error),
+            CrdtError::Invalid(_) => return invalid("body", error),
+            _ => Problem::NodeFailed { reason: error.to_string() },
+        })
     }
 }

@@ -135,7 +135,7 @@ pub(in crate::http) async fn ask_with_bytes<T: DeserializeOwned>(
     };
     let timeout = if scans { SCAN_TIMEOUT } else { TIMEOUT };
     let response = sharding.shards.call(shard, Topic::Http, encode(question, bytes)?, timeout).await?;
-    let (answer, bytes) = decode::<Result<T, Problem>>(&response)?;
+    let (answer, bytes) = decode::<Result<T, Refusal>>(&response)?;
     Ok((answer?, bytes))
 }
 
@@ -175,13 +175,13 @@ pub(super) async fn relay(
 pub(super) async fn answer(host: &Host<'_>, message: &Bytes) -> Option<Bytes> {
     match try_answer(host, message).await {
         Ok(answer) => Some(answer),
-        Err(Refusal(Problem::Stopping | Problem::NoLeader | Problem::NoQuorum)) => None,
-        Err(Refusal(problem)) => encode(&Err::<(), _>(problem), &[]).ok(),
+        Err(Refusal { problem: Problem::Stopping | Problem::NoLeader | Problem::NoQuorum, .. }) => None,
+        Err(refusal) => encode(&Err::<(), _>(refusal), &[]).ok(),
     }
 }
 
 fn reply(answer: impl Serialize, bytes: &[u8]) -> Result<Bytes, Refusal> {
-    encode(&Ok::<_, Problem>(answer), bytes)
+    encode(&Ok::<_, Refusal>(answer), bytes)
 }
 
 async fn try_answer(host: &Host<'_>, message: &Bytes) -> Result<Bytes, Refusal> {

@@ -19,7 +19,7 @@ use tensor_shards::placement::REPLICAS;
 
 use super::SILENT;
 use super::health::is_led;
-use super::refusal::{AsProblem, Refusal};
+use super::refusal::Refusal;
 use super::request::invalid;
 use super::service::Service;
 use crate::upstream::Sharding;
@@ -101,23 +101,23 @@ pub(super) fn check_key(service: &Service, key: &str, named: Option<ShardId>) ->
     }
 }
 
-impl AsProblem for ShardError {
-    fn problem(self) -> Problem {
-        match self {
-            Self::NoSuchShard { .. } => invalid("shard", self).0,
-            Self::Unavailable { .. } => Problem::NoQuorum,
-            Self::Locked { .. } => Problem::Busy,
-            Self::TooLarge { limit, .. } => {
+impl From<ShardError> for Refusal {
+    fn from(error: ShardError) -> Self {
+        Self::from(match error {
+            ShardError::NoSuchShard { .. } => return invalid("shard", error),
+            ShardError::Unavailable { .. } => Problem::NoQuorum,
+            ShardError::Locked { .. } => Problem::Busy,
+            ShardError::TooLarge { limit, .. } => {
                 Problem::TooLarge { what: "a message between nodes".to_owned(), limit: limit as u64 }
             }
-            _ => Problem::NodeFailed { reason: self.to_string() },
-        }
+            _ => Problem::NodeFailed { reason: error.to_string() },
+        })
     }
 }
 
-impl AsProblem for CutError {
-    fn problem(self) -> Problem {
-        tracing::debug!(error = %self, "no consistent cut of the shards");
-        if matches!(self, Self::Unavailable(_)) { Problem::NoQuorum } else { Problem::Busy }
+impl From<CutError> for Refusal {
+    fn from(error: CutError) -> Self {
+        tracing::debug!(error = %error, "no consistent cut of the shards");
+        Self::from(if matches!(error, CutError::Unavailable(_)) { Problem::NoQuorum } else { Problem::Busy })
     }
 }

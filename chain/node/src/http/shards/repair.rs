@@ -95,8 +95,8 @@ async fn copy(service: &Service, sharding: &Sharding, operation: Transaction) ->
     let verdict = service.commit(Write { changeset: changeset.map_err(failed)?, session: None }).await?;
     match verdict.map_err(|error| of_write(error, None)) {
         Ok(_) => Ok(Copied::Yes),
-        Err(problem) if problem.kind() == Kind::Final => Ok(Copied::Refused(problem)),
-        Err(problem) => Err(problem.into()),
+        Err(Refusal { problem, .. }) if problem.kind() == Kind::Final => Ok(Copied::Refused(problem)),
+        Err(refusal) => Err(refusal),
     }
 }
 
@@ -119,7 +119,7 @@ async fn has_history(service: &Service, sharding: &Sharding, key: &str) -> Resul
 async fn delete(sharding: &Sharding, key: String) -> Result<String, Refusal> {
     let changeset = Changeset::single(Transaction::Delete { key: key.clone() }).map_err(failed)?;
     let deleted = sharding.shards.root().submit_detailed(Write { changeset, session: None }).await;
-    deleted.map(|_| key).map_err(|error| of_write(error, None).into())
+    deleted.map(|_| key).map_err(|error| of_write(error, None))
 }
 
 fn failed(error: impl std::fmt::Display) -> Refusal {

@@ -10,8 +10,8 @@ use crate::http::refusal::{Refusal, of_write};
 const RUN_AGAIN: &str = "Nothing was written. Run the transaction again.";
 
 impl From<Refusal> for Error {
-    fn from(Refusal(problem): Refusal) -> Self {
-        let (state, hint) = match Refused::from_problem(&problem) {
+    fn from(Refusal { problem, cause }: Refusal) -> Self {
+        let (state, hint) = match cause {
             Some(refused) => return of_refused(&refused),
             None => classify(&problem),
         };
@@ -70,7 +70,7 @@ pub(super) fn of_commit(error: WriteError) -> Error {
         WriteError::Submit(SubmitError::Rejected(rejection)) => {
             tensor_chain::verdict::Refusal::from(rejection).into()
         }
-        other => Refusal(of_write(other, None)).into(),
+        other => of_write(other, None).into(),
     }
 }
 
