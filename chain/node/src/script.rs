@@ -3,8 +3,10 @@
 use std::collections::VecDeque;
 
 use serde_json::Value as Json;
-use tensor_client::wire::{SqlColumn, SqlError, SqlEvent};
+use tensor_client::wire::{SqlColumn, SqlEvent};
 use tensor_sql::{Error, Reservation, Result, Row, Rows, Session, SqlState, Type, Value};
+
+use crate::http::sql::shard_calls::to_wire;
 
 const MAX_STATEMENTS: usize = 10_000;
 
@@ -146,13 +148,6 @@ impl Script {
         self.events
             .extend(self.session.take_notices().into_iter().map(|notice| SqlEvent::Notice(notice.message)));
     }
-}
-
-/// An error as the HTTP API sends it.
-pub(crate) fn to_wire(error: Error) -> SqlError {
-    let mut sent = SqlError::new(error.state.0, error.message);
-    (sent.hint, sent.position) = (error.hint, error.position);
-    sent
 }
 
 /// A parameter as text, which the session parses as the parameter's type. A JSON array is already a vector's text.

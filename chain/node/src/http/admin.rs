@@ -12,14 +12,12 @@ use tensor_cluster::api::{AdminError, Peer};
 use tensor_cluster::ticket::Ticket;
 use tensor_gossip::members::State as MemberState;
 use tensor_gossip::service::{Gossip, GossipError};
-use tensor_shards::placement::PlacementError;
 use tokio::time::timeout;
 
-use super::auth::caller;
+use super::access::caller;
 use super::body::Json;
 use super::refusal::Refusal;
-use super::request::Consistency;
-use super::service::Service;
+use super::service::{Consistency, Service};
 use crate::upstream::AdminRequest;
 
 /// How long a removal waits for the member to hand over its CRDT writes. Clients wait little longer for the response.
@@ -68,20 +66,6 @@ fn node_id(text: &str) -> Result<NodeId, Refusal> {
         reason: error.to_string(),
     };
     text.parse().map_err(|error| invalid(error).into())
-}
-
-impl From<PlacementError> for Refusal {
-    fn from(error: PlacementError) -> Self {
-        Self::from(match error {
-            PlacementError::Admin(error) => return error.into(),
-            PlacementError::Count(_) => {
-                Problem::InvalidRequest { what: "shards".to_owned(), reason: error.to_string() }
-            }
-            // Clients retry this one.
-            PlacementError::Creating | PlacementError::Moving { .. } => Problem::MembershipChangeInProgress,
-            refused => Problem::AdminRefused { reason: refused.to_string() },
-        })
-    }
 }
 
 async fn administer(service: &Service, change: AdminRequest) -> Done {

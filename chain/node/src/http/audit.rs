@@ -9,11 +9,11 @@ use serde::Deserialize;
 use tensor_chain::audit::{AuditError, BlockTree, Unsigned};
 use tensor_chain::{Height, TensorChain};
 use tensor_client::wire::{self, Problem};
-use tensor_cluster::audit::{Auditor, AuditorError};
+use tensor_cluster::audit::Auditor;
 
 use super::refusal::Refusal;
-use super::request::{Consistency, Key, Params};
-use super::service::Service;
+use super::request::{Key, Params};
+use super::service::{Consistency, Service};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -111,19 +111,4 @@ async fn signed<T: Display + 'static>(
 ) -> Result<String, Refusal> {
     let auditor = auditor(service).await?;
     Ok(auditor.signed(make).await?.to_string())
-}
-
-impl From<AuditorError> for Refusal {
-    fn from(error: AuditorError) -> Self {
-        Self::from(match error {
-            AuditorError::Audit(AuditError::Chain(error)) => return error.into(),
-            AuditorError::Audit(AuditError::Shorter { old, .. }) => Problem::NoBlock { height: old - 1 },
-            AuditorError::Audit(error) => {
-                Problem::InvalidRequest { what: "query".to_owned(), reason: error.to_string() }
-            }
-            AuditorError::CatchingUp => Problem::Busy,
-            AuditorError::NoQuorum { .. } => Problem::NoQuorum,
-            error => Problem::NodeFailed { reason: error.to_string() },
-        })
-    }
 }

@@ -1,8 +1,6 @@
 //! Reads request bodies, with a size limit, a timeout and a memory budget shared by all connections. Memory
 //! is never allocated from a declared length.
 
-use std::sync::Arc;
-
 use axum::body::Body;
 use axum::extract::{FromRequest, Request};
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
@@ -13,9 +11,9 @@ use tensor_client::wire::Problem;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use super::auth::is_writer;
-use super::refusal::Refusal;
-use super::service::Service;
+use super::access::is_writer;
+use super::api::Api;
+use super::refusal::{Refusal, invalid};
 
 /// Most bytes of a JSON body. The operations of a batch encode to at most 1 MiB; hexadecimal doubles that, and a
 /// vector of the largest dimension takes less than another.
@@ -28,11 +26,11 @@ const SMALL_BYTES: usize = 16 << 10;
 #[derive(Debug)]
 pub(super) struct Raw(pub(super) Vec<u8>);
 
-impl FromRequest<Arc<Service>> for Raw {
+impl FromRequest<Api> for Raw {
     type Rejection = Refusal;
 
-    async fn from_request(request: Request, service: &Arc<Service>) -> Result<Self, Refusal> {
-        receive(request, service, MAX_VALUE_BYTES).await.map(Self)
+    async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
+        receive(request, api, MAX_VALUE_BYTES).await.map(Self)
     }
 }
 
@@ -40,18 +38,18 @@ impl FromRequest<Arc<Service>> for Raw {
 #[derive(Debug)]
 pub(super) struct Json<T, const LIMIT: usize = MAX_JSON_BYTES>(pub(super) T);
 
-impl<T: DeserializeOwned, const LIMIT: usize> FromRequest<Arc<Service>> for Json<T, LIMIT> {
+impl<T: DeserializeOwned, const LIMIT: usize> FromRequest<Api> for Json<T, LIMIT> {
     type Rejection = Refusal;
 
-    async fn from_request(request: Request, service: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
         // A browser sends other types across origins without asking first.
         let is_json = request.headers().get(CONTENT_TYPE).is_some_and(|value| {
             value.to_str().is_ok_and(|text| text.split(';').next() == Some("application/json"))
         });
         if !is_json {
-            return Err(invalid("content-type", "expected application/json".to_owned()));
+            return Err(invalid("content-type", "expected application/json"));
         }
-        let bytes = receive(request, service, LIMIT).await?;
+        let bytes = receive(request, api, LIMIT).await?;
         serde_json::from_slice(&bytes)
             .map(Self)
             .map_err(|error| invalid("body", shortened(error.to_string())))
@@ -63,11 +61,8 @@ impl<T: DeserializeOwned, const LIMIT: usize> FromRequest<Arc<Service>> for Json
 struct Received(Vec<u8>);
 
 /// Reads a JSON body before its handler runs. Returns its room in the budget.
-pub(super) async fn receive_ahead<'s>(
-    request: &mut Request,
-    service: &'s Service,
-) -> Result<Room<'s>, Refusal> {
-    let (bytes, room) = receive_in_room(request, service, MAX_JSON_BYTES).await?;
+pub(super) async fn receive_ahead<'s>(request: &mut Request, api: &'s Api) -> Result<Room<'s>, Refusal> {
+    let (bytes, room) = receive_in_room(request, api, MAX_JSON_BYTES).await?;
     request.extensions_mut().insert(Received(bytes));
     Ok(room)
 }
@@ -78,15 +73,11 @@ pub(super) fn received(request: &Request) -> &[u8] {
 }
 
 /// The body of a request, all of it.
-pub(super) async fn receive(
-    mut request: Request,
-    service: &Service,
-    limit: usize,
-) -> Result<Vec<u8>, Refusal> {
+pub(super) async fn receive(mut request: Request, api: &Api, limit: usize) -> Result<Vec<u8>, Refusal> {
     match request.extensions_mut().remove() {
         Some(Received(bytes)) if bytes.len() > limit => Err(too_large(limit)),
         Some(Received(bytes)) => Ok(bytes),
-        None => Ok(receive_in_room(&mut request, service, limit).await?.0),
+        None => Ok(receive_in_room(&mut request, api, limit).await?.0),
     }
 }
 
@@ -95,15 +86,15 @@ type Room<'s> = Option<SemaphorePermit<'s>>;
 
 async fn receive_in_room<'s>(
     request: &mut Request,
-    service: &'s Service,
+    api: &'s Api,
     limit: usize,
 ) -> Result<(Vec<u8>, Room<'s>), Refusal> {
     let declared = request.headers().get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     if declared.is_some_and(|length: u64| length > limit as u64) {
         return Err(too_large(limit));
     }
-    let budget = if is_writer() { &service.incoming_bytes } else { &service.incoming_query_bytes };
-    let deadline = service.config.body_deadline;
+    let budget = if is_writer() { &api.shared.incoming_bytes } else { &api.shared.incoming_query_bytes };
+    let deadline = api.service.config.body_deadline;
     let received = timeout(deadline, collect(std::mem::take(request.body_mut()), budget, limit)).await;
     let late = || Problem::BodyTimeout { limit_ms: deadline.as_millis().try_into().unwrap_or(u64::MAX) };
     received.map_err(|_| late())?
@@ -112,7 +103,7 @@ async fn receive_in_room<'s>(
 async fn collect(mut body: Body, budget: &Semaphore, limit: usize) -> Result<(Vec<u8>, Room<'_>), Refusal> {
     let (mut bytes, mut room): (_, Room<'_>) = (Vec::new(), None);
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| invalid("body", error.to_string()))?;
+        let frame = frame.map_err(|error| invalid("body", error))?;
         let Ok(data) = frame.into_data() else { continue };
         if data.len() > limit - bytes.len() {
             return Err(too_large(limit));
@@ -144,10 +135,6 @@ fn shortened(message: String) -> String {
     }
     let (head, tail) = (message.floor_char_boundary(KEPT), message.ceil_char_boundary(message.len() - KEPT));
     format!("{}…{}", &message[..head], &message[tail..])
-}
-
-fn invalid(what: &str, reason: String) -> Refusal {
-    Refusal::from(Problem::InvalidRequest { what: what.to_owned(), reason })
 }
 
 #[cfg(test)]

@@ -8,15 +8,16 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use tensor_chain::codebooks::{Error, Scope};
 use tensor_chain::{GlobalCodebook, TensorChain, ValidationConfig};
-use tensor_client::wire::{self, Problem, Refused, VectorKind};
+use tensor_client::wire::{self, VectorKind};
 use tensor_kernels::Decimal;
 
 use super::body::Json;
 use super::kv;
-use super::refusal::Refusal;
-use super::request::{Consistency, Params, Session, invalid};
+use super::ledger::train_here;
+use super::refusal::{Refusal, invalid};
+use super::request::Params;
 use super::search::as_of;
-use super::service::Service;
+use super::service::{Consistency, Service};
 use super::shards::calls::{self, Question};
 use super::shards::dispatch::Named;
 
@@ -108,23 +109,13 @@ pub(super) async fn train(
     Ok(Answer(trained))
 }
 
-/// Trains on the service's own chain, and installs nothing.
-pub(super) async fn train_here(
-    service: &Service,
-    query: &wire::TrainQuery,
-) -> Result<wire::Trained, Refusal> {
-    service.read_point(Consistency::Linearizable).await?;
-    let (scope, options) = (query.scope(), query.options());
-    Ok(wire::Trained::from(&service.search(move |chain| chain.train_codebook(&scope, &options)).await?))
-}
-
 async fn commit(service: &Service, file: wire::CodebookFile) -> Result<wire::Installed, Refusal> {
     let codebook =
         service.look_up(move |_| Ok(GlobalCodebook::try_from(file))).await?.map_err(Error::from)?;
     // A follower that lags would propose an epoch that is already taken.
     service.read_point(Consistency::Linearizable).await?;
     let (changeset, next) = service.look_up(move |chain| Ok(chain.codebook_changeset(&codebook))).await??;
-    let written = kv::commit(service, Session(None), changeset).await?;
+    let written = service.commit_changeset(changeset, None).await?;
     Ok(wire::Installed::new(kv::receipt_body(&written.applied).receipt, next.epoch()))
 }
 
@@ -221,16 +212,4 @@ async fn report<T: Serialize + Send + 'static>(
 ) -> Result<Response, Refusal> {
     let point = service.read_point(consistency).await?;
     Ok(as_of(point, service.search(compute).await?))
-}
-
-impl From<Error> for Refusal {
-    fn from(error: Error) -> Self {
-        Self::from(match error {
-            Error::Chain(error) => return error.into(),
-            Error::NoCodebook => return Refused::NoCodebook.into(),
-            Error::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
-            Error::NoVectors | Error::Invalid(_) => return invalid("request", error),
-            _ => return invalid("codebook", error),
-        })
-    }
 }

@@ -6,15 +6,15 @@
 
 use std::collections::BTreeSet;
 
+use tensor_chain::hash::sha256;
 use tensor_chain::{Changeset, Height, Transaction};
+use tensor_client::text::hex;
 use tensor_client::wire::{BatchError, Problem, Refused};
+use tensor_cluster::api::SessionRequest;
 
 use super::auth::Written;
-use super::kv;
 use super::ledger::{Past, View, keys};
-use super::preconditions::{Fingerprint, Preconditions, Tags};
 use super::refusal::Refusal;
-use super::request::Session;
 use super::service::Service;
 use crate::at::At;
 
@@ -22,6 +22,57 @@ use crate::at::At;
 const ATTEMPTS: usize = 16;
 /// A begin height that the chain always rejects.
 const NEVER: Height = Height(u64::MAX);
+
+/// The part of an entity tag that depends on the value.
+#[derive(Debug)]
+pub(super) struct Fingerprint(String);
+
+impl Fingerprint {
+    pub(super) fn of(value: &[u8]) -> Self {
+        Self(hex(&sha256(&[value])[..16]))
+    }
+
+    /// The entity tag of the value as the block at `written` wrote it. The height alone would not do: one block can
+    /// write a key twice, and heights are used again after a restore.
+    pub(super) fn tag(&self, written: Height) -> String {
+        format!("\"{written}-{}\"", self.0)
+    }
+}
+
+/// The value of `If-Match` or `If-None-Match`.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Tags {
+    /// `*`: any value.
+    Any,
+    /// Tags with their quotes, each with whether it is weak.
+    List(Vec<(String, bool)>),
+}
+
+impl Tags {
+    fn matches(&self, current: Option<&str>, weak_too: bool) -> bool {
+        current.is_some_and(|current| match self {
+            Self::Any => true,
+            Self::List(tags) => tags.iter().any(|(tag, is_weak)| tag == current && (weak_too || !is_weak)),
+        })
+    }
+}
+
+/// The conditions of a request on a key. Their argument is the key's entity tag, or `None` if it has no value.
+#[derive(Debug)]
+pub(super) struct Preconditions {
+    pub(super) if_match: Option<Tags>,
+    pub(super) if_none_match: Option<Tags>,
+}
+
+impl Preconditions {
+    pub(super) fn match_holds(&self, current: Option<&str>) -> bool {
+        self.if_match.as_ref().is_none_or(|tags| tags.matches(current, false))
+    }
+
+    pub(super) fn none_match_holds(&self, current: Option<&str>) -> bool {
+        self.if_none_match.as_ref().is_none_or(|tags| !tags.matches(current, true))
+    }
+}
 
 /// What must be true of a key.
 #[derive(Debug)]
@@ -33,7 +84,7 @@ enum Condition {
 /// Commits a write or a delete of one key if the request's preconditions hold.
 pub(super) async fn write(
     service: &Service,
-    session: Session,
+    session: Option<SessionRequest>,
     preconditions: Preconditions,
     transaction: Transaction,
 ) -> Result<Written, Refusal> {
@@ -61,7 +112,11 @@ pub(super) async fn write(
 }
 
 /// Commits a compare-and-swap, also one whose two values do not fit a block together.
-pub(super) async fn swap(service: &Service, session: Session, swap: Transaction) -> Result<Written, Refusal> {
+pub(super) async fn swap(
+    service: &Service,
+    session: Option<SessionRequest>,
+    swap: Transaction,
+) -> Result<Written, Refusal> {
     let is_large = swap.check().is_ok() && !swap.fits_a_block();
     match swap {
         Transaction::CompareAndSwap { key, expected: Some(expected), new } if is_large => {
@@ -76,12 +131,12 @@ pub(super) async fn swap(service: &Service, session: Session, swap: Transaction)
 /// Returns `None` if the condition is false.
 async fn commit_if(
     service: &Service,
-    session: Session,
+    session: Option<SessionRequest>,
     condition: Condition,
     transaction: Transaction,
 ) -> Result<Option<Written>, Refusal> {
     let key = transaction.key();
-    if session.0.is_some() {
+    if session.is_some() {
         // The session may already have an outcome for this request, which the state no longer shows, and it must
         // remember a failure too. So exactly one write goes to the log, even if the condition is false.
         let begin = evaluate(service, &condition, key, None).await?.unwrap_or(NEVER);
@@ -134,11 +189,11 @@ async fn evaluate(
 
 async fn commit(
     service: &Service,
-    session: Session,
+    session: Option<SessionRequest>,
     begin: Option<Height>,
     transaction: Transaction,
 ) -> Result<Written, Refusal> {
     let changeset =
         Changeset::new(begin, BTreeSet::new(), vec![transaction], None).map_err(BatchError::from)?;
-    kv::commit(service, session, changeset).await
+    service.commit_changeset(changeset, session).await
 }

@@ -11,9 +11,9 @@ use tensor_client::wire::{self, Problem, ProblemBody};
 use tensor_kernels::DeltaVector;
 
 use super::body::Json;
-use super::refusal::Refusal;
-use super::request::{Consistency, Params, invalid};
-use super::service::Service;
+use super::refusal::{Refusal, invalid};
+use super::request::Params;
+use super::service::{Consistency, Service};
 
 /// How long a follower waits for the other transaction's block. The leader's verdict can arrive before it.
 const BLOCK_TIMEOUT: Duration = Duration::from_millis(500);

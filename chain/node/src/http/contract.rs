@@ -6,15 +6,15 @@ use axum::extract::State;
 use axum::response::Response;
 use tensor_chain::contract::RecordFault;
 use tensor_chain::{Changeset, TensorChain, verdict};
-use tensor_client::wire::{self, Problem, Refused};
+use tensor_client::wire::{self, Problem};
 use tensor_cluster::api::{Write, WriteError};
 
 use super::body::Json;
 use super::kv;
 use super::refusal::{Refusal, of_write};
-use super::request::{Consistency, Params, RuleName, invalid};
+use super::request::{Params, RuleName};
 use super::search::{ReadParams, as_of};
-use super::service::Service;
+use super::service::{Consistency, Service};
 use crate::answers::{self, QueryError};
 
 /// Attempts of a change while others keep changing the contract. Each lost attempt is another change's success.
@@ -93,14 +93,4 @@ pub(super) async fn check(
     let point = service.read_point(params.consistency).await?;
     let check = service.search(move |chain| answers::check_contract(chain, &query)).await?;
     Ok(as_of(point, check))
-}
-
-impl From<QueryError> for Refusal {
-    fn from(error: QueryError) -> Self {
-        match error {
-            QueryError::Chain(error) => error.into(),
-            QueryError::Invalid { what, reason } => invalid(what, reason),
-            QueryError::NoSuchRule(_) => Refused::NoSuchRule.into(),
-        }
-    }
 }

@@ -11,7 +11,7 @@ use tensor_gossip::members::{Partition, State, View};
 use tensor_kernels::Fallback;
 
 use super::advice;
-use super::health::is_led;
+use super::leader::is_led;
 use super::metrics::Fallbacks;
 
 /// A member that has not answered the leader for so long is called silent: longer than any election takes.

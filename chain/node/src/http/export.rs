@@ -13,8 +13,8 @@ use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
 use tensor_cluster::api::{AdminError, Export};
 
 use super::refusal::Refusal;
-use super::request::{Consistency, Params};
-use super::service::Service;
+use super::request::Params;
+use super::service::{Consistency, Service};
 use crate::crdt_files::snapshot_header;
 use crate::{shard_exports, shard_files};
 

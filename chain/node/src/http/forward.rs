@@ -4,15 +4,13 @@
 //! needs the leader does the request go to the leader's router, with its token: the leader authorises it
 //! again, and being a member grants no admin rights. Handlers need no forwarding code of their own.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::http::{HeaderMap, Method, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
-use serde::{Deserialize, Serialize};
 use tensor_client::wire::Problem;
 use tensor_cluster::api::Peer;
 use tensor_cluster::forward::Forwarder;
@@ -20,51 +18,37 @@ use tensor_cluster::link::LinkError;
 use tokio::time::{Instant, timeout};
 use tower_service::Service as _;
 
+use super::api::Api;
 use super::body::receive;
-use super::peers::{self, PeerError, PeerRequest, PeerResponse};
-use super::refusal::{NeedsLeader, Refusal};
-use super::routes::Router;
+use super::peers::{self, ForwardedRequest, ForwardedResponse, PeerError, PeerRequest, PeerResponse};
+use super::refusal::Refusal;
+use super::responses::NeedsLeader;
 use super::service::Service;
 
 /// Maximum body of an admin request or response. The longest, a join ticket, has 15 KiB.
-const MAX_BODY_BYTES: usize = 64 << 10;
+pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of a forwarded request. The leader gives up on a change after 10 s.
 const TIMEOUT: Duration = Duration::from_secs(12);
 /// How long a response waits for this node to apply the change. A node that was removed never does.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[derive(Serialize, Deserialize)]
-pub(super) struct ForwardedRequest {
-    method: String,
-    target: String,
-    headers: Vec<(String, String)>,
-    body: Vec<u8>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct ForwardedResponse {
-    status: u16,
-    headers: Vec<(String, String)>,
-    body: Vec<u8>,
-}
-
 /// Marks a request that came from another node. It is not forwarded again.
 #[derive(Clone)]
 struct Forwarded;
 
 /// Whether a request may need the leader. Reads do not, and writes have their own, batched path.
-fn is_forwardable(method: &Method, path: &str) -> bool {
+pub(super) fn is_forwardable(method: &Method, path: &str) -> bool {
     !method.is_safe() && (path.starts_with("/v1/admin/") || path == "/v1/join")
 }
 
 /// Calls the handler of a request, here or on the leader.
-pub(super) async fn call(service: &Arc<Service>, handler: &MethodRouter, request: Request<Body>) -> Response {
+pub(super) async fn call(api: &Api, handler: &MethodRouter, request: Request<Body>) -> Response {
     let may_forward = is_forwardable(request.method(), request.uri().path())
         && request.extensions().get::<Forwarded>().is_none();
-    match service.upstream.forwarder().filter(|_| may_forward) {
+    match api.service.upstream.forwarder().filter(|_| may_forward) {
         // Boxed: it is rare, and would be the largest part of every request's future.
-        Some(forwarder) => Box::pin(call_or_forward(service, forwarder, handler, request)).await,
+        Some(forwarder) => Box::pin(call_or_forward(api, forwarder, handler, request)).await,
         None => call_here(handler, request).await,
     }
 }
@@ -75,13 +59,13 @@ async fn call_here(handler: &MethodRouter, request: Request<Body>) -> Response {
 }
 
 async fn call_or_forward(
-    service: &Service,
+    api: &Api,
     forwarder: &Forwarder,
     handler: &MethodRouter,
     request: Request<Body>,
 ) -> Response {
     let (head, body) = request.into_parts();
-    let body = match receive(Request::from_parts(head.clone(), body), service, MAX_BODY_BYTES).await {
+    let body = match receive(Request::from_parts(head.clone(), body), api, MAX_BODY_BYTES).await {
         Ok(body) => Bytes::from(body),
         Err(refusal) => return refusal.into_response(),
     };
@@ -93,7 +77,7 @@ async fn call_or_forward(
         headers,
         body: body.to_vec(),
     });
-    let began = Instant::now();
+    let (service, began) = (&api.service, Instant::now());
     loop {
         let local = call_here(handler, Request::from_parts(head.clone(), Body::from(body.clone()))).await;
         if local.extensions().get::<NeedsLeader>().is_none() {
@@ -145,29 +129,13 @@ async fn send(service: &Service, forwarder: &Forwarder, leader: &Peer, request: 
     Delivery::Done(response)
 }
 
-/// Serves a request that another node has forwarded. `None` if it is invalid.
-pub(super) async fn serve(router: &Router, request: ForwardedRequest) -> Option<PeerResponse> {
-    let request =
-        request.decode().filter(|request| is_forwardable(request.method(), request.uri().path()))?;
-    let (head, body) = router.route(request).await.into_parts();
-    if head.extensions.get::<NeedsLeader>().is_some() {
-        return Some(PeerResponse::Unavailable);
-    }
-    let body = to_bytes(body, MAX_BODY_BYTES).await.ok()?.to_vec();
-    Some(PeerResponse::Http(ForwardedResponse {
-        status: head.status.as_u16(),
-        headers: pairs(&head.headers),
-        body,
-    }))
-}
-
 pub(super) fn pairs(headers: &HeaderMap) -> Vec<(String, String)> {
     let texts = headers.iter().map(|(name, value)| (name, String::from_utf8_lossy(value.as_bytes())));
     texts.map(|(name, value)| (name.to_string(), value.into_owned())).collect()
 }
 
 impl ForwardedRequest {
-    fn decode(self) -> Option<Request<Body>> {
+    pub(super) fn decode(self) -> Option<Request<Body>> {
         let start = Request::builder().method(self.method.as_str()).uri(self.target).extension(Forwarded);
         let head = self.headers.into_iter().fold(start, |head, (name, value)| head.header(name, value));
         head.body(Body::from(self.body)).ok()

@@ -7,20 +7,20 @@ use axum::http::header::{CACHE_CONTROL, ETAG};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_chain::{Changeset, Transaction};
+use tensor_chain::Transaction;
 use tensor_client::wire::{self, Operation, Problem, Refused};
-use tensor_cluster::api::{Applied, Write};
+use tensor_cluster::api::Applied;
 
-use super::admission::{self, Lane};
+use super::admission;
 use super::auth::Written;
 use super::body::{Json, Raw};
-use super::conditional;
+use super::conditional::{self, Fingerprint, Preconditions};
+use super::lanes::{Lane, off_network};
 use super::ledger::keys::{self, KeyRange, KeyRead, MAX_PAGE};
 use super::ledger::{Past, View};
-use super::preconditions::{Fingerprint, Preconditions};
-use super::refusal::{Refusal, of_write};
-use super::request::{Consistency, Key, Params, Session};
-use super::service::{ReadPoint, Service};
+use super::refusal::Refusal;
+use super::request::{Key, Params, Session};
+use super::service::{Consistency, ReadPoint, Service};
 use super::shards::dispatch::Named;
 
 const HEIGHT: HeaderName = HeaderName::from_static(wire::HEIGHT_HEADER);
@@ -70,7 +70,7 @@ pub(super) async fn get(
     }
     service.detour_point_reads();
     if let Some(_place) = service.lanes.try_enter(Lane::Main) {
-        return admission::off_network(|| answer(read));
+        return off_network(|| answer(read));
     }
     // Those who wait hold no value.
     drop(read);
@@ -127,7 +127,7 @@ pub(super) async fn put(
 ) -> Result<Response, Refusal> {
     let fingerprint = Fingerprint::of(&data);
     let written =
-        conditional::write(&service, session, preconditions, Transaction::Put { key, data }).await?;
+        conditional::write(&service, session.0, preconditions, Transaction::Put { key, data }).await?;
     Ok(tagged_receipt(&fingerprint, written))
 }
 
@@ -147,7 +147,7 @@ pub(super) async fn delete(
     session: Session,
     preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    conditional::write(&service, session, preconditions, Transaction::Delete { key }).await.map(receipt)
+    conditional::write(&service, session.0, preconditions, Transaction::Delete { key }).await.map(receipt)
 }
 
 /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
@@ -167,18 +167,8 @@ pub(super) async fn cas(
 ) -> Result<Response, Refusal> {
     let swap = Operation::Cas { key, expected, new }.into_transaction()?;
     let fingerprint = Fingerprint::of(&swap.written().unwrap_or_default());
-    let written = conditional::swap(&service, session, swap).await?;
+    let written = conditional::swap(&service, session.0, swap).await?;
     Ok(tagged_receipt(&fingerprint, written))
-}
-
-/// Commits a changeset.
-pub(super) async fn commit(
-    service: &Service,
-    Session(session): Session,
-    changeset: Changeset,
-) -> Result<Written, Refusal> {
-    let result = service.commit(Write { changeset, session }).await?;
-    result.map_err(|error| of_write(error, session))
 }
 
 /// The response that says where a write went, and how its additions merged.

@@ -12,11 +12,11 @@ use utoipa::OpenApi;
 
 use super::auth::Roles;
 use super::refusal::Refusal;
-use super::request::Consistency;
-use super::shards::dispatch::Scope;
-use super::statuses;
+use super::route::Scope;
+use super::service::Consistency;
 use super::{
-    admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, search, vectors, watch,
+    admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, routes, search, statuses,
+    vectors, watch,
 };
 
 #[derive(OpenApi)]
@@ -54,29 +54,28 @@ struct Api;
 /// None in practice: the document contains only strings and numbers.
 pub fn document() -> Result<String, serde_json::Error> {
     let mut document = serde_json::to_value(Api::openapi())?;
-    statuses::add_to(&mut document);
-    add_shard_parameters(&mut document);
+    for route in routes::all() {
+        for (method, operation) in document["paths"][route.path].as_object_mut().into_iter().flatten() {
+            let method = Method::try_from(&*method.to_uppercase()).unwrap_or_default();
+            statuses::add_to(operation, &route, &method);
+            add_shard_parameter(operation, route.scope(&method));
+        }
+    }
     serde_json::to_string_pretty(&document)
 }
 
-/// Adds `shard` to the operations that take it. The router handles it, so no handler declares it.
-fn add_shard_parameters(document: &mut Value) {
-    for (path, item) in document["paths"].as_object_mut().into_iter().flatten() {
-        for (method, operation) in item.as_object_mut().into_iter().flatten() {
-            let method = if method == "get" { Method::GET } else { Method::POST };
-            let description = match Scope::of(path, &method).filter(|scope| scope.takes_shard()) {
-                Some(scope) if scope.needs_shard() => "The shard. Required on a sharded cluster.",
-                Some(_) => "Use this shard alone. On a sharded cluster, required beside a height.",
-                None => continue,
-            };
-            let schema = json!({ "type": "integer", "minimum": 0, "maximum": MAX_SHARDS - 1 });
-            let parameter =
-                json!({ "name": "shard", "in": "query", "description": description, "schema": schema });
-            match operation["parameters"].as_array_mut() {
-                Some(parameters) => parameters.push(parameter),
-                None => operation["parameters"] = json!([parameter]),
-            }
-        }
+/// The router handles `shard`, so no handler declares it.
+fn add_shard_parameter(operation: &mut Value, scope: Scope) {
+    let description = match scope {
+        _ if scope.needs_shard() => "The shard. Required on a sharded cluster.",
+        _ if scope.takes_shard() => "Use this shard alone. On a sharded cluster, required beside a height.",
+        _ => return,
+    };
+    let schema = json!({ "type": "integer", "minimum": 0, "maximum": MAX_SHARDS - 1 });
+    let parameter = json!({ "name": "shard", "in": "query", "description": description, "schema": schema });
+    match operation["parameters"].as_array_mut() {
+        Some(parameters) => parameters.push(parameter),
+        None => operation["parameters"] = json!([parameter]),
     }
 }
 
@@ -151,8 +150,7 @@ mod tests {
     fn every_route_is_described_and_nothing_else() {
         let api = Api::openapi();
         let described: BTreeSet<&str> = api.paths.paths.keys().map(String::as_str).collect();
-        let served: BTreeSet<&str> =
-            super::super::routes::routes().into_iter().map(|(path, _)| path).collect();
+        let served: BTreeSet<&str> = routes::all().iter().map(|route| route.path).collect();
         assert_eq!(described, served);
     }
 }

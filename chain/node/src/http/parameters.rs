@@ -12,9 +12,7 @@ use tensor_cluster::api::AdminError;
 use tensor_shards::placement::Placement;
 
 use super::body::Json;
-use super::health;
-use super::refusal::Refusal;
-use super::request::invalid;
+use super::refusal::{Refusal, invalid};
 use super::service::Service;
 
 fn of_chain(service: &Service) -> Result<wire::Parameters, ChainError> {
@@ -27,7 +25,7 @@ fn of_chain(service: &Service) -> Result<wire::Parameters, ChainError> {
 pub(super) async fn status(State(service): State<Arc<Service>>) -> Answer<wire::StatusWithParameters> {
     let parameters = of_chain(&service).ok();
     let operations = super::device_use::by_operation(&service.fallbacks());
-    let mut status = wire::StatusWithParameters::new(health::status(State(service)).await.0, parameters);
+    let mut status = wire::StatusWithParameters::new(super::status::own(&service), parameters);
     status.device_use = operations.into_iter().map(|(name, used)| (name.to_owned(), used)).collect();
     Answer(status)
 }

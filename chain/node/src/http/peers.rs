@@ -1,23 +1,14 @@
-//! Requests between the HTTP servers of nodes, as JSON over the peer link, and the service that answers them.
+//! Requests between the servers of nodes, as JSON over the peer link.
 
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::stream::{self, BoxStream, StreamExt};
 use serde::{Deserialize, Serialize};
-use tensor_chain::NodeId;
 use tensor_client::wire;
 use tensor_cluster::api::Peer;
 use tensor_cluster::forward::Forwarder;
-use tensor_cluster::link::{Channel, LinkError, PeerService};
+use tensor_cluster::link::{Channel, LinkError};
 use tensor_cluster::multiplexer::ServiceId;
 use tokio::time::timeout;
-
-use super::forward::{self, ForwardedRequest, ForwardedResponse};
-use super::routes::Router;
-use super::{cluster, health};
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -41,6 +32,21 @@ pub(super) enum PeerResponse {
     Http(ForwardedResponse),
     /// Nothing was done: the node is stopping, or the request needs a leader and this is none.
     Unavailable,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ForwardedRequest {
+    pub(super) method: String,
+    pub(super) target: String,
+    pub(super) headers: Vec<(String, String)>,
+    pub(super) body: Vec<u8>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ForwardedResponse {
+    pub(super) status: u16,
+    pub(super) headers: Vec<(String, String)>,
+    pub(super) body: Vec<u8>,
 }
 
 /// Why a node gave no response.
@@ -67,45 +73,4 @@ pub(super) async fn ask(
         forwarder.replica().link(ServiceId::Node).call(to, channel, serde_json::to_vec(request)?.into());
     let response = timeout(limit, call).await.map_err(|_| PeerError::Timeout(limit))??;
     Ok(serde_json::from_slice(&response)?)
-}
-
-/// Answers other nodes for as long as the router exists.
-pub(super) fn serve(router: &Arc<Router>) {
-    if let Some(forwarder) = router.service().upstream.forwarder() {
-        forwarder.replica().register(ServiceId::Node, Arc::new(NodeService(Arc::downgrade(router))));
-    }
-}
-
-/// Weak, because the replica holds this, and shutdown waits until the router is gone.
-struct NodeService(Weak<Router>);
-
-impl PeerService for NodeService {
-    fn call(&self, _: NodeId, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
-        let router = self.0.upgrade().filter(|router| !*router.service().stop.borrow());
-        Box::pin(async move {
-            let request: PeerRequest = serde_json::from_slice(&request).ok()?;
-            let response = match router {
-                Some(router) => answer(&router, request).await?,
-                None => PeerResponse::Unavailable,
-            };
-            serde_json::to_vec(&response).ok().map(Bytes::from)
-        })
-    }
-
-    fn stream(&self, _: NodeId, _: BoxStream<'static, Bytes>) -> BoxStream<'static, Bytes> {
-        stream::empty().boxed()
-    }
-}
-
-async fn answer(router: &Router, request: PeerRequest) -> Option<PeerResponse> {
-    let service = router.service();
-    Some(match request {
-        PeerRequest::Probe => PeerResponse::Ready,
-        PeerRequest::Status => {
-            let status = health::status(axum::extract::State(Arc::clone(service))).await;
-            PeerResponse::Status(Box::new(status.0))
-        }
-        PeerRequest::Cluster => PeerResponse::Cluster(cluster::collect(service).await),
-        PeerRequest::Http(request) => forward::serve(router, request).await?,
-    })
 }

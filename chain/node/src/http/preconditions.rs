@@ -1,30 +1,25 @@
-//! Entity tags and the conditional headers of RFC 9110, and the refusal of whatever a write would ignore.
-
-use std::sync::Arc;
+//! The conditional headers of RFC 9110, and the refusal of whatever a write would ignore.
 
 use axum::extract::FromRequestParts;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, Request};
-use tensor_chain::Height;
-use tensor_chain::hash::sha256;
-use tensor_client::text::hex;
 use tensor_client::wire::{CLIENT_ID_HEADER, SEQUENCE_HEADER};
 
-use super::refusal::Refusal;
-use super::request::invalid;
-use super::service::Service;
+use super::api::Api;
+use super::conditional::{Preconditions, Tags};
+use super::refusal::{Refusal, invalid};
+use super::route::Route;
 
 /// Headers that restrict a request, and that no write evaluates.
 const NEVER_ON_A_WRITE: [&str; 6] =
     ["content-range", "range", "if-range", "if-modified-since", "if-unmodified-since", "if"];
 
 /// Refuses a write with a parameter or header that it would ignore: its sender relies on a restriction that would
-/// not hold. Every route is covered unless it is excepted here.
-pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(), Refusal> {
+/// not hold.
+pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &Route) -> Result<(), Refusal> {
     let is_write = matches!(*request.method(), Method::PUT | Method::POST | Method::DELETE);
-    // A query is posted only for the size of its vectors.
-    if !is_write || matches!(route, "/v1/similar" | "/v1/nearest" | "/v1/conflict" | "/v1/contract-check") {
+    if !is_write || route.is_query {
         return Ok(());
     }
     if let Some(query) = request.uri().query().filter(|query| !query.is_empty()) {
@@ -35,21 +30,10 @@ pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(),
         if NEVER_ON_A_WRITE.contains(&name.as_str()) {
             return Err(invalid(name.as_str(), "not supported on a write"));
         }
-        // These writes carry the next epoch, so a retry is not the same changeset.
-        if (name == CLIENT_ID_HEADER || name == SEQUENCE_HEADER)
-            && matches!(route, "/v1/codebook" | "/v1/codebook/train" | "/v1/contract/{name}")
-        {
-            return Err(invalid(name.as_str(), "changes of the codebook and the contract take no session"));
+        if let Some(why) = route.no_session.filter(|_| name == CLIENT_ID_HEADER || name == SEQUENCE_HEADER) {
+            return Err(invalid(name.as_str(), why));
         }
-        if (name == CLIENT_ID_HEADER || name == SEQUENCE_HEADER) && route.starts_with("/v1/crdt") {
-            return Err(invalid(
-                name.as_str(),
-                "the CRDT store takes no session; a write can send idempotency-key",
-            ));
-        }
-        if (name == IF_MATCH || name == IF_NONE_MATCH)
-            && !matches!(route, "/v1/kv/{key}" | "/v1/vectors/{key}")
-        {
+        if (name == IF_MATCH || name == IF_NONE_MATCH) && !route.is_conditional {
             return Err(invalid(
                 name.as_str(),
                 "the only writes that support it are PUT and DELETE of a key",
@@ -57,31 +41,6 @@ pub(super) fn refuse_ignored<B>(request: &Request<B>, route: &str) -> Result<(),
         }
     }
     Ok(())
-}
-
-/// The part of an entity tag that depends on the value.
-#[derive(Debug)]
-pub(super) struct Fingerprint(String);
-
-impl Fingerprint {
-    pub(super) fn of(value: &[u8]) -> Self {
-        Self(hex(&sha256(&[value])[..16]))
-    }
-
-    /// The entity tag of the value as the block at `written` wrote it. The height alone would not do: one block can
-    /// write a key twice, and heights are used again after a restore.
-    pub(super) fn tag(&self, written: Height) -> String {
-        format!("\"{written}-{}\"", self.0)
-    }
-}
-
-/// The value of `If-Match` or `If-None-Match`.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Tags {
-    /// `*`: any value.
-    Any,
-    /// Tags with their quotes, each with whether it is weak.
-    List(Vec<(String, bool)>),
 }
 
 impl Tags {
@@ -110,36 +69,12 @@ impl Tags {
             rest = after;
         }
     }
-
-    fn matches(&self, current: Option<&str>, weak_too: bool) -> bool {
-        current.is_some_and(|current| match self {
-            Self::Any => true,
-            Self::List(tags) => tags.iter().any(|(tag, is_weak)| tag == current && (weak_too || !is_weak)),
-        })
-    }
 }
 
-/// The conditions of a request on a key. Their argument is the key's entity tag, or `None` if it has no value.
-#[derive(Debug)]
-pub(super) struct Preconditions {
-    pub(super) if_match: Option<Tags>,
-    pub(super) if_none_match: Option<Tags>,
-}
-
-impl Preconditions {
-    pub(super) fn match_holds(&self, current: Option<&str>) -> bool {
-        self.if_match.as_ref().is_none_or(|tags| tags.matches(current, false))
-    }
-
-    pub(super) fn none_match_holds(&self, current: Option<&str>) -> bool {
-        self.if_none_match.as_ref().is_none_or(|tags| !tags.matches(current, true))
-    }
-}
-
-impl FromRequestParts<Arc<Service>> for Preconditions {
+impl FromRequestParts<Api> for Preconditions {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {
         let if_match = Tags::of(&parts.headers, &IF_MATCH)?;
         Ok(Self { if_match, if_none_match: Tags::of(&parts.headers, &IF_NONE_MATCH)? })
     }

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequestParts, Query, Request};
@@ -12,28 +11,12 @@ use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tensor_chain::{MAX_KEY_BYTES, TransactionError};
-use tensor_client::wire::{CLIENT_ID_HEADER, Problem, SEQUENCE_HEADER};
+use tensor_client::wire::{CLIENT_ID_HEADER, SEQUENCE_HEADER};
 use tensor_cluster::api::SessionRequest;
 
-use super::refusal::Refusal;
-use super::service::Service;
-
-/// The consistency level of a read.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Consistency {
-    /// Sees every write acknowledged before the read was sent.
-    #[default]
-    Linearizable,
-    /// Sees whatever the responding node has applied, which may be out of date.
-    Stale,
-}
-
-pub(super) fn invalid(what: &str, reason: impl ToString) -> Refusal {
-    Refusal::from(Problem::InvalidRequest { what: what.to_owned(), reason: reason.to_string() })
-}
+use super::api::Api;
+use super::refusal::{Refusal, invalid};
 
 /// Refuses a request that names another host, and one of another host's web page. Such a page can have its own name point
 /// to loopback; its browser then takes this node for the page's server, and lets the page ask anything. Simple requests a
@@ -59,8 +42,8 @@ pub(super) fn check_host<B>(request: &Request<B>, advertised: Option<&str>) -> R
 }
 
 /// The part of the address that its route leaves open, percent-decoded once.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Segment(Vec<u8>);
+#[derive(Debug, Clone, Default)]
+pub(super) struct Segment(pub(super) Vec<u8>);
 
 impl Segment {
     pub(super) fn decoded(text: &str) -> Self {
@@ -81,10 +64,10 @@ impl Segment {
 #[derive(Debug)]
 pub(super) struct Key(pub(super) String);
 
-impl FromRequestParts<Arc<Service>> for Key {
+impl FromRequestParts<Api> for Key {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {
         let key = Segment::take(parts, "key")?;
         match key.len() {
             1..=MAX_KEY_BYTES => Ok(Self(key)),
@@ -97,10 +80,10 @@ impl FromRequestParts<Arc<Service>> for Key {
 #[derive(Debug)]
 pub(super) struct RuleName(pub(super) String);
 
-impl FromRequestParts<Arc<Service>> for RuleName {
+impl FromRequestParts<Api> for RuleName {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {
         Segment::take(parts, "name").map(Self)
     }
 }
@@ -109,10 +92,10 @@ impl FromRequestParts<Arc<Service>> for RuleName {
 #[derive(Debug)]
 pub(super) struct HeightPath(pub(super) u64);
 
-impl FromRequestParts<Arc<Service>> for HeightPath {
+impl FromRequestParts<Api> for HeightPath {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {
         Segment::take(parts, "height")?.parse().map(Self).map_err(|error| invalid("height", error))
     }
 }
@@ -121,11 +104,11 @@ impl FromRequestParts<Arc<Service>> for HeightPath {
 #[derive(Debug)]
 pub(super) struct Params<T>(pub(super) T);
 
-impl<T: DeserializeOwned> FromRequestParts<Arc<Service>> for Params<T> {
+impl<T: DeserializeOwned> FromRequestParts<Api> for Params<T> {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Self, Refusal> {
-        let Query(params) = Query::<T>::from_request_parts(parts, service)
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Refusal> {
+        let Query(params) = Query::<T>::from_request_parts(parts, api)
             .await
             .map_err(|error: QueryRejection| invalid("query", error.body_text()))?;
         Ok(Self(params))
@@ -136,10 +119,10 @@ impl<T: DeserializeOwned> FromRequestParts<Arc<Service>> for Params<T> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Session(pub(super) Option<SessionRequest>);
 
-impl FromRequestParts<Arc<Service>> for Session {
+impl FromRequestParts<Api> for Session {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {
         let client = number(&parts.headers, CLIENT_ID_HEADER)?;
         let sequence = number(&parts.headers, SEQUENCE_HEADER)?;
         match (client, sequence) {

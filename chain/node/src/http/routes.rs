@@ -1,182 +1,120 @@
-//! The route table, and the steps around every handler: access control, metrics, timing and redirects to the leader.
+//! All routes, each with its scope on a sharded cluster, and with the role and the handler of each method.
 
-use std::sync::Arc;
-use std::time::Instant;
+use tensor_chain::replicated::AccessRole;
 
-use axum::body::Body;
-use axum::http::{Method, Request};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post, put};
-use hyper::body::Incoming;
-use matchit::Match;
-use tensor_client::wire::Problem;
-use tracing::Instrument;
-
-use super::auth::guard;
-use super::refusal::{self, Refusal};
-use super::request::Segment;
-use super::service::Service;
-use super::shards::dispatch::{self, Scope};
+use super::lanes::Lane::{Local, Scans, Searches, Surveys};
+use super::route::Scope::{AnyShard, Key, Ledger, NamedShard, Node, OnAnyShard, OnKeyShard, OnShard};
+use super::route::{Need, Route};
 use super::{
-    admin, admission, audit, batch, cluster, codebook, contract, crdt, export, health, kv, openapi, outgoing,
-    preconditions, search, vectors, watch,
+    admin, audit, batch, cluster, codebook, conflict, contract, crdt, export, health, kv, members, openapi,
+    parameters, search, shards, sql, tokens, transactions, vectors, version, watch,
 };
-use super::{shards, tokens, transactions};
 
-/// Paths and their handlers. `auth::roles` states the role that each needs.
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Arc<Service>>)> {
+const READ: Need = Need::Role(AccessRole::Read);
+const WRITE: Need = Need::Role(AccessRole::Write);
+const ADMIN: Need = Need::Role(AccessRole::Admin);
+
+/// These writes carry the next epoch, so a retry is not the same changeset.
+const NEXT_EPOCH: &str = "changes of the codebook and the contract take no session";
+const NOT_THE_LEDGER: &str = "the CRDT store takes no session; a write can send idempotency-key";
+
+pub(super) fn all() -> Vec<Route> {
+    let store = |path| Route::new(path, Node).local().without_session(NOT_THE_LEDGER);
     vec![
-        ("/livez", get(health::live)),
-        ("/readyz", get(health::ready)),
-        ("/health", get(health::health)),
-        ("/metrics", get(health::metrics)),
-        ("/status", get(super::parameters::status)),
-        ("/version", get(super::version::version)),
-        ("/leader", get(health::leader)),
-        ("/openapi.json", get(openapi::serve)),
-        ("/v1/cluster", get(cluster::view)),
-        ("/v1/parameters", get(super::parameters::parameters)),
-        ("/v1/conflict", post(super::conflict::explain)),
-        ("/v1/kv", get(kv::list)),
-        ("/v1/kv/{key}", get(kv::get).put(kv::put).delete(kv::delete)),
-        ("/v1/kv/{key}/cas", post(kv::cas)),
-        ("/v1/vectors/{key}", get(vectors::get).put(vectors::put)),
-        ("/v1/add/{key}", post(vectors::add)),
-        ("/v1/nearest", post(vectors::nearest)),
-        ("/v1/session", post(batch::session)),
-        ("/v1/begin", get(batch::begin)),
-        ("/v1/batch", post(batch::batch)),
-        ("/v1/batches", post(batch::batches)),
-        ("/v1/tx", get(transactions::list).post(transactions::commit)),
-        ("/v1/sql", post(super::sql::route::run)),
-        ("/v1/route", post(shards::status::route)),
-        ("/v1/shards", get(shards::status::list)),
-        ("/v1/watch", get(watch::watch)),
-        ("/v1/proof/{key}", get(search::proof)),
-        ("/v1/history/{key}", get(search::history)),
-        ("/v1/height", get(search::height_at_time)),
-        ("/v1/similar", get(search::similar_to_block).post(search::similar_to_vector)),
-        ("/v1/drift", get(search::drift)),
-        ("/v1/drift/series", get(codebook::drift_series)),
-        ("/v1/codebook", get(codebook::show).put(codebook::install)),
-        ("/v1/codebook/train", post(codebook::train)),
-        ("/v1/codebook/analysis", get(codebook::analysis)),
-        ("/v1/contract", get(contract::list)),
-        ("/v1/contract/{name}", put(contract::put).delete(contract::delete)),
-        ("/v1/contract-check", post(contract::check)),
-        ("/v1/members", get(super::members::list)),
-        ("/v1/crdt", get(crdt::reads::list)),
-        ("/v1/crdt/{key}", get(crdt::reads::get).post(crdt::writes::write).delete(crdt::writes::delete)),
-        ("/v1/crdt-search", post(crdt::search::nearest)),
-        ("/v1/crdt-duplicates", get(crdt::search::duplicates)),
-        ("/v1/crdt-conflicts", get(crdt::reads::conflicts)),
-        ("/v1/crdt-conflicts/{key}", post(crdt::writes::resolve)),
-        ("/v1/crdt-status", get(crdt::status::status)),
-        ("/v1/crdt-checkpoint", post(crdt::status::checkpoint)),
-        ("/v1/blocks/{height}", get(search::block)),
-        ("/v1/audit/keys", get(audit::keys)),
-        ("/v1/audit/checkpoint", get(audit::checkpoint)),
-        ("/v1/audit/proof/{key}", get(audit::proof)),
-        ("/v1/audit/consistency", get(audit::consistency)),
-        ("/v1/admin/initialize", post(admin::initialize)),
-        ("/v1/admin/genesis", post(super::parameters::genesis)),
-        ("/v1/admin/shards", post(super::parameters::genesis_sharded)),
-        ("/v1/admin/rebalance", post(shards::status::rebalance)),
-        ("/v1/admin/repair-keys", post(shards::repair::repair_keys)),
-        ("/v1/join", post(admin::join)),
-        ("/v1/admin/tickets", get(admin::list_tickets).post(admin::issue_ticket)),
-        ("/v1/admin/tickets/revoke", post(admin::revoke_ticket)),
-        ("/v1/admin/learners", post(admin::add_learner)),
-        ("/v1/admin/promote", post(admin::promote)),
-        ("/v1/admin/remove", post(admin::remove)),
-        ("/v1/admin/transfer", post(admin::transfer)),
-        ("/v1/admin/snapshot", get(export::export).post(admin::snapshot)),
-        ("/v1/admin/tokens", get(tokens::list).post(tokens::create)),
-        ("/v1/admin/tokens/revoke", post(tokens::revoke)),
+        Route::new("/livez", Node).get(Need::Probe, health::live),
+        Route::new("/readyz", Node).get(Need::Probe, health::ready),
+        Route::new("/health", Node).get(READ, health::health).unqueued(),
+        Route::new("/metrics", Node).get(READ, health::metrics).queued_in(Local),
+        Route::new("/status", Node).get(READ, parameters::status).unqueued(),
+        Route::new("/version", Node).get(READ, version::version).unqueued(),
+        Route::new("/leader", Node).get(READ, health::leader).unqueued(),
+        Route::new("/openapi.json", Node).get(READ, openapi::serve).queued_in(Local),
+        Route::new("/v1/cluster", Node).get(READ, cluster::view).queued_in(Surveys),
+        Route::new("/v1/parameters", Node).get(READ, parameters::parameters).unqueued(),
+        Route::new("/v1/conflict", OnShard).post(READ, conflict::explain).query(),
+        Route::new("/v1/kv", AnyShard).get(READ, kv::list),
+        Route::new("/v1/kv/{key}", Key)
+            .get(READ, kv::get)
+            .put(WRITE, kv::put)
+            .delete(WRITE, kv::delete)
+            .conditional()
+            .unqueued(),
+        Route::new("/v1/kv/{key}/cas", Key).post(WRITE, kv::cas),
+        Route::new("/v1/vectors/{key}", Key).get(READ, vectors::get).put(WRITE, vectors::put).conditional(),
+        Route::new("/v1/add/{key}", Key).post(WRITE, vectors::add),
+        Route::new("/v1/nearest", AnyShard).post(READ, vectors::nearest).query().queued_in(Searches),
+        Route::new("/v1/session", Node).post(WRITE, batch::session).needing_cluster(),
+        Route::new("/v1/begin", AnyShard).get(READ, batch::begin).unqueued(),
+        Route::new("/v1/batch", AnyShard).post(WRITE, batch::batch),
+        Route::new("/v1/batches", AnyShard).post(WRITE, batch::batches),
+        Route::new("/v1/tx", Ledger)
+            .get(READ, transactions::list)
+            .post(WRITE, transactions::commit)
+            .queued_in(Surveys),
+        // Each statement checks its own role, and names its shard.
+        Route::new("/v1/sql", Node).post(READ, sql::route::run).local().unqueued(),
+        Route::new("/v1/route", Ledger).post(READ, shards::status::route),
+        Route::new("/v1/shards", Node).get(READ, shards::status::list).needing_cluster().queued_in(Surveys),
+        Route::new("/v1/watch", NamedShard).get(READ, watch::watch).unqueued(),
+        Route::new("/v1/proof/{key}", OnKeyShard).get(READ, search::proof),
+        Route::new("/v1/history/{key}", OnKeyShard).get(READ, search::history),
+        Route::new("/v1/height", OnShard).get(READ, search::height_at_time),
+        Route::new("/v1/similar", AnyShard)
+            .get(READ, search::similar_to_block)
+            .post(READ, search::similar_to_vector)
+            .query()
+            .queued_in(Searches),
+        Route::new("/v1/drift", OnShard).get(READ, search::drift).queued_in(Scans),
+        Route::new("/v1/drift/series", OnShard).get(READ, codebook::drift_series).queued_in(Scans),
+        Route::new("/v1/codebook", OnShard)
+            .get(READ, codebook::show)
+            .put(ADMIN, codebook::install)
+            .without_session(NEXT_EPOCH)
+            .queued_in(Scans),
+        Route::new("/v1/codebook/train", NamedShard).post(ADMIN, codebook::train).without_session(NEXT_EPOCH),
+        Route::new("/v1/codebook/analysis", OnShard).get(READ, codebook::analysis).queued_in(Scans),
+        Route::new("/v1/contract", OnAnyShard).get(READ, contract::list),
+        Route::new("/v1/contract/{name}", Ledger)
+            .put(ADMIN, contract::put)
+            .delete(ADMIN, contract::delete)
+            .without_session(NEXT_EPOCH),
+        Route::new("/v1/contract-check", OnShard).post(READ, contract::check).query().queued_in(Scans),
+        Route::new("/v1/members", Node).get(READ, members::list).local().queued_in(Local),
+        store("/v1/crdt").get(READ, crdt::reads::list),
+        store("/v1/crdt/{key}")
+            .get(READ, crdt::reads::get)
+            .post(WRITE, crdt::writes::write)
+            .delete(WRITE, crdt::writes::delete)
+            .queued_in(Local),
+        store("/v1/crdt-search").post(READ, crdt::search::nearest).queued_in(Searches),
+        store("/v1/crdt-duplicates").get(READ, crdt::search::duplicates).queued_in(Scans),
+        store("/v1/crdt-conflicts").get(READ, crdt::reads::conflicts),
+        store("/v1/crdt-conflicts/{key}").post(WRITE, crdt::writes::resolve),
+        store("/v1/crdt-status").get(READ, crdt::status::status).queued_in(Local),
+        Route::new("/v1/crdt-checkpoint", Ledger)
+            .post(ADMIN, crdt::status::checkpoint)
+            .without_session(NOT_THE_LEDGER),
+        Route::new("/v1/blocks/{height}", OnShard).get(READ, search::block),
+        Route::new("/v1/audit/keys", OnShard).get(READ, audit::keys).queued_in(Surveys),
+        Route::new("/v1/audit/checkpoint", OnShard).get(READ, audit::checkpoint),
+        Route::new("/v1/audit/proof/{key}", OnKeyShard).get(READ, audit::proof),
+        Route::new("/v1/audit/consistency", OnShard).get(READ, audit::consistency),
+        Route::new("/v1/admin/initialize", Node).post(ADMIN, admin::initialize),
+        Route::new("/v1/admin/genesis", Node).post(ADMIN, parameters::genesis),
+        Route::new("/v1/admin/shards", Node).post(ADMIN, parameters::genesis_sharded),
+        Route::new("/v1/admin/rebalance", Node).post(ADMIN, shards::status::rebalance),
+        Route::new("/v1/admin/repair-keys", Node).post(ADMIN, shards::repair::repair_keys),
+        Route::new("/v1/join", Node).post(Need::Ticket, admin::join),
+        Route::new("/v1/admin/tickets", Node)
+            .get(ADMIN, admin::list_tickets)
+            .post(ADMIN, admin::issue_ticket),
+        Route::new("/v1/admin/tickets/revoke", Node).post(ADMIN, admin::revoke_ticket),
+        Route::new("/v1/admin/learners", Node).post(ADMIN, admin::add_learner),
+        Route::new("/v1/admin/promote", Node).post(ADMIN, admin::promote),
+        Route::new("/v1/admin/remove", Node).post(ADMIN, admin::remove),
+        Route::new("/v1/admin/transfer", Node).post(ADMIN, admin::transfer),
+        Route::new("/v1/admin/snapshot", Node).get(ADMIN, export::export).post(ADMIN, admin::snapshot),
+        Route::new("/v1/admin/tokens", Node).get(ADMIN, tokens::list).post(ADMIN, tokens::create),
+        Route::new("/v1/admin/tokens/revoke", Node).post(ADMIN, tokens::revoke),
     ]
-}
-
-/// Finds the handler of a request. Not axum's own: that says which route it was only to a layer around each handler, which
-/// is cloned and boxed several times for each request.
-#[derive(Debug)]
-pub(super) struct Router {
-    service: Arc<Service>,
-    routes: matchit::Router<(&'static str, MethodRouter)>,
-}
-
-impl Router {
-    pub(super) fn new(service: Arc<Service>) -> Self {
-        let mut routes = matchit::Router::new();
-        for (path, handler) in self::routes() {
-            let handler = handler.fallback(no_such_method).with_state(Arc::clone(&service));
-            let inserted = routes.insert(pattern(path), (path, handler));
-            debug_assert_eq!(inserted, Ok(()));
-        }
-        Self { service, routes }
-    }
-
-    pub(super) const fn service(&self) -> &Arc<Service> {
-        &self.service
-    }
-
-    pub(super) fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response> {
-        self.route(request.map(Body::new))
-    }
-
-    /// Serves a request of a client, or one that another node has forwarded.
-    pub(super) async fn route(&self, mut request: Request<Body>) -> Response {
-        let Self { service, routes } = self;
-        let (method, began) = (request.method().clone(), Instant::now());
-        // A copy: the address itself would keep the connection's buffer from being used again.
-        let asked = request.uri().path_and_query().map_or("/", |target| target.as_str()).to_owned();
-        let swap = swap_address(&method, request.uri().path());
-        let Ok(Match { value: (path, handler), params }) =
-            routes.at(swap.as_deref().unwrap_or(request.uri().path()))
-        else {
-            return guard(service, None, request, |_| async {
-                Refusal::from(Problem::NoSuchRoute).into_response()
-            })
-            .await;
-        };
-        let segment = params.iter().next().map(|(_, text)| Segment::decoded(text));
-        request.extensions_mut().insert(segment.unwrap_or_default());
-        let span = tracing::debug_span!("http", %method, path);
-        let scope = Scope::of(path, &method).unwrap_or(Scope::OnShard);
-        let checked = dispatch::take_shard(&mut request, scope)
-            .and_then(|shard| preconditions::refuse_ignored(&request, path).map(|()| shard));
-        let handle = |request| async move {
-            match checked {
-                Ok(shard) => {
-                    let call = |request| dispatch::call(service, (path, scope, shard), handler, request);
-                    admission::admit(service, path, request, call).instrument(span).await
-                }
-                Err(refusal) => refusal.into_response(),
-            }
-        };
-        let response = guard(service, Some(*path), request, handle).await;
-        let response = match method {
-            // What has been done is said in any case.
-            Method::GET => outgoing::hold(&service.outgoing_bytes, response),
-            _ => response,
-        };
-        let response = refusal::redirect(response, service.scheme, &asked);
-        service.metrics.answered(path, &method, response.status(), began.elapsed());
-        response
-    }
-}
-
-/// The pattern of a route. A key may contain slashes, which a pattern allows only at its end. So the route that
-/// continues after its key is stored under an address of its own, which no request can name: it has a space.
-fn pattern(route: &str) -> String {
-    route.replace("/v1/kv/{key}/cas", "/v1/ cas/{key}").replace("{key}", "{*key}")
-}
-
-/// The address under which a compare-and-swap is found. With any other method, `/cas` is part of the key.
-fn swap_address(method: &Method, path: &str) -> Option<String> {
-    let key = path.strip_prefix("/v1/kv/").filter(|_| method == Method::POST)?.strip_suffix("/cas")?;
-    Some(format!("/v1/ cas/{key}"))
-}
-
-pub(super) async fn no_such_method() -> Refusal {
-    Refusal::from(Problem::MethodNotAllowed)
 }

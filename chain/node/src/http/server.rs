@@ -23,13 +23,16 @@ use tokio::time::{interval, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use super::api::Api;
 use super::config::HttpConfig;
-use super::routes::Router;
+use super::router::Router;
 use super::security::Security;
-use super::service::Service;
+use super::service::{Listeners, Service, stopped};
+use super::shards::hosted;
 use super::sql::{SqlConfig, postgres};
 use super::tls::Tls;
 use super::write_timeout::WriteTimeout;
+use super::{indexing, local_codebooks, peer_service};
 use crate::upstream::Upstream;
 
 /// Most header fields of one request.
@@ -75,6 +78,16 @@ pub enum BindError {
         /// The operating system's error.
         error: io::Error,
     },
+}
+
+impl SqlConfig {
+    /// Refuses a listener that other machines could reach without TLS. A proxy for HTTP does not protect it.
+    pub(crate) fn check(&self, security: &Security) -> Result<(), BindError> {
+        let Some(address) = self.exposed_address().filter(|_| security.tls.is_none()) else { return Ok(()) };
+        let reason = "beyond loopback the Postgres protocol needs TLS: set --tls-cert and --tls-key \
+                      (`tensorchain cert` creates them)";
+        Err(BindError::Io { address, error: io::Error::new(io::ErrorKind::InvalidInput, reason) })
+    }
 }
 
 /// An HTTP server that is bound but not yet serving.
@@ -154,18 +167,31 @@ impl Server {
         let shutdown_deadline = config.shutdown_deadline;
         let slots = Arc::new(Semaphore::new(config.max_connections));
         let refusals = Arc::new(Semaphore::new(REFUSALS));
-        let service = Arc::new(Service::new(upstream, config, &security, &sql, stop.clone()));
-        let router = Arc::new(Router::new(Arc::clone(&service)));
+        let listeners = Listeners {
+            tls: security.tls.clone(),
+            is_exposed: security.is_exposed(config.listen) || sql.exposed_address().is_some(),
+            has_postgres: sql.listen.is_some(),
+        };
+        let service = Arc::new(Service::new(upstream, config, listeners, stop.clone()));
+        let api = Api::new(Arc::clone(&service), &sql);
+        let sessions = Arc::clone(&api.shared.sql);
+        let router = Arc::new(Router::new(api, security.scheme()));
         let mut connections = JoinSet::new();
         if let Some(listener) = postgres {
             // Among the connections, so that it drains with them.
-            connections.spawn(postgres::serve(Arc::clone(&service), listener, sql, security.tls.clone()));
+            connections.spawn(postgres::serve(
+                Arc::clone(&service),
+                Arc::clone(&sessions),
+                listener,
+                sql,
+                security.tls.clone(),
+            ));
         }
-        super::peers::serve(&router);
+        peer_service::serve(&router);
         let mut background = JoinSet::new();
-        background.spawn(super::indexing::keep_current(Arc::clone(&service)));
-        background.spawn(super::local_codebooks::keep_current(Arc::clone(&service.upstream)));
-        background.spawn(super::shards::hosted::serve(Arc::clone(&service)));
+        background.spawn(indexing::keep_current(Arc::clone(&service)));
+        background.spawn(local_codebooks::keep_current(Arc::clone(&service.upstream)));
+        background.spawn(hosted::serve(Arc::clone(&service), router.serve_relayed()));
         let mut samples = interval(SAMPLE_INTERVAL);
         for turn in (0..ACCEPTS_AT_ONCE).cycle() {
             if turn == 0 {
@@ -198,7 +224,7 @@ impl Server {
             }
         }
         drop((listener, background));
-        service.sql.close();
+        sessions.close();
         let drained = async { while connections.join_next().await.is_some() {} };
         if timeout(shutdown_deadline, drained).await.is_err() {
             tracing::warn!(
@@ -215,12 +241,6 @@ async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), BindEr
     let listener = TcpListener::bind(address).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
     Ok((listener, address))
-}
-
-/// Waits until the server is to stop.
-pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that the sender is gone, and with it whoever could say so.
-    let _ = stop.wait_for(|stop| *stop).await;
 }
 
 /// A slot under the connection limit. Dropping it frees the slot, however the connection ends.

@@ -1,8 +1,9 @@
-//! State shared by all handlers: the upstream, and concurrency limits for blocking work.
+//! What the front ends share: the upstream, and concurrency limits for blocking work.
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -13,40 +14,27 @@ use tensor_gossip::service::Gossip;
 use tensor_kernels::Kernels;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, watch};
 
-use super::admission::Lanes;
-use super::auth::is_writer;
+use super::access::is_writer;
 use super::config::HttpConfig;
 use super::evaluator::{Seen, SlidingWindow};
+use super::lanes::Lanes;
 use super::metrics::{Fallbacks, Metrics};
-use super::refusal::Refusal;
-use super::request::{Consistency, invalid};
-use super::security::Security;
-use super::sql::{Sessions, SqlConfig};
+use super::refusal::{Refusal, invalid};
+use super::sql::threads;
 use super::tls::Tls;
-use super::watch::SharedBlocks;
 use crate::upstream::Upstream;
 
-/// The state of the router.
+/// The ledger as HTTP and SQL see it.
 pub(super) struct Service {
     pub(super) upstream: Arc<dyn Upstream>,
     pub(super) config: HttpConfig,
     /// Whether other machines can reach the API, so that every request needs a token.
     pub(super) is_exposed: bool,
-    /// The scheme of the URLs that clients use.
-    pub(super) scheme: &'static str,
     pub(super) metrics: Metrics,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) started: Instant,
     tls: Option<Tls>,
     pub(super) lanes: Lanes,
-    pub(super) shared_blocks: SharedBlocks,
-    /// One permit a byte of a write's body that is on its way in.
-    pub(super) incoming_bytes: Semaphore,
-    /// The same for other requests, so that readers cannot keep writes out.
-    pub(super) incoming_query_bytes: Semaphore,
-    /// One permit a byte of an answer that is on its way out.
-    pub(super) outgoing_bytes: Arc<Semaphore>,
-    pub(super) sql: Sessions,
     recent_commits: SlidingWindow,
     recent_syncs: SlidingWindow,
     lookups: Arc<Semaphore>,
@@ -65,6 +53,15 @@ pub(super) struct Service {
     detours: AtomicU32,
 }
 
+/// How clients reach a service.
+#[derive(Default)]
+pub(super) struct Listeners {
+    pub(super) tls: Option<Tls>,
+    /// Whether other machines can reach any of them.
+    pub(super) is_exposed: bool,
+    pub(super) has_postgres: bool,
+}
+
 /// No value that is in memory takes so long, but for a thread that has to wait for a processor.
 const SLOW: Duration = Duration::from_millis(1);
 /// Questions after a slow one that are asked on another thread.
@@ -79,6 +76,17 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 const SEARCH_BYTES: usize = 8 << 20;
 /// Most bytes that a scan keeps of its blocks.
 const SCAN_BYTES: usize = 128 << 20;
+
+/// The consistency level of a read.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Consistency {
+    /// Sees every write acknowledged before the read was sent.
+    #[default]
+    Linearizable,
+    /// Sees whatever the responding node has applied, which may be out of date.
+    Stale,
+}
 
 /// Which applied state a read saw.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -96,29 +104,22 @@ impl Service {
     pub(super) fn new(
         upstream: Arc<dyn Upstream>,
         config: HttpConfig,
-        security: &Security,
-        sql: &SqlConfig,
+        listeners: Listeners,
         stop: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            metrics: Metrics::new(&config, sql.listen.is_some())
+            metrics: Metrics::new(config.isa(), config.device(), listeners.has_postgres)
                 .with_forwarder(upstream.forwarder())
-                .with_certificate(security.tls.as_ref())
+                .with_certificate(listeners.tls.as_ref())
                 .with_shards(upstream.sharding()),
             upstream,
-            is_exposed: security.is_exposed(config.listen) || sql.exposed_address().is_some(),
-            sql: Sessions::new(sql),
-            scheme: security.scheme(),
+            is_exposed: listeners.is_exposed,
             stop,
             started: Instant::now(),
             recent_commits: SlidingWindow::new(),
             recent_syncs: SlidingWindow::new(),
-            tls: security.tls.clone(),
+            tls: listeners.tls,
             lanes: Lanes::new(),
-            shared_blocks: SharedBlocks::default(),
-            incoming_bytes: Semaphore::new(config.max_incoming_bytes),
-            incoming_query_bytes: Semaphore::new(config.max_incoming_bytes / 2),
-            outgoing_bytes: Arc::new(Semaphore::new(config.max_outgoing_bytes)),
             lookups: Arc::new(Semaphore::new(config.max_lookups)),
             write_lookups: Arc::new(Semaphore::new(config.max_lookups)),
             searches: Arc::new(Semaphore::new(config.max_searches)),
@@ -138,13 +139,7 @@ impl Service {
             lookups: Arc::clone(&self.lookups),
             searches: Arc::clone(&self.searches),
             index_searches: Arc::clone(&self.index_searches),
-            ..Self::new(
-                upstream,
-                self.config.clone(),
-                &Security::default(),
-                &SqlConfig::default(),
-                self.stop.clone(),
-            )
+            ..Self::new(upstream, self.config.clone(), Listeners::default(), self.stop.clone())
         }
     }
 
@@ -261,7 +256,7 @@ impl Service {
         let span = tracing::Span::current();
         let limits = ReadLimits::new(max_bytes);
         let waiting = CancelOnDrop(limits.clone());
-        let work = super::sql::threads::spawn_blocking(move || {
+        let work = threads::spawn_blocking(move || {
             let answer = span.in_scope(|| limits.run(|| question(&chain)));
             drop(turn);
             answer
@@ -288,4 +283,10 @@ impl fmt::Debug for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Service").field("config", &self.config).finish_non_exhaustive()
     }
+}
+
+/// Waits until the server is to stop.
+pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
+    // An error means that the sender is gone, and with it whoever could say so.
+    let _ = stop.wait_for(|stop| *stop).await;
 }

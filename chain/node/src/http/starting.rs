@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::health;
+use super::responses::cannot_follow;
 use super::server::{ACCEPT_PAUSE, handshake, linger};
 
 /// Connections that are served at once. Others wait in the system's queue.
@@ -56,6 +57,6 @@ async fn answer_once(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
 async fn answer(request: Request<Incoming>) -> Result<Response, Infallible> {
     Ok(match request.uri().path() {
         "/livez" if request.method().is_safe() => health::live().await.into_response(),
-        _ => health::cannot_follow("this node is starting: it is still opening its data"),
+        _ => cannot_follow("this node is starting: it is still opening its data"),
     })
 }

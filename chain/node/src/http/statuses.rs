@@ -1,7 +1,10 @@
 //! Adds the error responses that many routes share to the OpenAPI document, by what each operation takes.
 
+use axum::http::Method;
 use serde_json::{Value, json};
 use tensor_client::wire::{IDEMPOTENCY_KEY_HEADER, SEQUENCE_HEADER};
+
+use super::route::Route;
 
 /// What an operation takes or does.
 #[derive(Debug, Clone, Copy)]
@@ -22,18 +25,15 @@ struct Traits {
 }
 
 impl Traits {
-    fn of(path: &str, method: &str, operation: &Value) -> Self {
+    fn of(route: &Route, method: &Method, operation: &Value) -> Self {
         let parameters = || operation["parameters"].as_array().into_iter().flatten();
         let takes = |name: &str| parameters().any(|parameter| parameter["name"] == name);
-        let (is_get, commits) = (method == "get", takes(SEQUENCE_HEADER));
-        // The node serves these alone, or reports the cluster's errors in their own way.
-        let is_local = path == "/v1/members"
-            || path == "/v1/sql"
-            || path.starts_with("/v1/crdt") && path != "/v1/crdt-checkpoint";
+        let (is_get, commits) = (method == Method::GET, takes(SEQUENCE_HEADER));
+        let Route { path, is_local, .. } = *route;
         let reads = takes("consistency")
             || takes("last-event-id")
-            || path == "/v1/route"
-            || is_get && !is_local && path.starts_with("/v1/");
+            || route.only_reads(method) && !is_local && path.starts_with("/v1/")
+            || is_get && path.starts_with("/v1/admin/");
         Self {
             is_get,
             has_body: operation.get("requestBody").is_some(),
@@ -91,23 +91,16 @@ impl Traits {
     }
 }
 
-/// Completes every operation of a document. A response that the handler describes itself is kept.
-pub(super) fn add_to(document: &mut Value) {
-    for (path, item) in document["paths"].as_object_mut().into_iter().flatten() {
-        for (method, operation) in item.as_object_mut().into_iter().flatten() {
-            let statuses = Traits::of(path, method, operation).statuses();
-            let Some(responses) = operation["responses"].as_object_mut() else { continue };
-            for (status, _, description) in statuses.into_iter().filter(|(_, applies, _)| *applies) {
-                let response =
-                    responses.entry(status.to_string()).or_insert_with(|| response(status, description));
-                // A request that is refused before any statement runs has no results.
-                let schema = response.pointer_mut("/content/application~1json/schema");
-                if let Some(schema) =
-                    schema.filter(|schema| schema["$ref"] == "#/components/schemas/SqlResponse")
-                {
-                    *schema = json!({ "anyOf": [schema, { "$ref": "#/components/schemas/ProblemBody" }] });
-                }
-            }
+/// Completes an operation. A response that the handler describes itself is kept.
+pub(super) fn add_to(operation: &mut Value, route: &Route, method: &Method) {
+    let statuses = Traits::of(route, method, operation).statuses();
+    let Some(responses) = operation["responses"].as_object_mut() else { return };
+    for (status, _, description) in statuses.into_iter().filter(|(_, applies, _)| *applies) {
+        let response = responses.entry(status.to_string()).or_insert_with(|| response(status, description));
+        // A request that is refused before any statement runs has no results.
+        let schema = response.pointer_mut("/content/application~1json/schema");
+        if let Some(schema) = schema.filter(|schema| schema["$ref"] == "#/components/schemas/SqlResponse") {
+            *schema = json!({ "anyOf": [schema, { "$ref": "#/components/schemas/ProblemBody" }] });
         }
     }
 }

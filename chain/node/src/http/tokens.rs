@@ -11,29 +11,12 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
 use tensor_client::wire::{self, Problem};
-use tensor_cluster::TokenError;
 
+use super::access::new_secret;
 use super::body::Json;
 use super::refusal::Refusal;
-use super::request::Consistency;
-use super::service::Service;
+use super::service::{Consistency, Service};
 use crate::upstream::TokenStore;
-
-/// Starts every secret, so that people and secret scanners can recognise one.
-const PREFIX: &str = "tct_";
-/// Random bytes of a secret. With that many, a fast hash is enough to store it.
-const SECRET_BYTES: usize = 32;
-
-/// Whether a node could have issued this secret.
-pub(super) fn is_issued_form(secret: &str) -> bool {
-    secret.strip_prefix(PREFIX).is_some_and(|digits| digits.len() == 2 * SECRET_BYTES)
-}
-
-fn new_secret() -> Result<String, Refusal> {
-    let mut bytes = [0; SECRET_BYTES];
-    getrandom::fill(&mut bytes).map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
-    Ok(PREFIX.to_owned() + &bytes.map(|byte| format!("{byte:02x}")).concat())
-}
 
 /// A request for a token.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
@@ -103,16 +86,4 @@ fn store(service: &Service) -> Result<&dyn TokenStore, Refusal> {
 
 fn described(record: &TokenRecord) -> wire::TokenInfo {
     wire::TokenInfo::new(record.name.clone(), record.role.to_string(), record.created_ms)
-}
-
-impl From<TokenError> for Refusal {
-    fn from(error: TokenError) -> Self {
-        Self::from(match error {
-            TokenError::Submit(error) => return error.into(),
-            TokenError::InvalidName => {
-                Problem::InvalidRequest { what: "name".to_owned(), reason: error.to_string() }
-            }
-            refused => Problem::AdminRefused { reason: refused.to_string() },
-        })
-    }
 }

@@ -13,8 +13,8 @@ use tensor_shards::map::ROOT;
 
 use super::audit::NoParams;
 use super::body::Json;
-use super::refusal::Refusal;
-use super::request::{Params, Session, invalid};
+use super::refusal::{Refusal, invalid};
+use super::request::{Params, Session};
 use super::service::Service;
 use super::{batch, conflict, ledger};
 

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use axum::Json as Answer;
 use axum::extract::State;
 use axum::response::Response;
-use tensor_chain::{Transaction, VectorError};
+use tensor_chain::Transaction;
 use tensor_client::wire::{self, InvalidVector, Problem, Refused, When};
 use tensor_kernels::{DeltaVector, SparseVec};
 
+use super::batch;
 use super::body::Json;
+use super::conditional::{self, Fingerprint, Preconditions};
 use super::kv::{self, GetParams};
 use super::ledger::{Past, View, keys, search};
-use super::preconditions::{Fingerprint, Preconditions};
-use super::refusal::Refusal;
-use super::request::{Key, Params, Session, invalid};
+use super::refusal::{Refusal, invalid};
+use super::request::{Key, Params, Session};
 use super::search::{ReadParams, as_of};
 use super::service::Service;
 use super::shards::dispatch::Named;
-use super::{batch, conditional};
 use crate::answers;
 use crate::at::At;
 
@@ -68,7 +68,7 @@ pub(super) async fn put(
     let vector = DeltaVector::from_sparse(&validated(&service, vector)?).map_err(InvalidVector::from)?;
     let embed = Transaction::Embed { key, vector };
     let fingerprint = Fingerprint::of(&embed.written().unwrap_or_default());
-    let written = conditional::write(&service, session, preconditions, embed).await?;
+    let written = conditional::write(&service, session.0, preconditions, embed).await?;
     Ok(kv::tagged_receipt(&fingerprint, written))
 }
 
@@ -128,22 +128,5 @@ fn point_in_past(when: When) -> Result<Past, Refusal> {
         When::Height(height) => Ok(Past::At(At::Height(height))),
         When::Time(text) => Past::try_from(text).map_err(|reason| invalid("at", reason)),
         _ => Err(invalid("at", "expected a height, a date or a time")),
-    }
-}
-
-impl From<InvalidVector> for Refusal {
-    fn from(error: InvalidVector) -> Self {
-        invalid("vector", error)
-    }
-}
-
-impl From<VectorError> for Refusal {
-    fn from(error: VectorError) -> Self {
-        Self::from(match error {
-            VectorError::Chain(error) => return error.into(),
-            VectorError::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
-            VectorError::TooMany { .. } => return invalid("k", error),
-            _ => return invalid("vector", error),
-        })
     }
 }

@@ -1,39 +1,32 @@
 //! `/v1/watch`: streams applied blocks as server-sent events. An event's id is its block height, so a
 //! disconnected client resumes by sending the last id it saw, as browsers do automatically.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
-use futures_util::future::{BoxFuture, Shared, WeakShared};
+use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
-use futures_util::{FutureExt, StreamExt};
 use serde::Deserialize;
-use tensor_chain::{ChainError, Height, TensorChain};
+use tensor_chain::Height;
 use tensor_client::wire::{self, Problem, ProblemBody};
 use tensor_shards::map::ShardId;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
 
-use super::admission::Lane;
-use super::health::{ALONE, is_led};
+use super::api::Api;
+use super::leader::{ALONE, is_led};
+use super::ledger::blocks::{latest, reached, read_block, shard_block};
 use super::outgoing;
-use super::refusal::Refusal;
-use super::request::{Consistency, Params, invalid};
-use super::server::stopped;
-use super::service::{ReadPoint, Service};
-use super::shards::calls::{self, Question};
+use super::refusal::{Refusal, invalid};
+use super::request::Params;
+use super::service::{Service, stopped};
 use super::shards::dispatch::Named;
-use crate::answers;
 
-/// How long a shard's replica holds a request for a block that it does not have yet.
-const POLL: Duration = Duration::from_secs(2);
 /// How often a silent stream sends a comment, so that both sides notice a broken connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
@@ -56,14 +49,15 @@ pub(super) struct WatchParams {
     (status = 404, description = "The block before the first is above the tip, for example after a restore", body = ProblemBody),
 ))]
 pub(super) async fn watch(
-    State(service): State<Arc<Service>>,
+    State(api): State<Api>,
     Named(shard): Named,
     Params(WatchParams { from, prefix }): Params<WatchParams>,
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
+    let service = &api.service;
     let tip = match shard {
         // Successive calls may reach different replicas.
-        Some(_) => latest(&service, shard).await?,
+        Some(_) => latest(service, shard).await?,
         None => service.upstream.chain().height(),
     };
     let resumed = headers.get("last-event-id");
@@ -79,7 +73,7 @@ pub(super) async fn watch(
     // Either this node lags, or the client has seen blocks that the cluster no longer has. Waiting for that height
     // would then skip the blocks that replace them.
     if let Some(last) = next.previous().filter(|last| *last > tip)
-        && last > latest(&service, shard).await?
+        && last > latest(service, shard).await?
     {
         return Err(Problem::NoBlock { height: last.0 }.into());
     }
@@ -88,8 +82,7 @@ pub(super) async fn watch(
         Some(last) => format!("id: {last}\n\n"),
         None => ": \n\n".to_owned(),
     };
-    let watcher =
-        Watcher { stop: service.stop.clone(), service, shard, prefix: prefix.into(), next: Some(next) };
+    let watcher = Watcher { stop: service.stop.clone(), api, shard, prefix: prefix.into(), next: Some(next) };
     let events = iter([Bytes::from(first)]).chain(unfold(watcher, Watcher::step)).boxed();
     let kept_alive = unfold(events, async |mut events| {
         let event = timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(Bytes::from_static(b":\n\n")))?;
@@ -98,67 +91,6 @@ pub(super) async fn watch(
     // A proxy that buffers or compresses would hold events back.
     let unbuffered = [("cache-control", "no-cache, no-transform"), ("x-accel-buffering", "no")];
     Ok(([("content-type", "text/event-stream")], unbuffered, Body::from_stream(kept_alive)).into_response())
-}
-
-/// The height that covers every acknowledged write.
-async fn latest(service: &Service, shard: Option<ShardId>) -> Result<Height, Refusal> {
-    let point: ReadPoint = match service.sharded().zip(shard) {
-        Some((sharding, shard)) => calls::ask(sharding, shard, &Question::Tip).await?,
-        None => service.read_point(Consistency::Linearizable).await?,
-    };
-    Ok(point.height)
-}
-
-/// A block from a shard's replica, with the place that it takes while anyone has it.
-type Fetch = BoxFuture<'static, Result<Arc<(wire::BlockSeen, OwnedSemaphorePermit)>, Refusal>>;
-
-/// The blocks that watchers are waiting for. Each is fetched once, however many they are.
-#[derive(Default)]
-pub(super) struct SharedBlocks(Mutex<BTreeMap<(ShardId, Height), WeakShared<Fetch>>>);
-
-/// Waits for a block of a shard.
-fn shard_block(service: &Arc<Service>, shard: ShardId, height: Height) -> Shared<Fetch> {
-    let mut fetches = service.shared_blocks.0.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(fetch) = fetches.get(&(shard, height)).and_then(WeakShared::upgrade) {
-        return fetch;
-    }
-    let service = Arc::clone(service);
-    let fetch = async move {
-        let sharding = service.sharded().ok_or(Problem::NoSuchRoute)?;
-        // Asking anew each time follows the shard when it moves to other nodes.
-        loop {
-            let Ok(place) = service.lanes.enter(Lane::ShardBlocks, 1).await else { continue };
-            let seen = calls::ask(sharding, shard, &Question::NextBlock(height.0)).await;
-            if let Some(seen) = seen? {
-                return Ok(Arc::new((seen, place)));
-            }
-        }
-    };
-    let fetch = fetch.boxed().shared();
-    fetches.retain(|_, fetch| fetch.upgrade().is_some());
-    fetches.extend(fetch.downgrade().map(|weak| ((shard, height), weak)));
-    fetch
-}
-
-/// Waits briefly for a block of the service's own chain. `None` if it has not come yet.
-pub(super) async fn next_block_here(
-    service: &Service,
-    height: Height,
-) -> Result<Option<wire::BlockSeen>, Refusal> {
-    match timeout(POLL, reached(service, height)).await {
-        Ok(true) => service.look_up(move |chain| read_block(chain, height)).await.map(Some),
-        Ok(false) => Err(Problem::Stopping.into()),
-        Err(_) if is_led(&service.upstream.status(), &service.upstream.statistics()) => Ok(None),
-        Err(_) => Err(Problem::NoLeader.into()),
-    }
-}
-
-async fn reached(service: &Service, height: Height) -> bool {
-    service.upstream.heights().wait_for(|tip| *tip >= height).await.is_ok()
-}
-
-fn read_block(chain: &TensorChain, height: Height) -> Result<wire::BlockSeen, ChainError> {
-    Ok(answers::block_seen(&chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?))
 }
 
 /// The event for a block. It has only an id if the prefix leaves no operation.
@@ -184,7 +116,7 @@ async fn cut_off(service: &Service) {
 
 /// Where a watcher stands; nothing is read ahead of what its client takes.
 struct Watcher {
-    service: Arc<Service>,
+    api: Api,
     shard: Option<ShardId>,
     stop: Receiver<bool>,
     prefix: Arc<str>,
@@ -215,8 +147,8 @@ impl Watcher {
         if event.len() as u64 <= outgoing::SMALL_BYTES {
             return Ok(Some(event));
         }
-        let budget = &self.service.outgoing_bytes;
-        let len = event.len().min(self.service.config.max_outgoing_bytes) as u32;
+        let budget = &self.api.shared.outgoing_bytes;
+        let len = event.len().min(self.api.service.config.max_outgoing_bytes) as u32;
         if let Ok(room) = Arc::clone(budget).try_acquire_many_owned(len) {
             return Ok(Some(outgoing::in_room(event, room)));
         }
@@ -228,10 +160,10 @@ impl Watcher {
 
     /// Waits for a block. `None` if the chain has stopped.
     async fn event(&self, height: Height) -> Result<Option<Bytes>, Refusal> {
-        let (service, prefix) = (&self.service, Arc::clone(&self.prefix));
+        let (service, prefix) = (&self.api.service, Arc::clone(&self.prefix));
         let event = match service.sharded().and(self.shard) {
             Some(shard) => {
-                let fetched = shard_block(service, shard, height).await?;
+                let fetched = shard_block(&self.api.shared.blocks, service, shard, height).await?;
                 service.look_up(move |_| Ok(block_event(fetched.0.clone(), &prefix))).await?
             }
             None => {

@@ -1,7 +1,6 @@
-//! Authentication and authorisation. Every request passes [`guard`], and every write passes `writes`.
+//! Authentication and authorisation. Every request passes [`guard`].
 
 mod openapi;
-mod roles;
 mod streams;
 mod user;
 mod writes;
@@ -16,17 +15,16 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use tensor_chain::replicated::AccessRole;
 use tensor_client::wire::{Problem, Refused};
-use tensor_cluster::forward::Caller;
 use tokio::time::timeout;
 
 pub(super) use self::openapi::Roles;
-use self::roles::Need;
 pub(super) use self::user::User;
 pub(super) use self::writes::{Verdict, Written};
+use super::access::{as_writer, forbidden};
 use super::refusal::Refusal;
 use super::request::check_host;
+use super::route::{Need, Route};
 use super::service::Service;
-use super::tokens::is_issued_form;
 
 /// How long the body of a refused request is read and discarded.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,35 +33,10 @@ const DISCARD_BYTES: usize = 4 << 20;
 /// The largest join request of a caller without a token, who must not use up the budget for request bodies.
 const JOIN_BYTES: u64 = 16 << 10;
 
-tokio::task_local! {
-    /// The role and the credential of the request that the current handler serves, unless it only reads.
-    static WRITER: (AccessRole, Caller);
-}
-
-/// Whether the current request has the admin role. False outside [`guard`].
-fn is_admin() -> bool {
-    WRITER.try_with(|(role, _)| *role == AccessRole::Admin).unwrap_or(false)
-}
-
-/// Whether the current request is a write or an admin's change. Those have resources that readers cannot use up.
-pub(super) fn is_writer() -> bool {
-    WRITER.try_with(|_| ()).is_ok()
-}
-
-/// Whether the read role is what a route needs.
-pub(super) fn only_reads(route: &str, method: &Method) -> bool {
-    roles::need(route, method) == Need::Role(AccessRole::Read)
-}
-
-/// The credential of the current request. None outside [`guard`].
-pub(super) fn caller() -> Caller {
-    WRITER.try_with(|(_, caller)| *caller).unwrap_or(Caller::Anonymous)
-}
-
-/// Calls `handle` if the request may use `route`, which is a path of the route table or `None` for an unknown one.
+/// Calls `handle` if the request may use `route`, which is `None` for an unknown path.
 pub(super) async fn guard<F: Future<Output = Response>>(
     service: &Arc<Service>,
-    route: Option<&str>,
+    route: Option<&Route>,
     request: Request<Body>,
     handle: impl FnOnce(Request<Body>) -> F,
 ) -> Response {
@@ -73,7 +46,7 @@ pub(super) async fn guard<F: Future<Output = Response>>(
     {
         return refusal.into_response();
     }
-    let need = route.map_or(Need::Role(AccessRole::Read), |route| roles::need(route, request.method()));
+    let need = route.map_or(Need::Role(AccessRole::Read), |route| route.need(request.method()));
     let secret = bearer(request.headers());
     let role = service.role(secret);
     let (role, needed) = match need {
@@ -98,8 +71,8 @@ pub(super) async fn guard<F: Future<Output = Response>>(
     };
     // A search is posted, but only reads.
     if needed > AccessRole::Read && !request.method().is_safe() {
-        let writer = (role.unwrap_or(needed), service.caller(secret));
-        return WRITER.scope(writer, handle(request)).await;
+        let caller = service.caller(secret);
+        return as_writer(role.unwrap_or(needed), caller, handle(request)).await;
     }
     let grant = Grant { service: Arc::clone(service), secret: secret.map(str::to_owned), needed };
     let response = handle(request).await;
@@ -120,43 +93,7 @@ impl Grant {
     }
 }
 
-impl Service {
-    pub(in crate::http) fn requires_token(&self) -> bool {
-        self.is_exposed || self.upstream.token_store().is_some_and(|tokens| tokens.required())
-    }
-
-    /// The role of a request with this secret. Where no token is required, anybody may read and write.
-    fn role(&self, secret: Option<&str>) -> Option<AccessRole> {
-        let of_token = secret.and_then(|secret| match &self.config.admin_token {
-            Some(admin) if admin.is(secret) => Some(AccessRole::Admin),
-            _ => self.upstream.token_store()?.role(secret),
-        });
-        of_token.or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
-    }
-
-    /// What the leader checks again before a write. It cannot check this node's configured admin token.
-    fn caller(&self, secret: Option<&str>) -> Caller {
-        match (secret, &self.config.admin_token) {
-            (Some(secret), Some(admin)) if admin.is(secret) => Caller::Trusted,
-            (Some(secret), _) => Caller::with_secret(secret),
-            (None, _) => Caller::Anonymous,
-        }
-    }
-
-    /// As [`role`](Self::role), but first catches up with the leader if the token may be too new for this node.
-    async fn current_role(&self, secret: Option<&str>) -> Result<Option<AccessRole>, Refusal> {
-        if let (Some(secret), Some(tokens)) = (secret, self.upstream.token_store())
-            && is_issued_form(secret)
-            && tokens.role(secret).is_none()
-        {
-            // Not the barrier's own error, which may name the leader to a stranger.
-            self.upstream.read_barrier().await.map_err(|_| Problem::NoQuorum)?;
-        }
-        Ok(self.role(secret))
-    }
-}
-
-fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let (scheme, secret) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then_some(secret)
 }
@@ -166,13 +103,13 @@ fn denial(
     service: &Service,
     role: Option<AccessRole>,
     needed: AccessRole,
-    route: Option<&str>,
+    route: Option<&Route>,
     method: &Method,
 ) -> Response {
     if role.is_none() {
         return unauthenticated();
     }
-    let allowed = route.and_then(|route| roles::other_methods(route, method));
+    let allowed = route.and_then(|route| route.other_methods(method));
     if let Some(allowed) = allowed {
         return ([(ALLOW, allowed)], Refusal::from(Problem::MethodNotAllowed)).into_response();
     }
@@ -185,10 +122,6 @@ fn denial(
 
 fn unauthenticated() -> Response {
     Refusal::from(Refused::Unauthenticated).into_response()
-}
-
-fn forbidden(needed: AccessRole) -> Refusal {
-    Refused::Forbidden { needs: needed.to_string() }.into()
 }
 
 /// A probe's response for a caller without a token.

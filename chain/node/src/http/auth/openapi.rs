@@ -7,7 +7,8 @@ use utoipa::openapi::OpenApi;
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
 
-use super::roles::{Need, need};
+use crate::http::route::Need;
+use crate::http::routes;
 
 /// One bearer scheme per role; an operation names the lowest that it accepts.
 pub(in crate::http) struct Roles;
@@ -21,14 +22,15 @@ impl Modify for Roles {
             let components = api.components.get_or_insert_default();
             components.add_security_scheme(role.to_string(), SecurityScheme::Http(bearer.build()));
         }
-        for (path, item) in &mut api.paths.paths {
+        for route in routes::all() {
+            let Some(item) = api.paths.paths.get_mut(route.path) else { continue };
             for (method, operation) in [
                 (Method::GET, &mut item.get),
                 (Method::PUT, &mut item.put),
                 (Method::POST, &mut item.post),
                 (Method::DELETE, &mut item.delete),
             ] {
-                if let (Some(operation), Need::Role(role)) = (operation, need(path, &method)) {
+                if let (Some(operation), Need::Role(role)) = (operation, route.need(&method)) {
                     require(operation, role);
                 }
             }

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use axum::http::HeaderMap;
 use tensor_chain::replicated::AccessRole;
 use tensor_client::wire::{Problem, Refused};
 
-use super::{WRITER, bearer, forbidden};
+use crate::http::access::{as_writer, forbidden};
 use crate::http::refusal::Refusal;
 use crate::http::service::Service;
 
@@ -17,10 +16,6 @@ pub(in crate::http) struct User {
 }
 
 impl User {
-    pub(in crate::http) fn of_request(service: Arc<Service>, headers: &HeaderMap) -> Self {
-        Self { service, secret: bearer(headers).map(str::to_owned) }
-    }
-
     /// Returns the user's role if it is at least `needed`.
     pub(in crate::http) async fn require(&self, needed: AccessRole) -> Result<AccessRole, Refusal> {
         let (service, secret) = (&self.service, self.secret.as_deref());
@@ -54,7 +49,7 @@ impl User {
         &self,
         write: impl Future<Output = Result<T, Refusal>>,
     ) -> Result<T, Refusal> {
-        let writer = (self.require(AccessRole::Write).await?, self.service.caller(self.secret.as_deref()));
-        WRITER.scope(writer, write).await
+        let role = self.require(AccessRole::Write).await?;
+        as_writer(role, self.service.caller(self.secret.as_deref()), write).await
     }
 }

@@ -1,4 +1,4 @@
-//! The only way from a handler to a commit. It reserves the chain's own keys for the admin role, and has the leader
+//! The only way from a request to a commit. It reserves the chain's own keys for the admin role, and has the leader
 //! check the token again.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,15 +8,14 @@ use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
 use tensor_chain::{CODEBOOK_KEY, Changeset};
 use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Kind, Problem};
-use tensor_cluster::api::{Applied, SubmitError, Write, WriteError, WriteResult};
+use tensor_cluster::api::{Applied, SessionRequest, SubmitError, Write, WriteError, WriteResult};
 use tensor_shards::cut::Cut;
 use tensor_shards::driver::{CommitError, Transaction};
 use tensor_shards::map::{ROOT, ShardId};
 use tokio::time::Instant;
 
-use super::{caller, forbidden, is_admin};
-use crate::http::refusal::{Refusal, of_write};
-use crate::http::request::invalid;
+use crate::http::access::{caller, forbidden, is_admin};
+use crate::http::refusal::{Refusal, invalid, of_write};
 use crate::http::service::Service;
 use crate::upstream::Sharding;
 
@@ -48,6 +47,15 @@ impl Service {
     /// in the shard whose height that is.
     pub(in crate::http) async fn commit(&self, write: Write) -> Result<Verdict, Refusal> {
         self.commit_transaction(write, None, 0).await
+    }
+
+    /// The same for a caller that makes no difference between a verdict and any other refusal.
+    pub(in crate::http) async fn commit_changeset(
+        &self,
+        changeset: Changeset,
+        session: Option<SessionRequest>,
+    ) -> Result<Written, Refusal> {
+        self.commit(Write { changeset, session }).await?.map_err(|error| of_write(error, session))
     }
 
     /// Commits a write to any keys atomically. With shards, `begin` takes the place of the changeset's begin height,

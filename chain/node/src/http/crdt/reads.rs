@@ -9,8 +9,8 @@ use tensor_gossip::crdt::{Entry, Kind};
 
 use super::Local;
 use super::values::shown;
-use crate::http::refusal::Refusal;
-use crate::http::request::{Key, Params, invalid};
+use crate::http::refusal::{Refusal, invalid};
+use crate::http::request::{Key, Params};
 use crate::http::service::Service;
 
 /// The most keys on a page.

@@ -5,8 +5,7 @@ use tensor_gossip::crdt::CrdtError;
 use tensor_gossip::service::GossipError;
 use tensor_gossip::store::{SearchError, StoreError};
 
-use crate::http::refusal::Refusal;
-use crate::http::request::invalid;
+use crate::http::refusal::{Refusal, invalid};
 
 impl From<GossipError> for Refusal {
     fn from(error: GossipError) -> Self {

@@ -9,8 +9,8 @@ use tensor_kernels::Decimal;
 
 use super::{Local, components};
 use crate::http::body::Json;
-use crate::http::refusal::Refusal;
-use crate::http::request::{Params, invalid};
+use crate::http::refusal::{Refusal, invalid};
+use crate::http::request::Params;
 use crate::http::service::Service;
 
 const DEFAULT_THRESHOLD: Decimal = Decimal::from_ten_thousandths(9_900);

@@ -15,8 +15,7 @@ use super::Local;
 use crate::http::kv::receipt_body;
 use crate::http::metrics::gossip_counters;
 use crate::http::refusal::{Refusal, of_write};
-use crate::http::request::Consistency;
-use crate::http::service::Service;
+use crate::http::service::{Consistency, Service};
 
 /// Returns the root of this node's CRDT store, the bytes that replication has moved, and the phase of a healing.
 #[utoipa::path(get, path = "/v1/crdt-status", operation_id = "crdt_status",

@@ -5,8 +5,7 @@ use tensor_client::text::Data;
 use tensor_client::wire::{self, CrdtValue};
 use tensor_gossip::crdt::{Value, Version};
 
-use crate::http::refusal::Refusal;
-use crate::http::request::invalid;
+use crate::http::refusal::{Refusal, invalid};
 
 /// The deepest nesting of a stored value. A response nests it further, and parsers commonly stop at 128.
 const MAX_DEPTH: usize = 64;

@@ -9,9 +9,10 @@ use tensor_gossip::crdt::Operation;
 
 use super::values::stored;
 use super::{Local, components};
+use crate::http::api::Api;
 use crate::http::body::Json;
-use crate::http::refusal::Refusal;
-use crate::http::request::{Key, invalid};
+use crate::http::refusal::{Refusal, invalid};
+use crate::http::request::Key;
 use crate::http::service::Service;
 
 #[derive(Debug, utoipa::IntoParams)]
@@ -22,10 +23,10 @@ pub(in crate::http) struct Idempotency {
     key: Option<String>,
 }
 
-impl FromRequestParts<Arc<Service>> for Idempotency {
+impl FromRequestParts<Api> for Idempotency {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<Service>) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {
         let mut values = parts.headers.get_all(IDEMPOTENCY_KEY_HEADER).iter();
         let key = values.next().map(|value| String::from_utf8(value.as_bytes().to_vec())).transpose();
         if values.next().is_some() {

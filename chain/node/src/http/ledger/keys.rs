@@ -9,11 +9,10 @@ use tensor_shards::map::ROOT;
 use super::{View, shards_of};
 use crate::answers;
 use crate::at::At;
-use crate::http::admission::Lane;
-use crate::http::auth::is_writer;
+use crate::http::access::is_writer;
+use crate::http::lanes::Lane;
 use crate::http::refusal::Refusal;
-use crate::http::request::Consistency;
-use crate::http::service::{ReadPoint, Service};
+use crate::http::service::{Consistency, ReadPoint, Service};
 use crate::http::shards::calls::{self, Question};
 
 /// Most keys of one page.

@@ -1,6 +1,7 @@
 //! Reads of the whole ledger, with or without shards, as plain functions below the handlers. Their counterpart for
 //! writes is `Service::commit_transaction`.
 
+pub(super) mod blocks;
 pub(super) mod keys;
 pub(super) mod search;
 
@@ -8,13 +9,13 @@ mod merge;
 
 use serde::Deserialize;
 use tensor_chain::Height;
+use tensor_client::wire;
 use tensor_shards::cut::Cut;
 use tensor_shards::map::{ROOT, ShardId};
 
 pub(super) use self::merge::{Row, rows_here};
-use super::refusal::Refusal;
-use super::request::{Consistency, invalid};
-use super::service::Service;
+use super::refusal::{Refusal, invalid};
+use super::service::{Consistency, Service};
 use super::shards::needs_shard;
 use crate::at::At;
 use crate::upstream::Sharding;
@@ -97,4 +98,14 @@ pub(super) fn height_in(service: &Service, what: &str, cut: &Cut, shard: ShardId
 /// Each shard with its height.
 fn shards_of(cut: &Cut) -> Vec<(ShardId, Height)> {
     (0..).zip(cut.heights().iter().copied()).collect()
+}
+
+/// Trains on the service's own chain, and installs nothing.
+pub(super) async fn train_here(
+    service: &Service,
+    query: &wire::TrainQuery,
+) -> Result<wire::Trained, Refusal> {
+    service.read_point(Consistency::Linearizable).await?;
+    let (scope, options) = (query.scope(), query.options());
+    Ok(wire::Trained::from(&service.search(move |chain| chain.train_codebook(&scope, &options)).await?))
 }

@@ -13,9 +13,8 @@ use super::merge::{self, Candidate, Ranking, Row, Scored};
 use super::{View, shards_of};
 use crate::answers;
 use crate::at::At;
-use crate::http::refusal::Refusal;
-use crate::http::request::{Consistency, invalid};
-use crate::http::service::{ReadPoint, Service};
+use crate::http::refusal::{Refusal, invalid};
+use crate::http::service::{Consistency, ReadPoint, Service};
 use crate::http::shards::calls::{self, Question};
 use crate::upstream::Sharding;
 

@@ -17,7 +17,6 @@ mod sql;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::http::{Method, StatusCode};
 use prometheus_client::encoding::{EncodeLabelSet, text};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -32,12 +31,11 @@ use tensor_chain::{ConflictCause, Rejection};
 use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus, Role, WriteError, WriteResult};
 use tensor_cluster::histogram::{Distribution, Histogram};
 use tensor_gossip::service::Gossip;
-use tensor_kernels::Fallback;
+use tensor_kernels::{Fallback, Isa};
 use tokio::time::Instant;
 
 pub(super) use self::gossip::counters as gossip_counters;
 pub(super) use self::sql::SqlMetrics;
-use super::config::HttpConfig;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
@@ -82,12 +80,12 @@ fn seconds() -> histogram::Histogram {
 
 impl Metrics {
     /// All at zero.
-    pub(super) fn new(config: &HttpConfig, serves_postgres: bool) -> Self {
+    pub(super) fn new(isa: Isa, device: String, serves_postgres: bool) -> Self {
         let mut registry = Registry::with_prefix("tensorchain");
         let build = Info::new([
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
-            ("isa", config.isa().to_string()),
-            ("device", config.device()),
+            ("isa", isa.to_string()),
+            ("device", device),
         ]);
         registry.register("build", "Version, instruction set and device", build);
         let (sql_http, sql_postgres) = sql::register(&mut registry, serves_postgres);
@@ -130,23 +128,11 @@ impl Metrics {
     }
 
     /// Notes an answer.
-    pub(super) fn answered(
-        &self,
-        route: &'static str,
-        method: &Method,
-        status: StatusCode,
-        duration: Duration,
-    ) {
+    pub(super) fn answered(&self, route: &'static str, method: &str, status: u16, duration: Duration) {
         // Methods are the client's words; only those that exist become labels.
-        let method = match *method {
-            Method::GET => "GET",
-            Method::PUT => "PUT",
-            Method::POST => "POST",
-            Method::DELETE => "DELETE",
-            Method::HEAD => "HEAD",
-            _ => "other",
-        };
-        self.requests.get_or_create(&RequestLabels { route, method, status: status.as_u16() }).inc();
+        let known = ["GET", "PUT", "POST", "DELETE", "HEAD"];
+        let method = known.into_iter().find(|known| *known == method).unwrap_or("other");
+        self.requests.get_or_create(&RequestLabels { route, method, status }).inc();
         self.durations.get_or_create(&RouteLabels { route }).observe(duration.as_secs_f64());
     }
 

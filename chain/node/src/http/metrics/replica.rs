@@ -11,7 +11,7 @@ use tensor_cluster::histogram::Distribution;
 use super::collected::Writer;
 use super::{Fallbacks, role_name};
 use crate::http::device_use;
-use crate::http::health::is_led;
+use crate::http::leader::is_led;
 
 #[derive(Debug, EncodeLabelSet)]
 struct RoleLabels {

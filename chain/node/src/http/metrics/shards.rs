@@ -8,7 +8,7 @@ use tensor_cluster::api::{ReplicaStatistics, ReplicaStatus};
 
 use super::Metrics;
 use super::collected::{Named, Writer};
-use crate::http::health::is_led;
+use crate::http::leader::is_led;
 use crate::upstream::Sharding;
 
 impl Metrics {

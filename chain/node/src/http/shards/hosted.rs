@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use axum::routing::MethodRouter;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt};
 use tensor_chain::{Height, TensorChain};
@@ -19,25 +18,28 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::calls;
-use crate::http::routes::{no_such_method, routes};
+use super::replies::{self, Host, ServeRelayed};
 use crate::http::service::Service;
 use crate::http::{indexing, local_codebooks};
 use crate::upstream::{AdminRequest, Upstream};
 
 /// Answers the questions about this node's replicas, until it is dropped.
-pub(in crate::http) async fn serve(root: Arc<Service>) {
+pub(in crate::http) async fn serve(root: Arc<Service>, serve_relayed: Box<ServeRelayed>) {
     let Some(shards) = root.upstream.sharding().map(|sharding| sharding.shards.clone()) else { return };
-    let hosted =
-        Arc::new(Hosted { root, handlers: routes().into_iter().collect(), replicas: Mutex::default() });
+    let hosted = Arc::new(Hosted { root, serve_relayed, replicas: Mutex::default() });
     // Weak, because the shards keep the handler, and shutdown waits until the services are gone.
     let weak = Arc::downgrade(&hosted);
     shards.register(Topic::Http, move |Call { shards, shard, body, .. }| {
         let hosted = weak.upgrade();
         async move {
             let hosted = hosted.filter(|_| shards.serving(shard).is_some())?;
-            let host = Host { service: hosted.service(&shards, shard)?, shards, shard, hosted: &hosted };
-            calls::answer(&host, &body).await
+            let host = Host {
+                service: hosted.service(&shards, shard)?,
+                shards,
+                shard,
+                serve_relayed: &*hosted.serve_relayed,
+            };
+            replies::answer(&host, &body).await
         }
     });
     let mut changes = shards.watch_hosted();
@@ -53,28 +55,12 @@ pub(in crate::http) async fn serve(root: Arc<Service>) {
     }
 }
 
-/// The replica that answers a question.
-pub(super) struct Host<'h> {
-    pub(super) shards: Shards,
-    pub(super) shard: ShardId,
-    pub(super) service: Arc<Service>,
-    hosted: &'h Hosted,
-}
-
-impl Host<'_> {
-    /// A route's handler on this replica.
-    pub(super) fn handler(&self, route: &str) -> Option<MethodRouter> {
-        let handler = self.hosted.handlers.get(route)?.clone();
-        Some(handler.fallback(no_such_method).with_state(Arc::clone(&self.service)))
-    }
-}
-
 /// Each service with its background tasks, which end when they are dropped.
 type Replicas = BTreeMap<ShardId, (Arc<Service>, JoinSet<()>)>;
 
 struct Hosted {
     root: Arc<Service>,
-    handlers: BTreeMap<&'static str, MethodRouter<Arc<Service>>>,
+    serve_relayed: Box<ServeRelayed>,
     replicas: Mutex<Replicas>,
 }
 

@@ -1,14 +1,15 @@
-//! The API on a sharded cluster.
-//!
-//! `dispatch` decides where each request runs. `calls` carries reads to a node that hosts the shard, where they run
-//! on that replica's own [`Service`] (`hosted`). Writes stay on the node that received them, and go through the driver.
+//! What the service knows of the shards: their number, the shard of a key, and their health.
 
 pub(super) mod calls;
 pub(super) mod dispatch;
 pub(super) mod hosted;
 pub(super) mod repair;
+pub(super) mod replies;
 pub(super) mod status;
 
+use std::sync::atomic::Ordering;
+
+use tensor_chain::Height;
 use tensor_client::wire::Problem;
 use tensor_cluster::Replica;
 use tensor_cluster::api::Diagnosis;
@@ -18,9 +19,8 @@ use tensor_shards::map::{ROOT, ShardId};
 use tensor_shards::placement::REPLICAS;
 
 use super::SILENT;
-use super::health::is_led;
-use super::refusal::Refusal;
-use super::request::invalid;
+use super::leader::is_led;
+use super::refusal::{Refusal, invalid};
 use super::service::Service;
 use crate::upstream::Sharding;
 
@@ -120,4 +120,37 @@ impl From<CutError> for Refusal {
         tracing::debug!(error = %error, "no consistent cut of the shards");
         Self::from(if matches!(error, CutError::Unavailable(_)) { Problem::NoQuorum } else { Problem::Busy })
     }
+}
+
+/// Whether the cluster certainly has no shards. In the log the map precedes the first write, but a snapshot's blocks
+/// are installed before its map. So only a write that is part of a complete state proves it.
+pub(super) fn is_unsharded(service: &Service) -> bool {
+    let Some(sharding) = service.upstream.sharding() else { return true };
+    if sharding.shards.count() > 1 {
+        return false;
+    }
+    // Remembered, because finding out takes a lock that applying holds.
+    if service.has_writes.load(Ordering::Acquire) {
+        return sharding.shards.count() == 1;
+    }
+    let has_writes = sharding.shards.root().replica().replicated().shard_status().height > Height::GENESIS;
+    service.has_writes.fetch_or(has_writes, Ordering::Release);
+    has_writes && sharding.shards.count() == 1
+}
+
+/// Whether this node has no state yet, or only the first part of its first snapshot.
+pub(super) fn lacks_state(service: &Service) -> bool {
+    service.upstream.sharding().is_some_and(|sharding| {
+        let root = sharding.shards.root().replica().replicated();
+        let is_partial = || root.chain().height() > root.shard_status().height;
+        sharding.shards.count() == 1 && !is_unsharded(service) && (!root.has_begun() || is_partial())
+    })
+}
+
+/// Waits until this node knows whether the cluster has shards.
+pub(super) async fn await_map(service: &Service) -> Result<(), Refusal> {
+    if service.sharded().is_none() && !is_unsharded(service) {
+        service.upstream.read_barrier().await?;
+    }
+    Ok(())
 }

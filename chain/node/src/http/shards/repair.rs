@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json as Answer;
-use axum::body::{Body, to_bytes};
 use axum::extract::State;
-use axum::http::Request;
+use axum::http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use tensor_chain::{Changeset, Transaction};
@@ -14,13 +13,12 @@ use tensor_client::wire::{self, Kind, Problem};
 use tensor_cluster::api::Write;
 use tensor_shards::map::ROOT;
 
-use super::calls;
+use super::calls::{self, Head, Question, Relayed};
 use crate::foreign_keys;
 use crate::http::body::Json;
 use crate::http::ledger::{View, keys};
 use crate::http::refusal::{Refusal, of_write};
-use crate::http::request::{Consistency, Segment};
-use crate::http::service::Service;
+use crate::http::service::{Consistency, Service};
 use crate::upstream::Sharding;
 
 /// A request to repair keys.
@@ -87,7 +85,7 @@ async fn copy(service: &Service, sharding: &Sharding, operation: Transaction) ->
     if own.written.is_some() && operation.written().as_deref() == Some(&own.value[..]) {
         return Ok(Copied::Yes);
     }
-    if own.written.is_some() || has_history(service, sharding, operation.key()).await? {
+    if own.written.is_some() || has_history(sharding, operation.key()).await? {
         return Ok(Copied::Contested);
     }
     // With a begin height, so that it loses against a client that writes the key meanwhile.
@@ -100,15 +98,19 @@ async fn copy(service: &Service, sharding: &Sharding, operation: Transaction) ->
     }
 }
 
-async fn has_history(service: &Service, sharding: &Sharding, key: &str) -> Result<bool, Refusal> {
+async fn has_history(sharding: &Sharding, key: &str) -> Result<bool, Refusal> {
     let encoded = utf8_percent_encode(key, NON_ALPHANUMERIC).to_string();
-    let request =
-        Request::get(format!("/v1/history/{encoded}?limit=1")).extension(Segment::decoded(&encoded));
-    let (request, shard) = (request.body(Body::empty()).map_err(failed)?, sharding.shards.shard_of(key));
-    let response = calls::relay((service, sharding), shard, "/v1/history/{key}", request, false).await?;
-    let (head, body) = response.into_parts();
-    let body = to_bytes(body, usize::MAX).await.map_err(failed)?;
-    if !head.status.is_success() {
+    let question = Question::Http(Relayed {
+        route: "/v1/history/{key}".to_owned(),
+        method: "GET".to_owned(),
+        target: format!("/v1/history/{encoded}?limit=1"),
+        segment: key.into(),
+        content_type: None,
+        waits_for: Some(key.to_owned()),
+    });
+    let shard = sharding.shards.shard_of(key);
+    let ((status, _), body) = calls::ask_with_bytes::<Head>(sharding, shard, &question, &[]).await?;
+    if status != StatusCode::OK {
         return Err(failed(format!("shard {shard} gave no history: {}", String::from_utf8_lossy(&body))));
     }
     let history: wire::TimedHistory = serde_json::from_slice(&body).map_err(failed)?;

@@ -9,12 +9,12 @@ use tensor_client::wire::{self, Problem, Refused};
 use tensor_shards::map::ROOT;
 use tensor_shards::placement::ShardStatus;
 
-use super::dispatch::{await_map, lacks_state};
+use super::{await_map, lacks_state};
 use crate::http::audit::NoParams;
 use crate::http::body::Json;
-use crate::http::refusal::Refusal;
-use crate::http::request::{Consistency, Params, invalid};
-use crate::http::service::Service;
+use crate::http::refusal::{Refusal, invalid};
+use crate::http::request::Params;
+use crate::http::service::{Consistency, Service};
 use crate::http::vectors;
 
 /// Returns each shard's leader, voters, height and size. A cluster without shards reports one.

@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use axum::extract::State;
 use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
 use tensor_chain::replicated::AccessRole;
@@ -19,19 +18,19 @@ use tensor_sql::database::{
 };
 use tensor_sql::{Database, Error, Result, Row, Session, SqlState, async_trait, local};
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
-use super::errors;
 use super::sessions::PAGE_READS;
 use super::shard_calls::{ShardCall, ShardReply, call};
 use super::threads::as_part_of;
+use super::{Sessions, errors};
 use crate::at::At;
 use crate::http::auth::{User, Written};
-use crate::http::cluster;
 use crate::http::ledger::{self, Past, keys, search};
 use crate::http::metrics::SqlMetrics;
-use crate::http::request::Consistency;
-use crate::http::service::Service;
-use crate::http::shards::dispatch::await_map;
+use crate::http::service::{Consistency, Service};
+use crate::http::shards::await_map;
+use crate::http::status;
 
 /// Keys that are read from the shards at once.
 const CONCURRENT_READS: usize = 16;
@@ -39,11 +38,17 @@ const CONCURRENT_READS: usize = 16;
 const DIMENSION_PER_READ: usize = 2_048;
 
 /// A new session in which this user's role decides what may run.
-pub(super) fn session(user: User, metrics: &SqlMetrics, node: Handle) -> Session {
-    let limits = user.service.sql.limits.clone();
+pub(super) fn session(user: User, sessions: &Sessions, metrics: &SqlMetrics, node: Handle) -> Session {
+    let (limits, page_reads) = (sessions.limits.clone(), Arc::clone(&sessions.page_reads));
     metrics.sessions.inc();
     Session::new(
-        Arc::new(Cluster { service: Arc::clone(&user.service), user, metrics: metrics.clone(), node }),
+        Arc::new(Cluster {
+            service: Arc::clone(&user.service),
+            user,
+            page_reads,
+            metrics: metrics.clone(),
+            node,
+        }),
         limits,
     )
 }
@@ -51,6 +56,7 @@ pub(super) fn session(user: User, metrics: &SqlMetrics, node: Handle) -> Session
 struct Cluster {
     service: Arc<Service>,
     user: User,
+    page_reads: Arc<Semaphore>,
     metrics: SqlMetrics,
     /// The node's runtime.
     node: Handle,
@@ -73,7 +79,7 @@ impl Cluster {
 
     /// A read that may return megabytes. It counts as `weight` of those that can run at once.
     async fn read_page<T>(&self, weight: usize, read: impl Future<Output = Result<T>>) -> Result<T> {
-        let _turn = self.service.sql.page_reads.acquire_many(weight.min(PAGE_READS as usize) as u32).await;
+        let _turn = self.page_reads.acquire_many(weight.min(PAGE_READS as usize) as u32).await;
         self.read(read).await
     }
 
@@ -272,7 +278,7 @@ impl Database for Cluster {
     /// It needs no quorum: it is asked for when there is none.
     async fn members(&self) -> Result<Vec<Member>> {
         self.require(AccessRole::Read).await?;
-        let view = as_part_of(&self.node, cluster::view(State(Arc::clone(&self.service)))).await.0;
+        let view = as_part_of(&self.node, status::of_cluster(&self.service)).await;
         let latest_term = view.members.iter().filter_map(|member| Some(member.status.as_ref()?.term)).max();
         let role = |status: wire::Status| match status.role == "leader" && Some(status.term) < latest_term {
             true => "former leader".to_owned(),

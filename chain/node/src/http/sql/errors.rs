@@ -1,6 +1,5 @@
-//! The SQLSTATE of an API error, and the HTTP status of a SQLSTATE.
+//! The SQLSTATE of an API error.
 
-use axum::http::StatusCode;
 use tensor_client::wire::{Problem, Refused};
 use tensor_cluster::api::{SubmitError, WriteError};
 use tensor_sql::{Error, SqlState};
@@ -71,18 +70,5 @@ pub(super) fn of_commit(error: WriteError) -> Error {
             tensor_chain::verdict::Refusal::from(rejection).into()
         }
         other => of_write(other, None).into(),
-    }
-}
-
-/// The status of a response whose last statement failed with this SQLSTATE.
-pub(super) fn status(code: &str) -> StatusCode {
-    match (code, code.get(..2).unwrap_or_default()) {
-        ("42501", _) | (_, "28") => StatusCode::FORBIDDEN,
-        ("53100", _) => StatusCode::INSUFFICIENT_STORAGE,
-        ("40003" | "57P01" | "57P03", _) => StatusCode::SERVICE_UNAVAILABLE,
-        (_, "23" | "40") => StatusCode::CONFLICT,
-        (_, "53") => StatusCode::TOO_MANY_REQUESTS,
-        (_, "58" | "XX") => StatusCode::INTERNAL_SERVER_ERROR,
-        _ => StatusCode::BAD_REQUEST,
     }
 }

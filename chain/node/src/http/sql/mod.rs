@@ -6,18 +6,15 @@ mod errors;
 pub(super) mod postgres;
 pub(super) mod route;
 mod sessions;
-mod shard_calls;
+pub(crate) mod shard_calls;
 pub(super) mod threads;
 
-use std::io;
 use std::net::SocketAddr;
 
 use tensor_sql::Limits;
 
 pub(super) use self::sessions::Sessions;
 pub(super) use self::shard_calls::ShardCall;
-use super::Security;
-use super::server::BindError;
 
 /// Settings of SQL on a node.
 #[derive(Debug, Clone)]
@@ -41,13 +38,5 @@ impl SqlConfig {
     /// The listen address, if other machines can reach it.
     pub(crate) fn exposed_address(&self) -> Option<SocketAddr> {
         self.listen.filter(|address| !address.ip().is_loopback())
-    }
-
-    /// Refuses a listener that other machines could reach without TLS. A proxy for HTTP does not protect it.
-    pub(crate) fn check(&self, security: &Security) -> Result<(), BindError> {
-        let Some(address) = self.exposed_address().filter(|_| security.tls.is_none()) else { return Ok(()) };
-        let reason = "beyond loopback the Postgres protocol needs TLS: set --tls-cert and --tls-key \
-                      (`tensorchain cert` creates them)";
-        Err(BindError::Io { address, error: io::Error::new(io::ErrorKind::InvalidInput, reason) })
     }
 }

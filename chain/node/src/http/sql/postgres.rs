@@ -11,16 +11,16 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-use super::{SqlConfig, database, threads};
+use super::{Sessions, SqlConfig, database, threads};
 use crate::http::Tls;
 use crate::http::auth::User;
 use crate::http::refusal::Refusal;
-use crate::http::server::stopped;
-use crate::http::service::Service;
+use crate::http::service::{Service, stopped};
 
 /// Serves until the service stops.
 pub(in crate::http) async fn serve(
     service: Arc<Service>,
+    sessions: Arc<Sessions>,
     listener: TcpListener,
     config: SqlConfig,
     tls: Option<Tls>,
@@ -29,7 +29,10 @@ pub(in crate::http) async fn serve(
     options.tls = tls.as_ref().map(Tls::config);
     options.max_connections = config.max_connections;
     options.write_timeout = service.config.write_deadline;
-    let server = Server::new(Arc::new(Tokens(Arc::clone(&service), Handle::current())), options);
+    let server = Server::new(
+        Arc::new(Tokens { service: Arc::clone(&service), sessions, node: Handle::current() }),
+        options,
+    );
     let mut stop = service.stop.clone();
     let serve = async move {
         // The sockets are served by the runtime that they are registered with.
@@ -47,28 +50,32 @@ pub(in crate::http) async fn serve(
     }
 }
 
-/// The service, and the node's runtime.
-struct Tokens(Arc<Service>, Handle);
+struct Tokens {
+    service: Arc<Service>,
+    sessions: Arc<Sessions>,
+    /// The node's runtime.
+    node: Handle,
+}
 
 #[async_trait]
 impl Login for Tokens {
     /// A client sends a password only if it is asked, so on an open node the user name says that it has one.
     fn needs_password(&self, _: SocketAddr, user: &str) -> bool {
-        self.0.requires_token() || user == "admin"
+        self.service.requires_token() || user == "admin"
     }
 
     async fn session(&self, _: SocketAddr, _user: &str, password: Option<&str>) -> Result<Session> {
-        let user = User { service: Arc::clone(&self.0), secret: password.map(str::to_owned) };
-        let role = threads::as_part_of(&self.1, user.require(AccessRole::Read)).await?;
+        let user = User { service: Arc::clone(&self.service), secret: password.map(str::to_owned) };
+        let role = threads::as_part_of(&self.node, user.require(AccessRole::Read)).await?;
         // An open node knows only the admin token. A wrong one must not pass as no token.
-        if password.is_some() && role != AccessRole::Admin && !self.0.requires_token() {
+        if password.is_some() && role != AccessRole::Admin && !self.service.requires_token() {
             return Err(Refusal::from(Refused::Unauthenticated).into());
         }
-        Ok(database::session(user, &self.0.metrics.sql_postgres, self.1.clone()))
+        Ok(database::session(user, &self.sessions, &self.service.metrics.sql_postgres, self.node.clone()))
     }
 
     fn observe(&self, event: Event) {
-        let metrics = &self.0.metrics.sql_postgres;
+        let metrics = &self.service.metrics.sql_postgres;
         let counter = match event {
             Event::ConnectionRefused => &metrics.refused,
             Event::StatementSucceeded => &metrics.succeeded,

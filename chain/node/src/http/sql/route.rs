@@ -18,15 +18,16 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{database, errors, threads};
+use super::shard_calls::to_wire;
+use super::{database, threads};
+use crate::http::api::Api;
 use crate::http::audit::NoParams;
-use crate::http::auth::User;
+use crate::http::auth::{User, bearer};
 use crate::http::body::Json;
 use crate::http::outgoing;
 use crate::http::refusal::Refusal;
 use crate::http::request::Params;
-use crate::http::service::Service;
-use crate::script::{Script, size_of_event, to_wire};
+use crate::script::{Script, size_of_event};
 
 /// Maximum size of the rows in a response that is not streamed.
 const MAX_DOCUMENT_BYTES: usize = 8 << 20;
@@ -47,7 +48,7 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
     (status = 507, description = "The disk is full; nothing was applied", body = SqlResponse),
 ))]
 pub(in crate::http) async fn run(
-    State(service): State<Arc<Service>>,
+    State(api): State<Api>,
     Params(NoParams {}): Params<NoParams>,
     request: Request,
 ) -> Result<Response, Refusal> {
@@ -55,9 +56,10 @@ pub(in crate::http) async fn run(
     let (mut work, node, (answer, answered)) = (Work::default(), Handle::current(), oneshot::channel());
     let running = Arc::clone(&work.running);
     let serve = async move {
-        let user = User::of_request(Arc::clone(&service), request.headers());
-        let started = match Json::<SqlRequest>::from_request(request, &service).await {
-            Ok(Json(request)) => start(&service, user, request, node, running),
+        let user =
+            User { service: Arc::clone(&api.service), secret: bearer(request.headers()).map(str::to_owned) };
+        let started = match Json::<SqlRequest>::from_request(request, &api).await {
+            Ok(Json(request)) => start(&api, user, request, node, running),
             Err(refusal) => Err(refusal),
         };
         match started {
@@ -67,7 +69,7 @@ pub(in crate::http) async fn run(
                 send_lines(events, sender).await;
             }
             Ok((events, Some(memory))) => {
-                drop(answer.send(Ok(Answer::Document(document(&service, events, memory).await))))
+                drop(answer.send(Ok(Answer::Document(document(&api, events, memory).await))))
             }
             Err(refusal) => drop(answer.send(Err(refusal))),
         }
@@ -107,7 +109,7 @@ impl Drop for Work {
 
 /// The events of a request, and their memory unless they are streamed.
 fn start(
-    service: &Arc<Service>,
+    api: &Api,
     user: User,
     request: SqlRequest,
     node: Handle,
@@ -116,13 +118,13 @@ fn start(
     let SqlRequest { sql, params, stream, keep_open, transaction, .. } = request;
     let secret = user.secret.clone();
     let session = match transaction {
-        Some(name) => service.sql.take(&(name, secret.clone())),
+        Some(name) => api.shared.sql.take(&(name, secret.clone())),
         None => {
-            let metrics = &service.metrics.sql_http;
-            let slot = service.sql.slot().inspect_err(|_| {
+            let metrics = &api.service.metrics.sql_http;
+            let slot = api.shared.sql.slot().inspect_err(|_| {
                 metrics.refused.inc();
             })?;
-            Ok((database::session(user, metrics, node), slot))
+            Ok((database::session(user, &api.shared.sql, metrics, node), slot))
         }
     };
     let memory = session.as_ref().map(|(session, _)| session.reservation()).unwrap_or_default();
@@ -130,10 +132,9 @@ fn start(
     let events = match session {
         Ok((session, slot)) => {
             *running.lock().unwrap_or_else(PoisonError::into_inner) = Some(session.canceller());
-            let (service, collected) = (Arc::clone(service), collected.clone());
+            let (api, collected) = (api.clone(), collected.clone());
             let (script, room) = (Script::new(session, &sql, params), MAX_DOCUMENT_BYTES);
-            Run { service, secret, slot, script, running, keep_open, collected, room, has_failed: false }
-                .events()
+            Run { api, secret, slot, script, running, keep_open, collected, room, has_failed: false }.events()
         }
         Err(error) => stream::iter(failure(error)).boxed(),
     };
@@ -149,9 +150,9 @@ impl AsRef<[u8]> for Sending {
     }
 }
 
-async fn document(service: &Service, events: BoxStream<'static, SqlEvent>, memory: Collected) -> Response {
+async fn document(api: &Api, events: BoxStream<'static, SqlEvent>, memory: Collected) -> Response {
     let document: SqlResponse = events.collect::<Vec<_>>().await.into_iter().collect();
-    let status = document.error.as_ref().map_or(StatusCode::OK, |error| errors::status(&error.code));
+    let status = document.error.as_ref().map_or(StatusCode::OK, |error| status_of(&error.code));
     // Only reads may be refused now, for lack of room: the client would take a write for not applied.
     let only_reads = document.transaction.is_none()
         && document.results.iter().all(|result| result.tag.starts_with("SELECT"));
@@ -163,12 +164,12 @@ async fn document(service: &Service, events: BoxStream<'static, SqlEvent>, memor
     let _ = memory.lock().unwrap_or_else(PoisonError::into_inner).resize(bytes.len());
     let body = Body::from(Bytes::from_owner(Sending(bytes, memory)));
     let response = (status, [(CONTENT_TYPE, "application/json")], body).into_response();
-    if only_reads { outgoing::hold(&service.outgoing_bytes, response) } else { response }
+    if only_reads { outgoing::hold(&api.shared.outgoing_bytes, response) } else { response }
 }
 
 /// The statements of one request.
 struct Run {
-    service: Arc<Service>,
+    api: Api,
     secret: Option<String>,
     slot: OwnedSemaphorePermit,
     script: Script,
@@ -201,7 +202,7 @@ impl Run {
             self.script.fail(error.with_hint(hint)).await;
             event = self.script.next().await?;
         }
-        let metrics = &self.service.metrics.sql_http;
+        let metrics = &self.api.service.metrics.sql_http;
         if matches!(event, SqlEvent::Error(_)) {
             self.has_failed = true;
             metrics.failed.inc();
@@ -234,7 +235,7 @@ impl Run {
         let session = self.script.into_session();
         let kept = match session.status() {
             TransactionStatus::Idle => Ok(None),
-            _ if self.keep_open => self.service.sql.keep(self.secret, session, self.slot).map(Some),
+            _ if self.keep_open => self.api.shared.sql.keep(self.secret, session, self.slot).map(Some),
             _ if self.has_failed => Ok(None),
             _ => Err(Error::new(
                 SqlState::ACTIVE_SQL_TRANSACTION,
@@ -283,4 +284,17 @@ fn lines(chunks: mpsc::Receiver<Bytes>, work: Work) -> Body {
             Some((Ok::<_, Infallible>(chunk), (chunks, work, is_between_lines)))
         },
     ))
+}
+
+/// The status of a response whose last statement failed with this SQLSTATE.
+fn status_of(code: &str) -> StatusCode {
+    match (code, code.get(..2).unwrap_or_default()) {
+        ("42501", _) | (_, "28") => StatusCode::FORBIDDEN,
+        ("53100", _) => StatusCode::INSUFFICIENT_STORAGE,
+        ("40003" | "57P01" | "57P03", _) => StatusCode::SERVICE_UNAVAILABLE,
+        (_, "23" | "40") => StatusCode::CONFLICT,
+        (_, "53") => StatusCode::TOO_MANY_REQUESTS,
+        (_, "58" | "XX") => StatusCode::INTERNAL_SERVER_ERROR,
+        _ => StatusCode::BAD_REQUEST,
+    }
 }

@@ -23,9 +23,9 @@ type Key = (String, Option<String>);
 
 pub(in crate::http) struct Sessions {
     pub(super) limits: Limits,
-    pub(super) page_reads: Semaphore,
+    pub(super) page_reads: Arc<Semaphore>,
     slots: Arc<Semaphore>,
-    /// `None` once the server has stopped: a session refers to the service that holds it, which would never be freed.
+    /// `None` once the server has stopped: a session keeps the service, and shutdown waits until that is gone.
     open: Mutex<Option<HashMap<Key, Open>>>,
 }
 
@@ -40,7 +40,7 @@ impl Sessions {
         let slots = Arc::new(Semaphore::new(config.max_connections));
         Self {
             limits: config.limits.clone(),
-            page_reads: Semaphore::new(PAGE_READS as usize),
+            page_reads: Arc::new(Semaphore::new(PAGE_READS as usize)),
             slots,
             open: Mutex::new(Some(HashMap::new())),
         }

@@ -10,10 +10,8 @@ use tensor_sql::database::{BlockSummary, HistoryPage, Report};
 use tensor_sql::{Error, Result, Row, SqlState, local};
 
 use crate::http::refusal::Refusal;
-use crate::http::request::Consistency;
-use crate::http::service::Service;
+use crate::http::service::{Consistency, Service};
 use crate::http::shards::calls::{self, Question};
-use crate::script::to_wire;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::http) enum ShardCall {
@@ -84,4 +82,11 @@ pub(super) async fn call(service: &Service, shard: u16, call: ShardCall) -> Resu
     let ShardReply::Failed(SqlError { code, message, hint, .. }) = reply else { return Ok(reply) };
     let error = Error::new(SqlState::known(&code).unwrap_or(SqlState::INTERNAL_ERROR), message);
     Err(hint.into_iter().fold(error, Error::with_hint))
+}
+
+/// An error as the HTTP API sends it.
+pub(crate) fn to_wire(error: Error) -> SqlError {
+    let mut sent = SqlError::new(error.state.0, error.message);
+    (sent.hint, sent.position) = (error.hint, error.position);
+    sent
 }
