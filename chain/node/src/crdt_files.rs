@@ -1,17 +1,8 @@
 //! The CRDT store in data directories, backups and snapshot files.
-//!
-//! A snapshot of a cluster whose store has no keys is the ledger's export alone. Any other is:
-//!
-//! ```text
-//! "TCSNAPCR"   version: u16 = 1   length: u64   the store's export, of that length   the ledger's export
-//! ```
-//!
-//! Integers are little-endian. The ledger's export starts with a length of at most 2^20, so never with the magic. The
-//! store comes first, so that no truncated file looks like a complete one without a store.
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read, Seek};
+use std::io::{self, ErrorKind, Seek};
 use std::path::Path;
 
 use serde::Serialize;
@@ -20,12 +11,11 @@ use tensor_gossip::store::{self, Store, StoreError};
 
 use crate::exit::{self, Exit, Failure};
 use crate::node::restore::of_snapshot;
-use crate::shard_files::{self, Section, read_array};
+use crate::upstream::crdt_files::read_store;
+use crate::upstream::shard_files::{self, Section};
 
 /// The store's directory within a data directory.
 const DIR_NAME: &str = "crdt";
-const MAGIC: &[u8] = b"TCSNAPCR";
-const VERSION: u16 = 1;
 
 /// Opens or creates the store of a data directory.
 pub(crate) fn open(data_dir: &Path) -> Result<Store, Failure> {
@@ -41,11 +31,6 @@ pub(crate) fn failure(error: &StoreError) -> Failure {
         _ => Exit::Failed,
     };
     Failure::new(exit, error)
-}
-
-/// What precedes a store's export of `len` bytes in a snapshot.
-pub(crate) fn snapshot_header(len: usize) -> Vec<u8> {
-    [MAGIC, &VERSION.to_le_bytes(), &(len as u64).to_le_bytes()].concat()
 }
 
 /// A verified export of a store, or nothing.
@@ -120,24 +105,9 @@ impl<'p> SnapshotFile<'p> {
         };
         let mut file = File::open(path).map_err(unreadable)?;
         let shards = shard_files::read_header(&mut file).map_err(unreadable)?;
-        let start = file.stream_position().map_err(unreadable)?;
-        if read_array::<{ MAGIC.len() }>(&mut file).map_err(unreadable)? != MAGIC {
-            return Ok(Self { path, store: StoreCopy::default(), ledger_offset: start, shards });
-        }
-        let version = u16::from_le_bytes(read_array(&mut file).map_err(unreadable)?);
-        if version != VERSION {
-            return Err(invalid(format!(
-                "unknown snapshot version {version}; it may be from a later release"
-            )));
-        }
-        let len = u64::from_le_bytes(read_array(&mut file).map_err(unreadable)?);
-        if len > file.metadata().map_err(unreadable)?.len() {
-            return Err(of_snapshot(path, RestoreError::CutShort));
-        }
-        let mut export = Vec::new();
-        file.take(len).read_to_end(&mut export).map_err(unreadable)?;
-        let ledger_offset = start + snapshot_header(export.len()).len() as u64 + len;
-        let store = StoreCopy::verify(export).map_err(|error| invalid(error.to_string()))?;
+        let store = read_store(&mut file).map_err(unreadable)?.map(StoreCopy::verify).transpose();
+        let store = store.map_err(|error| invalid(error.to_string()))?.unwrap_or_default();
+        let ledger_offset = file.stream_position().map_err(unreadable)?;
         Ok(Self { path, store, ledger_offset, shards })
     }
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::Serialize;
 use tensor_client::{ClientConfig, ClientError, wire};
+use tensor_server::monitor::{QUORUM_MISSING, REMOVED_CHECK};
 
 use super::cluster::{STATUS_TIMEOUT, endpoints};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::http::{QUORUM_MISSING, REMOVED_CHECK};
 use crate::output;
 
 /// Timeout of the cluster's view: a node may wait for the leader, and then for the members.

@@ -170,7 +170,10 @@ fn security(api: &ApiSettings) -> Result<Security, Failure> {
         (None, None) => None,
         _ => return Err(Failure::new(Exit::BadConfig, "TLS needs both --tls-cert and --tls-key")),
     };
-    Ok(Security { tls, behind_proxy: api.behind_proxy })
+    let mut security = Security::default();
+    security.tls = tls;
+    security.behind_proxy = api.behind_proxy;
+    Ok(security)
 }
 
 /// Threads for client and peer traffic: half the cores. More of them raise the cost of each message, and other threads

@@ -8,11 +8,11 @@ use serde::Serialize;
 use tensor_client::blocking::Node;
 use tensor_client::wire::Problem;
 use tensor_client::{AttemptError, ClientConfig, ClientError};
+use tensor_server::monitor::LOG_REVERTED_CHECK;
 
 use super::cluster;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::http::LOG_REVERTED_CHECK;
 use crate::output;
 
 /// Timeout of one request.

@@ -21,8 +21,8 @@ use tensor_shards::groups::{shard_dir, shards_in};
 use tensor_shards::map::{ROOT, ShardId, shard_of};
 
 use crate::exit::{Exit, Failure};
-use crate::foreign_keys;
 use crate::node::{in_shard, stored_ids};
+use crate::upstream::foreign_keys;
 
 /// Outcomes that are read at once.
 const PAGE: usize = 1_024;

@@ -9,9 +9,9 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::KnownNodes;
 use tensor_cluster::{Cluster, Replica, StatusWatch};
+use tensor_server::monitor::SILENT;
 use tokio::time::{Instant, sleep_until};
 
-use crate::http::SILENT;
 use crate::logging;
 
 /// How long to wait before asking again where nobody could let this node in, and between looks at the members.

@@ -8,16 +8,14 @@ use futures_util::future::join_all;
 use tensor_cluster::api::Role;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::{Replica, ReplicaConfig};
-use tensor_shards::driver::{Driver, DriverConfig};
+use tensor_shards::driver::DriverConfig;
 use tensor_shards::groups::{HostError, Shards, ShardsConfig};
 use tensor_shards::map::ShardId;
-use tensor_shards::placement::Placement;
 use tokio::time::timeout;
 
 use super::supervisor::Supervisor;
 use crate::exit::{Exit, Failure};
-use crate::upstream::Sharding;
-use crate::{foreign_keys, shard_exports};
+use crate::upstream::{Sharding, foreign_keys, shard_exports};
 
 /// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,11 +35,7 @@ pub(super) async fn start(
         error => Failure::new(Exit::Failed, error),
     })?;
     shard_exports::serve(&shards);
-    Ok(Sharding {
-        driver: Driver::new(shards.clone(), driver),
-        placement: Placement::new(shards.clone()),
-        shards,
-    })
+    Ok(Sharding::new(shards, driver))
 }
 
 pub(super) fn run(sharding: &Sharding, tasks: &mut Supervisor) {

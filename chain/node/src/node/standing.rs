@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tensor_cluster::Replica;
 use tensor_cluster::transport::KnownNodes;
+use tensor_server::monitor::is_led;
 use tensor_shards::groups::shard_dir;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::upstream::ReplicaUpstream;
-use crate::http::is_led;
 use crate::upstream::Upstream;
 
 const PAUSE: Duration = Duration::from_millis(250);

@@ -8,6 +8,7 @@ use futures_util::FutureExt;
 use tensor_chain::TensorChain;
 use tensor_client::Client;
 use tensor_client::wire::{SqlError, SqlEvent, SqlRequest};
+use tensor_server::sql::script::Script;
 use tensor_sql::{Embedded, Session, TransactionStatus};
 use tokio::runtime::{Builder, Runtime};
 
@@ -15,7 +16,6 @@ use super::print::Printer;
 use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure, OutputError};
-use crate::script::Script;
 
 pub(super) struct Connection<'c> {
     config: &'c Config,

@@ -1,0 +1,114 @@
+//! Routes for auditors: the voters' keys, and checkpoints and proofs that a quorum of them has signed.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use serde::Deserialize;
+use tensor_chain::audit::{AuditError, BlockTree, Unsigned};
+use tensor_chain::{Height, TensorChain};
+use tensor_client::wire::{self, Problem};
+use tensor_cluster::audit::Auditor;
+
+use crate::http::request::{Key, Params};
+use crate::service::refusal::Refusal;
+use crate::service::{Consistency, Service};
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoParams {}
+
+/// Returns the public keys of the voters and whether the chain is a shard, in the form that `--trust` takes.
+#[utoipa::path(get, path = "/v1/audit/keys", operation_id = "audit_keys", responses(
+    (status = 200, description = "The voters and their keys", body = wire::SignerKeys),
+    (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
+))]
+pub(super) async fn keys(
+    State(service): State<Arc<Service>>,
+    Params(NoParams {}): Params<NoParams>,
+) -> Result<Json<wire::SignerKeys>, Refusal> {
+    let auditor = auditor(&service).await?;
+    Ok(Json(wire::SignerKeys::new(&auditor.voter_keys().await?).with_layout(auditor.layout())))
+}
+
+/// Returns a checkpoint of all blocks, signed by a quorum of the voters (c2sp.org/tlog-checkpoint).
+#[utoipa::path(get, path = "/v1/audit/checkpoint", operation_id = "audit_checkpoint", responses(
+    (status = 200, description = "A signed note", body = String, content_type = "text/plain"),
+    (status = 404, description = "The program that embeds this API does not sign checkpoints", body = wire::ProblemBody),
+    (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
+    (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
+))]
+pub(super) async fn checkpoint(
+    State(service): State<Arc<Service>>,
+    Params(NoParams {}): Params<NoParams>,
+) -> Result<String, Refusal> {
+    signed(&service, BlockTree::checkpoint).await
+}
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ProofParams {
+    /// Proves that the block at this height wrote the key, instead of the key's current value.
+    write: Option<u64>,
+}
+
+/// Returns a proof of a key's value, its absence or a write, under a signed checkpoint (c2sp.org/tlog-proof).
+#[utoipa::path(get, path = "/v1/audit/proof/{key}", operation_id = "audit_proof",
+    params(("key" = String, Path), ProofParams), responses(
+    (status = 200, description = "A proof", body = String, content_type = "text/plain"),
+    (status = 400, description = "The block does not write the key", body = wire::ProblemBody),
+    (status = 404, description = "The height is above the tip", body = wire::ProblemBody),
+    (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
+    (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
+))]
+pub(super) async fn proof(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    Params(ProofParams { write }): Params<ProofParams>,
+) -> Result<String, Refusal> {
+    let make = move |tree: &mut BlockTree, chain: &TensorChain| match write {
+        Some(height) => tree.prove_write(chain, &key, Height(height)),
+        None => tree.prove_value(chain, &key),
+    };
+    signed(&service, make).await
+}
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ConsistencyParams {
+    /// Number of blocks in the older checkpoint: its second line.
+    old: u64,
+}
+
+/// Returns a signed checkpoint of all blocks, with a proof that it extends an older one.
+#[utoipa::path(get, path = "/v1/audit/consistency", operation_id = "audit_consistency",
+    params(ConsistencyParams), responses(
+    (status = 200, description = "A proof", body = String, content_type = "text/plain"),
+    (status = 404, description = "The chain has fewer blocks than that", body = wire::ProblemBody),
+    (status = 429, description = "The node is still hashing its blocks", body = wire::ProblemBody),
+    (status = 503, description = "No quorum signed in time", body = wire::ProblemBody),
+))]
+pub(super) async fn consistency(
+    State(service): State<Arc<Service>>,
+    Params(ConsistencyParams { old }): Params<ConsistencyParams>,
+) -> Result<String, Refusal> {
+    signed(&service, move |tree, chain| tree.prove_extension(chain, old)).await
+}
+
+/// The node's auditor, once the node has applied every acknowledged write.
+async fn auditor(service: &Service) -> Result<&Auditor, Refusal> {
+    let auditor = service.upstream.auditor().ok_or(Problem::NoSuchRoute)?;
+    service.read_point(Consistency::Linearizable).await?;
+    Ok(auditor)
+}
+
+async fn signed<T: Display + 'static>(
+    service: &Service,
+    make: impl FnOnce(&mut BlockTree, &TensorChain) -> Result<Unsigned<T>, AuditError> + Send + 'static,
+) -> Result<String, Refusal> {
+    let auditor = auditor(service).await?;
+    Ok(auditor.signed(make).await?.to_string())
+}

@@ -1,0 +1,90 @@
+//! `GET /v1/admin/snapshot`: streams the CRDT store, the state and the blocks in chunks, whatever their size.
+
+use std::io::{self, Cursor, Read};
+use std::sync::Arc;
+
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, try_unfold};
+use futures_util::{Stream, StreamExt};
+use serde::Deserialize;
+use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
+use tensor_cluster::api::{AdminError, Export};
+
+use crate::http::request::Params;
+use crate::service::refusal::Refusal;
+use crate::service::{Consistency, Service};
+use crate::upstream::crdt_files::snapshot_header;
+use crate::upstream::{shard_exports, shard_files};
+
+/// Bytes of a part.
+const PART_BYTES: u64 = 1 << 18;
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ExportParams {
+    /// Consistency level: linearizable (default), or stale, which needs no leader.
+    #[serde(default)]
+    consistency: Consistency,
+}
+
+/// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`. It includes this
+/// node's copy of the CRDT store, and all shards. A stale copy of shards can hold part of a transaction.
+#[utoipa::path(get, path = "/v1/admin/snapshot", params(ExportParams), responses(
+    (status = 200, description = "The snapshot", body = [u8], content_type = "application/octet-stream"),
+    (status = 503, description = "No quorum for a linearizable read", body = wire::ProblemBody)))]
+pub(super) async fn export(
+    State(service): State<Arc<Service>>,
+    Params(params): Params<ExportParams>,
+) -> Result<Response, Refusal> {
+    service.read_point(params.consistency).await?;
+    let (root, shards_len, shards) =
+        match service.upstream.sharding().filter(|sharding| sharding.shards.count() > 1) {
+            None => (service.upstream.export().await?, 0, stream::empty().boxed()),
+            Some(sharding) => {
+                let stale = matches!(params.consistency, Consistency::Stale);
+                let (root, others) = shard_exports::start_all(sharding, stale).await?;
+                let lens: Vec<_> = others.iter().map(|export| export.len).collect();
+                let (header, shards) = (shard_files::header(&lens), sharding.shards.clone());
+                let len = header.len() as u64 + lens.iter().sum::<u64>();
+                let exports = stream::iter(others).flat_map(move |export| export.parts(shards.clone()));
+                (root, len, stream::iter([Ok(Bytes::from(header))]).chain(exports).boxed())
+            }
+        };
+    let Export { log_index, height, len, bytes } = root;
+    let (header, store) = store_section(&service).await?;
+    let len = shards_len + len + (header.len() + store.len()) as u64;
+    let bytes = Box::new(Cursor::new(header).chain(Cursor::new(store)).chain(bytes));
+    let headers = [
+        ("content-type", "application/octet-stream".to_owned()),
+        ("content-length", len.to_string()),
+        (HEIGHT_HEADER, height.to_string()),
+        (APPLIED_INDEX_HEADER, log_index.to_string()),
+    ];
+    Ok((headers, Body::from_stream(shards.chain(parts(bytes)))).into_response())
+}
+
+/// The header and the export of the CRDT store. Both are empty if it has no keys, so that such a snapshot keeps the
+/// format that older programs read.
+async fn store_section(service: &Service) -> Result<(Vec<u8>, Vec<u8>), AdminError> {
+    let Some(gossip) = service.upstream.gossip().filter(|gossip| gossip.status().keys > 0) else {
+        return Ok(Default::default());
+    };
+    let store =
+        gossip.export().await.map_err(|error| AdminError::SnapshotFailed { reason: error.to_string() })?;
+    Ok((snapshot_header(store.len()), store))
+}
+
+/// Reads a part when the client has taken the one before.
+fn parts(bytes: Box<dyn Read + Send>) -> impl Stream<Item = io::Result<Bytes>> {
+    try_unfold(bytes, |mut bytes| async move {
+        let read = move || -> io::Result<_> {
+            let mut part = Vec::new();
+            (&mut bytes).take(PART_BYTES).read_to_end(&mut part)?;
+            Ok((!part.is_empty()).then(|| (Bytes::from(part), bytes)))
+        };
+        tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?
+    })
+}

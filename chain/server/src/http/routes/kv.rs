@@ -1,0 +1,227 @@
+//! The key-value routes under `/v1/kv`.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::header::{CACHE_CONTROL, ETAG};
+use axum::http::{HeaderName, StatusCode};
+use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
+use tensor_chain::Transaction;
+use tensor_client::wire::{self, Operation, Problem, Refused};
+use tensor_cluster::api::Applied;
+
+use crate::http::admission;
+use crate::http::body::{Json, Raw};
+use crate::http::dispatch::Named;
+use crate::http::request::{Key, Params, Session};
+use crate::service::commit::Written;
+use crate::service::conditional::{self, Fingerprint, Preconditions};
+use crate::service::lanes::{Lane, off_network};
+use crate::service::ledger::keys::{self, KeyRange, KeyRead, MAX_PAGE};
+use crate::service::ledger::{Past, View};
+use crate::service::refusal::Refusal;
+use crate::service::{Consistency, ReadPoint, Service};
+
+const HEIGHT: HeaderName = HeaderName::from_static(wire::HEIGHT_HEADER);
+const APPLIED_INDEX: HeaderName = HeaderName::from_static(wire::APPLIED_INDEX_HEADER);
+const LOG_INDEX: HeaderName = HeaderName::from_static(wire::LOG_INDEX_HEADER);
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct GetParams {
+    /// Consistency level: linearizable (default) or stale.
+    #[serde(default)]
+    pub(super) consistency: Consistency,
+    /// Read an earlier value: at a block height, a token of `/v1/begin`, an RFC 3339 time, or the end of a date
+    /// (YYYY-MM-DD) in UTC.
+    #[param(value_type = Option<String>)]
+    pub(super) at: Option<Past>,
+}
+
+/// Returns the value of a key as raw bytes.
+#[utoipa::path(get, path = "/v1/kv/{key}", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
+    GetParams), responses(
+    (status = 200, description = "The value", body = [u8], content_type = "application/octet-stream",
+        headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 304, description = "The value has an entity tag of if-none-match",
+        headers(("etag" = String), ("x-height" = u64), ("x-applied-index" = u64))),
+    (status = 404, description = "The key does not exist, or the height is above the tip", body = wire::ProblemBody),
+))]
+pub(super) async fn get(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    Named(shard): Named,
+    Params(GetParams { consistency, at }): Params<GetParams>,
+    preconditions: Preconditions,
+) -> Result<Response, Refusal> {
+    let view = View { shard, at, consistency };
+    let answer = |read: KeyRead| {
+        let (point, height) = (read.point, read.point.height.0);
+        let (written, value) = read.found().ok_or_else(|| Problem::NoValue { key: key.clone(), height })?;
+        tagged(point, Fingerprint::of(&value).tag(written), &preconditions, value)
+    };
+    let read = keys::read(&service, &key, &view, false).await?;
+    if read.value.len() <= admission::SMALL_BYTES {
+        return answer(read);
+    }
+    service.detour_point_reads();
+    if let Some(_place) = service.lanes.try_enter(Lane::Main) {
+        return off_network(|| answer(read));
+    }
+    // Those who wait hold no value.
+    drop(read);
+    let again = async { answer(keys::read(&service, &key, &view, false).await?) };
+    Box::pin(service.lanes.run(Lane::Main, 1, again)).await?
+}
+
+/// The response to a read of a value with this entity tag, under the request's conditions.
+pub(super) fn tagged(
+    point: ReadPoint,
+    tag: String,
+    preconditions: &Preconditions,
+    value: impl IntoResponse,
+) -> Result<Response, Refusal> {
+    if !preconditions.match_holds(Some(&tag)) {
+        return Err(Refused::PreconditionFailed.into());
+    }
+    let answer = match preconditions.none_match_holds(Some(&tag)) {
+        true => value.into_response(),
+        false => StatusCode::NOT_MODIFIED.into_response(),
+    };
+    // A cache must revalidate, or reads through it would not be linearizable.
+    Ok(as_read_at(point, ([(ETAG, tag)], [(CACHE_CONTROL, "no-cache")], answer)))
+}
+
+/// An answer with what its read saw, as headers. A read of all shards has no such point.
+pub(super) fn as_read_at(point: impl Into<Option<ReadPoint>>, answer: impl IntoResponse) -> Response {
+    let mut response = answer.into_response();
+    if let Some(ReadPoint { height, applied }) = point.into() {
+        response.headers_mut().insert(HEIGHT, height.0.into());
+        response.headers_mut().extend(applied.map(|index| (APPLIED_INDEX, index.into())));
+    }
+    response
+}
+
+/// Writes the request body as the key's value. Responds when the write is durable.
+#[utoipa::path(put, path = "/v1/kv/{key}", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
+    ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")),
+    request_body(content = [u8], content_type = "application/octet-stream"), responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
+    (status = 413, description = "The value is too large", body = wire::ProblemBody),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
+))]
+pub(super) async fn put(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    session: Session,
+    preconditions: Preconditions,
+    Raw(data): Raw,
+) -> Result<Response, Refusal> {
+    let fingerprint = Fingerprint::of(&data);
+    let written =
+        conditional::write(&service, session.0, preconditions, Transaction::Put { key, data }).await?;
+    Ok(tagged_receipt(&fingerprint, written))
+}
+
+/// Deletes a key. Succeeds even if the key does not exist.
+#[utoipa::path(delete, path = "/v1/kv/{key}", params(("key" = String, Path),
+    ("if-match" = Option<String>, Header, description = "Entity tags of which the value must have one, or * if it must exist"),
+    ("if-none-match" = Option<String>, Header, description = "Entity tags that the value must not have, or * if it must not exist"),
+    ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
+))]
+pub(super) async fn delete(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    session: Session,
+    preconditions: Preconditions,
+) -> Result<Response, Refusal> {
+    conditional::write(&service, session.0, preconditions, Transaction::Delete { key }).await.map(receipt)
+}
+
+/// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
+#[utoipa::path(post, path = "/v1/kv/{key}/cas", params(("key" = String, Path),
+    ("x-client-id" = Option<u64>, Header, description = "Client id of a session"),
+    ("x-sequence" = Option<u64>, Header, description = "Sequence number in the session; a repeated number returns the earlier result")), request_body = wire::Cas, responses(
+    (status = 200, description = "Committed and durable", body = wire::Receipt, headers(("etag" = String))),
+    (status = 409, description = "The current value is not the expected one", body = wire::ProblemBody),
+    (status = 503, description = "Unavailable; the error code says whether the write may have been applied", body = wire::ProblemBody),
+    (status = 507, description = "The disk is full; nothing was applied", body = wire::ProblemBody),
+))]
+pub(super) async fn cas(
+    State(service): State<Arc<Service>>,
+    Key(key): Key,
+    session: Session,
+    Json(wire::Cas { expected, new }): Json<wire::Cas>,
+) -> Result<Response, Refusal> {
+    let swap = Operation::Cas { key, expected, new }.into_transaction()?;
+    let fingerprint = Fingerprint::of(&swap.written().unwrap_or_default());
+    let written = conditional::swap(&service, session.0, swap).await?;
+    Ok(tagged_receipt(&fingerprint, written))
+}
+
+/// The response that says where a write went, and how its additions merged.
+pub(super) fn receipt(Written { applied, shard, across }: Written) -> Response {
+    let headers = [(HEIGHT, applied.committed.height.0), (LOG_INDEX, applied.committed.log_index)];
+    let mut body = wire::TxCommit::new(receipt_body(&applied), shard);
+    if let Some((id, participants)) = across {
+        (body.id, body.participants) = (Some(id), participants);
+    }
+    (headers, shard.map(|shard| [(wire::SHARD_HEADER, u64::from(shard))]), axum::Json(body)).into_response()
+}
+
+/// A [`receipt`] with the entity tag of the value that was written.
+pub(super) fn tagged_receipt(value: &Fingerprint, written: Written) -> Response {
+    ([(ETAG, value.tag(written.applied.committed.height))], receipt(written)).into_response()
+}
+
+/// The part of a [`receipt`] that is the same with and without shards.
+pub(super) fn receipt_body(Applied { committed, merges, .. }: &Applied) -> wire::Commit {
+    let receipt = wire::Receipt { height: committed.height.0, hash: committed.block_hash.to_string() };
+    wire::Commit::new(receipt, merges)
+}
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ListParams {
+    /// Return only keys with this prefix.
+    #[serde(default)]
+    prefix: String,
+    /// Return only keys that sort after this one. Pass the last key of the previous page.
+    after: Option<String>,
+    /// List an earlier state: at a block height, a token, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC.
+    /// Pass `token` of the first page, or else its `height`, to get further pages of the same state.
+    #[param(value_type = Option<String>)]
+    at: Option<Past>,
+    /// Maximum keys per page, at most 1,000. A page of long keys may have fewer.
+    limit: Option<usize>,
+    /// Consistency level: linearizable (default) or stale.
+    #[serde(default)]
+    consistency: Consistency,
+}
+
+/// Lists existing keys in ascending order, one page at a time.
+#[utoipa::path(get, path = "/v1/kv", params(ListParams),
+    responses((status = 200, description = "A page of keys", body = wire::KeyPage,
+        headers(("x-height" = u64), ("x-applied-index" = u64)))))]
+pub(super) async fn list(
+    State(service): State<Arc<Service>>,
+    Named(shard): Named,
+    Params(ListParams { prefix, after, at, limit, consistency }): Params<ListParams>,
+) -> Result<Response, Refusal> {
+    let range = KeyRange { prefix, after, limit: limit.unwrap_or(MAX_PAGE) };
+    let (point, page) = keys::list(&service, range, &View { shard, at, consistency }).await?;
+    Ok(as_read_at(point, axum::Json(page)))
+}

@@ -1,0 +1,10 @@
+//! What a node says about itself: metrics, and health checks with their remedies.
+
+pub(crate) mod advice;
+pub(crate) mod device_use;
+pub(crate) mod evaluator;
+pub(crate) mod leader;
+pub(crate) mod metrics;
+
+pub use evaluator::{LOG_REVERTED_CHECK, QUORUM_MISSING, REMOVED_CHECK, SILENT};
+pub use leader::is_led;

@@ -1,0 +1,94 @@
+//! The refusals of single kinds of request: codebooks, vectors, the contract, proofs, tokens and shards.
+
+use tensor_chain::VectorError;
+use tensor_chain::audit::AuditError;
+use tensor_chain::codebooks::Error;
+use tensor_client::answers::QueryError;
+use tensor_client::wire::InvalidVector;
+use tensor_client::wire::{Problem, Refused};
+use tensor_cluster::TokenError;
+use tensor_cluster::audit::AuditorError;
+use tensor_shards::placement::PlacementError;
+
+use super::{Refusal, invalid};
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        Self::from(match error {
+            Error::Chain(error) => return error.into(),
+            Error::NoCodebook => return Refused::NoCodebook.into(),
+            Error::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
+            Error::NoVectors | Error::Invalid(_) => return invalid("request", error),
+            _ => return invalid("codebook", error),
+        })
+    }
+}
+
+impl From<InvalidVector> for Refusal {
+    fn from(error: InvalidVector) -> Self {
+        invalid("vector", error)
+    }
+}
+
+impl From<VectorError> for Refusal {
+    fn from(error: VectorError) -> Self {
+        Self::from(match error {
+            VectorError::Chain(error) => return error.into(),
+            VectorError::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
+            VectorError::TooMany { .. } => return invalid("k", error),
+            _ => return invalid("vector", error),
+        })
+    }
+}
+
+impl From<QueryError> for Refusal {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Chain(error) => error.into(),
+            QueryError::Invalid { what, reason } => invalid(what, reason),
+            QueryError::NoSuchRule(_) => Refused::NoSuchRule.into(),
+            other => invalid("request", other),
+        }
+    }
+}
+
+impl From<AuditorError> for Refusal {
+    fn from(error: AuditorError) -> Self {
+        Self::from(match error {
+            AuditorError::Audit(AuditError::Chain(error)) => return error.into(),
+            AuditorError::Audit(AuditError::Shorter { old, .. }) => Problem::NoBlock { height: old - 1 },
+            AuditorError::Audit(error) => {
+                Problem::InvalidRequest { what: "query".to_owned(), reason: error.to_string() }
+            }
+            AuditorError::CatchingUp => Problem::Busy,
+            AuditorError::NoQuorum { .. } => Problem::NoQuorum,
+            error => Problem::NodeFailed { reason: error.to_string() },
+        })
+    }
+}
+
+impl From<TokenError> for Refusal {
+    fn from(error: TokenError) -> Self {
+        Self::from(match error {
+            TokenError::Submit(error) => return error.into(),
+            TokenError::InvalidName => {
+                Problem::InvalidRequest { what: "name".to_owned(), reason: error.to_string() }
+            }
+            refused => Problem::AdminRefused { reason: refused.to_string() },
+        })
+    }
+}
+
+impl From<PlacementError> for Refusal {
+    fn from(error: PlacementError) -> Self {
+        Self::from(match error {
+            PlacementError::Admin(error) => return error.into(),
+            PlacementError::Count(_) => {
+                Problem::InvalidRequest { what: "shards".to_owned(), reason: error.to_string() }
+            }
+            // Clients retry this one.
+            PlacementError::Creating | PlacementError::Moving { .. } => Problem::MembershipChangeInProgress,
+            refused => Problem::AdminRefused { reason: refused.to_string() },
+        })
+    }
+}

@@ -1,0 +1,149 @@
+//! What the service knows of the shards: their number, the shard of a key, and their health.
+
+use std::sync::atomic::Ordering;
+
+use tensor_chain::Height;
+use tensor_client::wire::Problem;
+use tensor_cluster::Replica;
+use tensor_cluster::api::Diagnosis;
+use tensor_shards::cut::CutError;
+use tensor_shards::groups::ShardError;
+use tensor_shards::map::{ROOT, ShardId};
+use tensor_shards::placement::REPLICAS;
+
+use super::Service;
+use super::refusal::{Refusal, invalid};
+use crate::monitor::evaluator::SILENT;
+use crate::monitor::leader::is_led;
+use crate::upstream::Sharding;
+
+impl Service {
+    /// The access to all shards, if the cluster has more than one.
+    pub(crate) fn sharded(&self) -> Option<&Sharding> {
+        self.upstream.sharding().filter(|sharding| sharding.shards.count() > 1)
+    }
+
+    pub(crate) fn shard_count(&self) -> ShardId {
+        self.upstream.sharding().map_or(1, |sharding| sharding.shards.count())
+    }
+
+    /// The diagnosis of shard 0, with the damage and the reverted logs of all replicas on this node.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        let mut diagnosis = self.upstream.diagnosis();
+        let hosted = self.sharded().map(|sharding| sharding.shards.hosted()).unwrap_or_default();
+        for (_, local) in hosted.iter().filter(|(shard, _)| **shard != ROOT) {
+            let other = local.replica().diagnosis();
+            diagnosis.damaged_blocks.extend(other.damaged_blocks);
+            diagnosis.repaired_blocks += other.repaired_blocks;
+            diagnosis.log_reverted |= other.log_reverted;
+            diagnosis.reverted_members.extend(other.reverted_members);
+        }
+        diagnosis
+    }
+
+    /// How many of the replicas that serve on this node hear no leader. `None` if the cluster has no shards.
+    pub(crate) fn shards_without_leader(&self) -> Option<usize> {
+        let shards = &self.sharded()?.shards;
+        let serving = (0..shards.count()).filter_map(|shard| shards.serving(shard));
+        Some(
+            serving.filter(|local| !is_led(&local.replica().status(), &local.replica().statistics())).count(),
+        )
+    }
+
+    /// How many of the shards that this node leads lack a voter, have a silent one, or are between the two steps of a
+    /// change of voters. `None` if the cluster has no shards.
+    pub(crate) fn shards_degraded(&self) -> Option<usize> {
+        let shards = &self.sharded()?.shards;
+        let voters = |replica: &Replica| -> Vec<_> {
+            replica.status().members.iter().filter(|m| m.voter).map(|m| m.peer.node).collect()
+        };
+        let wanted = voters(shards.root().replica()).len().min(REPLICAS);
+        let is_degraded = |replica: &Replica| {
+            let (voters, statistics) = (voters(replica), replica.statistics());
+            let mut others = statistics.followers.iter().filter(|follower| voters.contains(&follower.node));
+            voters.len() < wanted
+                || others.any(|voter| voter.silent_for(&statistics) > SILENT)
+                || replica.diagnosis().changing_voters
+        };
+        let hosted = shards.hosted();
+        Some(hosted.values().filter(|local| local.replica().leads() && is_degraded(local.replica())).count())
+    }
+
+    /// The shard of a key. `None` if the cluster has no shards.
+    pub(crate) fn shard_of(&self, key: &str) -> Option<ShardId> {
+        self.sharded().map(|sharding| sharding.shards.shard_of(key))
+    }
+}
+
+/// Refuses a request in which `what` makes sense only for one shard.
+pub(crate) fn needs_shard(what: &str, alternative: Option<&str>) -> Refusal {
+    let alternative = alternative.map(|other| format!(", or {other}")).unwrap_or_default();
+    invalid(
+        "shard",
+        format!("each shard has its own chain, so {what} needs one: add shard=N (--shard N){alternative}"),
+    )
+}
+
+/// Refuses a key that is not in the shard that the request names.
+pub(crate) fn check_key(service: &Service, key: &str, named: Option<ShardId>) -> Result<(), Refusal> {
+    match named.and_then(|named| service.shard_of(key).filter(|home| *home != named).zip(Some(named))) {
+        Some((home, named)) => {
+            Err(invalid("shard", format!("key {key:?} is in shard {home}, not in shard {named}")))
+        }
+        None => Ok(()),
+    }
+}
+
+impl From<ShardError> for Refusal {
+    fn from(error: ShardError) -> Self {
+        Self::from(match error {
+            ShardError::NoSuchShard { .. } => return invalid("shard", error),
+            ShardError::Unavailable { .. } => Problem::NoQuorum,
+            ShardError::Locked { .. } => Problem::Busy,
+            ShardError::TooLarge { limit, .. } => {
+                Problem::TooLarge { what: "a message between nodes".to_owned(), limit: limit as u64 }
+            }
+            _ => Problem::NodeFailed { reason: error.to_string() },
+        })
+    }
+}
+
+impl From<CutError> for Refusal {
+    fn from(error: CutError) -> Self {
+        tracing::debug!(error = %error, "no consistent cut of the shards");
+        Self::from(if matches!(error, CutError::Unavailable(_)) { Problem::NoQuorum } else { Problem::Busy })
+    }
+}
+
+/// Whether the cluster certainly has no shards. In the log the map precedes the first write, but a snapshot's blocks
+/// are installed before its map. So only a write that is part of a complete state proves it.
+pub(crate) fn is_unsharded(service: &Service) -> bool {
+    let Some(sharding) = service.upstream.sharding() else { return true };
+    if sharding.shards.count() > 1 {
+        return false;
+    }
+    // Remembered, because finding out takes a lock that applying holds.
+    if service.has_writes.load(Ordering::Acquire) {
+        return sharding.shards.count() == 1;
+    }
+    let has_writes = sharding.shards.root().replica().replicated().shard_status().height > Height::GENESIS;
+    service.has_writes.fetch_or(has_writes, Ordering::Release);
+    has_writes && sharding.shards.count() == 1
+}
+
+/// Whether this node has no state yet, or only the first part of its first snapshot.
+pub(crate) fn lacks_state(service: &Service) -> bool {
+    service.upstream.sharding().is_some_and(|sharding| {
+        let root = sharding.shards.root().replica().replicated();
+        let is_partial = || root.chain().height() > root.shard_status().height;
+        sharding.shards.count() == 1 && !is_unsharded(service) && (!root.has_begun() || is_partial())
+    })
+}
+
+/// Waits until this node knows whether the cluster has shards.
+pub(crate) async fn await_map(service: &Service) -> Result<(), Refusal> {
+    if service.sharded().is_none() && !is_unsharded(service) {
+        service.upstream.read_barrier().await?;
+    }
+    Ok(())
+}
