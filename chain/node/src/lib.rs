@@ -4,8 +4,6 @@
 //! [`commands`] (one file each) → [`output`] (the only place that writes to stdout) → [`exit`].
 #![forbid(unsafe_code)]
 
-pub mod answers;
-pub mod at;
 #[cfg(feature = "gpu")]
 pub mod calibration;
 pub mod chain_dir;
@@ -17,22 +15,17 @@ mod crdt_files;
 pub mod demo;
 pub mod device;
 pub mod exit;
-mod foreign_keys;
 pub mod format;
 mod home;
-pub mod http;
 pub mod interrupt;
 pub mod logging;
 pub mod node;
 mod notice;
 pub mod output;
 pub mod progress;
-mod script;
 mod shard_count;
-mod shard_exports;
-mod shard_files;
 mod snapshot_check;
-mod token_store;
-pub mod upstream;
 
 pub use demo::report;
+pub use tensor_client::{answers, at};
+pub use tensor_server::{http, upstream};

@@ -1,0 +1,269 @@
+//! Read queries on a chain, returning the HTTP API's response types. The command line and the HTTP API share them,
+//! so both give the same results.
+
+mod contract;
+
+use std::num::NonZeroUsize;
+
+use crate::text::{Data, hex};
+use crate::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationName};
+use tensor_chain::encoding::Encode;
+use tensor_chain::verdict::Commit;
+use tensor_chain::{
+    Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, TensorChain,
+    Transaction, VectorError,
+};
+use tensor_kernels::{Metric, SparseVec};
+
+pub use contract::{QueryError, check_contract, contract, put_rule, remove_rule};
+
+/// Where a write went.
+#[must_use]
+pub fn receipt(receipt: CommitReceipt) -> wire::Receipt {
+    wire::Receipt { height: receipt.height.0, hash: receipt.hash.to_string() }
+}
+
+/// Where a write went, and how its additions merged.
+#[must_use]
+pub fn commit(Commit { receipt: block, merges, .. }: Commit) -> wire::Commit {
+    wire::Commit::new(receipt(block), &merges)
+}
+
+/// Keys that have a value, start with `prefix` and are above `after`: at most `limit` of them.
+///
+/// # Errors
+/// Storage that cannot be read.
+pub fn keys(
+    chain: &TensorChain,
+    prefix: &str,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<wire::Keys, ChainError> {
+    keys_at(chain, prefix, after, limit, chain.height())
+}
+
+/// As [`keys`], in the state at a height.
+///
+/// # Errors
+/// A height above the tip; storage that cannot be read.
+pub fn keys_at(
+    chain: &TensorChain,
+    prefix: &str,
+    after: Option<&str>,
+    limit: usize,
+    height: Height,
+) -> Result<wire::Keys, ChainError> {
+    let mut keys = chain.list_at(prefix, after, limit.saturating_add(1), height)?;
+    let more = keys.len() > limit;
+    keys.truncate(limit);
+    Ok(wire::Keys { height: height.0, keys, more })
+}
+
+/// A part of a key's history, from a height on.
+///
+/// # Errors
+/// Storage that cannot be read.
+pub fn history(chain: &TensorChain, key: &str, from: Height) -> Result<wire::History, ChainError> {
+    let wire::TimedHistory { key, changes, next } = timed_history(chain, key, from, None)?;
+    Ok(wire::History { key, changes: changes.into_iter().map(|timed| timed.change).collect(), next })
+}
+
+/// As [`history`], with times. The page ends with the block in which it reaches `limit` operations.
+///
+/// # Errors
+/// Storage that cannot be read.
+pub fn timed_history(
+    chain: &TensorChain,
+    key: &str,
+    from: Height,
+    limit: Option<NonZeroUsize>,
+) -> Result<wire::TimedHistory, ChainError> {
+    let page = chain.timed_history(key, from, limit.unwrap_or(NonZeroUsize::MAX))?;
+    let changes = page.changes.iter().map(|timed| {
+        let (operation, value) = OperationName::of(&timed.operation);
+        let change = Change { height: timed.height.0, operation, value: value.map(Data::of) };
+        let addition = timed.addition.as_ref().map(Into::into);
+        wire::TimedChange { change, timestamp_ms: Some(timed.timestamp_ms), addition }
+    });
+    let next = page.next.map(|height| height.0);
+    Ok(wire::TimedHistory { key: key.to_owned(), changes: changes.collect(), next })
+}
+
+/// A proof of what the state at the tip says of a key.
+///
+/// # Errors
+/// Storage that cannot be read.
+pub fn proof(chain: &TensorChain, key: &str) -> Result<wire::Proof, ChainError> {
+    let proof = chain.prove(key)?;
+    let block_hash = proof.header().hash().to_string();
+    Ok(wire::Proof { key: key.to_owned(), block_hash, proof: hex(&proof.to_bytes()) })
+}
+
+/// Refuses a vector whose dimension is not the chain's. Call it before making a sparse vector dense.
+pub fn check_dimension(chain: &TensorChain, vector: &SparseVec) -> Result<(), VectorError> {
+    let expected = chain.params().map_err(VectorError::Chain)?.embedding_dim.get() as usize;
+    let got = vector.dim() as usize;
+    if got == expected { Ok(()) } else { Err(VectorError::Dimension { got, expected }) }
+}
+
+/// The `k` keys with a prefix whose vectors are nearest to `vector`, at a height or at the tip.
+pub fn nearest(
+    chain: &TensorChain,
+    vector: &SparseVec,
+    k: usize,
+    metric: Metric,
+    prefix: &str,
+    at: Option<Height>,
+) -> Result<wire::Nearest, VectorError> {
+    check_dimension(chain, vector)?;
+    let mut query = NearestQuery::new(vector.to_dense(), k).metric(metric).prefix(prefix);
+    if let Some(height) = at {
+        query = query.at(height);
+    }
+    let found = chain.nearest(&query)?;
+    let results = found.results.into_iter().map(|near| wire::NearKey {
+        key: near.key,
+        score: near.score,
+        height: near.height.0,
+    });
+    Ok(wire::Nearest { height: found.height.0, results: results.collect() })
+}
+
+/// The `k` transactions between two heights whose supplied deltas are most similar to `vector`.
+pub fn similar_transactions(
+    chain: &TensorChain,
+    vector: &SparseVec,
+    k: usize,
+    prefix: Option<&str>,
+    from: Option<u64>,
+    to: Option<u64>,
+) -> Result<wire::SimilarTransactions, VectorError> {
+    check_dimension(chain, vector)?;
+    let heights = Height(from.unwrap_or(0))..=Height(to.unwrap_or(u64::MAX));
+    let query = DeltaQuery::new(vector.to_dense(), k).prefix(prefix.unwrap_or_default()).heights(heights);
+    let transactions = chain.similar_deltas(&query)?.into_iter().map(|near| wire::NearTransaction {
+        height: near.height.0,
+        position: near.position,
+        keys: near.keys,
+        score: near.score,
+    });
+    Ok(wire::SimilarTransactions { transactions: transactions.collect() })
+}
+
+/// The `k` blocks whose change was most like a vector.
+///
+/// # Errors
+/// A vector of another dimension than the chain's; storage that cannot be read.
+pub fn similar_to_vector(
+    chain: &TensorChain,
+    vector: &SparseVec,
+    k: usize,
+) -> Result<wire::Similar, ChainError> {
+    near(chain, vector, k, None)
+}
+
+/// The `k` blocks, other than itself, whose change was most like that of a block.
+///
+/// # Errors
+/// A height above the tip; storage that cannot be read.
+pub fn similar_to_block(chain: &TensorChain, height: Height, k: usize) -> Result<wire::Similar, ChainError> {
+    let block = chain.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
+    near(chain, &block.header.delta.to_sparse()?, k, Some(height))
+}
+
+fn near(
+    chain: &TensorChain,
+    vector: &SparseVec,
+    k: usize,
+    itself: Option<Height>,
+) -> Result<wire::Similar, ChainError> {
+    // The block itself is always nearest; ask for one more and leave it out.
+    let found = chain.similar(vector, k.saturating_add(usize::from(itself.is_some())))?;
+    let others = found.into_iter().filter(|near| Some(near.height) != itself).take(k);
+    let near = |near: tensor_chain::SimilarBlock| Near {
+        height: near.height.0,
+        hash: near.hash.to_string(),
+        cosine: near.score,
+    };
+    Ok(wire::Similar { blocks: others.map(near).collect() })
+}
+
+/// How much the codebook misses of the changes of a range of blocks: the chain's own, or one that was trained. Without
+/// bounds the range is the whole chain.
+///
+/// # Errors
+/// A height above the tip; a codebook that does not fit the chain; storage that cannot be read.
+pub fn drift(
+    chain: &TensorChain,
+    from: Option<u64>,
+    to: Option<u64>,
+    trained: Option<&GlobalCodebook>,
+) -> Result<wire::Drift, ChainError> {
+    let (from, to) = (Height(from.unwrap_or(0)), to.map_or(chain.height(), Height));
+    let (codebook, drift) = match trained {
+        None => (CodebookUsed::Chain, chain.drift(from, to)?),
+        Some(trained) => (CodebookUsed::Trained, chain.drift_from(trained, from, to)?),
+    };
+    Ok(wire::Drift {
+        from: from.0,
+        to: to.0,
+        codebook,
+        blocks: drift.blocks.len(),
+        total: drift.total,
+        mean: drift.mean,
+        max: drift.max,
+        slope: drift.slope,
+    })
+}
+
+/// A block with its operations and what they wrote.
+#[must_use]
+pub fn block(block: &Block) -> wire::Block {
+    let header = &block.header;
+    wire::Block {
+        height: header.height.0,
+        hash: block.hash().to_string(),
+        prev_hash: header.prev_hash.to_string(),
+        tx_root: header.tx_root.to_string(),
+        state_root: header.state_root.to_string(),
+        timestamp_ms: header.timestamp_ms,
+        proposer: header.proposer.to_string(),
+        codebook_epoch: header.codebook_epoch,
+        changesets: block.changesets.len(),
+        operations: block.transactions().map(|transaction| operation(transaction, true)).collect(),
+    }
+}
+
+/// Gives the vector writes among a block's operations their stored bytes as values.
+pub fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
+    for (operation, transaction) in operations.iter_mut().zip(block.transactions()) {
+        if matches!(transaction, Transaction::Embed { .. }) {
+            operation.value = transaction.written().map(|bytes| Data::of(&bytes));
+        }
+    }
+}
+
+/// As [`block`], with the block's delta and codes.
+pub fn block_with_delta(stored: &Block) -> Result<wire::BlockWithDelta, ChainError> {
+    Ok(wire::BlockWithDelta {
+        block: block(stored),
+        delta: (&stored.header.delta.to_sparse()?).into(),
+        quantized_codes: stored.header.quantized_codes.clone(),
+    })
+}
+
+/// A block as it is announced: with its keys and without what was written.
+#[must_use]
+pub fn block_seen(block: &Block) -> wire::BlockSeen {
+    wire::BlockSeen {
+        height: block.header.height.0,
+        hash: block.hash().to_string(),
+        operations: block.transactions().map(|transaction| operation(transaction, false)).collect(),
+    }
+}
+
+fn operation(transaction: &Transaction, with_value: bool) -> BlockOperation {
+    let (operation, value) = OperationName::of(transaction);
+    let value = value.filter(|_| with_value).map(Data::of);
+    BlockOperation { key: transaction.key().to_owned(), operation, value }
+}
