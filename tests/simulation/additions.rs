@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
-use tensor_chain::{Changeset, DEFAULT_EMBEDDING_DIM, Height, TensorChain, Transaction};
+use tensor_chain::{Changeset, DEFAULT_EMBEDDING_DIM, Height, Operation, TensorChain};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::random::Random;
@@ -59,7 +59,7 @@ impl Added {
 
     /// With a begin height, it is compared with the additions since.
     pub fn changeset(&self, has_begin: bool) -> Changeset {
-        let put = Transaction::Put { key: self.marker.clone(), data: self.marker.clone().into_bytes() };
+        let put = Operation::Put { key: self.marker.clone(), data: self.marker.clone().into_bytes() };
         let steps = vec![Addition::new(&self.key, encoded(self.delta)).into(), put.into()];
         Changeset::from_steps(has_begin.then_some(self.seen), BTreeSet::new(), steps, None).unwrap()
     }
@@ -88,7 +88,7 @@ pub fn check(chain: &TensorChain, sent: &[Added]) -> Result<(), String> {
         for operations in block.changesets.iter().map(Changeset::transactions) {
             let Some(sum) = operations.iter().find(|operation| is_sum(operation.key())) else { continue };
             let marker = operations.iter().find(|operation| !is_sum(operation.key()));
-            let (Transaction::Embed { key, vector }, Some(marker)) = (sum, marker) else {
+            let (Operation::Embed { key, vector }, Some(marker)) = (sum, marker) else {
                 return Err(format!("Atomicity: nobody sent {operations:?}"));
             };
             log.push((block.header.height, marker.key().to_owned(), vector.clone()));

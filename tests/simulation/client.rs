@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{ChainError, Changeset, Height, Rejection, Transaction};
+use tensor_chain::{ChainError, Changeset, Height, Operation, Rejection};
 use tensor_cluster::Replica;
 use tensor_cluster::api::{Peer, ReadError, SessionRequest, SubmitError, Write, WriteError};
 use tokio::time::{sleep, timeout};
@@ -324,9 +324,9 @@ fn written(action: &Action) -> Value {
 fn changeset(key: &str, action: &Action) -> Changeset {
     let key = key.to_owned();
     let transaction = match action.clone() {
-        Action::Put(data) => Transaction::Put { key, data },
-        Action::Swap { expected, new } => Transaction::CompareAndSwap { key, expected, new },
-        _ => Transaction::Delete { key },
+        Action::Put(data) => Operation::Put { key, data },
+        Action::Swap { expected, new } => Operation::CompareAndSwap { key, expected, new },
+        _ => Operation::Delete { key },
     };
     Changeset::single(transaction).unwrap()
 }

@@ -12,7 +12,7 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tensor_chain::index::{Entries, Entry, Index, IndexError, IndexOp, Lookup, MemoryIndex, Space, Visit};
+use tensor_chain::index::{Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, MemoryIndex, Visit};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
 use tensor_cluster::simulation::{Disk, LogMark};
 
@@ -244,7 +244,7 @@ struct SimulatedIndex {
 
 impl SimulatedIndex {
     fn loses(&self, op: &IndexOp) -> bool {
-        let deletion = op.space == Space::State && op.value.is_none();
+        let deletion = op.space == Keyspace::State && op.value.is_none();
         if !deletion || self.disk.bug != Some(DiskBug::LosesDeletions) {
             return false;
         }
@@ -255,11 +255,16 @@ impl SimulatedIndex {
 }
 
 impl Lookup for SimulatedIndex {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         self.live.get(space, key)
     }
 
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
         self.live.last(space, prefix, at_most)
     }
 }
@@ -267,7 +272,7 @@ impl Lookup for SimulatedIndex {
 impl Index for SimulatedIndex {
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -275,10 +280,10 @@ impl Index for SimulatedIndex {
         self.live.scan(space, prefix, from, visit)
     }
 
-    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         match self.disk.bug {
-            Some(DiskBug::ForgetsSessions) if space == Space::Sessions => Ok(Box::new(std::iter::empty())),
-            Some(DiskBug::ForgetsLocks) if space == Space::Sessions => {
+            Some(DiskBug::ForgetsSessions) if space == Keyspace::Sessions => Ok(Box::new(std::iter::empty())),
+            Some(DiskBug::ForgetsLocks) if space == Keyspace::Sessions => {
                 let is_pending = |(key, _): &Entry| PENDING_ROWS.iter().any(|row| key.starts_with(row));
                 Ok(Box::new(self.live.entries(space)?.filter(move |row| !row.as_ref().is_ok_and(is_pending))))
             }
@@ -313,7 +318,14 @@ impl Index for SimulatedIndex {
 
 fn copy(index: &MemoryIndex) -> MemoryIndex {
     let copy = MemoryIndex::new();
-    let spaces = [Space::Meta, Space::State, Space::History, Space::Blocks, Space::Tree, Space::Sessions];
+    let spaces = [
+        Keyspace::Meta,
+        Keyspace::State,
+        Keyspace::History,
+        Keyspace::Blocks,
+        Keyspace::Tree,
+        Keyspace::Sessions,
+    ];
     for space in spaces {
         let mut ops = Vec::new();
         let mut visit = |key: &[u8], value: &[u8]| {

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tensor_chain::{Changeset, ConflictCause, DEFAULT_EMBEDDING_DIM, Height, TensorChain, Transaction};
+use tensor_chain::{Changeset, ConflictCause, DEFAULT_EMBEDDING_DIM, Height, Operation, TensorChain};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::client::{KEYS, name};
@@ -43,7 +43,7 @@ impl Sent {
             *value = random.of(90..110) as f32;
         }
         let delta = DeltaVector::from_sparse(&SparseVec::from_dense(&dense).unwrap()).unwrap();
-        let puts = self.writes.clone().into_iter().map(|(key, data)| Transaction::Put { key, data });
+        let puts = self.writes.clone().into_iter().map(|(key, data)| Operation::Put { key, data });
         Changeset::new(Some(self.begin), BTreeSet::new(), puts.collect(), Some(delta)).unwrap()
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! ```
 //! use std::sync::Arc;
-//! use tensor_chain::{BlockHash, ChainConfig, Changeset, NodeId, Transaction};
+//! use tensor_chain::{BlockHash, ChainConfig, Changeset, NodeId, Operation};
 //! use tensor_cluster::api::{Peer, Write};
 //! use tensor_cluster::memory_link::MemoryNetwork;
 //! use tensor_cluster::{Replica, ReplicaConfig};
@@ -19,7 +19,7 @@
 //! replica.initialize(vec![Peer { node: replica.node(), peer_address, http_address }]).await?;
 //! replica.watch().until(|status| status.tip_hash != BlockHash::default()).await;
 //!
-//! let put = Transaction::Put { key: "key".to_owned(), data: b"value".to_vec() };
+//! let put = Operation::Put { key: "key".to_owned(), data: b"value".to_vec() };
 //! let committed = replica.submit(Write { changeset: Changeset::single(put)?, session: None }).await?;
 //! assert!(replica.read_barrier().await? >= committed.log_index);
 //! assert_eq!(replica.chain().get("key")?, Some(b"value".to_vec()));

@@ -15,7 +15,7 @@
 //!
 //! # Terms
 //!
-//! - An *operation* is one write to one key. Its type is [`Operation`], also named [`Transaction`].
+//! - An *operation* is one write to one key. Its type is [`Operation`].
 //!   `max_txs_per_block` counts operations.
 //! - A *transaction* runs from `begin` to `commit`. Its type is [`TransactionWorkspace`].
 //! - A *changeset* is what a transaction commits: an atomic write batch with its read set. A block's `tx_root` and
@@ -33,6 +33,7 @@ pub mod replicated;
 mod apply;
 mod chain;
 mod codebook;
+mod compat;
 mod config;
 mod delta;
 mod error;
@@ -60,20 +61,22 @@ pub use codebook::{
     CodebookConfig, CodebookEntry, CodebookError, CodebookManager, GlobalCodebook, HierarchicalQuantization,
     LocalCodebook, LocalCodebookStats, PruningStrategy,
 };
+#[expect(deprecated, reason = "released names")]
+pub use compat::{ConsensusManager, Omitted, Stamp, Transaction};
 pub use config::{AutoMergeConfig, ChainConfig, Clock, SystemClock};
 pub use delta::embedding::{Computed, EmbeddingError, EmbeddingState, Initial, Stage};
 pub use delta::encoder::{DEFAULT_EMBEDDING_DIM, OperationEncoder};
 pub use delta::merge::config::{ConflictDetectorConfig, ConsensusConfig};
 pub use delta::merge::keyed_delta::KeyedDelta;
 pub use delta::merge::manager::{
-    BatchConflict, ConflictDetector, ConflictResult, ConsensusError, ConsensusManager, MergeAction,
+    BatchConflict, ConflictDetector, ConflictResult, ConsensusError, MergeAction,
 };
 pub use delta::merge::{MergeRejection, MergeResult, RejectedPair};
 pub use error::{ApplyError, ChainError, CommitError, TransactionFailure, WorkspaceState};
 pub use ledger::read_limits::ReadLimits;
 pub use ledger::store::{StoreOptions, TensorStore};
 pub use model::block::{
-    BLOCK_VERSION, Block, BlockHeader, CommitReceipt, Omitted, ProposerSignature, RejectedDigest, Stamp, Tip,
+    BLOCK_VERSION, Block, BlockHeader, CommitReceipt, ProposerSignature, RejectedDigest, Tip,
     ValidatorSignature,
 };
 pub use model::block_check::BlockFault;
@@ -84,8 +87,7 @@ pub use model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
 #[doc(hidden)]
 pub use model::import_keys::{MAX_IMPORT_TAG_BYTES, check_import_keys};
 pub use model::operation::{
-    IMPORT_KEY_PREFIX, MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, Transaction,
-    TransactionError,
+    IMPORT_KEY_PREFIX, MAX_EMBED_DIM, MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation, TransactionError,
 };
 pub use model::parameters::Parameters;
 pub use model::rejection::{CodebookFault, ConflictCause, MAX_ECHOED_BYTES, MAX_TOLD_BYTES, Rejection};

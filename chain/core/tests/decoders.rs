@@ -19,14 +19,14 @@ use tensor_chain::replicated::two_phase::{
     AbortCause, Decision, Ended, Part, ShardStatus, Step, StepOutcome, Tx, TxId,
 };
 use tensor_chain::replicated::{
-    CheckpointVote, ControlEntry, Electorate, LogEntry, LogPosition, MembershipChange, ReplicatedChain,
-    ReplicatedEntry, SHARDS, SnapshotHeader, Write,
+    CheckpointVote, ControlEntry, LogEntry, LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry,
+    SHARDS, SnapshotHeader, VoterSet, Write,
 };
 use tensor_chain::state_tree::StateProof;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
     Block, BlockHeader, ChainConfig, ChainParams, Changeset, GlobalCodebook, Height, Identity, KeyProof,
-    TensorStore, Transaction,
+    Operation, TensorStore,
 };
 use tensor_kernels::{Decimal, DeltaSum, DeltaVector};
 use tensor_tests::allocation::{Counting, peak_bytes};
@@ -45,7 +45,7 @@ const DECODERS: [Decoder; 25] = [
     ("Block", reencode::<Block>),
     ("BlockHeader", reencode::<BlockHeader>),
     ("Changeset", reencode::<Changeset>),
-    ("Transaction", reencode::<Transaction>),
+    ("Transaction", reencode::<Operation>),
     ("DeltaVector", reencode::<DeltaVector>),
     ("DeltaSum", reencode::<DeltaSum>),
     ("ChainParams", reencode::<ChainParams>),
@@ -87,11 +87,11 @@ fn samples() -> Vec<(Decoder, Vec<u8>)> {
     let key = |key: &str| key.to_owned();
     let operations = vec![
         put("put", "value"),
-        Transaction::Update { key: key("put"), data: vec![2; 9] },
-        Transaction::Embed { key: key("embed"), vector: vector.clone() },
-        Transaction::CompareAndSwap { key: key("cas"), expected: None, new: vec![3] },
-        Transaction::CompareAndSwap { key: key("cas"), expected: Some(vec![3]), new: vec![4] },
-        Transaction::Delete { key: key("absent") },
+        Operation::Update { key: key("put"), data: vec![2; 9] },
+        Operation::Embed { key: key("embed"), vector: vector.clone() },
+        Operation::CompareAndSwap { key: key("cas"), expected: None, new: vec![3] },
+        Operation::CompareAndSwap { key: key("cas"), expected: Some(vec![3]), new: vec![4] },
+        Operation::Delete { key: key("absent") },
     ];
     let reads = BTreeSet::from([key("a"), key("b")]);
     let changeset = Changeset::new(Some(Height(3)), reads, operations.clone(), Some(vector.clone())).unwrap();
@@ -198,7 +198,7 @@ fn contract() -> Contract {
 /// A vote, and the header of a snapshot with what it made final.
 fn vote_and_header() -> (CheckpointVote, SnapshotHeader) {
     let identity = Identity::from_bytes(&[1; 32]);
-    let voters = Electorate::new(vec![BTreeSet::from([identity.node_id()]); 2]);
+    let voters = VoterSet::new(vec![BTreeSet::from([identity.node_id()]); 2]);
     let store = TensorStore::replicated(identity);
     let node = ReplicatedChain::open(store, ChainConfig::default()).unwrap();
     let at = |index| LogPosition { term: 1, index };

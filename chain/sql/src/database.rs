@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
-use tensor_chain::{Changeset, Transaction};
+use tensor_chain::{Changeset, Operation};
 use tensor_kernels::Metric;
 
 pub use crate::chain::Report;
@@ -131,9 +131,9 @@ impl Content {
 
     /// What an operation leaves in its key; `None` for a deletion.
     #[must_use]
-    pub fn written_by(operation: &Transaction) -> Option<Self> {
+    pub fn written_by(operation: &Operation) -> Option<Self> {
         match operation {
-            Transaction::Embed { vector, .. } => Some(Self::Vector(vector.to_sparse().to_dense())),
+            Operation::Embed { vector, .. } => Some(Self::Vector(vector.to_sparse().to_dense())),
             other => other.written().map(|bytes| Self::Bytes(bytes.into_owned())),
         }
     }

@@ -17,7 +17,7 @@ use tensor_chain::replicated::two_phase::{Ended, ShardStatus, StepOutcome};
 use tensor_chain::replicated::{CheckpointVote, LogEntry, SnapshotHeader};
 use tensor_chain::state_tree::StateProof;
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{Block, BlockHeader, ChainParams, Changeset, GlobalCodebook, KeyProof, Transaction};
+use tensor_chain::{Block, BlockHeader, ChainParams, Changeset, GlobalCodebook, KeyProof, Operation};
 use tensor_cluster::ticket::Ticket;
 use tensor_datasets::files::{ReadOptions, TextOptions, load, load_texts};
 use tensor_gossip::crdt::{Entry, Frontier};
@@ -62,7 +62,7 @@ pub fn blocks(bytes: &[u8]) -> bool {
 /// Changesets, their verdicts, and the Raft entries that carry them.
 pub fn changesets(bytes: &[u8]) -> bool {
     canonical::<Changeset>(bytes)
-        | canonical::<Transaction>(bytes)
+        | canonical::<Operation>(bytes)
         | canonical::<Merge>(bytes)
         | canonical::<Refusal>(bytes)
         | canonical::<Contract>(bytes)

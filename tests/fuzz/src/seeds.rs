@@ -13,9 +13,7 @@ use tensor_chain::log::{FileLog, Frame, LOG_FILE_NAME};
 use tensor_chain::replicated::{
     Electorate, LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry, Write,
 };
-use tensor_chain::{
-    ChainConfig, ChainId, Changeset, Height, Identity, TensorChain, TensorStore, Transaction,
-};
+use tensor_chain::{ChainConfig, ChainId, Changeset, Height, Identity, TensorChain, TensorStore};
 use tensor_cluster::api::Peer;
 use tensor_cluster::ticket::Ticket;
 use tensor_gossip::clock::Stamp;
@@ -51,12 +49,13 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
         delta.to_bytes(),
     ];
 
-    let put = Transaction::Put { key: "key".to_owned(), data: vec![1, 2, 3] };
+    let put = tensor_chain::Operation::Put { key: "key".to_owned(), data: vec![1, 2, 3] };
     let chain = TensorChain::with_config(TensorStore::new(), ChainConfig::default());
     chain.initialize()?;
     let workspace = chain.begin()?;
     workspace.add_operation(put.clone())?;
-    workspace.add_operation(Transaction::Embed { key: "vector".to_owned(), vector: delta.clone() })?;
+    workspace
+        .add_operation(tensor_chain::Operation::Embed { key: "vector".to_owned(), vector: delta.clone() })?;
     workspace.add_vector(Addition::new("vector", delta))?;
     chain.commit(workspace)?;
     let block = chain.get_tip()?.ok_or("no block")?;

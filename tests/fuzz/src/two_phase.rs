@@ -5,7 +5,7 @@ use tensor_chain::replicated::two_phase::{
     AbortCause, Decision, Part, Step, StepOutcome, TwoPhaseEntry, Tx, TxId,
 };
 use tensor_chain::replicated::{ControlEntry, LogPosition, NODE_VERSION, ReplicatedChain};
-use tensor_chain::{ChainConfig, Changeset, Height, Identity, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, Changeset, Height, Identity, Operation, TensorStore};
 
 /// Entries one after the other, for shard 1 of 3. An error would stop every replica, so none may cause one.
 pub fn two_phase(bytes: &[u8]) -> bool {
@@ -37,7 +37,7 @@ fn apply(shard: &ReplicatedChain, index: u64, entry: &TwoPhaseEntry) {
 
 /// Two transactions on one key, of which the first commits or aborts, with this shard as the decider or not.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let put = Transaction::Put { key: "key".to_owned(), data: vec![1] };
+    let put = Operation::Put { key: "key".to_owned(), data: vec![1] };
     let write = Part::Write(Changeset::single(put).expect("a changeset"));
     let read = Part::Read { begin: Some(Height(0)), keys: ["key".to_owned()].into() };
     let (shard, mut seeds) = (shard(), Vec::new());

@@ -124,7 +124,7 @@ impl Client {
 
         let put = |(key, number): (&String, i64)| {
             let data = Version::encode(number, &sent.name);
-            Step::from(tensor_chain::Transaction::Put { key: key.clone(), data })
+            Step::from(tensor_chain::Operation::Put { key: key.clone(), data })
         };
         let mut transaction =
             Transaction::new(sent.work.keys.iter().cloned().collect(), sent.writes().map(put).collect());

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tensor_chain::contract::{ContractError, Rule, Shape, Subject};
 use tensor_chain::encoding::Encode;
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{CODEBOOK_KEY, ChainError, Changeset, CommitError, TensorChain, TensorStore, Transaction};
+use tensor_chain::{CODEBOOK_KEY, ChainError, Changeset, CommitError, Operation, TensorChain, TensorStore};
 use tensor_kernels::{Decimal, DeltaVector};
 
 use super::clusters::{Clusters, DIM, ENTRIES, outlier};
@@ -76,7 +76,7 @@ impl Input {
 
 /// Writes a vector, and supplies it as the delta too.
 fn write(key: usize, vector: &DeltaVector) -> Result<Changeset, ChainError> {
-    let embed = Transaction::Embed { key: format!("{PREFIX}{key}"), vector: vector.clone() };
+    let embed = Operation::Embed { key: format!("{PREFIX}{key}"), vector: vector.clone() };
     Ok(Changeset::new(None, BTreeSet::new(), vec![embed], Some(vector.clone()))?)
 }
 

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
-use tensor_chain::{ChainConfig, ChainError, Changeset, Parameters, TensorChain, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, ChainError, Changeset, Operation, Parameters, TensorChain, TensorStore};
 use tensor_client::wire::parse_vector;
 use tensor_kernels::{CpuLevel, Kernels};
 
@@ -83,7 +83,7 @@ fn round(
     let attempts = || number * EACH..(number + 1) * EACH;
     let key = |client: usize, attempt: usize| format!("{client}-{attempt}");
     let commit = |client: usize, attempt: usize| -> Result<bool, BenchError> {
-        let put = Transaction::Put { key: key(client, attempt), data: b"value".to_vec() };
+        let put = Operation::Put { key: key(client, attempt), data: b"value".to_vec() };
         let delta = parse_vector(deltas.get(client, attempt))?;
         let changeset = Changeset::new(Some(begin), BTreeSet::new(), vec![put], Some(delta));
         match chain.commit_changeset(changeset.map_err(ChainError::from)?) {

@@ -3,7 +3,7 @@
 use tensor_chain::replicated::{
     EntryOutcome, LogPosition, ReplicatedChain, ReplicatedEntry, Write, WriteOutcome,
 };
-use tensor_chain::{ChainConfig, Changeset, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, Changeset, Operation, TensorStore};
 
 use super::load::value;
 use crate::error::BenchError;
@@ -66,7 +66,7 @@ fn writes(entry: u64, bytes: usize) -> Result<Vec<Write>, BenchError> {
     let write = |n| {
         let key = key(entry, n);
         let data = value(&key, bytes).into_bytes();
-        let changeset = Changeset::single(Transaction::Put { key, data }).map_err(|_| wrong())?;
+        let changeset = Changeset::single(Operation::Put { key, data }).map_err(|_| wrong())?;
         Ok(Write { changeset, session: None })
     };
     (0..WRITES).map(write).collect()

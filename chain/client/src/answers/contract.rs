@@ -109,7 +109,7 @@ fn rules_to_check(chain: &TensorChain, query: &wire::ContractQuery) -> Result<Ve
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use tensor_chain::{TensorStore, Transaction};
+    use tensor_chain::{Operation, TensorStore};
 
     use super::*;
 
@@ -123,7 +123,7 @@ mod tests {
         chain.initialize().unwrap();
         for norm in [1.0, 3.0, 5.0] {
             let vector = wire::parse_vector(&[norm, 0.0]).unwrap();
-            chain.auto_commit(Transaction::Embed { key: "v/a".into(), vector }).unwrap();
+            chain.auto_commit(Operation::Embed { key: "v/a".into(), vector }).unwrap();
         }
         chain
     }

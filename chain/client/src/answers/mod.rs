@@ -10,8 +10,8 @@ use crate::wire::{self, BlockOperation, Change, CodebookUsed, Near, OperationNam
 use tensor_chain::encoding::Encode;
 use tensor_chain::verdict::Commit;
 use tensor_chain::{
-    Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, TensorChain,
-    Transaction, VectorError,
+    Block, ChainError, CommitReceipt, DeltaQuery, GlobalCodebook, Height, NearestQuery, Operation,
+    TensorChain, VectorError,
 };
 use tensor_kernels::{Metric, SparseVec};
 
@@ -237,7 +237,7 @@ pub fn block(block: &Block) -> wire::Block {
 /// Gives the vector writes among a block's operations their stored bytes as values.
 pub fn add_vectors(block: &Block, operations: &mut [BlockOperation]) {
     for (operation, transaction) in operations.iter_mut().zip(block.transactions()) {
-        if matches!(transaction, Transaction::Embed { .. }) {
+        if matches!(transaction, Operation::Embed { .. }) {
             operation.value = transaction.written().map(|bytes| Data::of(&bytes));
         }
     }
@@ -262,7 +262,7 @@ pub fn block_seen(block: &Block) -> wire::BlockSeen {
     }
 }
 
-fn operation(transaction: &Transaction, with_value: bool) -> BlockOperation {
+fn operation(transaction: &Operation, with_value: bool) -> BlockOperation {
     let (operation, value) = OperationName::of(transaction);
     let value = value.filter(|_| with_value).map(Data::of);
     BlockOperation { key: transaction.key().to_owned(), operation, value }

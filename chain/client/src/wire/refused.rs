@@ -238,7 +238,7 @@ mod tests {
     use super::*;
     use crate::wire::parse_vector;
     use tensor_chain::contract::{Rule, Shape, Subject};
-    use tensor_chain::{Changeset, CommitError, Height, TensorChain, TensorStore, Transaction};
+    use tensor_chain::{Changeset, CommitError, Height, Operation, TensorChain, TensorStore};
 
     /// A key that imitates the parts of a message that hold fields.
     const KEY: &str = "k\" at height 9 by a margin of 7";
@@ -264,8 +264,8 @@ mod tests {
             .unwrap();
         chain.auto_commit(contract.to_operation()).unwrap();
         for (operation, expected) in [
-            (Transaction::Embed { key: KEY.into(), vector: parse_vector(&[3.0, 4.0]).unwrap() }, Some(0.5)),
-            (Transaction::Put { key: KEY.into(), data: b"text".to_vec() }, None),
+            (Operation::Embed { key: KEY.into(), vector: parse_vector(&[3.0, 4.0]).unwrap() }, Some(0.5)),
+            (Operation::Put { key: KEY.into(), data: b"text".to_vec() }, None),
         ] {
             let changeset = Changeset::new(None, [].into(), vec![operation], None).unwrap();
             let Err(CommitError::Refused(refusal)) = chain.commit_changeset_detailed(changeset) else {

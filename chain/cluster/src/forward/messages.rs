@@ -356,7 +356,7 @@ mod tests {
     use crate::api::SessionRequest;
     use crate::link::MAX_FRAME_BYTES;
     use tensor_chain::replicated::two_phase::TxId;
-    use tensor_chain::{Changeset, MAX_KEY_BYTES, MAX_TOLD_BYTES, Transaction};
+    use tensor_chain::{Changeset, MAX_KEY_BYTES, MAX_TOLD_BYTES, Operation};
 
     #[test]
     fn every_outcome_arrives_with_its_details() {
@@ -397,7 +397,7 @@ mod tests {
             encode_frame(&[Response::Writes(vec![Err(SubmitError::Busy.into())])])[..],
             [1, 1, 0, 1, 0, 2]
         );
-        let changeset = Changeset::single(Transaction::Delete { key: "k".to_owned() }).unwrap();
+        let changeset = Changeset::single(Operation::Delete { key: "k".to_owned() }).unwrap();
         let write = Write { changeset, session: Some(SessionRequest { client: 1, sequence: 2 }) };
         let requests = vec![
             Request::Writes(Caller::with_secret("secret"), vec![write]),

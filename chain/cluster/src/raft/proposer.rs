@@ -469,7 +469,7 @@ mod tests {
         let (queue, end) = Queue::new();
         let write = || {
             let data = vec![0; 1_000_000];
-            let put = tensor_chain::Transaction::Put { key: "k".to_owned(), data };
+            let put = tensor_chain::Operation::Put { key: "k".to_owned(), data };
             Write { changeset: Changeset::single(put).unwrap(), session: None }
         };
         let mut waiting = Vec::new();
@@ -504,7 +504,7 @@ mod tests {
     fn nothing_of_a_request_passes_what_was_not_chosen() {
         let chain = begun_chain();
         let ((queue, mut end), mut waiting) = (Queue::new(), Vec::new());
-        let put = tensor_chain::Transaction::Put { key: "a".to_owned(), data: Vec::new() };
+        let put = tensor_chain::Operation::Put { key: "a".to_owned(), data: Vec::new() };
         let based = Changeset::new(Some(tensor_chain::Height(0)), [].into(), vec![put], None).unwrap();
         let _lone = queue.push(vec![Write { changeset: based, session: None }]);
         let _outcomes = queue.push(vec![write("a"), write("b")]);
@@ -530,7 +530,7 @@ mod tests {
     }
 
     fn write(key: &str) -> Write {
-        let put = tensor_chain::Transaction::Put { key: key.to_owned(), data: Vec::new() };
+        let put = tensor_chain::Operation::Put { key: key.to_owned(), data: Vec::new() };
         Write { changeset: Changeset::single(put).unwrap(), session: None }
     }
 

@@ -14,7 +14,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
 use tensor_chain::ChainError;
 use tensor_chain::replicated::{
-    Electorate, LogEntry, MembershipChange, ReplicatedChain, ReplicatedEntry, Tokens,
+    LogEntry, MembershipChange, ReplicatedChain, ReplicatedEntry, Tokens, VoterSet,
 };
 use tokio::sync::watch;
 
@@ -130,7 +130,7 @@ pub(super) fn membership_change(stored: Membership) -> io::Result<MembershipChan
     let record = postcard::to_stdvec(&stored).map_err(io::Error::other)?;
     let ids = |set: &BTreeSet<RaftNode>| set.iter().map(|&node| node.into()).collect();
     let sets = stored.membership().get_joint_config().iter().map(ids).collect();
-    Ok(MembershipChange { record, electorate: Electorate::new(sets) })
+    Ok(MembershipChange { record, electorate: VoterSet::new(sets) })
 }
 
 /// A membership from the bytes that the chain keeps.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tensor_chain::{BlockHash, ChainConfig, Changeset, NodeId, Transaction};
+use tensor_chain::{BlockHash, ChainConfig, Changeset, NodeId, Operation};
 use tensor_cluster::api::{Committed, Peer, ReplicaStatus, Role, SessionRequest, SubmitError, Write};
 use tensor_cluster::memory_link::MemoryNetwork;
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
@@ -220,7 +220,7 @@ pub async fn until_async(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 }
 
 pub fn put(key: &str, value: &str, session: Option<(u64, u64)>) -> Write {
-    let transaction = Transaction::Put { key: key.to_owned(), data: value.into() };
+    let transaction = Operation::Put { key: key.to_owned(), data: value.into() };
     let session = session.map(|(client, sequence)| SessionRequest { client, sequence });
     Write { changeset: Changeset::single(transaction).unwrap(), session }
 }

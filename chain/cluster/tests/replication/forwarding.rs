@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::BoxStream;
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
-use tensor_chain::{Changeset, NodeId, Rejection, Transaction};
+use tensor_chain::{Changeset, NodeId, Operation, Rejection};
 use tensor_cluster::api::{SubmitError, Write};
 use tensor_cluster::forward::{Caller, Denied, Forwarder, LEADER_WAIT};
 use tensor_cluster::link::PeerService;
@@ -49,7 +49,7 @@ async fn followers_and_learners_take_writes_in_batches_and_in_order() {
     // More than a frame holds, with a rejection in the middle.
     let large = |n: u8| char::from(b'a' + n).to_string().repeat(400 << 10);
     let mut writes: Vec<_> = (0..12).map(|n| put("large", &large(n), None)).collect();
-    let update = Transaction::Update { key: "absent".to_owned(), data: Vec::new() };
+    let update = Operation::Update { key: "absent".to_owned(), data: Vec::new() };
     writes[5] = Write { changeset: Changeset::single(update).unwrap(), session: None };
     let mut outcomes = follower.submit_many(writes).await;
     let absent = Rejection::KeyAbsent { key: "absent".to_owned() };

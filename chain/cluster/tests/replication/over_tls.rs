@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::select_all;
 use tempfile::TempDir;
-use tensor_chain::{BlockHash, ChainConfig, ChainId, Changeset, Identity, NodeId, TensorStore, Transaction};
+use tensor_chain::{BlockHash, ChainConfig, ChainId, Changeset, Identity, NodeId, Operation, TensorStore};
 use tensor_cluster::api::{Peer, ReplicaStatus, Role, Write};
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
@@ -67,7 +67,7 @@ async fn leader(nodes: &BTreeMap<usize, Node>) -> usize {
 }
 
 fn put(key: &str, value: &str) -> Write {
-    let transaction = Transaction::Put { key: key.to_owned(), data: value.into() };
+    let transaction = Operation::Put { key: key.to_owned(), data: value.into() };
     Write { changeset: Changeset::single(transaction).unwrap(), session: None }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common::{Cluster, DEADLINE, put, until_async};
 use futures_util::{FutureExt, StreamExt};
-use tensor_chain::{Changeset, Height, Transaction};
+use tensor_chain::{Changeset, Height, Operation};
 use tensor_cluster::api::{AdminError, MAX_ADDRESS_BYTES, Peer, ReadError, Role, SubmitError, Write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -35,7 +35,7 @@ async fn acknowledged_writes_survive_the_leader_and_a_restart_catches_up() {
 async fn writes_that_wait_together_share_blocks_and_each_has_its_own_outcome() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
-    let update = Transaction::Update { key: "absent".to_owned(), data: Vec::new() };
+    let update = Operation::Update { key: "absent".to_owned(), data: Vec::new() };
     let fails = Write { changeset: Changeset::single(update).unwrap(), session: None };
     let mut writes: Vec<Write> = (0..500).map(|n| put(&format!("key-{n}"), "x", None)).collect();
     writes.insert(250, fails);

@@ -4,7 +4,7 @@ use tensor_kernels::{ConsensusCodebook, DeltaBatch, DeltaSum, DeltaVector, Kerne
 
 use crate::codebook::{CodebookError, GlobalCodebook};
 use crate::model::block::Block;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError};
 use crate::primitives::kernels::kernel_span;
 use crate::storage::error::StoreError;
@@ -59,9 +59,9 @@ pub(crate) fn stored_codebook(state: State<'_>) -> Result<Option<GlobalCodebook>
 }
 
 /// The codebook that an operation puts, if it puts anything.
-pub(crate) fn read(transaction: &Transaction) -> Option<Result<GlobalCodebook, DecodeError>> {
+pub(crate) fn read(transaction: &Operation) -> Option<Result<GlobalCodebook, DecodeError>> {
     match transaction {
-        Transaction::Put { data, .. } => Some(GlobalCodebook::from_bytes(data)),
+        Operation::Put { data, .. } => Some(GlobalCodebook::from_bytes(data)),
         _ => None,
     }
 }

@@ -13,7 +13,7 @@ use crate::apply::active_codebook::CODEBOOK_KEY;
 use crate::contract::CONTRACT_KEY;
 use crate::delta::conflict_detector::DeltaConflictDetector;
 use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 
 /// What a block may hold.
 #[derive(Debug, Clone, Copy)]
@@ -130,7 +130,7 @@ fn accesses(changeset: &Changeset) -> impl Iterator<Item = (&str, Access)> {
 /// Whether it is an auto-commit that may share a block with any other such. Not so a codebook or a contract: of two the
 /// second follows the first, and has to see it.
 fn goes_in_order(changeset: &Changeset) -> bool {
-    let mut keys = changeset.transactions().iter().map(Transaction::key);
+    let mut keys = changeset.transactions().iter().map(Operation::key);
     changeset.begin_height().is_none() && !keys.any(|key| key == CODEBOOK_KEY || key == CONTRACT_KEY)
 }
 
@@ -176,7 +176,7 @@ mod tests {
     const LIMITS: BatchLimits = BatchLimits { changesets: 1_000, transactions: 1_000 };
 
     fn changeset(begin: Option<u64>, reads: &[&str], writes: &[&str], delta: Option<&[f32]>) -> Changeset {
-        let delete = |key: &&str| Transaction::Delete { key: (*key).to_owned() };
+        let delete = |key: &&str| Operation::Delete { key: (*key).to_owned() };
         let delta =
             delta.map(|dense| DeltaVector::from_sparse(&SparseVec::from_dense(dense).unwrap()).unwrap());
         let reads = reads.iter().map(|key| (*key).to_owned()).collect();
@@ -286,7 +286,7 @@ mod tests {
         assert_eq!(chosen(&rows, BatchLimits { changesets: 2, ..LIMITS }), [0, 1]);
         assert_eq!(chosen(&[], LIMITS), [0; 0]);
         let big = |key: &str| {
-            Changeset::single(Transaction::Put { key: key.to_owned(), data: vec![0; 400_000] }).unwrap()
+            Changeset::single(Operation::Put { key: key.to_owned(), data: vec![0; 400_000] }).unwrap()
         };
         assert_eq!(chosen(&[big("a"), big("b"), big("c")], LIMITS), [0, 1]);
     }

@@ -9,7 +9,7 @@ use tensor_kernels::{DeltaSum, KernelError, Metric};
 use crate::apply::abort::Abort;
 use crate::apply::active_codebook::{ActiveCodebook, CODEBOOK_KEY, read};
 use crate::apply::head::{Head, Rules};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::model::rejection::{CodebookFault, Rejection};
 use crate::primitives::kernels::shared_kernels;
 
@@ -26,11 +26,7 @@ pub(crate) fn quantize(rules: &Rules, head: &Head, delta: &DeltaSum) -> Result<V
 }
 
 /// A write to the codebook's key must put a codebook of the chain's dimension, of the next epoch.
-pub(crate) fn check_codebook_write(
-    transaction: &Transaction,
-    rules: &Rules,
-    head: &Head,
-) -> Result<(), Abort> {
+pub(crate) fn check_codebook_write(transaction: &Operation, rules: &Rules, head: &Head) -> Result<(), Abort> {
     if transaction.key() != CODEBOOK_KEY {
         return Ok(());
     }

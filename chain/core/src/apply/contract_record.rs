@@ -4,13 +4,13 @@ use crate::apply::head::{Head, Rules};
 use crate::contract::{CONTRACT_KEY, Contract, RecordFault, Rule, Subject, is_record};
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError};
 use crate::storage::error::StoreError;
 use crate::storage::tables::state::State;
 
 /// The contract that a write to the contract's key stores, if its value claims to be one.
-pub(super) fn read(write: &Transaction) -> Option<Result<Contract, DecodeError>> {
+pub(super) fn read(write: &Operation) -> Option<Result<Contract, DecodeError>> {
     write.written().filter(|value| is_record(value)).map(|value| Contract::from_bytes(&value))
 }
 

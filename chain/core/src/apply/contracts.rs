@@ -20,7 +20,7 @@ use crate::contract::{CONTRACT_KEY, Contract, ContractStats, Rule, Subject, Viol
 use crate::error::ApplyError;
 use crate::model::addition::Held;
 use crate::model::changeset::Changeset;
-use crate::model::operation::{IMPORT_KEY_PREFIX, Transaction};
+use crate::model::operation::{IMPORT_KEY_PREFIX, Operation};
 use crate::storage::tables::state::{self, State};
 
 /// One process's counters and recently matched codebook entries. No verdict depends on them.
@@ -71,7 +71,7 @@ impl<'a> Contracts<'a> {
         let (mut rows, mut changes, mut stepped) = (Vec::new(), Vec::new(), BTreeSet::new());
         for (row, changeset) in batch.iter().enumerate() {
             let old = |key: &str| state::held(key, state.get(key)?.map(|entry| entry.value));
-            let keys = || changeset.transactions().iter().map(Transaction::key);
+            let keys = || changeset.transactions().iter().map(Operation::key);
             if !changeset.has_additions() && !keys().any(|key| stepped.contains(key)) {
                 rows.push(row);
                 changes.push(change(contract, changeset, old)?);
@@ -154,9 +154,9 @@ pub(crate) fn change<'c, E>(
             },
         };
         let new = match operation {
-            Transaction::Embed { vector, .. } => Written::Vector(vector),
-            Transaction::Delete { .. } => Written::Nothing,
-            Transaction::Put { .. } | Transaction::Update { .. } | Transaction::CompareAndSwap { .. } => {
+            Operation::Embed { vector, .. } => Written::Vector(vector),
+            Operation::Delete { .. } => Written::Nothing,
+            Operation::Put { .. } | Operation::Update { .. } | Operation::CompareAndSwap { .. } => {
                 Written::Bytes
             }
         };
@@ -175,6 +175,6 @@ pub(crate) fn constrains_steps(rules: &[Rule], key: &str) -> bool {
 }
 
 /// The vector that an operation leaves, if it leaves one.
-pub(crate) const fn vector_of(operation: &Transaction) -> Option<&DeltaVector> {
-    if let Transaction::Embed { vector, .. } = operation { Some(vector) } else { None }
+pub(crate) const fn vector_of(operation: &Operation) -> Option<&DeltaVector> {
+    if let Operation::Embed { vector, .. } = operation { Some(vector) } else { None }
 }

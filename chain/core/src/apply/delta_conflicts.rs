@@ -139,7 +139,7 @@ mod tests {
     use super::*;
     use crate::apply::recent_deltas::tests::block_of;
     use crate::model::genesis::ChainParams;
-    use crate::model::operation::Transaction;
+    use crate::model::operation::Operation;
     use crate::primitives::ids::ChainId;
     use tensor_kernels::{Kernels, SparseVec, Thresholds};
 
@@ -164,7 +164,7 @@ mod tests {
             head.tip.height = Height(height);
         }
         let row = |begin, axis| {
-            let delete = Transaction::Delete { key: "k".to_owned() };
+            let delete = Operation::Delete { key: "k".to_owned() };
             Changeset::new(Some(Height(begin)), [].into(), vec![delete], Some(delta(axis))).unwrap()
         };
         let batch = [row(0, 1), row(0, 0), row(0, 2), row(2, 1), row(3, 1)];

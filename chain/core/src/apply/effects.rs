@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::apply::abort::Abort;
 use crate::model::addition::Held;
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::model::rejection::Rejection;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -78,7 +78,7 @@ impl Effects {
     }
 
     /// Each operation sees those before it.
-    fn check_conditions(&mut self, transactions: &[Transaction], state: State<'_>) -> Result<(), Abort> {
+    fn check_conditions(&mut self, transactions: &[Operation], state: State<'_>) -> Result<(), Abort> {
         let mut staged = BTreeMap::<&str, usize>::new();
         for (number, transaction) in transactions.iter().enumerate() {
             let key = transaction.key();
@@ -87,14 +87,14 @@ impl Effects {
                 None => self.last_on(key),
             };
             match transaction {
-                Transaction::Update { .. } => {
+                Operation::Update { .. } => {
                     let is_live =
                         earlier.map_or_else(|| state.has(key), |write| Ok(write.written().is_some()));
                     if !is_live? {
                         return Err(Rejection::KeyAbsent { key: key.to_owned() }.into());
                     }
                 }
-                Transaction::CompareAndSwap { expected, .. } => {
+                Operation::CompareAndSwap { expected, .. } => {
                     let found = match earlier {
                         Some(write) => write.written().map(Cow::into_owned),
                         None => state.get(key)?.map(|entry| entry.value.bytes),
@@ -110,13 +110,13 @@ impl Effects {
         Ok(())
     }
 
-    fn operation(&self, position: usize) -> Option<&Transaction> {
+    fn operation(&self, position: usize) -> Option<&Operation> {
         let (changeset, number) = self.operations.get(position)?;
         changeset.transactions().get(*number)
     }
 
     /// The last operation on a key.
-    pub(super) fn last_on(&mut self, key: &str) -> Option<&Transaction> {
+    pub(super) fn last_on(&mut self, key: &str) -> Option<&Operation> {
         let last = self.writes(key)?.last;
         self.operation(last)
     }
@@ -144,6 +144,6 @@ impl Effects {
     }
 }
 
-const fn has_condition(transaction: &Transaction) -> bool {
-    !matches!(transaction, Transaction::Put { .. } | Transaction::Delete { .. } | Transaction::Embed { .. })
+const fn has_condition(transaction: &Operation) -> bool {
+    !matches!(transaction, Operation::Put { .. } | Operation::Delete { .. } | Operation::Embed { .. })
 }

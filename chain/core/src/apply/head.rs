@@ -15,7 +15,7 @@ use crate::delta::encoder::OperationEncoder;
 use crate::model::block::{Block, Tip};
 use crate::model::changeset::Changeset;
 use crate::model::genesis::ChainParams;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::storage::state_tree::StateTree;
 
 /// The delta of a shorter changeset is sooner made than fetched from the caches of another processor.
@@ -65,7 +65,7 @@ impl Rules {
     fn encode(&self, changeset: &Changeset) -> Result<DeltaVector, KernelError> {
         let operations = changeset.transactions();
         let written: Vec<_> = operations.iter().map(|op| op.written().unwrap_or_default()).collect();
-        let keys = operations.iter().map(Transaction::key);
+        let keys = operations.iter().map(Operation::key);
         self.encoder.encode(keys.zip(written.iter().map(AsRef::as_ref)))
     }
 }

@@ -29,7 +29,7 @@ use crate::apply::delta_conflicts::DeltaConflicts;
 use crate::apply::effects::Effects;
 use crate::apply::head::{Head, Rules};
 use crate::error::ApplyError;
-use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, Omitted, Stamp, tx_root};
+use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, ProposerSignature, RejectedDigest, tx_root};
 use crate::model::changeset::Changeset;
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::model::verdict::{Accepted, Refusal, Verdict};
@@ -47,7 +47,7 @@ pub(crate) struct Validated {
     /// The changesets of the block: those that are accepted and not left out, with the results of their additions.
     pub(crate) accepted: Vec<Changeset>,
     /// Digests of rejected changesets that the proposer signed. Empty unless the caller fills it in.
-    pub(crate) omitted: Vec<Omitted>,
+    pub(crate) omitted: Vec<RejectedDigest>,
     /// What they write.
     effects: Effects,
 }
@@ -169,14 +169,18 @@ fn check_keys(
 /// The header fields that depend only on the changesets, not on the state.
 #[derive(Debug, Clone)]
 pub(crate) struct Summary {
-    stamp: Stamp,
+    stamp: ProposerSignature,
     tx_root: TxRoot,
     delta: DeltaSum,
 }
 
 impl Summary {
     /// Summarizes the accepted changesets, with their proposer's stamp.
-    pub(crate) fn of(rules: &Rules, stamp: Stamp, accepted: &[Changeset]) -> Result<Self, KernelError> {
+    pub(crate) fn of(
+        rules: &Rules,
+        stamp: ProposerSignature,
+        accepted: &[Changeset],
+    ) -> Result<Self, KernelError> {
         // One at a time, so that each is made in the memory that the one before has left.
         let mut made = Ok(());
         let deltas = accepted
@@ -226,7 +230,7 @@ pub(crate) fn link(
 mod tests {
     use super::*;
     use crate::model::genesis::ChainParams;
-    use crate::model::operation::Transaction;
+    use crate::model::operation::Operation;
     use crate::primitives::identity::Identity;
     use crate::primitives::ids::{ChainId, Height};
     use crate::storage::index::{Index, MemoryIndex};
@@ -237,23 +241,24 @@ mod tests {
     fn new_chain() -> (Rules, Head) {
         let (chain_id, thresholds) = (ChainId::default(), Thresholds::default());
         let params = ChainParams { chain_id, embedding_dim: 2.try_into().unwrap(), thresholds };
-        let genesis = params.genesis(Stamp::sign(&Identity::from_bytes(&[1; 32]), chain_id, 0, &[]));
+        let genesis =
+            params.genesis(ProposerSignature::sign(&Identity::from_bytes(&[1; 32]), chain_id, 0, &[]));
         (Rules::new(params, Kernels::scalar().unwrap()), Head::genesis(&genesis))
     }
 
-    fn changeset(transaction: Transaction, dense: [f32; 2]) -> Changeset {
+    fn changeset(transaction: Operation, dense: [f32; 2]) -> Changeset {
         let delta = DeltaVector::from_sparse(&SparseVec::from_dense(&dense).unwrap()).unwrap();
         Changeset::new(Some(Height(0)), [].into(), vec![transaction], Some(delta)).unwrap()
     }
 
-    fn delete(key: &str) -> Transaction {
-        Transaction::Delete { key: key.to_owned() }
+    fn delete(key: &str) -> Operation {
+        Operation::Delete { key: key.to_owned() }
     }
 
     #[test]
     fn only_accepted_changesets_conflict_with_later_ones() {
         let ((rules, head), index, log) = (new_chain(), MemoryIndex::new(), MemoryLog::default());
-        let fails = Transaction::Update { key: "absent".to_owned(), data: Vec::new() };
+        let fails = Operation::Update { key: "absent".to_owned(), data: Vec::new() };
         let batch = vec![
             changeset(fails, [1.0, 0.0]),
             changeset(delete("a"), [2.0, 0.0]), // like the first, which does not stand
@@ -279,7 +284,7 @@ mod tests {
     #[test]
     fn the_same_batch_makes_the_same_block_and_nothing_is_written() {
         let ((rules, head), index, log) = (new_chain(), MemoryIndex::new(), MemoryLog::default());
-        let stamp = || Stamp::sign(&Identity::from_bytes(&[1; 32]), ChainId::default(), 7, &[]);
+        let stamp = || ProposerSignature::sign(&Identity::from_bytes(&[1; 32]), ChainId::default(), 7, &[]);
         let block = || {
             let batch = vec![changeset(delete("a"), [1.0, 0.0]), changeset(delete("b"), [0.0, 1.0])];
             let validated =
@@ -289,6 +294,6 @@ mod tests {
             link(&rules, &head, &index, validated, summary, StateTree::default()).unwrap().block
         };
         assert_eq!(block(), block());
-        assert_eq!(index.entries(crate::storage::index::Space::State).unwrap().count(), 0);
+        assert_eq!(index.entries(crate::storage::index::Keyspace::State).unwrap().count(), 0);
     }
 }

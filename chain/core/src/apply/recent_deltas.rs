@@ -98,9 +98,9 @@ impl<'r> SegmentSlice<'r> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::model::block::Stamp;
+    use crate::model::block::ProposerSignature;
     use crate::model::genesis::ChainParams;
-    use crate::model::operation::Transaction;
+    use crate::model::operation::Operation;
     use crate::primitives::identity::Identity;
     use crate::primitives::ids::ChainId;
     use tensor_kernels::Thresholds;
@@ -111,9 +111,10 @@ pub(crate) mod tests {
             embedding_dim: 4.try_into().unwrap(),
             thresholds: Thresholds::default(),
         };
-        let mut block = params.genesis(Stamp::sign(&Identity::from_bytes(&[1; 32]), params.chain_id, 0, &[]));
+        let mut block =
+            params.genesis(ProposerSignature::sign(&Identity::from_bytes(&[1; 32]), params.chain_id, 0, &[]));
         block.header.height = Height(height);
-        let delete = Transaction::Delete { key: "k".to_owned() };
+        let delete = Operation::Delete { key: "k".to_owned() };
         let changeset = |delta| Changeset::new(None, [].into(), vec![delete.clone()], Some(delta)).unwrap();
         block.changesets = deltas.into_iter().map(changeset).collect();
         block

@@ -10,7 +10,7 @@ use super::keys::TrustedKeys;
 use super::text::{from_base64, parse_field, parse_path, split_proof, to_base64, write_path};
 use crate::model::block::{BlockHeader, decode_list, encode_list};
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
@@ -39,7 +39,7 @@ pub enum Statement {
         /// The key.
         key: String,
         /// At least one operation, in the order they were applied.
-        operations: Vec<Transaction>,
+        operations: Vec<Operation>,
     },
 }
 

@@ -8,7 +8,7 @@ use crate::codebook::{CodebookConfig, CodebookManager, GlobalCodebook};
 use crate::config::ChainConfig;
 use crate::error::ChainError;
 use crate::ledger::store::TensorStore;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::Encode;
 
 impl TensorChain {
@@ -51,7 +51,7 @@ impl TensorChain {
         let epoch = self.load_global_codebook()?.map_or(0, |codebook| codebook.epoch());
         let global = global.with_epoch(epoch.saturating_add(1));
         let entries = global.len();
-        self.auto_commit(Transaction::Put { key: CODEBOOK_KEY.to_owned(), data: global.to_bytes() })?;
+        self.auto_commit(Operation::Put { key: CODEBOOK_KEY.to_owned(), data: global.to_bytes() })?;
         Ok(entries)
     }
 

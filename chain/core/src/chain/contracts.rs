@@ -5,7 +5,7 @@ use crate::chain::TensorChain;
 use crate::contract::{CONTRACT_KEY, Contract, ContractStats};
 use crate::error::ChainError;
 use crate::model::changeset::{Changeset, ChangesetError};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::Encode;
 
 impl TensorChain {
@@ -29,8 +29,8 @@ impl TensorChain {
 impl Contract {
     /// The operation that installs these rules as the epoch after [`epoch`](Self::epoch).
     #[must_use]
-    pub fn to_operation(&self) -> Transaction {
-        Transaction::Put { key: CONTRACT_KEY.to_owned(), data: self.successor().to_bytes() }
+    pub fn to_operation(&self) -> Operation {
+        Operation::Put { key: CONTRACT_KEY.to_owned(), data: self.successor().to_bytes() }
     }
 
     /// An auto-commit of [`to_operation`](Self::to_operation), for an embedded chain or a cluster.

@@ -6,7 +6,7 @@ use super::TensorChain;
 use crate::error::ChainError;
 use crate::model::block::CommitReceipt;
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::model::rejection::Rejection;
 
 impl TensorChain {
@@ -24,7 +24,7 @@ impl TensorChain {
             if found.as_deref() != Some(expected) {
                 return Err(Rejection::value_differs(key, Some(expected), found).into());
             }
-            let update = Transaction::Update { key: key.to_owned(), data: new.to_vec() };
+            let update = Operation::Update { key: key.to_owned(), data: new.to_vec() };
             match self.commit_changeset(Changeset::new(Some(height), BTreeSet::new(), vec![update], None)?) {
                 Err(ChainError::ConflictDetected { .. }) => {}
                 outcome => return outcome,

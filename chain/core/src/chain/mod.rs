@@ -27,7 +27,7 @@ use crate::ledger::store::TensorStore;
 use crate::model::block::{CommitReceipt, Tip};
 use crate::model::changeset::{Changeset, MAX_BLOCK_TRANSACTIONS};
 use crate::model::genesis::ChainParams;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::model::verdict::Commit;
 use crate::primitives::ids::{BlockHash, Height, StateRoot};
 use crate::primitives::kernels::shared_kernels;
@@ -39,11 +39,11 @@ use crate::vectors::VectorIndex;
 /// [`Arc`].
 ///
 /// ```
-/// use tensor_chain::{TensorChain, TensorStore, Transaction};
+/// use tensor_chain::{TensorChain, TensorStore, Operation};
 /// let chain = TensorChain::new(TensorStore::new(), "node1");
 /// chain.initialize()?;
 /// let tx = chain.begin()?;
-/// tx.add_operation(Transaction::Put { key: "users:123".into(), data: vec![1, 2, 3, 4] })?;
+/// tx.add_operation(Operation::Put { key: "users:123".into(), data: vec![1, 2, 3, 4] })?;
 /// let receipt = chain.commit(tx)?;
 /// assert_eq!(receipt.hash, chain.tip_hash());
 /// assert_eq!(chain.get("users:123")?, Some(vec![1, 2, 3, 4]));
@@ -152,8 +152,8 @@ impl TensorChain {
     ///
     /// # Errors
     /// Same as [`commit`](Self::commit), except that there are no conflicts.
-    pub fn auto_commit(&self, transaction: Transaction) -> Result<CommitReceipt, ChainError> {
-        if let Transaction::CompareAndSwap { key, expected: Some(expected), new } = &transaction
+    pub fn auto_commit(&self, transaction: Operation) -> Result<CommitReceipt, ChainError> {
+        if let Operation::CompareAndSwap { key, expected: Some(expected), new } = &transaction
             && transaction.check().is_ok()
             && !transaction.fits_a_block()
         {
@@ -178,23 +178,23 @@ impl TensorChain {
         self.submit(self.running()?, changeset)
     }
 
-    /// Commits a [`Transaction::Put`].
+    /// Commits a [`Operation::Put`].
     ///
     /// # Errors
     /// Same as [`auto_commit`](Self::auto_commit).
     pub fn put(&self, key: impl Into<String>, data: impl Into<Vec<u8>>) -> Result<CommitReceipt, ChainError> {
-        self.auto_commit(Transaction::Put { key: key.into(), data: data.into() })
+        self.auto_commit(Operation::Put { key: key.into(), data: data.into() })
     }
 
-    /// Commits a [`Transaction::Delete`].
+    /// Commits a [`Operation::Delete`].
     ///
     /// # Errors
     /// Same as [`auto_commit`](Self::auto_commit).
     pub fn delete(&self, key: impl Into<String>) -> Result<CommitReceipt, ChainError> {
-        self.auto_commit(Transaction::Delete { key: key.into() })
+        self.auto_commit(Operation::Delete { key: key.into() })
     }
 
-    /// Commits a [`Transaction::Update`].
+    /// Commits a [`Operation::Update`].
     ///
     /// # Errors
     /// The key does not exist. Otherwise the same as [`auto_commit`](Self::auto_commit).
@@ -203,11 +203,11 @@ impl TensorChain {
         key: impl Into<String>,
         data: impl Into<Vec<u8>>,
     ) -> Result<CommitReceipt, ChainError> {
-        self.auto_commit(Transaction::Update { key: key.into(), data: data.into() })
+        self.auto_commit(Operation::Update { key: key.into(), data: data.into() })
     }
 
-    /// Commits a [`Transaction::CompareAndSwap`]. If the two values do not fit a block together, the block records
-    /// it as a [`Transaction::Update`].
+    /// Commits a [`Operation::CompareAndSwap`]. If the two values do not fit a block together, the block records
+    /// it as a [`Operation::Update`].
     ///
     /// # Errors
     /// The key does not have the expected value; the error reports the value found. Otherwise the same as
@@ -218,7 +218,7 @@ impl TensorChain {
         expected: Option<Vec<u8>>,
         new: impl Into<Vec<u8>>,
     ) -> Result<CommitReceipt, ChainError> {
-        self.auto_commit(Transaction::CompareAndSwap { key: key.into(), expected, new: new.into() })
+        self.auto_commit(Operation::CompareAndSwap { key: key.into(), expected, new: new.into() })
     }
 
     /// Closes the chain cleanly. On disk this writes a marker with the tip, so that the next open and any verification

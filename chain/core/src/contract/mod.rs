@@ -10,7 +10,7 @@
 //!
 //! ```
 //! use tensor_chain::contract::{Rule, Shape, Subject};
-//! use tensor_chain::{TensorChain, TensorStore, Transaction};
+//! use tensor_chain::{TensorChain, TensorStore, Operation};
 //! use tensor_kernels::{DeltaVector, SparseVec};
 //!
 //! let chain = TensorChain::new(TensorStore::new(), "node1");
@@ -20,8 +20,8 @@
 //! chain.auto_commit(contract.to_operation())?;
 //!
 //! let vector = |dense: &[f32]| DeltaVector::from_sparse(&SparseVec::from_dense(dense)?);
-//! assert!(chain.auto_commit(Transaction::Embed { key: "v/a".into(), vector: vector(&[3.0, 4.0])? }).is_ok());
-//! assert!(chain.auto_commit(Transaction::Embed { key: "v/a".into(), vector: vector(&[3.0, 4.1])? }).is_err());
+//! assert!(chain.auto_commit(Operation::Embed { key: "v/a".into(), vector: vector(&[3.0, 4.0])? }).is_ok());
+//! assert!(chain.auto_commit(Operation::Embed { key: "v/a".into(), vector: vector(&[3.0, 4.1])? }).is_err());
 //! assert!(chain.put("v/a", "not a vector").is_err());
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

@@ -253,14 +253,14 @@ impl Drop for End {
 mod tests {
     use super::*;
     use crate::model::block::CommitReceipt;
-    use crate::model::operation::Transaction;
+    use crate::model::operation::Operation;
     use crate::primitives::ids::{BlockHash, Height};
     use std::panic::{AssertUnwindSafe, catch_unwind};
     use std::sync::mpsc;
     use std::thread;
 
     fn changeset(key: &str) -> Changeset {
-        Changeset::single(Transaction::Delete { key: key.to_owned() }).unwrap()
+        Changeset::single(Operation::Delete { key: key.to_owned() }).unwrap()
     }
 
     fn receipt(height: usize) -> Commit {

@@ -18,10 +18,10 @@ use crate::error::{ChainError, TransactionFailure};
 use crate::ledger::background_worker::BackgroundWorker;
 use crate::ledger::group_commit::{BlockWriter, Outcome};
 use crate::ledger::store::TensorStore;
-use crate::model::block::{Block, BlockHeader, CommitReceipt, Stamp, Tip};
+use crate::model::block::{Block, BlockHeader, CommitReceipt, ProposerSignature, Tip};
 use crate::model::block_check;
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::model::verdict::{Accepted, Commit, Verdict};
 use crate::primitives::encoding::Encode;
 use crate::primitives::identity::IdentityError;
@@ -232,7 +232,11 @@ impl Ledger {
         let (identity, rules, own) =
             (Arc::clone(self.store.shared_identity()?), Arc::clone(&self.rules), changesets.to_vec());
         let summary = Arc::new(LazyLock::new(move || {
-            Summary::of(&rules, Stamp::sign(&identity, rules.params.chain_id, timestamp_ms, &own), &own)
+            Summary::of(
+                &rules,
+                ProposerSignature::sign(&identity, rules.params.chain_id, timestamp_ms, &own),
+                &own,
+            )
         }));
         if changesets.len() >= BACKGROUND_FROM {
             self.worker.offer(&summary);
@@ -279,7 +283,7 @@ impl Ledger {
     }
 
     /// The operation at a place that the history index names.
-    pub(crate) fn operation(&self, place: OpPosition) -> Result<Transaction, ChainError> {
+    pub(crate) fn operation(&self, place: OpPosition) -> Result<Operation, ChainError> {
         let misplaced = || StoreError::Misplaced { height: place.height };
         self.operations(place.height, &[place])?.pop().ok_or_else(|| misplaced().into())
     }
@@ -289,7 +293,7 @@ impl Ledger {
         &self,
         height: Height,
         places: &[OpPosition],
-    ) -> Result<Vec<Transaction>, ChainError> {
+    ) -> Result<Vec<Operation>, ChainError> {
         let misplaced = || StoreError::Misplaced { height };
         let block = self.store.block(height)?.ok_or_else(misplaced)?;
         let mut operations = block.transactions().zip(0..);

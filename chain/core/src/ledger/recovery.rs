@@ -8,7 +8,7 @@ use crate::apply::replay;
 use crate::config::ChainConfig;
 use crate::error::ChainError;
 use crate::ledger::store::{TensorStore, indexed_head};
-use crate::model::block::{Block, Stamp, Tip};
+use crate::model::block::{Block, ProposerSignature, Tip};
 use crate::model::block_check;
 use crate::model::genesis::{ChainParams, MAX_EMBEDDING_DIM};
 use crate::primitives::encoding::{Decode, Encode};
@@ -28,7 +28,7 @@ pub(crate) fn open_params(store: &TensorStore, config: &ChainConfig) -> Result<C
         if store.is_replicated() {
             return Err(ChainError::NotInitialized);
         }
-        let stamp = Stamp::sign(store.identity()?, params.chain_id, config.clock.now_ms(), &[]);
+        let stamp = ProposerSignature::sign(store.identity()?, params.chain_id, config.clock.now_ms(), &[]);
         log.append(Height::GENESIS, &params.genesis(stamp).to_bytes()).map_err(StoreError::from)?;
     }
     Ok(params)

@@ -11,7 +11,7 @@ use tensor_kernels::DeltaSum;
 
 use crate::model::addition::Addition;
 use crate::model::changeset::{Changeset, MAX_BLOCK_TRANSACTIONS};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::{Domain, Hash};
 use crate::primitives::identity::{Identity, PublicIdentity};
@@ -61,23 +61,20 @@ pub struct Block {
     pub changesets: Vec<Changeset>,
     /// Changesets of the signed batch that were rejected, by ascending position. The block hash does not cover this
     /// list.
-    pub omitted: Vec<Omitted>,
+    pub omitted: Vec<RejectedDigest>,
     /// Reserved for validator signatures over the block hash, which does not cover them. They are not produced or
     /// checked yet, so a block that has any is rejected.
     pub signatures: Vec<ValidatorSignature>,
 }
 
-/// The digest of a changeset that was in the proposed batch but was rejected. Also named [`RejectedDigest`].
+/// The digest of a changeset that was in the proposed batch but was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Omitted {
+pub struct RejectedDigest {
     /// Its position in the batch.
     pub position: u32,
     /// The leaf hash of the changeset as it was proposed.
     pub digest: Hash,
 }
-
-/// The digest of a rejected changeset: an alias of [`Omitted`].
-pub type RejectedDigest = Omitted;
 
 /// A validator's signature over a block hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,9 +85,9 @@ pub struct ValidatorSignature {
     pub signature: [u8; 64],
 }
 
-/// A proposer's identity and timestamp, and its signature over those and a batch. Also named [`ProposerSignature`].
+/// A proposer's identity and timestamp, and its signature over those and a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stamp {
+pub struct ProposerSignature {
     /// Milliseconds since 1970-01-01 UTC.
     pub timestamp_ms: u64,
     /// The proposer: the hash of its key.
@@ -101,14 +98,11 @@ pub struct Stamp {
     pub signature: [u8; 64],
 }
 
-/// A proposer's signature and timestamp: an alias of [`Stamp`].
-pub type ProposerSignature = Stamp;
-
 const HEADER: Domain = Domain::new("header");
 const BATCH: Domain = Domain::new("batch");
 const BATCH_SIGNATURE: Domain = Domain::new("batch-signature");
 
-impl Stamp {
+impl ProposerSignature {
     /// Signs a batch.
     #[must_use]
     pub fn sign(identity: &Identity, chain: ChainId, timestamp_ms: u64, changesets: &[Changeset]) -> Self {
@@ -163,9 +157,9 @@ impl BlockHeader {
 impl Block {
     /// The proposer's identity, timestamp and signature.
     #[must_use]
-    pub const fn stamp(&self) -> Stamp {
+    pub const fn stamp(&self) -> ProposerSignature {
         let BlockHeader { timestamp_ms, proposer, proposer_key, signature, .. } = self.header;
-        Stamp { timestamp_ms, proposer, proposer_key, signature }
+        ProposerSignature { timestamp_ms, proposer, proposer_key, signature }
     }
 
     /// The hash that identifies the block.
@@ -175,12 +169,12 @@ impl Block {
     }
 
     /// All operations, in the order they are applied.
-    pub fn transactions(&self) -> impl Iterator<Item = &Transaction> {
+    pub fn transactions(&self) -> impl Iterator<Item = &Operation> {
         self.changesets.iter().flat_map(Changeset::transactions)
     }
 
     /// Like [`transactions`](Self::transactions), each with the addition that it is the result of, if any.
-    pub fn operations(&self) -> impl Iterator<Item = (&Transaction, Option<&Addition>)> {
+    pub fn operations(&self) -> impl Iterator<Item = (&Operation, Option<&Addition>)> {
         self.changesets.iter().flat_map(Changeset::operations)
     }
 
@@ -327,21 +321,21 @@ impl Decode for Block {
     }
 }
 
-impl Encode for Omitted {
+impl Encode for RejectedDigest {
     fn encode(&self, writer: &mut Writer) {
         writer.u32(self.position);
         writer.raw(&self.digest);
     }
 }
 
-impl Decode for Omitted {
+impl Decode for RejectedDigest {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self { position: reader.u32()?, digest: reader.array()? })
     }
 }
 
 /// Encodes the fields in declaration order.
-impl Encode for Stamp {
+impl Encode for ProposerSignature {
     fn encode(&self, writer: &mut Writer) {
         writer.u64(self.timestamp_ms);
         self.proposer.encode(writer);
@@ -350,7 +344,7 @@ impl Encode for Stamp {
     }
 }
 
-impl Decode for Stamp {
+impl Decode for ProposerSignature {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             timestamp_ms: reader.u64()?,

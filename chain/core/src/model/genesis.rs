@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use tensor_kernels::{Decimal, DeltaSum, Thresholds, ThresholdsBuilder};
 
-use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, Stamp, tx_root};
+use crate::model::block::{BLOCK_VERSION, Block, BlockHeader, ProposerSignature, tx_root};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::Domain;
 use crate::primitives::ids::{BlockHash, ChainId, Height, StateRoot};
@@ -34,8 +34,8 @@ impl ChainParams {
 
     /// The first block: no changesets, an empty state.
     #[must_use]
-    pub fn genesis(&self, stamp: Stamp) -> Block {
-        let Stamp { timestamp_ms, proposer, proposer_key, signature } = stamp;
+    pub fn genesis(&self, stamp: ProposerSignature) -> Block {
+        let ProposerSignature { timestamp_ms, proposer, proposer_key, signature } = stamp;
         let header = BlockHeader {
             version: BLOCK_VERSION,
             height: Height::GENESIS,

@@ -3,7 +3,7 @@
 //! This is checked before a changeset is proposed and never when it is applied, so older blocks keep their verdicts.
 
 use crate::model::changeset::Changeset;
-use crate::model::operation::{IMPORT_KEY_PREFIX, Transaction};
+use crate::model::operation::{IMPORT_KEY_PREFIX, Operation};
 use crate::model::verdict::Refusal;
 
 /// Hexadecimal digits of an import's fingerprint.
@@ -31,7 +31,7 @@ impl Changeset {
 /// [`ImportKey`](Refusal::ImportKey).
 #[doc(hidden)]
 pub fn check_import_keys<'o>(
-    operations: impl Iterator<Item = (&'o str, Option<&'o Transaction>)>,
+    operations: impl Iterator<Item = (&'o str, Option<&'o Operation>)>,
     has_delta: bool,
 ) -> Result<(), Refusal> {
     let (mut reserved, mut has_other) = (None, false);
@@ -50,13 +50,13 @@ pub fn check_import_keys<'o>(
         .map_or(Ok(()), |key| Err(Refusal::ImportKey { key: key.to_owned() }))
 }
 
-fn is_allowed(name: &str, operation: &Transaction) -> bool {
+fn is_allowed(name: &str, operation: &Operation) -> bool {
     match operation {
-        Transaction::Delete { .. } => true,
-        Transaction::Embed { .. } => false,
-        Transaction::Put { data, .. }
-        | Transaction::Update { data, .. }
-        | Transaction::CompareAndSwap { new: data, .. } => {
+        Operation::Delete { .. } => true,
+        Operation::Embed { .. } => false,
+        Operation::Put { data, .. }
+        | Operation::Update { data, .. }
+        | Operation::CompareAndSwap { new: data, .. } => {
             let row = str::from_utf8(data).ok().and_then(|text| text.parse::<u64>().ok());
             names_counter(name) && row.is_some_and(|row| row.to_string().as_bytes() == data)
         }
@@ -78,7 +78,7 @@ mod tests {
     use crate::{ChainConfig, Identity, TensorChain, TensorStore};
 
     fn put(key: &str) -> Changeset {
-        Changeset::single(Transaction::Put { key: key.to_owned(), data: b"text".to_vec() }).unwrap()
+        Changeset::single(Operation::Put { key: key.to_owned(), data: b"text".to_vec() }).unwrap()
     }
 
     #[test]

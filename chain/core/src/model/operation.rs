@@ -24,10 +24,10 @@ pub const MAX_VALUE_BYTES: usize = (1 << 20) - (16 << 10);
 /// Maximum dimension of a stored vector.
 pub const MAX_EMBED_DIM: u32 = 1 << 20;
 
-/// One write to one key. Also named [`Operation`]; a whole transaction is a
+/// One write to one key. A whole transaction is a
 /// [`TransactionWorkspace`](crate::TransactionWorkspace).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Transaction {
+pub enum Operation {
     /// Inserts or overwrites a value.
     Put {
         /// Key, 1 to 4,096 bytes.
@@ -65,9 +65,6 @@ pub enum Transaction {
     },
 }
 
-/// One write to one key: an alias of [`Transaction`].
-pub type Operation = Transaction;
-
 /// Why an operation is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
@@ -98,7 +95,7 @@ fn dimension_limit(got: u32) -> String {
     }
 }
 
-impl Transaction {
+impl Operation {
     /// The key that the operation writes.
     #[must_use]
     pub fn key(&self) -> &str {
@@ -168,7 +165,7 @@ impl Transaction {
 }
 
 /// A tag byte, the key, then the fields of the variant.
-impl Encode for Transaction {
+impl Encode for Operation {
     fn encode(&self, writer: &mut Writer) {
         let mut start = |tag: u8| {
             writer.u8(tag);
@@ -210,7 +207,7 @@ impl Encode for Transaction {
     }
 }
 
-impl Decode for Transaction {
+impl Decode for Operation {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let tag = reader.u8()?;
         let key = reader.str()?.to_owned();
@@ -242,17 +239,17 @@ pub(crate) mod tests {
         proptest::collection::vec(any::<u8>(), 0..40)
     }
 
-    /// Any operation that passes [`Transaction::check`].
-    pub(crate) fn any_transaction() -> impl Strategy<Value = Transaction> {
+    /// Any operation that passes [`Operation::check`].
+    pub(crate) fn any_transaction() -> impl Strategy<Value = Operation> {
         let vector = proptest::collection::vec(-9f32..9.0, 0..6)
             .prop_map(|dense| DeltaVector::from_sparse(&SparseVec::from_dense(&dense).unwrap()).unwrap());
         (".{1,12}", bytes(), bytes(), vector, 0..6).prop_map(|(key, data, other, vector, kind)| match kind {
-            0 => Transaction::Put { key, data },
-            1 => Transaction::Delete { key },
-            2 => Transaction::Update { key, data },
-            3 => Transaction::Embed { key, vector },
-            4 => Transaction::CompareAndSwap { key, expected: None, new: data },
-            _ => Transaction::CompareAndSwap { key, expected: Some(other), new: data },
+            0 => Operation::Put { key, data },
+            1 => Operation::Delete { key },
+            2 => Operation::Update { key, data },
+            3 => Operation::Embed { key, vector },
+            4 => Operation::CompareAndSwap { key, expected: None, new: data },
+            _ => Operation::CompareAndSwap { key, expected: Some(other), new: data },
         })
     }
 
@@ -260,12 +257,12 @@ pub(crate) mod tests {
         #[test]
         fn an_operation_comes_back_from_its_bytes(transaction in any_transaction()) {
             prop_assert!(transaction.check().is_ok());
-            prop_assert_eq!(Transaction::from_bytes(&transaction.to_bytes()).unwrap(), transaction);
+            prop_assert_eq!(Operation::from_bytes(&transaction.to_bytes()).unwrap(), transaction);
         }
 
         #[test]
         fn no_bytes_panic_and_what_decodes_has_no_other_encoding(bytes in bytes()) {
-            if let Ok(transaction) = Transaction::from_bytes(&bytes) {
+            if let Ok(transaction) = Operation::from_bytes(&bytes) {
                 prop_assert_eq!(transaction.to_bytes(), bytes);
             }
         }
@@ -273,9 +270,8 @@ pub(crate) mod tests {
 
     #[test]
     fn lengths_are_checked_at_both_ends() {
-        let put = |key: usize, value: usize| {
-            Transaction::Put { key: "k".repeat(key), data: vec![0; value] }.check()
-        };
+        let put =
+            |key: usize, value: usize| Operation::Put { key: "k".repeat(key), data: vec![0; value] }.check();
         assert_eq!(put(0, 0), Err(TransactionError::KeyLength { got: 0 }));
         assert_eq!(put(1, MAX_VALUE_BYTES), Ok(()));
         assert_eq!(
@@ -284,9 +280,9 @@ pub(crate) mod tests {
         );
         assert_eq!(put(MAX_KEY_BYTES + 1, 0), Err(TransactionError::KeyLength { got: MAX_KEY_BYTES + 1 }));
         let expected = Some(vec![0; MAX_VALUE_BYTES + 1]);
-        let swap = Transaction::CompareAndSwap { key: "k".to_owned(), expected, new: Vec::new() };
+        let swap = Operation::CompareAndSwap { key: "k".to_owned(), expected, new: Vec::new() };
         assert!(swap.check().is_err());
-        let embed = |dim| Transaction::Embed { key: "k".to_owned(), vector: DeltaVector::zero(dim) }.check();
+        let embed = |dim| Operation::Embed { key: "k".to_owned(), vector: DeltaVector::zero(dim) }.check();
         assert_eq!(
             (embed(MAX_EMBED_DIM), embed(u32::MAX)),
             (Ok(()), Err(TransactionError::VectorDim { got: u32::MAX }))

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::ledger::{Ledger, read_limits};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
 use crate::storage::tables::{history, state};
 
@@ -87,7 +87,7 @@ impl<'l> Listing<'l> {
         let mut changed = BTreeSet::new();
         for below in self.height.0..newest {
             let Some(block) = store.block(Height(below + 1))? else { break };
-            changed.extend(block.transactions().map(Transaction::key).filter(is_in_range).map(str::to_owned));
+            changed.extend(block.transactions().map(Operation::key).filter(is_in_range).map(str::to_owned));
         }
         keys.retain(|key| !changed.contains(key));
         keys.extend(self.existing(changed)?);
@@ -113,7 +113,7 @@ impl<'l> Listing<'l> {
             let existed = if history::last_write(store.index(), &key)? <= Some(self.height) {
                 exists_now
             } else if let Some(place) = history::last_at(store.index(), &key, self.height)? {
-                !matches!(self.ledger.operation(place)?, Transaction::Delete { .. })
+                !matches!(self.ledger.operation(place)?, Operation::Delete { .. })
             } else {
                 false
             };
@@ -162,7 +162,7 @@ mod tests {
     fn many_deleted_keys_and_long_histories_are_passed_over() {
         let chain = new_chain();
         let commit = |keys: Vec<String>| {
-            let deletions = keys.into_iter().map(|key| Transaction::Delete { key }).collect();
+            let deletions = keys.into_iter().map(|key| Operation::Delete { key }).collect();
             chain.commit_changeset(Changeset::new(None, BTreeSet::new(), deletions, None).unwrap()).unwrap();
         };
         commit((0..1_000).map(|n| format!("a{n}")).collect());

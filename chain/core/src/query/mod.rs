@@ -20,7 +20,7 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::ledger::{Ledger, read_limits};
 use crate::model::block::Block;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -79,7 +79,7 @@ impl TensorChain {
         ChainIterator { ledger, heights: 0..ledger.map_or(0, |ledger| ledger.tip().height.0 + 1) }
     }
 
-    /// The current value of a key, if any. A vector written by [`Transaction::Embed`] is returned in its canonical
+    /// The current value of a key, if any. A vector written by [`Operation::Embed`] is returned in its canonical
     /// encoding; use [`get_embedding`](Self::get_embedding) to decode it.
     ///
     /// # Errors
@@ -89,7 +89,7 @@ impl TensorChain {
         Ok(entry.map(|entry| entry.value.bytes))
     }
 
-    /// The vector stored under a key, if its last write was a [`Transaction::Embed`].
+    /// The vector stored under a key, if its last write was a [`Operation::Embed`].
     ///
     /// # Errors
     /// Same as [`get`](Self::get).
@@ -135,7 +135,7 @@ impl TensorChain {
     ///
     /// # Errors
     /// Same as [`get`](Self::get).
-    pub fn history(&self, key: &str) -> Result<Vec<(Height, Transaction)>, ChainError> {
+    pub fn history(&self, key: &str) -> Result<Vec<(Height, Operation)>, ChainError> {
         let ledger = self.ledger()?;
         let places = history::of_key(ledger.store().index(), key)?;
         let mut changes = Vec::with_capacity(places.len());
@@ -163,7 +163,7 @@ impl TensorChain {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryPage {
     /// Operations with the heights of their blocks, in order.
-    pub changes: Vec<(Height, Transaction)>,
+    pub changes: Vec<(Height, Operation)>,
     /// The height at which the next page starts; `None` on the last page.
     pub next: Option<Height>,
 }
@@ -226,7 +226,7 @@ mod tests {
             let workspace = chain.begin().unwrap();
             for n in 0..100_u8 {
                 workspace
-                    .add_operation(Transaction::Put { key: "k".to_owned(), data: vec![block, n] })
+                    .add_operation(Operation::Put { key: "k".to_owned(), data: vec![block, n] })
                     .unwrap();
             }
             chain.commit(workspace).unwrap();

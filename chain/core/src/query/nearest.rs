@@ -168,7 +168,7 @@ pub enum VectorError {
 
 impl TensorChain {
     /// Returns the exact `k` keys whose vectors are nearest to the query. It considers the keys whose value was
-    /// written by [`Embed`](crate::Transaction::Embed) and has the chain's dimension.
+    /// written by [`Embed`](crate::Operation::Embed) and has the chain's dimension.
     ///
     /// The first search builds the vector index or opens its files. Later ones add only the new blocks.
     ///
@@ -207,7 +207,7 @@ impl TensorChain {
     }
 
     /// The vector that `key` holds at the tip, or held at a height. `None` if the key is absent or its value was not
-    /// written by [`Embed`](crate::Transaction::Embed).
+    /// written by [`Embed`](crate::Operation::Embed).
     ///
     /// # Errors
     /// The height is above the tip, the chain is not initialized, or storage cannot be read.

@@ -9,7 +9,7 @@ use crate::ledger::read_limits;
 use crate::model::addition::Addition;
 use crate::model::block::Block;
 use crate::model::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::tables::history;
@@ -33,7 +33,7 @@ pub struct TimedChange {
     /// Timestamp of the block, in milliseconds since 1970-01-01 UTC.
     pub timestamp_ms: u64,
     /// The operation. For an addition it is an `Embed` of the result.
-    pub operation: Transaction,
+    pub operation: Operation,
     /// The addition, if the operation is one.
     pub addition: Option<Addition>,
 }
@@ -149,7 +149,7 @@ mod tests {
         let chain = written_at(&[200, 300]);
         let workspace = chain.begin().unwrap();
         for _ in 0..2 {
-            workspace.add_operation(Transaction::Delete { key: "k".to_owned() }).unwrap();
+            workspace.add_operation(Operation::Delete { key: "k".to_owned() }).unwrap();
         }
         chain.commit(workspace).unwrap();
         chain.put("k", "").unwrap();

@@ -12,20 +12,20 @@ use super::version::{REQUEST_DIGESTS, check_supported, window};
 use crate::apply::{self, Applied, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
-use crate::model::block::{CommitReceipt, Omitted, Tip};
+use crate::model::block::{CommitReceipt, RejectedDigest, Tip};
 use crate::model::changeset::Changeset;
 use crate::model::verdict::{Accepted, Refusal};
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
-use crate::storage::index::{IndexOp, Space};
+use crate::storage::index::{IndexOp, Keyspace};
 
 /// The key of the record that says which entry was applied last.
 pub(super) const APPLIED: &[u8] = b"applied";
 
 /// The record that says which entry was applied last.
 pub(super) fn applied_op(position: LogPosition) -> IndexOp {
-    IndexOp::put(Space::Meta, APPLIED.to_vec(), position.to_bytes())
+    IndexOp::put(Keyspace::Meta, APPLIED.to_vec(), position.to_bytes())
 }
 
 /// Validates the writes of a batch, writes a block of the accepted ones, and caches each client's outcome. Block,
@@ -59,7 +59,7 @@ pub(super) fn apply_batch(
         validated.omitted = (0..) // of at most 1,000 writes
             .zip(batch.writes())
             .filter(|(row, _)| !is_in_block[*row as usize])
-            .map(|(position, write)| Omitted { position, digest: write.changeset.digest() })
+            .map(|(position, write)| RejectedDigest { position, digest: write.changeset.digest() })
             .collect();
         let tree = store.take_tree(&mut head)?;
         let summary = |accepted: &_| Summary::of(rules, stamp.clone(), accepted);

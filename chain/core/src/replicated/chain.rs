@@ -7,7 +7,7 @@ use super::apply::{APPLIED, applied_op, apply_batch};
 use super::checkpoint::{Checkpoint, CheckpointVote};
 use super::control::Control;
 use super::entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
-use super::finality::{Electorate, Finality, MAX_CHECKPOINTS};
+use super::finality::{Finality, MAX_CHECKPOINTS, VoterSet};
 use super::outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 use super::sessions;
 use super::two_phase::Locks;
@@ -18,13 +18,13 @@ use crate::ledger::Ledger;
 use crate::ledger::group_commit::BlockWriter;
 use crate::ledger::recovery::new_params;
 use crate::ledger::store::TensorStore;
-use crate::model::block::{Block, Stamp};
+use crate::model::block::{Block, ProposerSignature};
 use crate::model::changeset::Changeset;
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::{Decode, Encode};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
-use crate::storage::index::{IndexOp, Space};
+use crate::storage::index::{IndexOp, Keyspace};
 use crate::storage::quarantine::Divergence;
 
 /// The key of the record of who takes part, whose bytes are the caller's business.
@@ -38,7 +38,7 @@ pub struct MembershipChange {
     /// The caller's own encoding of the membership; opaque here.
     pub record: Vec<u8>,
     /// The voters whose signatures finalize blocks.
-    pub electorate: Electorate,
+    pub electorate: VoterSet,
 }
 
 /// A chain driven by a replicated log. A single caller must apply the entries, one at a time.
@@ -66,7 +66,7 @@ impl ReplicatedChain {
             Ok(()) | Err(ChainError::NotInitialized) => {}
             Err(error) => return Err(error),
         }
-        let record = chain.store().index().get(Space::Meta, FINALITY)?;
+        let record = chain.store().index().get(Keyspace::Meta, FINALITY)?;
         let finality = record.map(|bytes| Finality::from_bytes(&bytes)).transpose();
         let finality = finality.map_err(StoreError::Finality)?.unwrap_or_default();
         let control = Mutex::new(Control::load(chain.store().index())?);
@@ -91,7 +91,7 @@ impl ReplicatedChain {
     /// # Errors
     /// The index cannot be read.
     pub fn applied(&self) -> Result<Option<LogPosition>, ChainError> {
-        let record = self.chain.store().index().get(Space::Meta, APPLIED)?;
+        let record = self.chain.store().index().get(Keyspace::Meta, APPLIED)?;
         let position = record.map(|bytes| LogPosition::from_bytes(&bytes)).transpose();
         Ok(position.map_err(StoreError::Applied)?)
     }
@@ -116,7 +116,7 @@ impl ReplicatedChain {
     /// # Errors
     /// The index cannot be read.
     pub fn membership(&self) -> Result<Option<Vec<u8>>, ChainError> {
-        Ok(self.chain.store().index().get(Space::Meta, MEMBERSHIP)?)
+        Ok(self.chain.store().index().get(Keyspace::Meta, MEMBERSHIP)?)
     }
 
     /// The highest block that a quorum of the voters has signed.
@@ -143,7 +143,7 @@ impl ReplicatedChain {
         };
         let mut finality = self.finality();
         finality.begin_epoch(position.index, from, electorate);
-        let record = IndexOp::put(Space::Meta, MEMBERSHIP.to_vec(), record);
+        let record = IndexOp::put(Keyspace::Meta, MEMBERSHIP.to_vec(), record);
         self.write_finality(finality, vec![applied_op(position), record])
     }
 
@@ -255,7 +255,7 @@ impl ReplicatedChain {
 
     /// Writes what is final, together with what else an entry changes.
     pub(super) fn write_finality(&self, finality: Finality, mut ops: Vec<IndexOp>) -> Result<(), ChainError> {
-        ops.push(IndexOp::put(Space::Meta, FINALITY.to_vec(), finality.to_bytes()));
+        ops.push(IndexOp::put(Keyspace::Meta, FINALITY.to_vec(), finality.to_bytes()));
         self.chain.store().write(ops)?;
         *self.lock_finality() = finality;
         Ok(())
@@ -274,7 +274,7 @@ impl ReplicatedChain {
     }
 
     /// Makes the genesis block durable and opens the chain on it.
-    pub(super) fn begin(&self, params: &ChainParams, stamp: &Stamp) -> Result<(), ChainError> {
+    pub(super) fn begin(&self, params: &ChainParams, stamp: &ProposerSignature) -> Result<(), ChainError> {
         self.chain.store().begin_log(params, stamp)?;
         self.chain.initialize()
     }
@@ -293,7 +293,7 @@ impl ReplicatedChain {
     /// The node's identity is unavailable.
     pub fn genesis_entry_with(&self, params: ChainParams) -> Result<ReplicatedEntry, ChainError> {
         let identity = self.chain.store().identity()?;
-        let stamp = Stamp::sign(identity, params.chain_id, self.config.clock.now_ms(), &[]);
+        let stamp = ProposerSignature::sign(identity, params.chain_id, self.config.clock.now_ms(), &[]);
         Ok(ReplicatedEntry::Genesis { params, stamp })
     }
 

@@ -20,7 +20,7 @@ use super::version::{self, FIRST_VERSION, SHARDS};
 use crate::error::ChainError;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexOp, Space};
+use crate::storage::index::{Index, IndexOp, Keyspace};
 
 const VERSION_KEY: &[u8] = b"v";
 const TOKENS_KEY: &[u8] = b"t";
@@ -108,9 +108,9 @@ pub(super) struct Control {
 
 impl Control {
     pub(super) fn load(index: &dyn Index) -> Result<Self, StoreError> {
-        let version = index.get(Space::Sessions, VERSION_KEY)?;
+        let version = index.get(Keyspace::Sessions, VERSION_KEY)?;
         let version = version.map_or(Ok(FIRST_VERSION), |row| version::decode(&mut Reader::new(&row)));
-        let tokens = index.get(Space::Sessions, TOKENS_KEY)?;
+        let tokens = index.get(Keyspace::Sessions, TOKENS_KEY)?;
         let tokens = tokens.map_or_else(|| Ok(Tokens::default()), |row| Tokens::from_row(&row));
         Ok(Self {
             version: version.map_err(StoreError::Session)?,
@@ -145,7 +145,7 @@ impl ReplicatedChain {
         let (store, current) = (self.chain().store(), self.cluster_version());
         let unchanged = |outcome| self.advance(position, None).map(|()| outcome);
         let put = |key: &[u8], row| {
-            store.write(vec![IndexOp::put(Space::Sessions, key.to_vec(), row), applied_op(position)])
+            store.write(vec![IndexOp::put(Keyspace::Sessions, key.to_vec(), row), applied_op(position)])
         };
         match entry {
             _ if entry.since() > current => unchanged(ControlOutcome::ClusterTooOld),

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use super::checkpoint::CheckpointVote;
-use crate::model::block::{Stamp, decode_list, encode_list};
+use crate::model::block::{ProposerSignature, decode_list, encode_list};
 use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
@@ -42,7 +42,7 @@ pub struct Write {
 /// block.
 #[derive(Debug, Clone)]
 pub struct ReplicatedBatch {
-    stamp: Stamp,
+    stamp: ProposerSignature,
     writes: Vec<Write>,
     /// Whether the stamp is over the writes, for the chain that was asked for, once somebody has looked.
     signed: OnceLock<(ChainId, bool)>,
@@ -65,7 +65,7 @@ pub enum ReplicatedEntry {
         /// The chain's parameters.
         params: ChainParams,
         /// The proposer's identity, timestamp and signature.
-        stamp: Stamp,
+        stamp: ProposerSignature,
     },
     /// Opens a client session, with the entry's log index as its id.
     Session,
@@ -79,17 +79,17 @@ impl ReplicatedBatch {
     /// Signs a batch. Returns `None` if there are no writes, or more operations or bytes than fit in a block.
     #[must_use]
     pub fn sign(identity: &Identity, chain: ChainId, timestamp_ms: u64, writes: Vec<Write>) -> Option<Self> {
-        let stamp = Stamp::sign_digests(identity, chain, timestamp_ms, &digests(&writes));
+        let stamp = ProposerSignature::sign_digests(identity, chain, timestamp_ms, &digests(&writes));
         fits_a_block(&writes).then(|| Self::stamped(stamp, writes))
     }
 
-    const fn stamped(stamp: Stamp, writes: Vec<Write>) -> Self {
+    const fn stamped(stamp: ProposerSignature, writes: Vec<Write>) -> Self {
         Self { stamp, writes, signed: OnceLock::new() }
     }
 
     /// The proposer's identity, timestamp and signature.
     #[must_use]
-    pub const fn stamp(&self) -> &Stamp {
+    pub const fn stamp(&self) -> &ProposerSignature {
         &self.stamp
     }
 
@@ -194,12 +194,13 @@ impl Encode for ReplicatedEntry {
 impl Decode for ReplicatedEntry {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match reader.u8()? {
-            GENESIS => {
-                Ok(Self::Genesis { params: ChainParams::decode(reader)?, stamp: Stamp::decode(reader)? })
-            }
+            GENESIS => Ok(Self::Genesis {
+                params: ChainParams::decode(reader)?,
+                stamp: ProposerSignature::decode(reader)?,
+            }),
             SESSION => Ok(Self::Session),
             BATCH => {
-                let (stamp, writes) = (Stamp::decode(reader)?, decode_list(reader)?);
+                let (stamp, writes) = (ProposerSignature::decode(reader)?, decode_list(reader)?);
                 match fits_a_block(&writes) {
                     true => Ok(Self::Batch(ReplicatedBatch::stamped(stamp, writes))),
                     false => Err(DecodeError::Invalid { what: "batch" }),

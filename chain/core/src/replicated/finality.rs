@@ -15,16 +15,13 @@ pub(super) const MAX_CHECKPOINTS: usize = 16;
 /// Sets of voters that are kept. Of more the oldest goes, for the same reason.
 const MAX_EPOCHS: usize = 32;
 
-/// The voter configuration: one set of voters, or two during a joint-consensus change. Also named [`VoterSet`].
+/// The voter configuration: one set of voters, or two during a joint-consensus change.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Electorate {
+pub struct VoterSet {
     sets: Vec<BTreeSet<NodeId>>,
 }
 
-/// The voter configuration: an alias of [`Electorate`].
-pub type VoterSet = Electorate;
-
-impl Electorate {
+impl VoterSet {
     /// Creates a configuration in which a quorum needs a majority of every set.
     #[must_use]
     pub const fn new(sets: Vec<BTreeSet<NodeId>>) -> Self {
@@ -52,7 +49,7 @@ struct Epoch {
     number: u64,
     /// The first height that a block could have after that entry.
     from: Height,
-    electorate: Electorate,
+    electorate: VoterSet,
 }
 
 /// The checkpoint votes counted so far, and the finalized checkpoint.
@@ -72,7 +69,7 @@ impl Finality {
     }
 
     /// Notes who votes from a height on, if that has changed.
-    pub(super) fn begin_epoch(&mut self, number: u64, from: Height, electorate: Electorate) {
+    pub(super) fn begin_epoch(&mut self, number: u64, from: Height, electorate: VoterSet) {
         if self.epochs.last().is_some_and(|last| last.electorate == electorate) {
             return;
         }
@@ -132,7 +129,7 @@ fn epoch_at(epochs: &[Epoch], height: Height) -> Option<&Epoch> {
     epochs.iter().rfind(|epoch| epoch.from <= height)
 }
 
-impl Encode for Electorate {
+impl Encode for VoterSet {
     fn encode(&self, writer: &mut Writer) {
         writer.varint(self.sets.len() as u64);
         for set in &self.sets {
@@ -142,7 +139,7 @@ impl Encode for Electorate {
     }
 }
 
-impl Decode for Electorate {
+impl Decode for VoterSet {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let set = |reader: &mut Reader<'_>| {
             let nodes = decode_list::<NodeId>(reader)?;
@@ -167,7 +164,7 @@ impl Encode for Epoch {
 impl Decode for Epoch {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (number, from) = (reader.varint()?, Height::decode(reader)?);
-        Ok(Self { number, from, electorate: Electorate::decode(reader)? })
+        Ok(Self { number, from, electorate: VoterSet::decode(reader)? })
     }
 }
 
@@ -235,9 +232,9 @@ mod tests {
         Identity::from_bytes(&[number; 32])
     }
 
-    fn electorate(sets: &[&[u8]]) -> Electorate {
+    fn electorate(sets: &[&[u8]]) -> VoterSet {
         let set = |set: &&[u8]| set.iter().map(|&number| voter(number).node_id()).collect();
-        Electorate::new(sets.iter().map(set).collect())
+        VoterSet::new(sets.iter().map(set).collect())
     }
 
     fn checkpoint(height: u64, hash: u8, epoch: u64) -> Checkpoint {

@@ -28,7 +28,7 @@ pub use chain::{MembershipChange, ReplicatedChain};
 pub use checkpoint::{Checkpoint, CheckpointVote};
 pub use control::{ControlEntry, ControlOutcome, LogEntry};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
-pub use finality::{Electorate, Finality, VoterSet};
+pub use finality::{Finality, VoterSet};
 pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 #[doc(hidden)]
 pub use repair::{LogRepair, Repair};
@@ -43,3 +43,7 @@ pub use version::{
     FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_proposal,
     check_supported,
 };
+
+/// An earlier name of [`VoterSet`].
+#[deprecated(note = "use `VoterSet`")]
+pub type Electorate = VoterSet;

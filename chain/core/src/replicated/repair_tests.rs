@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::{LogPosition, LogRepair, Repair, ReplicatedChain, ReplicatedEntry, Write};
 use crate::storage::log::records::content_of;
 use crate::storage::log::{BlockLog, FileLog, Frame, LOG_FILE_NAME, Scan};
-use crate::{ChainConfig, Changeset, Height, TensorStore, Transaction};
+use crate::{ChainConfig, Changeset, Height, Operation, TensorStore};
 
 /// A chain of three blocks in a directory, with its sound log and the offsets of its records.
 struct Sample {
@@ -26,7 +26,7 @@ impl Sample {
         let chain = ReplicatedChain::open(store, ChainConfig::default()).unwrap();
         chain.apply(LogPosition { term: 1, index: 1 }, &chain.genesis_entry().unwrap()).unwrap();
         for index in 2..4 {
-            let put = Transaction::Put { key: format!("key-{index}"), data: vec![7; 130] };
+            let put = Operation::Put { key: format!("key-{index}"), data: vec![7; 130] };
             let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
             let entry = ReplicatedEntry::Batch(chain.propose(vec![write], 0).unwrap().unwrap());
             chain.apply(LogPosition { term: 1, index }, &entry).unwrap();

@@ -25,7 +25,7 @@ use super::two_phase::TxId;
 use crate::model::changeset::Changeset;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexError, IndexOp, Space};
+use crate::storage::index::{Index, IndexError, IndexOp, Keyspace};
 
 /// Maximum number of client sessions.
 pub const MAX_SESSIONS: u64 = 1 << 16;
@@ -164,7 +164,7 @@ impl<'i> Sessions<'i> {
                 ops.push(used(client, now));
             } else if self.log_index.saturating_sub(before.last_used) >= USE_NOTED_EVERY {
                 now.last_used = self.log_index;
-                ops.push(IndexOp::delete(Space::Sessions, used_key(before.last_used, client)));
+                ops.push(IndexOp::delete(Keyspace::Sessions, used_key(before.last_used, client)));
                 ops.push(used(client, now));
             }
             ops.push(record(client, now));
@@ -177,7 +177,7 @@ impl<'i> Sessions<'i> {
             if let Some(digest) = digest {
                 row.raw(&digest);
             }
-            ops.push(IndexOp::put(Space::Sessions, slot_key(request), row.into_bytes()));
+            ops.push(IndexOp::put(Keyspace::Sessions, slot_key(request), row.into_bytes()));
         }
         Ok(ops)
     }
@@ -220,12 +220,12 @@ fn make_room(
         let idle = most_silent(index, FORGOTTEN_AT_ONCE.max(in_use.len()))?;
         for (last_used, client) in idle.into_iter().filter(|(_, client)| !in_use.contains_key(client)) {
             let Some(Known { highest, .. }) = known(index, client)? else { continue };
-            ops.push(IndexOp::delete(Space::Sessions, client_key(client)));
-            ops.push(IndexOp::delete(Space::Sessions, used_key(last_used, client)));
+            ops.push(IndexOp::delete(Keyspace::Sessions, client_key(client)));
+            ops.push(IndexOp::delete(Keyspace::Sessions, used_key(last_used, client)));
             // Slots are used from the first on.
             let used = highest.map_or(0, |highest| highest.saturating_add(1).min(REMEMBERED_PER_SESSION));
             let slots = (0..used).map(|sequence| slot_key(SessionRequest { client, sequence }));
-            ops.extend(slots.map(|key| IndexOp::delete(Space::Sessions, key)));
+            ops.extend(slots.map(|key| IndexOp::delete(Keyspace::Sessions, key)));
             count -= 1;
             evicted = evicted.max(Some(client));
         }
@@ -236,11 +236,11 @@ fn make_room(
 
 /// The number in a row; 0 if there is none.
 fn number(index: &dyn Index, key: &[u8]) -> Result<u64, StoreError> {
-    index.get(Space::Sessions, key)?.map_or(Ok(0), |bytes| decode(&bytes, |reader| reader.u64()))
+    index.get(Keyspace::Sessions, key)?.map_or(Ok(0), |bytes| decode(&bytes, |reader| reader.u64()))
 }
 
 fn put_number(key: &[u8], number: u64) -> IndexOp {
-    IndexOp::put(Space::Sessions, key.to_vec(), number.to_le_bytes().to_vec())
+    IndexOp::put(Keyspace::Sessions, key.to_vec(), number.to_le_bytes().to_vec())
 }
 
 /// The lowest sequence number that is accepted from a client whose highest is given.
@@ -253,7 +253,7 @@ fn remembered(
     index: &dyn Index,
     request: SessionRequest,
 ) -> Result<Option<(Remembered, Option<RequestDigest>)>, StoreError> {
-    let Some(bytes) = index.get(Space::Sessions, &slot_key(request))? else { return Ok(None) };
+    let Some(bytes) = index.get(Keyspace::Sessions, &slot_key(request))? else { return Ok(None) };
     decode(&bytes, |reader| {
         let (sequence, outcome) = (reader.u64()?, Remembered::decode(reader)?);
         let digest = if reader.remaining() > 0 { Some(reader.array()?) } else { None };
@@ -262,7 +262,7 @@ fn remembered(
 }
 
 fn known(index: &dyn Index, client: u64) -> Result<Option<Known>, StoreError> {
-    let Some(bytes) = index.get(Space::Sessions, &client_key(client))? else { return Ok(None) };
+    let Some(bytes) = index.get(Keyspace::Sessions, &client_key(client))? else { return Ok(None) };
     decode(&bytes, |reader| {
         let last_used = reader.u64()?;
         let highest = match reader.bool()? {
@@ -280,17 +280,17 @@ fn record(client: u64, Known { last_used, highest }: Known) -> IndexOp {
     if let Some(highest) = highest {
         record.u64(highest);
     }
-    IndexOp::put(Space::Sessions, client_key(client), record.into_bytes())
+    IndexOp::put(Keyspace::Sessions, client_key(client), record.into_bytes())
 }
 
 fn used(client: u64, Known { last_used, .. }: Known) -> IndexOp {
-    IndexOp::put(Space::Sessions, used_key(last_used, client), Vec::new())
+    IndexOp::put(Keyspace::Sessions, used_key(last_used, client), Vec::new())
 }
 
 /// When each of the clients was used that have been silent for longest, and its number.
 fn most_silent(index: &dyn Index, count: usize) -> Result<Vec<(u64, u64)>, IndexError> {
     let mut silent = Vec::with_capacity(count);
-    index.scan(Space::Sessions, b"u", None, &mut |key, _| {
+    index.scan(Keyspace::Sessions, b"u", None, &mut |key, _| {
         let number = |bytes: &[u8]| <[u8; 8]>::try_from(bytes).ok().map(u64::from_be_bytes);
         let row = key.split_at_checked(9);
         silent.extend(row.and_then(|(used, client)| Some((number(used.get(1..)?)?, number(client)?))));
@@ -343,7 +343,7 @@ mod tests {
     }
 
     fn rows(index: &MemoryIndex) -> u64 {
-        index.entries(Space::Sessions).unwrap().count() as u64
+        index.entries(Keyspace::Sessions).unwrap().count() as u64
     }
 
     /// Asks one request in an entry of its own and remembers its outcome where it is fresh.

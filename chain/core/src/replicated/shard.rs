@@ -18,7 +18,7 @@ use crate::error::ChainError;
 use crate::primitives::encoding::{DecodeError, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexOp, Space};
+use crate::storage::index::{Index, IndexOp, Keyspace};
 
 /// Maximum bytes of the shard map.
 pub const MAX_SHARD_MAP_BYTES: usize = 64 << 10;
@@ -69,7 +69,7 @@ fn get<T>(
     key: &[u8],
     read: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<Option<T>, StoreError> {
-    let row = index.get(Space::Sessions, key)?;
+    let row = index.get(Keyspace::Sessions, key)?;
     row.map(|row| read(&mut Reader::new(&row))).transpose().map_err(StoreError::Session)
 }
 
@@ -165,7 +165,7 @@ impl ReplicatedChain {
         row: Vec<u8>,
         mut ops: Vec<IndexOp>,
     ) -> Result<(), StoreError> {
-        ops.extend([IndexOp::put(Space::Sessions, key.to_vec(), row), applied_op(position)]);
+        ops.extend([IndexOp::put(Keyspace::Sessions, key.to_vec(), row), applied_op(position)]);
         self.chain().store().write(ops)
     }
 }

@@ -35,7 +35,7 @@ use crate::model::block::Block;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::error::StoreError;
-use crate::storage::index::{Entries, IndexOp, Space};
+use crate::storage::index::{Entries, IndexOp, Keyspace};
 use crate::storage::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
 use crate::storage::tables::blocks;
 
@@ -219,7 +219,7 @@ impl ReplicatedChain {
         let membership = self.membership()?.unwrap_or_default();
         let header =
             SnapshotHeader { position, membership, finality: self.finality(), tip: tip.transpose()? };
-        let rows = store.index().entries(Space::Sessions)?;
+        let rows = store.index().entries(Keyspace::Sessions)?;
         Ok(SnapshotDraft { header, version: self.cluster_version(), rows, _chain: Arc::clone(self.chain()) })
     }
 
@@ -291,16 +291,16 @@ impl ReplicatedChain {
         }
         let store = self.chain().store();
         store.raise_format(version)?;
-        store.clear_space(Space::Sessions)?;
+        store.clear_space(Keyspace::Sessions)?;
         let mut ops = Vec::new();
         read_rows(snapshot, |key, value| {
-            ops.push(IndexOp::put(Space::Sessions, key, value));
+            ops.push(IndexOp::put(Keyspace::Sessions, key, value));
             match ops.len() {
                 ..ROWS_AT_ONCE => Ok(()),
                 _ => Ok(store.write(std::mem::take(&mut ops))?),
             }
         })?;
-        ops.push(IndexOp::put(Space::Meta, MEMBERSHIP.to_vec(), header.membership.clone()));
+        ops.push(IndexOp::put(Keyspace::Meta, MEMBERSHIP.to_vec(), header.membership.clone()));
         ops.extend(header.position.map(applied_op));
         self.write_finality(header.finality.clone(), ops)?;
         let control = Control::load(store.index())?;

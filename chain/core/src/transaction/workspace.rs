@@ -14,7 +14,7 @@ use crate::error::{ChainError, TransactionFailure, WorkspaceState};
 use crate::ledger::Ledger;
 use crate::model::addition::{Addition, Step};
 use crate::model::changeset::{Changeset, ChangesetError};
-use crate::model::operation::{Transaction, is_key};
+use crate::model::operation::{Operation, is_key};
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 use crate::storage::tables::state::{self, Value};
@@ -95,7 +95,7 @@ impl TransactionWorkspace {
     ///
     /// # Errors
     /// The transaction is not active, or the operation exceeds a limit.
-    pub fn add_operation(&self, transaction: Transaction) -> Result<(), ChainError> {
+    pub fn add_operation(&self, transaction: Operation) -> Result<(), ChainError> {
         transaction.check().map_err(ChangesetError::from).map_err(ChainError::from)?;
         self.active()?.steps.push(transaction.into());
         Ok(())
@@ -151,7 +151,7 @@ impl TransactionWorkspace {
 
     /// The operations so far. An addition has no result yet, and shows as an `Embed` of its delta.
     #[must_use]
-    pub fn operations(&self) -> Vec<Transaction> {
+    pub fn operations(&self) -> Vec<Operation> {
         self.lock().steps.iter().map(Step::to_transaction).collect()
     }
 

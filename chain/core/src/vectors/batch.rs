@@ -9,7 +9,7 @@ use super::label::{Kind, Label};
 use super::part::{End, NEVER, Part, ROW_WEIGHT, Row, Span};
 use super::rank::Values;
 use crate::model::block::Block;
-use crate::model::operation::{IMPORT_KEY_PREFIX, Transaction};
+use crate::model::operation::{IMPORT_KEY_PREFIX, Operation};
 use crate::primitives::ids::Height;
 
 /// Rows of at most this dimension are always kept dense.
@@ -77,7 +77,7 @@ impl<'a> Batch<'a> {
         Part::build(self.dim, span, rows.collect(), self.ends)
     }
 
-    fn write(&mut self, operation: &Transaction, height: Height) {
+    fn write(&mut self, operation: &Operation, height: Height) {
         let key = operation.key();
         let has_ended = match self.last_rows.get(key) {
             Some(&row) => {
@@ -91,7 +91,7 @@ impl<'a> Batch<'a> {
             self.ends.push(End { key: key.into(), height });
             self.weight += ROW_WEIGHT;
         }
-        if let Transaction::Embed { vector, .. } = operation
+        if let Operation::Embed { vector, .. } = operation
             && vector.dim() as usize == self.dim
         {
             self.last_rows.insert(key.into(), self.rows.len());

@@ -7,8 +7,8 @@ use crate::common::{HandClock, begin_put, chain, config, delta, put, write_log};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{
     Block, BlockFault, ChainConfig, ChainError, ChainParams, Changeset, GlobalCodebook, Height, Identity,
-    Omitted, Rejection, Stamp, StateRoot, TensorChain, TensorStore, Transaction, TxRoot, ValidatorSignature,
-    VerifyDepth, verify_dir,
+    Operation, ProposerSignature, RejectedDigest, Rejection, StateRoot, TensorChain, TensorStore, TxRoot,
+    ValidatorSignature, VerifyDepth, verify_dir,
 };
 
 /// A chain of six blocks with supplied deltas, a codebook and codes.
@@ -29,7 +29,7 @@ fn original() -> TensorChain {
 fn save_codebook(chain: &TensorChain, centroids: Vec<Vec<f32>>) {
     let codebook = GlobalCodebook::from_centroids(centroids).unwrap().with_epoch(1);
     let data = codebook.to_bytes();
-    chain.auto_commit(Transaction::Put { key: tensor_chain::CODEBOOK_KEY.into(), data }).unwrap();
+    chain.auto_commit(Operation::Put { key: tensor_chain::CODEBOOK_KEY.into(), data }).unwrap();
 }
 
 fn blocks(chain: &TensorChain) -> Vec<Block> {
@@ -246,7 +246,7 @@ fn a_signed_block_of_a_changeset_that_does_not_stand_is_refused() {
     let begin = Some(Height(1));
     for (changeset, expected) in [
         (
-            Changeset::single(Transaction::Update { key: "absent".into(), data: vec![] }).unwrap(),
+            Changeset::single(Operation::Update { key: "absent".into(), data: vec![] }).unwrap(),
             Rejection::KeyAbsent { key: "absent".into() },
         ),
         (
@@ -259,7 +259,7 @@ fn a_signed_block_of_a_changeset_that_does_not_stand_is_refused() {
     ] {
         let mut forged = block.clone();
         forged.changesets = vec![changeset];
-        let stamp = Stamp::sign(
+        let stamp = ProposerSignature::sign(
             original.store().identity().unwrap(),
             original.params().unwrap().chain_id,
             forged.header.timestamp_ms,
@@ -282,7 +282,8 @@ fn what_was_left_out_has_places_in_one_batch_in_order() {
     let (params, dir) = (original.params().unwrap(), tempfile::tempdir().unwrap());
     let copy = copy_to(&original, 4, dir.path());
     let with = |positions: &[u32]| {
-        let omitted = positions.iter().map(|&position| Omitted { position, digest: [position as u8; 32] });
+        let omitted =
+            positions.iter().map(|&position| RejectedDigest { position, digest: [position as u8; 32] });
         Block { omitted: omitted.collect(), ..genuine.clone() }
     };
     let many = |count: u32| (1..=count).collect::<Vec<_>>();
@@ -339,8 +340,8 @@ fn codes_follow_the_codebook_in_force() {
         put(tensor_chain::CODEBOOK_KEY, book(3, 2).to_bytes()),
         put(tensor_chain::CODEBOOK_KEY, book(4, 1).to_bytes()),
         put(tensor_chain::CODEBOOK_KEY, book(4, 3).to_bytes()),
-        Transaction::Delete { key: key() },
-        Transaction::Update { key: key(), data: book(4, 2).to_bytes() },
+        Operation::Delete { key: key() },
+        Operation::Update { key: key(), data: book(4, 2).to_bytes() },
     ] {
         let error = chain.auto_commit(operation).unwrap_err();
         assert!(error.to_string().contains("codebook"), "{error}");

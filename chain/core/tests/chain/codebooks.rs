@@ -8,8 +8,7 @@ use tensor_chain::codebooks::{
 };
 use tensor_chain::encoding::Encode;
 use tensor_chain::{
-    ChainConfig, Changeset, GlobalCodebook, Height, RejectionReason, TensorChain, Transaction,
-    ValidationConfig,
+    ChainConfig, Changeset, GlobalCodebook, Height, Operation, RejectionReason, TensorChain, ValidationConfig,
 };
 use tensor_kernels::{DeltaVector, Kernels, Metric, SparseVec};
 
@@ -30,11 +29,11 @@ fn vector(values: &[f32]) -> DeltaVector {
     DeltaVector::from_sparse(&SparseVec::from_dense(&padded(values)).unwrap()).unwrap()
 }
 
-fn embed(key: &str, values: &[f32]) -> Transaction {
-    Transaction::Embed { key: key.to_owned(), vector: vector(values) }
+fn embed(key: &str, values: &[f32]) -> Operation {
+    Operation::Embed { key: key.to_owned(), vector: vector(values) }
 }
 
-fn commit(chain: &TensorChain, operations: Vec<Transaction>, delta: Option<DeltaVector>) -> Height {
+fn commit(chain: &TensorChain, operations: Vec<Operation>, delta: Option<DeltaVector>) -> Height {
     chain.commit_changeset(Changeset::new(None, BTreeSet::new(), operations, delta).unwrap()).unwrap().height
 }
 

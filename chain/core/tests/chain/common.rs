@@ -9,7 +9,7 @@ use tensor_chain::dir::DataDir;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{FileLog, Frame};
 use tensor_chain::{
-    Block, ChainConfig, ChainParams, Clock, TensorChain, TensorStore, Transaction, TransactionWorkspace,
+    Block, ChainConfig, ChainParams, Clock, Operation, TensorChain, TensorStore, TransactionWorkspace,
 };
 use tensor_kernels::{DeltaVector, SparseVec};
 
@@ -28,12 +28,12 @@ pub fn config() -> ChainConfig {
     ChainConfig { embedding_dim: 4.try_into().unwrap(), ..ChainConfig::default() }
 }
 
-pub fn put(key: &str, data: impl Into<Vec<u8>>) -> Transaction {
-    Transaction::Put { key: key.to_owned(), data: data.into() }
+pub fn put(key: &str, data: impl Into<Vec<u8>>) -> Operation {
+    Operation::Put { key: key.to_owned(), data: data.into() }
 }
 
-pub fn delete(key: &str) -> Transaction {
-    Transaction::Delete { key: key.to_owned() }
+pub fn delete(key: &str) -> Operation {
+    Operation::Delete { key: key.to_owned() }
 }
 
 /// An open transaction with one put.

@@ -7,7 +7,7 @@ use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Cause, Quantity, Rule, Shape, Subject, Violation};
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::verdict::{Commit, Refusal};
-use tensor_chain::{CODEBOOK_KEY, Changeset, CommitError, GlobalCodebook, TensorChain, Transaction};
+use tensor_chain::{CODEBOOK_KEY, Changeset, CommitError, GlobalCodebook, Operation, TensorChain};
 use tensor_kernels::{Decimal, Metric};
 
 use crate::common::{begin_put, chain, delete, delta, put};
@@ -44,11 +44,11 @@ fn install_codebook(chain: &TensorChain, metric: Metric, centroids: &[[f32; 4]])
     chain.put(CODEBOOK_KEY, book.with_metric(metric).unwrap().with_epoch(epoch).to_bytes()).unwrap();
 }
 
-fn embed(key: &str, dense: &[f32]) -> Transaction {
-    Transaction::Embed { key: key.to_owned(), vector: delta(dense) }
+fn embed(key: &str, dense: &[f32]) -> Operation {
+    Operation::Embed { key: key.to_owned(), vector: delta(dense) }
 }
 
-fn auto_commit(operations: impl Into<Vec<Transaction>>, supplied: Option<&[f32]>) -> Changeset {
+fn auto_commit(operations: impl Into<Vec<Operation>>, supplied: Option<&[f32]>) -> Changeset {
     Changeset::new(None, [].into(), operations.into(), supplied.map(delta)).unwrap()
 }
 
@@ -63,7 +63,7 @@ fn violation(outcome: Result<Commit, CommitError>) -> Option<Violation> {
 }
 
 /// Commits one operation, and returns why the contract refuses it.
-fn cause(chain: &TensorChain, operation: Transaction) -> Option<Cause> {
+fn cause(chain: &TensorChain, operation: Operation) -> Option<Cause> {
     violation(chain.commit_changeset_detailed(auto_commit([operation], None)))
         .map(|violation| violation.cause)
 }
@@ -131,8 +131,8 @@ fn a_rule_on_vectors_refuses_every_other_kind_of_value() {
     let chain = chain_under(Subject::Vector, Shape::cone(&[1.0, 0.0], decimal("0")).unwrap());
     assert_eq!(cause(&chain, embed("v/a", &[1.0, 0.0])), None);
     let (key, bytes) = ("v/a".to_owned(), delta(&[1.0, 0.0]).to_bytes());
-    let update = Transaction::Update { key: key.clone(), data: bytes.clone() };
-    let swap = Transaction::CompareAndSwap { key, expected: Some(bytes.clone()), new: bytes.clone() };
+    let update = Operation::Update { key: key.clone(), data: bytes.clone() };
+    let swap = Operation::CompareAndSwap { key, expected: Some(bytes.clone()), new: bytes.clone() };
     for operation in [put("v/a", bytes), update, swap] {
         assert_eq!(cause(&chain, operation), Some(Cause::NotAVector));
     }

@@ -6,7 +6,7 @@ use std::thread;
 use crate::common::{begin_put, chain, chain_with, config, delta, put};
 use tensor_chain::{
     AutoMergeConfig, ChainConfig, ChainError, Changeset, CommitReceipt, ConflictCause, EmbeddingError,
-    Height, TensorChain, Transaction, TransactionWorkspace,
+    Height, Operation, TensorChain, TransactionWorkspace,
 };
 use tensor_kernels::DeltaSum;
 
@@ -237,7 +237,7 @@ fn another_dimension_is_refused_at_the_door() {
 fn an_embedded_vector_is_the_keys_value() {
     let chain = chain();
     let vector = delta(&[0.5, 0.0, -2.0, 0.0, 7.0, 1.0, 9.0]);
-    chain.auto_commit(Transaction::Embed { key: "v".into(), vector: vector.clone() }).unwrap();
+    chain.auto_commit(Operation::Embed { key: "v".into(), vector: vector.clone() }).unwrap();
     assert_eq!(chain.get_embedding("v").unwrap(), Some(vector));
     chain.put("v", "bytes").unwrap();
     assert_eq!(chain.get_embedding("v").unwrap(), None);

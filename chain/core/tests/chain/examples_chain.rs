@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use tensor_chain::{
-    AutoMergeConfig, ChainConfig, CodebookConfig, GlobalCodebook, Height, TensorChain, TensorStore,
-    Transaction, ValidationConfig, WorkspaceState,
+    AutoMergeConfig, ChainConfig, CodebookConfig, GlobalCodebook, Height, Operation, TensorChain,
+    TensorStore, ValidationConfig, WorkspaceState,
 };
 
 type Result<T = (), E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
@@ -14,7 +14,7 @@ fn quick_start() -> Result {
     let chain = TensorChain::new(TensorStore::new(), "node1");
     chain.initialize()?;
     let tx = chain.begin()?;
-    let put = Transaction::Put { key: "users:123".to_string(), data: vec![1, 2, 3, 4] };
+    let put = Operation::Put { key: "users:123".to_string(), data: vec![1, 2, 3, 4] };
     tx.add_operation(put.clone())?;
     let receipt = chain.commit(tx)?;
     assert_eq!(receipt.hash, chain.tip_hash());
@@ -30,15 +30,15 @@ fn transaction_workflow() -> Result {
 
     let tx = chain.begin()?;
     assert_eq!(tx.state(), WorkspaceState::Active);
-    tx.add_operation(Transaction::Put { key: "users:123".to_string(), data: b"serialized".to_vec() })?;
-    tx.add_operation(Transaction::Delete { key: "users:456".to_string() })?;
+    tx.add_operation(Operation::Put { key: "users:123".to_string(), data: b"serialized".to_vec() })?;
+    tx.add_operation(Operation::Delete { key: "users:456".to_string() })?;
     assert_eq!(tx.affected_keys().into_iter().collect::<Vec<_>>(), ["users:123", "users:456"]);
     chain.commit(Arc::clone(&tx))?;
     assert_eq!(tx.state(), WorkspaceState::Committed);
     assert_eq!(chain.list("users:", None, 10)?, ["users:123"]);
 
     let tx = chain.begin()?;
-    tx.add_operation(Transaction::Delete { key: "users:123".to_string() })?;
+    tx.add_operation(Operation::Delete { key: "users:123".to_string() })?;
     chain.rollback(Arc::clone(&tx))?;
     assert_eq!(tx.state(), WorkspaceState::RolledBack);
     assert_eq!((chain.height(), chain.get("users:123")?), (Height(2), Some(b"serialized".to_vec())));
@@ -51,7 +51,7 @@ fn embeddings_inside_a_transaction() -> Result {
     let tx = chain.begin()?;
     tx.set_before_embedding([0.0, 1.0, 0.0, 0.0])?;
     assert!(!tx.has_delta() && tx.delta().is_none());
-    tx.add_operation(Transaction::Put { key: "k1".to_string(), data: vec![1, 2, 3] })?;
+    tx.add_operation(Operation::Put { key: "k1".to_string(), data: vec![1, 2, 3] })?;
     tx.set_after_embedding([3.0, 1.0, 4.0, 0.0])?;
     assert!(tx.has_delta());
     assert_eq!(tx.delta().map(|delta| delta.to_dense()), Some(vec![3.0, 0.0, 4.0, 0.0]));

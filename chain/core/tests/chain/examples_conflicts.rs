@@ -5,13 +5,13 @@ use std::collections::HashSet;
 
 use proptest::prelude::*;
 use tensor_chain::{
-    ConflictClass, ConflictClass::*, ConsensusConfig, ConsensusError, ConsensusManager, KeyedDelta,
+    ConflictClass, ConflictClass::*, ConflictDetector, ConsensusConfig, ConsensusError, KeyedDelta,
     MergeAction,
 };
 use tensor_kernels::{Decimal, KernelError, Kernels, SparseVec};
 
-fn manager() -> ConsensusManager {
-    ConsensusManager::new(ConsensusConfig::default()).unwrap()
+fn manager() -> ConflictDetector {
+    ConflictDetector::new(ConsensusConfig::default()).unwrap()
 }
 
 fn delta(dense: &[f32], keys: &[&str], tx_id: u64) -> KeyedDelta {
@@ -111,7 +111,7 @@ fn overlapping_keys_may_be_allowed() {
     let (a, b) = (delta(&[1., 2., 7., 7.], &["k", "m"], 1), delta(&[0., 0., 0., 1.], &["k", "n"], 2));
     let conflict = manager().detect_conflict(&a, &b).unwrap();
     assert_eq!((conflict.class, conflict.overlapping_keys), (Ambiguous, vec!["k".to_owned()]));
-    let allowing = ConsensusManager::new(config).unwrap();
+    let allowing = ConflictDetector::new(config).unwrap();
     assert_eq!(allowing.detect_conflict(&a, &b).unwrap().class, LowConflict);
 }
 
@@ -284,11 +284,11 @@ fn a_configuration_out_of_order_is_an_error() {
         ..ConsensusConfig::default()
     };
     assert!(matches!(
-        ConsensusManager::new(orthogonal_above_conflict),
+        ConflictDetector::new(orthogonal_above_conflict),
         Err(ConsensusError::Kernel(KernelError::BadThreshold { name: "orthogonal", .. }))
     ));
     let not_a_number = ConsensusConfig { sparsity_threshold: f32::NAN, ..ConsensusConfig::default() };
-    assert!(matches!(ConsensusManager::new(not_a_number), Err(ConsensusError::BadSparsityThreshold { .. })));
+    assert!(matches!(ConflictDetector::new(not_a_number), Err(ConsensusError::BadSparsityThreshold { .. })));
 }
 
 /// Deltas with few positions, keys and values, so that every class comes up.
@@ -362,7 +362,7 @@ proptest! {
     #[test]
     fn which_kernels_run_changes_nothing(deltas in any_deltas()) {
         let scalar =
-            ConsensusManager::with_kernels(ConsensusConfig::default(), Kernels::scalar().unwrap()).unwrap();
+            ConflictDetector::with_kernels(ConsensusConfig::default(), Kernels::scalar().unwrap()).unwrap();
         prop_assert_eq!(
             scalar.batch_detect_conflicts(&deltas).unwrap(),
             manager().batch_detect_conflicts(&deltas).unwrap()

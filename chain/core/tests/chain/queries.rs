@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use std::sync::Arc;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::{
-    ChainConfig, ChainError, GlobalCodebook, Height, KeyProof, StateRoot, TensorChain, Transaction,
+    ChainConfig, ChainError, GlobalCodebook, Height, KeyProof, Operation, StateRoot, TensorChain,
 };
 
 fn state_root(chain: &TensorChain) -> StateRoot {
@@ -164,8 +164,8 @@ proptest! {
             let (key, data) = (format!("key{key}"), vec![n as u8]);
             let mut state = states.last().unwrap().clone();
             let operation = match kind {
-                0 => Transaction::Delete { key: key.clone() },
-                _ => Transaction::Put { key: key.clone(), data: data.clone() },
+                0 => Operation::Delete { key: key.clone() },
+                _ => Operation::Put { key: key.clone(), data: data.clone() },
             };
             if kind == 0 { state.remove(&key); } else { state.insert(key.clone(), data.clone()); }
             // Several operations on one key within a block: the last one counts.

@@ -10,8 +10,8 @@ use tensor_chain::dir::DirError;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{Damage, LogError, LogReader};
 use tensor_chain::{
-    BlockFault, CODEBOOK_KEY, ChainConfig, ChainError, Changeset, GlobalCodebook, Height, Rejection,
-    StoreError, TensorChain, TensorStore, Transaction, TransactionFailure, VerifyDepth, dump_dir, verify_dir,
+    BlockFault, CODEBOOK_KEY, ChainConfig, ChainError, Changeset, GlobalCodebook, Height, Operation,
+    Rejection, StoreError, TensorChain, TensorStore, TransactionFailure, VerifyDepth, dump_dir, verify_dir,
 };
 
 fn open(dir: &Path) -> TensorChain {
@@ -77,7 +77,7 @@ fn values_of_any_length_are_what_was_written_whoever_reads_them() {
     let chain = open(dir.path());
     for round in 0..3 {
         let changesets = lengths.iter().enumerate().map(|(n, &len)| {
-            let put = |key: String, data| Transaction::Put { key, data };
+            let put = |key: String, data| Operation::Put { key, data };
             let transactions = vec![
                 put(format!("a{n}"), value(round, len)),
                 put(format!("b{n}"), value(n + round, len + 1)),
@@ -117,7 +117,7 @@ fn values_of_any_length_are_what_was_written_whoever_reads_them() {
     other[69_999] ^= 1;
     let swap = |expected: &[u8]| {
         let key = "a6".to_owned();
-        let swap = Transaction::CompareAndSwap { key, expected: Some(expected.to_vec()), new: new.clone() };
+        let swap = Operation::CompareAndSwap { key, expected: Some(expected.to_vec()), new: new.clone() };
         chain.commit_changeset(Changeset::single(swap).unwrap())
     };
     let refused = swap(&other).unwrap_err();

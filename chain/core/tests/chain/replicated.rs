@@ -5,12 +5,12 @@ use std::path::Path;
 
 use tensor_chain::log::{LOG_FILE_NAME, LogError};
 use tensor_chain::replicated::{
-    Checkpoint, CheckpointVote, Electorate, EntryOutcome, LogPosition, MembershipChange, ReplicatedChain,
-    ReplicatedEntry, SessionRequest, SnapshotError, SnapshotHeader, Write, WriteOutcome,
+    Checkpoint, CheckpointVote, EntryOutcome, LogPosition, MembershipChange, ReplicatedChain,
+    ReplicatedEntry, SessionRequest, SnapshotError, SnapshotHeader, VoterSet, Write, WriteOutcome,
 };
 use tensor_chain::{
-    BlockHash, ChainConfig, ChainError, Changeset, Divergence, Height, Identity, Rejection, StoreError,
-    TensorChain, TensorStore, Transaction, VerifyDepth, verify_dir,
+    BlockHash, ChainConfig, ChainError, Changeset, Divergence, Height, Identity, Operation, Rejection,
+    StoreError, TensorChain, TensorStore, VerifyDepth, verify_dir,
 };
 
 /// Heights that are voted on.
@@ -29,15 +29,15 @@ pub const fn at(index: u64) -> LogPosition {
     LogPosition { term: 1, index }
 }
 
-pub fn put(key: &str, value: &str) -> Transaction {
-    Transaction::Put { key: key.to_owned(), data: value.into() }
+pub fn put(key: &str, value: &str) -> Operation {
+    Operation::Put { key: key.to_owned(), data: value.into() }
 }
 
-fn swap(key: &str, expected: &str, new: &str) -> Transaction {
-    Transaction::CompareAndSwap { key: key.to_owned(), expected: Some(expected.into()), new: new.into() }
+fn swap(key: &str, expected: &str, new: &str) -> Operation {
+    Operation::CompareAndSwap { key: key.to_owned(), expected: Some(expected.into()), new: new.into() }
 }
 
-pub fn write(transaction: Transaction, session: Option<(u64, u64)>) -> Write {
+pub fn write(transaction: Operation, session: Option<(u64, u64)>) -> Write {
     let session = session.map(|(client, sequence)| SessionRequest { client, sequence });
     Write { changeset: Changeset::single(transaction).unwrap(), session }
 }
@@ -246,7 +246,7 @@ fn what_is_applied_while_a_snapshot_is_written_is_not_in_it() {
 /// Nodes 1 to 3 as voters.
 fn members(record: &[u8]) -> MembershipChange {
     let voters = (1..=3).map(|number| Identity::from_bytes(&[number; 32]).node_id()).collect();
-    MembershipChange { record: record.to_vec(), electorate: Electorate::new(vec![voters]) }
+    MembershipChange { record: record.to_vec(), electorate: VoterSet::new(vec![voters]) }
 }
 
 fn vote_of(of: &ReplicatedChain, number: u8, checkpoint: Checkpoint) -> ReplicatedEntry {

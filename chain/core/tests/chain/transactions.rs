@@ -6,8 +6,8 @@ use std::thread;
 use crate::common::{begin_put, chain, chain_with, config, delete, delta, put};
 use proptest::prelude::*;
 use tensor_chain::{
-    BEGIN_WINDOW, ChainConfig, ChainError, Changeset, ChangesetError, ConflictCause, Height, Rejection,
-    TensorChain, TensorStore, Transaction, TransactionError, TransactionFailure, WorkspaceState,
+    BEGIN_WINDOW, ChainConfig, ChainError, Changeset, ChangesetError, ConflictCause, Height, Operation,
+    Rejection, TensorChain, TensorStore, TransactionError, TransactionFailure, WorkspaceState,
 };
 
 fn failure(error: ChainError) -> TransactionFailure {
@@ -235,7 +235,7 @@ fn conditions_name_what_they_found() {
 fn conditions_see_earlier_operations_of_their_own_transaction() {
     let chain = chain();
     let workspace = chain.begin().unwrap();
-    let swap = |expected: &str, new: &str| Transaction::CompareAndSwap {
+    let swap = |expected: &str, new: &str| Operation::CompareAndSwap {
         key: "k".to_owned(),
         expected: Some(expected.into()),
         new: new.into(),
@@ -253,7 +253,7 @@ fn conditions_see_earlier_operations_of_their_own_transaction() {
     assert_eq!(chain.get("other").unwrap(), None);
 
     // A key that the transaction has deleted is absent, whatever it held before.
-    let update = Transaction::Update { key: "k".to_owned(), data: b"5".to_vec() };
+    let update = Operation::Update { key: "k".to_owned(), data: b"5".to_vec() };
     let workspace = chain.begin().unwrap();
     workspace.add_operation(delete("k")).unwrap();
     workspace.add_operation(update).unwrap();
@@ -293,7 +293,7 @@ fn a_transaction_from_above_the_tip_is_refused() {
 #[test]
 fn changesets_of_one_block_are_judged_one_after_the_other() {
     let chain = chain();
-    let changeset = |begin: Option<u64>, reads: &[&str], operation: Transaction| {
+    let changeset = |begin: Option<u64>, reads: &[&str], operation: Operation| {
         let reads = reads.iter().map(|&key| key.to_owned()).collect();
         Changeset::new(begin.map(Height), reads, vec![operation], None).unwrap()
     };
@@ -307,7 +307,7 @@ fn changesets_of_one_block_are_judged_one_after_the_other() {
     // What the later one writes, the earlier may have read; and an auto-commit follows anything.
     build(&reader, &explicit).unwrap();
     let swap =
-        Transaction::CompareAndSwap { key: "k".into(), expected: Some(b"2".to_vec()), new: b"3".to_vec() };
+        Operation::CompareAndSwap { key: "k".into(), expected: Some(b"2".to_vec()), new: b"3".to_vec() };
     let block = build(&explicit, &changeset(None, &[], swap)).unwrap();
     chain.append_block(&block).unwrap();
     assert_eq!(chain.get("k").unwrap(), Some(b"3".to_vec()));
@@ -395,8 +395,8 @@ proptest! {
             let operation = match kind {
                 0 | 1 => put(&key, data),
                 2 => delete(&key),
-                3 => Transaction::Update { key, data },
-                _ => Transaction::CompareAndSwap { key, expected: None, new: data },
+                3 => Operation::Update { key, data },
+                _ => Operation::CompareAndSwap { key, expected: None, new: data },
             };
             workspace.add_operation(operation).unwrap();
             if !finish {

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use tensor_chain::encoding::{Encode, Writer};
 use tensor_chain::{
-    Block, ChainConfig, Changeset, DeltaQuery, Height, MAX_NEAREST, MAX_VALUE_BYTES, NearestQuery,
-    TensorChain, TensorStore, Transaction,
+    Block, ChainConfig, Changeset, DeltaQuery, Height, MAX_NEAREST, MAX_VALUE_BYTES, NearestQuery, Operation,
+    TensorChain, TensorStore,
 };
 use tensor_kernels::{DeltaVector, DenseView, Kernels, Metric, SparseVec, Wanted};
 
@@ -35,7 +35,7 @@ impl Random {
         vector
     }
 
-    fn operation(&mut self) -> Transaction {
+    fn operation(&mut self) -> Operation {
         let key = format!("{}/{}", ["a", "b", "é"][self.below(3)], self.below(60));
         match self.below(10) {
             0 => delete(&key),
@@ -62,11 +62,11 @@ impl Random {
     }
 }
 
-fn embed(key: &str, vector: &[f32]) -> Transaction {
-    Transaction::Embed { key: key.to_owned(), vector: delta(vector) }
+fn embed(key: &str, vector: &[f32]) -> Operation {
+    Operation::Embed { key: key.to_owned(), vector: delta(vector) }
 }
 
-fn changeset(operations: Vec<Transaction>, delta: Option<DeltaVector>) -> Changeset {
+fn changeset(operations: Vec<Operation>, delta: Option<DeltaVector>) -> Changeset {
     Changeset::new(None, BTreeSet::new(), operations, delta).unwrap()
 }
 
@@ -104,7 +104,7 @@ fn key_rows(blocks: &[Block], dim: usize, prefix: &str) -> Vec<((String, Height)
         );
     }
     let rows = state.into_values().filter_map(|(height, operation)| match operation {
-        Transaction::Embed { key, vector } if vector.dim() as usize == dim && key.starts_with(prefix) => {
+        Operation::Embed { key, vector } if vector.dim() as usize == dim && key.starts_with(prefix) => {
             Some(((key.clone(), height), vector.to_sparse()))
         }
         _ => None,
@@ -251,7 +251,7 @@ fn sparse_vectors_of_a_large_dimension_stay_small() {
     let operation = |row: u32| {
         let values = vec![1.0 + random.below(2) as f32, 0.3];
         let vector = SparseVec::new(10_000, vec![row % 3, 1_000 + row], values).unwrap();
-        Transaction::Embed { key: format!("a/{row}"), vector: DeltaVector::from_sparse(&vector).unwrap() }
+        Operation::Embed { key: format!("a/{row}"), vector: DeltaVector::from_sparse(&vector).unwrap() }
     };
     chain.commit_changeset(changeset((0..120).map(operation).collect(), None)).unwrap();
     pad(&chain);

@@ -12,8 +12,8 @@ use tensor_chain::replicated::{
 };
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
-    BEGIN_WINDOW, ChainError, Changeset, CommitError, Height, Rejection, TensorChain, TensorStore,
-    Transaction, TransactionFailure, VerifyDepth, verify_dir,
+    BEGIN_WINDOW, ChainError, Changeset, CommitError, Height, Operation, Rejection, TensorChain, TensorStore,
+    TransactionFailure, VerifyDepth, verify_dir,
 };
 
 use crate::common::{chain, config, delta, put};
@@ -27,7 +27,7 @@ fn add(begin: Option<u64>, dense: &[f32]) -> Changeset {
 }
 
 fn embed(dense: &[f32]) -> Changeset {
-    Changeset::single(Transaction::Embed { key: "v".to_owned(), vector: delta(dense) }).unwrap()
+    Changeset::single(Operation::Embed { key: "v".to_owned(), vector: delta(dense) }).unwrap()
 }
 
 fn plain(key: &str) -> Changeset {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use tensor_chain::addition::Addition;
-use tensor_chain::{Height, Transaction};
+use tensor_chain::{Height, Operation};
 use tensor_client::text::Data;
 use tensor_client::wire::OperationName;
 
@@ -45,7 +45,7 @@ pub(super) fn list(config: &Config, args: ListArgs) -> Result<(), Failure> {
 }
 
 /// An operation in a line.
-pub(super) fn describe((transaction, addition): (&Transaction, Option<&Addition>)) -> String {
+pub(super) fn describe((transaction, addition): (&Operation, Option<&Addition>)) -> String {
     let (operation, value) = OperationName::of(transaction);
     let key = Data::of(transaction.key().as_bytes());
     if let Some(addition) = addition {

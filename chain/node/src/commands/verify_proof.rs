@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::audit::{BlockProof, ConsistencyProof, SignedCheckpoint, Statement, TreeHead, TrustedKeys};
 use tensor_chain::encoding::Decode;
-use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, MAX_EMBED_DIM, Transaction};
+use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, MAX_EMBED_DIM, Operation};
 use tensor_client::text::{Data, unhex};
 use tensor_client::wire::{self, OperationName};
 use tensor_kernels::DeltaVector;
@@ -273,8 +273,8 @@ fn claim(header: &BlockHeader, statement: Statement) -> Result<Claim, &'static s
     }
 }
 
-fn written(transaction: &Transaction) -> Written {
+fn written(transaction: &Operation) -> Written {
     let (operation, _) = OperationName::of(transaction);
-    let is_vector = matches!(transaction, Transaction::Embed { .. });
+    let is_vector = matches!(transaction, Operation::Embed { .. });
     Written { operation, value: transaction.written().map(|value| Value::of(&value, is_vector)) }
 }

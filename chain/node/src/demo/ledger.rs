@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tensor_chain::dir::holds_chain;
 use tensor_chain::{
-    ChainConfig, ChainId, Changeset, Clock, Height, Identity, TensorChain, TensorStore, Transaction,
+    ChainConfig, ChainId, Changeset, Clock, Height, Identity, Operation, TensorChain, TensorStore,
 };
 use tensor_datasets::{Date, EcbFx};
 use tensor_kernels::{DeltaVector, Kernels};
@@ -196,8 +196,8 @@ pub(super) fn content(
     fx: &EcbFx,
     day: usize,
     threshold: f64,
-) -> Result<(Vec<Transaction>, DeltaVector), Failure> {
-    let writes = fx.rates(day).map(|(currency, rate)| Transaction::Put {
+) -> Result<(Vec<Operation>, DeltaVector), Failure> {
+    let writes = fx.rates(day).map(|(currency, rate)| Operation::Put {
         key: fx.currencies()[currency].clone(),
         data: rate.text.as_bytes().to_vec(),
     });

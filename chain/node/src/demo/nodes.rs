@@ -160,7 +160,7 @@ fn watch_for_signals() -> io::Result<mpsc::Receiver<()>> {
 /// A day's rates as writes, and its log returns as the delta.
 fn transaction(fx: &EcbFx, day: usize, threshold: f64) -> Result<wire::Batch, Failure> {
     let (operations, delta) = super::ledger::content(fx, day, threshold)?;
-    let put = |operation: tensor_chain::Transaction| {
+    let put = |operation: tensor_chain::Operation| {
         let value = operation.written().unwrap_or_default();
         wire::Operation::Put { key: operation.key().to_owned(), value: Data::of(&value) }
     };

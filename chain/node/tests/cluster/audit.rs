@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tensor_chain::audit::{Layout, Statement, TrustedKeys};
-use tensor_chain::{Height, Transaction};
+use tensor_chain::{Height, Operation};
 use tensor_client::ClientError;
 use tensor_client::wire::Problem;
 
@@ -95,7 +95,7 @@ fn a_shard_proves_nothing_about_the_keys_of_another() {
     save("keys.json", cluster.run(&["keys", "--shard", "0", "--output", "json"]));
     assert_eq!(run("keys --data-dir node"), run("keys --data-dir node --shard 0"));
     cluster.terminate(0);
-    write_to_shard_0(&cluster, vec![Transaction::Put { key: "bob".to_owned(), data: b"stray".to_vec() }]);
+    write_to_shard_0(&cluster, vec![Operation::Put { key: "bob".to_owned(), data: b"stray".to_vec() }]);
 
     save("own", says("prove alice --signed --data-dir node --shard 2", 0, ""));
     says("verify-proof own --trust keys-2", 0, "\"alice\" = 100");

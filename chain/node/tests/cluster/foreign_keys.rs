@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use tensor_chain::{ChainConfig, Changeset, NodeId, Transaction};
+use tensor_chain::{ChainConfig, Changeset, NodeId, Operation};
 use tensor_client::wire::parse_vector;
 use tensor_cluster::api::Write;
 use tensor_cluster::memory_link::MemoryNetwork;
@@ -13,7 +13,7 @@ use tensor_shards::map::shard_of;
 use crate::process::{Cluster, Setup, await_that, client, tensorchain};
 
 /// Writes to shard 0 of a stopped node, past everything that routes keys.
-pub fn write_to_shard_0(cluster: &Cluster, operations: Vec<Transaction>) {
+pub fn write_to_shard_0(cluster: &Cluster, operations: Vec<Operation>) {
     let chain = ChainConfig { chain_id: Some(cluster.id()), ..ChainConfig::new("tensorchain") };
     let config = ReplicaConfig::new(cluster.nodes[0].dir.clone(), chain);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -42,8 +42,8 @@ fn verify_names_them_and_repair_moves_those_that_their_own_shard_never_had() {
     cluster.run(&["put", deleted, "own"]);
     cluster.run(&["delete", deleted]);
     cluster.terminate(0);
-    let put = |key: &String| Transaction::Put { key: key.clone(), data: b"lost".to_vec() };
-    let embed = Transaction::Embed { key: vector.clone(), vector: parse_vector(&[1.0, 2.0]).unwrap() };
+    let put = |key: &String| Operation::Put { key: key.clone(), data: b"lost".to_vec() };
+    let embed = Operation::Embed { key: vector.clone(), vector: parse_vector(&[1.0, 2.0]).unwrap() };
     write_to_shard_0(&cluster, vec![put(copied), put(deleted), put(plain), embed, put(written)]);
 
     let answer = |args: &[&str]| {
@@ -80,7 +80,7 @@ fn verify_names_them_and_repair_moves_those_that_their_own_shard_never_had() {
 fn verify_names_them_on_a_node_that_holds_only_shard_0_and_says_what_a_kill_hides() {
     let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
     cluster.terminate(0);
-    write_to_shard_0(&cluster, vec![Transaction::Put { key: "{alice}".to_owned(), data: Vec::new() }]);
+    write_to_shard_0(&cluster, vec![Operation::Put { key: "{alice}".to_owned(), data: Vec::new() }]);
     cluster.start(0);
     let learner = cluster.join();
     cluster.await_same_state();

@@ -24,7 +24,7 @@ fn sensors() -> Workdir {
         let sparse = tensor_kernels::SparseVec::from_dense(row).unwrap();
         let vector = tensor_kernels::DeltaVector::from_sparse(&sparse).unwrap();
         chain
-            .auto_commit(tensor_chain::Transaction::Embed { key: format!("sensor/{}", n % 2), vector })
+            .auto_commit(tensor_chain::Operation::Embed { key: format!("sensor/{}", n % 2), vector })
             .unwrap();
     }
     chain.close().unwrap();

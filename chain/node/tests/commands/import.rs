@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::{Value, json};
 use tensor_chain::log::LOG_FILE_NAME;
-use tensor_chain::{Block, DeltaQuery, Height, TensorChain, TensorStore, Transaction};
+use tensor_chain::{Block, DeltaQuery, Height, Operation, TensorChain, TensorStore};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::workdir::Workdir;
@@ -68,7 +68,7 @@ fn deltas_share_blocks_and_keep_their_values() {
     let changesets: Vec<_> = blocks(&chain).into_iter().flat_map(|block| block.changesets).collect();
     assert_eq!(changesets.len(), 600);
     for (row, changeset) in changesets.iter().enumerate() {
-        let put = Transaction::Put { key: format!("k{row}"), data: row.to_string().into_bytes() };
+        let put = Operation::Put { key: format!("k{row}"), data: row.to_string().into_bytes() };
         assert_eq!(changeset.transactions()[0], put);
         assert_eq!(changeset.supplied_delta(), Some(&rounded(&[1.5, row as f32 + 0.25])));
     }

@@ -1,7 +1,7 @@
 //! `init`, `info`, explained conflicts, `conflicts --list` and `report` on a directory.
 
 use serde_json::json;
-use tensor_chain::{ChainConfig, Changeset, TensorChain, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, Changeset, Operation, TensorChain, TensorStore};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use crate::workdir::Workdir;
@@ -93,7 +93,7 @@ fn a_report_is_drawn_for_any_chain_and_keys_stay_text() {
     for n in 1..=130u8 {
         let vector = [f32::from(n % 7), f32::from(n % 3), if n == 77 { 500.0 } else { 0.0 }, 1.0];
         let delta = DeltaVector::from_sparse(&SparseVec::from_dense(&vector).unwrap()).unwrap();
-        let write = Transaction::Put { key: format!("k{n}"), data: vec![n] };
+        let write = Operation::Put { key: format!("k{n}"), data: vec![n] };
         chain.commit_changeset(Changeset::new(None, [].into(), vec![write], Some(delta)).unwrap()).unwrap();
     }
     let tip = chain.tip_hash().to_string();

@@ -122,7 +122,7 @@ fn a_search_whose_keys_are_too_many_bytes_is_refused() {
         let key = format!("{n}{}", "\u{1}".repeat(4_000));
         node.solo
             .the_chain()
-            .auto_commit(tensor_chain::Transaction::Embed { key, vector: vector.clone() })
+            .auto_commit(tensor_chain::Operation::Embed { key, vector: vector.clone() })
             .unwrap();
     }
     let nearest = |k| node.post("/v1/nearest", &json!({ "vector": vec![1; 128], "k": k }).to_string());

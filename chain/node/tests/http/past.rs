@@ -1,7 +1,7 @@
 //! Keys with slashes, lists at one height, and reads by time.
 
 use serde_json::{Value, json};
-use tensor_chain::{Changeset, Transaction};
+use tensor_chain::{Changeset, Operation};
 use tensor_client::Client;
 
 use crate::command_line::run;
@@ -31,13 +31,13 @@ fn a_key_may_have_slashes_on_every_route() {
 fn the_pages_of_a_list_come_from_one_height() {
     let node = Node::start();
     let chain = node.solo.the_chain();
-    let put = |key: &str| Transaction::Put { key: key.to_owned(), data: Vec::new() };
+    let put = |key: &str| Operation::Put { key: key.to_owned(), data: Vec::new() };
     let commit =
         |operations| chain.commit_changeset(Changeset::new(None, [].into(), operations, None).unwrap());
     commit((0..1_000).map(|n| put(&format!("m{n}"))).collect()).unwrap();
     commit(vec![put("a")]).unwrap();
     // One token moves between the first page and the second.
-    let shift = |from: &str, to| commit(vec![Transaction::Delete { key: from.to_owned() }, put(to)]).unwrap();
+    let shift = |from: &str, to| commit(vec![Operation::Delete { key: from.to_owned() }, put(to)]).unwrap();
     let first = node.get("/v1/kv").json();
     shift("a", "z");
     let second = node.get(&format!("/v1/kv?after=m998&at={}", first["height"]));

@@ -1,7 +1,7 @@
 //! Vectors as values, their three forms, and the searches by key and by transaction.
 
 use serde_json::{Value, json};
-use tensor_chain::{Changeset, Transaction};
+use tensor_chain::{Changeset, Operation};
 use tensor_client::Client;
 use tensor_client::wire::{self, NearestQuery, Refused, Vector, parse_vector};
 
@@ -130,10 +130,8 @@ fn a_vector_has_conditions_sessions_and_a_past() {
 #[test]
 fn concurrent_searches_wait_for_their_turn() {
     let node = Node::start();
-    let embed = |n: u16| Transaction::Embed {
-        key: n.to_string(),
-        vector: parse_vector(&vector(&[n.into()])).unwrap(),
-    };
+    let embed =
+        |n: u16| Operation::Embed { key: n.to_string(), vector: parse_vector(&vector(&[n.into()])).unwrap() };
     let changeset = Changeset::new(None, [].into(), (0..1_000).map(embed).collect(), None).unwrap();
     node.solo.the_chain().commit_changeset(changeset).unwrap();
     std::thread::scope(|scope| {

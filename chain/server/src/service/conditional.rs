@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use tensor_chain::hash::sha256;
-use tensor_chain::{Changeset, Height, Transaction};
+use tensor_chain::{Changeset, Height, Operation};
 use tensor_client::at::At;
 use tensor_client::text::hex;
 use tensor_client::wire::{BatchError, Problem, Refused};
@@ -86,14 +86,14 @@ pub(crate) async fn write(
     service: &Service,
     session: Option<SessionRequest>,
     preconditions: Preconditions,
-    transaction: Transaction,
+    transaction: Operation,
 ) -> Result<Written, Refusal> {
     // The chain can decide by itself whether a key exists.
     let transaction = match (&preconditions.if_match, &preconditions.if_none_match, transaction) {
         (None, None, transaction) => transaction,
-        (Some(Tags::Any), None, Transaction::Put { key, data }) => Transaction::Update { key, data },
-        (None, Some(Tags::Any), Transaction::Put { key, data }) => {
-            Transaction::CompareAndSwap { key, expected: None, new: data }
+        (Some(Tags::Any), None, Operation::Put { key, data }) => Operation::Update { key, data },
+        (None, Some(Tags::Any), Operation::Put { key, data }) => {
+            Operation::CompareAndSwap { key, expected: None, new: data }
         }
         (_, _, transaction) => {
             let committed =
@@ -115,12 +115,12 @@ pub(crate) async fn write(
 pub(crate) async fn swap(
     service: &Service,
     session: Option<SessionRequest>,
-    swap: Transaction,
+    swap: Operation,
 ) -> Result<Written, Refusal> {
     let is_large = swap.check().is_ok() && !swap.fits_a_block();
     match swap {
-        Transaction::CompareAndSwap { key, expected: Some(expected), new } if is_large => {
-            let update = Transaction::Update { key: key.clone(), data: new };
+        Operation::CompareAndSwap { key, expected: Some(expected), new } if is_large => {
+            let update = Operation::Update { key: key.clone(), data: new };
             let committed = commit_if(service, session, Condition::Value(expected), update).await?;
             committed.ok_or_else(|| Problem::LongValueDiffers { key }.into())
         }
@@ -133,7 +133,7 @@ async fn commit_if(
     service: &Service,
     session: Option<SessionRequest>,
     condition: Condition,
-    transaction: Transaction,
+    transaction: Operation,
 ) -> Result<Option<Written>, Refusal> {
     let key = transaction.key();
     if session.is_some() {
@@ -191,7 +191,7 @@ async fn commit(
     service: &Service,
     session: Option<SessionRequest>,
     begin: Option<Height>,
-    transaction: Transaction,
+    transaction: Operation,
 ) -> Result<Written, Refusal> {
     let changeset =
         Changeset::new(begin, BTreeSet::new(), vec![transaction], None).map_err(BatchError::from)?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use tensor_chain::{ChainError, TensorChain, Transaction};
+use tensor_chain::{ChainError, Operation, TensorChain};
 use tokio::time::sleep;
 
 use super::Service;
@@ -47,7 +47,7 @@ pub(crate) async fn keep_current(service: Arc<Service>) {
 
 /// Updates the index if it is used or the last block stores a vector, and returns whether it did.
 fn update(chain: &TensorChain, is_used: bool) -> Result<bool, ChainError> {
-    let is_vector = |operation: &Transaction| matches!(operation, Transaction::Embed { .. });
+    let is_vector = |operation: &Operation| matches!(operation, Operation::Embed { .. });
     if !is_used && !chain.get_block(chain.height())?.is_some_and(|block| block.transactions().any(is_vector))
     {
         return Ok(false);
@@ -67,7 +67,7 @@ mod tests {
         chain.put("key", "value").unwrap();
         assert!(!update(&chain, false).unwrap() && update(&chain, true).unwrap());
         let vector = tensor_client::wire::parse_vector(&[1.0; 128]).unwrap();
-        chain.auto_commit(Transaction::Embed { key: "key".to_owned(), vector }).unwrap();
+        chain.auto_commit(Operation::Embed { key: "key".to_owned(), vector }).unwrap();
         assert!(update(&chain, false).unwrap());
     }
 }

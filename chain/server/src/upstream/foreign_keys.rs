@@ -5,7 +5,7 @@
 
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::ReplicatedChain;
-use tensor_chain::{CODEBOOK_KEY, ChainError, Changeset, TensorChain, Transaction};
+use tensor_chain::{CODEBOOK_KEY, ChainError, Changeset, Operation, TensorChain};
 use tensor_shards::map::{ShardId, shard_of};
 
 /// Keys that are listed at once.
@@ -31,6 +31,6 @@ pub fn admits(chain: &ReplicatedChain, changeset: &Changeset) -> bool {
     let Some(shard) = chain.shard() else { return true };
     changeset.transactions().iter().all(|operation| {
         !is_foreign(operation.key(), shard.number, shard.count)
-            || matches!(operation, Transaction::Delete { key } if matches!(chain.chain().get(key), Ok(Some(_))))
+            || matches!(operation, Operation::Delete { key } if matches!(chain.chain().get(key), Ok(Some(_))))
     })
 }

@@ -8,7 +8,7 @@ use futures_util::future::{Either, select};
 use tempfile::TempDir;
 use tensor_chain::replicated::two_phase::{Decision, Part, Step, StepOutcome, Tx, TxId};
 use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
-use tensor_chain::{ChainConfig, ChainId, Changeset, Identity, NodeId, Parameters, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, ChainId, Changeset, Identity, NodeId, Operation, Parameters, TensorStore};
 use tensor_cluster::api::{Peer, SessionRequest, SubmitError, Write, WriteResult};
 use tensor_cluster::forward::{Caller, Denied};
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
@@ -95,7 +95,7 @@ fn key(name: &str) -> String {
 }
 
 fn put(name: &str, value: &str) -> Changeset {
-    Changeset::single(Transaction::Put { key: key(name), data: value.into() }).unwrap()
+    Changeset::single(Operation::Put { key: key(name), data: value.into() }).unwrap()
 }
 
 async fn submit(node: &Node, changeset: Changeset, session: Option<SessionRequest>) -> WriteResult {

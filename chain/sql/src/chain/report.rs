@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use tensor_chain::{Block, ChainError, DeltaQuery, MAX_NEAREST, TensorChain, Transaction, VectorError};
+use tensor_chain::{Block, ChainError, DeltaQuery, MAX_NEAREST, Operation, TensorChain, VectorError};
 use tensor_kernels::SparseVec;
 
 use super::codebooks;
@@ -100,7 +100,7 @@ impl Report {
 }
 
 fn block(block: &Block) -> Result<Row> {
-    let keys: BTreeSet<_> = block.transactions().map(Transaction::key).collect();
+    let keys: BTreeSet<_> = block.transactions().map(Operation::key).collect();
     let codes = block.header.quantized_codes.iter().map(|&code| Value::Int(code.into()));
     let delta = block.header.delta.to_sparse().map_err(ChainError::from)?;
     let mut row = block_row(local::summary(block));

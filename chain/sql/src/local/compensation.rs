@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{
-    CODEBOOK_KEY, Changeset, ChangesetError, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, TensorChain,
-    Transaction,
+    CODEBOOK_KEY, Changeset, ChangesetError, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation,
+    TensorChain,
 };
 use tensor_kernels::DeltaVector;
 
@@ -30,7 +30,7 @@ pub fn compensation(chain: &TensorChain, to: u64, from: u64) -> Result<Option<Ch
     let (mut restored, mut unchanged, mut bytes) = (BTreeMap::new(), HashSet::new(), 0);
     // Newest first, so that a rollback that is too large stops early.
     for height in (to..from).rev().map(|below| below + 1) {
-        for key in super::block(chain, height)?.transactions().map(Transaction::key) {
+        for key in super::block(chain, height)?.transactions().map(Operation::key) {
             if KEPT.contains(&key) || restored.contains_key(key) || unchanged.contains(key) {
                 continue;
             }
@@ -59,15 +59,15 @@ pub fn compensation(chain: &TensorChain, to: u64, from: u64) -> Result<Option<Ch
 }
 
 /// The operation that gives a key what it held at a height.
-fn restore(chain: &TensorChain, key: &str, height: Height) -> Result<Transaction> {
+fn restore(chain: &TensorChain, key: &str, height: Height) -> Result<Operation> {
     let Some(data) = chain.get_at(key, height)? else {
-        return Ok(Transaction::Delete { key: key.to_owned() });
+        return Ok(Operation::Delete { key: key.to_owned() });
     };
     Ok(match DeltaVector::from_bytes(&data) {
         Ok(vector) if chain.get_vector(key, Some(height))?.is_some() => {
-            Transaction::Embed { key: key.to_owned(), vector }
+            Operation::Embed { key: key.to_owned(), vector }
         }
-        _ => Transaction::Put { key: key.to_owned(), data },
+        _ => Operation::Put { key: key.to_owned(), data },
     })
 }
 

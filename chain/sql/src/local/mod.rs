@@ -7,7 +7,7 @@ use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 
 use tensor_chain::encoding::Decode;
-use tensor_chain::{Block, ChainError, Height, MAX_BLOCK_BYTES, NearestQuery, TensorChain, Transaction};
+use tensor_chain::{Block, ChainError, Height, MAX_BLOCK_BYTES, NearestQuery, Operation, TensorChain};
 use tensor_kernels::DeltaVector;
 
 pub use compensation::compensation;
@@ -148,7 +148,7 @@ pub(crate) fn summary(block: &Block) -> BlockSummary {
     }
 }
 
-fn change(operation: &Transaction, is_addition: bool, height: Height, timestamp_ms: u64) -> Change {
+fn change(operation: &Operation, is_addition: bool, height: Height, timestamp_ms: u64) -> Change {
     Change {
         key: operation.key().to_owned(),
         height: height.0,
@@ -159,9 +159,9 @@ fn change(operation: &Transaction, is_addition: bool, height: Height, timestamp_
 }
 
 /// Counts the components of the vectors that the operations write, and refuses too many.
-fn dense_components<'o>(operations: impl Iterator<Item = &'o Transaction>) -> Result<u64> {
-    let dimension = |operation: &Transaction| match operation {
-        Transaction::Embed { vector, .. } => u64::from(vector.dim()),
+fn dense_components<'o>(operations: impl Iterator<Item = &'o Operation>) -> Result<u64> {
+    let dimension = |operation: &Operation| match operation {
+        Operation::Embed { vector, .. } => u64::from(vector.dim()),
         _ => 0,
     };
     match operations.map(dimension).sum() {

@@ -558,7 +558,7 @@ mod tests {
     use openraft::vote::RaftLeaderId;
     use std::collections::{BTreeMap, BTreeSet};
     use tensor_chain::replicated::{LogPosition, ReplicatedBatch, ReplicatedEntry, Write};
-    use tensor_chain::{ChainId, Changeset, Identity, Transaction};
+    use tensor_chain::{ChainId, Changeset, Identity, Operation};
 
     const ENTRIES: u64 = 20;
 
@@ -568,7 +568,7 @@ mod tests {
     }
 
     fn entry_of_zeros(index: u64, bytes: usize) -> Entry {
-        let put = Transaction::Put { key: "k".to_owned(), data: vec![0; bytes] };
+        let put = Operation::Put { key: "k".to_owned(), data: vec![0; bytes] };
         let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
         let identity = Identity::from_bytes(&[1; 32]);
         let batch = ReplicatedBatch::sign(&identity, ChainId::default(), 7, vec![write]).unwrap();

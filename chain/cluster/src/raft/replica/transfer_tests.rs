@@ -10,7 +10,7 @@ use futures_util::stream::BoxStream;
 use openraft::network::RPCOption;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tensor_chain::replicated::{LogPosition, ReplicatedChain, ReplicatedEntry, Write};
-use tensor_chain::{ChainConfig, Changeset, NodeId, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, Changeset, NodeId, Operation, TensorStore};
 
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink};
@@ -87,7 +87,7 @@ fn snapshot(dir: &Path) -> (ReplicatedChain, Snapshots) {
     let at = |index| LogPosition { term: 1, index };
     chain.apply(at(1), &chain.genesis_entry().unwrap()).unwrap();
     for index in 2..12 {
-        let put = Transaction::Put { key: format!("key-{index}"), data: vec![7; 500_000] };
+        let put = Operation::Put { key: format!("key-{index}"), data: vec![7; 500_000] };
         let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
         let batch = chain.propose(vec![write], 0).unwrap().unwrap();
         chain.apply(at(index), &ReplicatedEntry::Batch(batch)).unwrap();

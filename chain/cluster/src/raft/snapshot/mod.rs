@@ -226,7 +226,7 @@ mod tests {
     use tensor_chain::NodeId;
     use tensor_chain::log::LOG_FILE_NAME;
     use tensor_chain::replicated::{ReplicatedEntry, Write};
-    use tensor_chain::{ChainConfig, Changeset, TensorStore, Transaction};
+    use tensor_chain::{ChainConfig, Changeset, Operation, TensorStore};
 
     fn open(dir: &Path) -> ReplicatedChain {
         ReplicatedChain::open(TensorStore::open_replicated(dir).unwrap(), ChainConfig::default()).unwrap()
@@ -242,7 +242,7 @@ mod tests {
         let mut log = vec![chain.genesis_entry().unwrap()];
         apply(&chain, 1, &log[0]);
         for index in 2..12 {
-            let put = Transaction::Put { key: format!("key-{index}"), data: vec![7; 300_000] };
+            let put = Operation::Put { key: format!("key-{index}"), data: vec![7; 300_000] };
             let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
             log.push(ReplicatedEntry::Batch(chain.propose(vec![write], 0).unwrap().unwrap()));
             apply(&chain, index, &log[index as usize - 1]);
@@ -440,7 +440,7 @@ mod tests {
         let Leader { dir: _kept, chain: leader, files, .. } = Leader::new();
         let dir = tempfile::tempdir().unwrap();
         let (chain, snapshots) = installed(dir.path(), (&leader, &files));
-        let put = Transaction::Put { key: "later".to_owned(), data: vec![1] };
+        let put = Operation::Put { key: "later".to_owned(), data: vec![1] };
         let write = Write { changeset: Changeset::single(put).unwrap(), session: None };
         let entry = ReplicatedEntry::Batch(leader.propose(vec![write], 0).unwrap().unwrap());
         [&leader, &chain].into_iter().for_each(|chain| apply(chain, 12, &entry));

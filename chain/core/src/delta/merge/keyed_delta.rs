@@ -127,7 +127,7 @@ impl KeyedDelta {
     /// Returns `(w1·self + w2·other) / (w1 + w2)`, with the union of the keys and transaction id 0.
     ///
     /// This is the plain average, so a component present in only one delta is scaled down too.
-    /// [`ConsensusManager::merge`](crate::ConsensusManager::merge) keeps such components unchanged.
+    /// [`ConflictDetector::merge`](crate::ConflictDetector::merge) keeps such components unchanged.
     ///
     /// # Errors
     /// The dimensions differ, the weights are not finite or sum to zero, or the average overflows.

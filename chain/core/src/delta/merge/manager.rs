@@ -99,8 +99,8 @@ pub struct BatchConflict {
 /// [`ConflictDetector`].
 ///
 /// ```
-/// use tensor_chain::{ConflictClass, ConsensusConfig, ConsensusManager, KeyedDelta};
-/// let manager = ConsensusManager::new(ConsensusConfig::default())?;
+/// use tensor_chain::{ConflictClass, ConsensusConfig, ConflictDetector, KeyedDelta};
+/// let manager = ConflictDetector::new(ConsensusConfig::default())?;
 /// let a = KeyedDelta::new([1.0, 0.0, 0.0], ["users:1"], 1)?;
 /// let b = KeyedDelta::new([0.0, 1.0, 0.0], ["users:2"], 2)?;
 /// assert_eq!(manager.detect_conflict(&a, &b)?.class, ConflictClass::Orthogonal);
@@ -109,16 +109,13 @@ pub struct BatchConflict {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
-pub struct ConsensusManager {
+pub struct ConflictDetector {
     kernels: Kernels,
     thresholds: Thresholds,
     pub(crate) sparsity_threshold: f32,
 }
 
-/// Detects conflicts between deltas: an alias of [`ConsensusManager`].
-pub type ConflictDetector = ConsensusManager;
-
-impl ConsensusManager {
+impl ConflictDetector {
     /// Creates a manager that uses the process-wide default kernels.
     ///
     /// # Errors

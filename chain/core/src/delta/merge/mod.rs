@@ -11,7 +11,7 @@ use std::fmt;
 use tensor_kernels::{ConflictClass, KernelError, SparseVec};
 
 use crate::delta::merge::keyed_delta::KeyedDelta;
-use crate::delta::merge::manager::{ConsensusError, ConsensusManager, MergeAction};
+use crate::delta::merge::manager::{ConflictDetector, ConsensusError, MergeAction};
 
 /// The result of a merge.
 #[derive(Debug, Clone, PartialEq)]
@@ -60,7 +60,7 @@ fn list(pairs: &[RejectedPair]) -> String {
     pairs.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
-impl ConsensusManager {
+impl ConflictDetector {
     /// Merges two deltas according to their conflict class:
     ///
     /// | class | result |

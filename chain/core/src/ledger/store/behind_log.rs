@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::storage::index::{Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit};
+use crate::storage::index::{Change, Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, Visit};
 use crate::storage::log::BlockLog;
 
 /// The log of a store, once there is one.
@@ -26,11 +26,16 @@ impl BehindLog {
 }
 
 impl Lookup for BehindLog {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         self.index.get(space, key)
     }
 
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
         self.index.last(space, prefix, at_most)
     }
 }
@@ -38,7 +43,7 @@ impl Lookup for BehindLog {
 impl Index for BehindLog {
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -46,7 +51,7 @@ impl Index for BehindLog {
         self.index.scan(space, prefix, from, visit)
     }
 
-    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         self.index.entries(space)
     }
 
@@ -84,13 +89,13 @@ mod tests {
         let log: Log = Arc::new(OnceLock::from(Box::new(log) as Box<dyn BlockLog>));
         let index = BehindLog { index: Box::new(MemoryIndex::new()), log: Arc::clone(&log) };
         let synced = || synced::read(dir.path()).unwrap().unwrap();
-        let op = || IndexOp::put(Space::Meta, vec![1], vec![2]);
+        let op = || IndexOp::put(Keyspace::Meta, vec![1], vec![2]);
         for height in 0..2 {
             log.get().unwrap().append_unsynced(Height(height), b"block").unwrap();
             assert!(synced() < log.get().unwrap().end());
             match height {
                 0 => index.write(vec![op()]).unwrap(),
-                _ => index.write_sorted(&mut [(Space::Meta, &[1][..], None)].into_iter()).unwrap(),
+                _ => index.write_sorted(&mut [(Keyspace::Meta, &[1][..], None)].into_iter()).unwrap(),
             }
             assert_eq!(synced(), log.get().unwrap().end());
         }

@@ -17,7 +17,7 @@ use crate::apply::contract_record::stored_contract;
 use crate::apply::head::Head;
 use crate::apply::recent_deltas::RecentDeltas;
 use crate::error::ChainError;
-use crate::model::block::{Block, BlockHeader, Stamp, Tip};
+use crate::model::block::{Block, BlockHeader, ProposerSignature, Tip};
 use crate::model::changeset::BEGIN_WINDOW;
 use crate::model::genesis::ChainParams;
 use crate::primitives::encoding::Encode;
@@ -25,7 +25,7 @@ use crate::primitives::identity::{Identity, IdentityError};
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::{DataDir, VECTORS};
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexOp, MemoryIndex, Space};
+use crate::storage::index::{Index, IndexOp, Keyspace, MemoryIndex};
 use crate::storage::log::{BlockLog, FileLog, Frame, MemoryLog, Scan, TornTail};
 use crate::storage::quarantine::{self, Divergence};
 use crate::storage::tables::state::State;
@@ -225,7 +225,11 @@ impl TensorStore {
     }
 
     /// Makes the log of a chain, with its genesis block, durable. A log that has been made before is left.
-    pub(crate) fn begin_log(&self, params: &ChainParams, stamp: &Stamp) -> Result<(), StoreError> {
+    pub(crate) fn begin_log(
+        &self,
+        params: &ChainParams,
+        stamp: &ProposerSignature,
+    ) -> Result<(), StoreError> {
         let log = match self.log() {
             Some(log) => log,
             None => self.create_log(&params.to_bytes())?,
@@ -276,7 +280,7 @@ impl TensorStore {
     }
 
     /// Removes all entries of a space, many at a time.
-    pub(crate) fn clear_space(&self, space: Space) -> Result<(), StoreError> {
+    pub(crate) fn clear_space(&self, space: Keyspace) -> Result<(), StoreError> {
         loop {
             let mut ops = Vec::new();
             self.index.scan(space, &[], None, &mut |key, _| {

@@ -43,7 +43,7 @@ impl TensorStore {
 mod tests {
     use super::*;
     use crate::chain::TensorChain;
-    use crate::storage::index::{IndexOp, Space};
+    use crate::storage::index::{IndexOp, Keyspace};
 
     fn open(dir: &tempfile::TempDir) -> TensorChain {
         let chain = TensorChain::new(TensorStore::open(dir.path()).unwrap(), "node1");
@@ -85,7 +85,7 @@ mod tests {
         chain.put("a", "").unwrap();
         chain.put("b", "").unwrap();
         // No key at height 1.
-        chain.store().write(vec![IndexOp::put(Space::Tree, Vec::new(), vec![1, 0])]).unwrap();
+        chain.store().write(vec![IndexOp::put(Keyspace::Tree, Vec::new(), vec![1, 0])]).unwrap();
         drop(chain);
         let chain = open(&dir);
         chain.put("c", "").unwrap();

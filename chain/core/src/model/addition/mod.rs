@@ -47,13 +47,13 @@ pub use fault::Fault;
 pub use merge::Merge;
 pub(crate) use sum::{Held, Sum};
 
-use crate::model::operation::{Transaction, TransactionError, is_key};
+use crate::model::operation::{Operation, TransactionError, is_key};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 /// Maximum dimension of an addition. A dense delta and its result then fit in one block.
 pub const MAX_ADDITION_DIM: u32 = 1 << 17;
 
-/// Operation tags, after those of [`Transaction`]. A request has the first, and a block has the others.
+/// Operation tags, after those of [`Operation`]. A request has the first, and a block has the others.
 const REQUESTED: u8 = 5;
 const APPLIED: u8 = 6;
 const LEFT_OUT: u8 = 7;
@@ -124,8 +124,8 @@ impl Addition {
     }
 
     /// How a request shows it: as the write that it would be if the key were absent.
-    pub(crate) fn placeholder(&self) -> Transaction {
-        Transaction::Embed { key: self.key.clone(), vector: self.delta.clone() }
+    pub(crate) fn placeholder(&self) -> Operation {
+        Operation::Embed { key: self.key.clone(), vector: self.delta.clone() }
     }
 
     /// The longest encoding of any result. The index gaps take at most a byte for each dimension, and a code takes two.
@@ -171,7 +171,7 @@ impl Addition {
 #[non_exhaustive]
 pub enum Step {
     /// An operation that replaces or removes a value.
-    Write(Transaction),
+    Write(Operation),
     /// An addition.
     Add(Addition),
 }
@@ -187,7 +187,7 @@ impl Step {
     }
 
     /// How calls that know no additions show the operation before it is committed.
-    pub(crate) fn to_transaction(&self) -> Transaction {
+    pub(crate) fn to_transaction(&self) -> Operation {
         match self {
             Self::Write(transaction) => transaction.clone(),
             Self::Add(addition) => addition.placeholder(),
@@ -195,8 +195,8 @@ impl Step {
     }
 }
 
-impl From<Transaction> for Step {
-    fn from(transaction: Transaction) -> Self {
+impl From<Operation> for Step {
+    fn from(transaction: Operation) -> Self {
         Self::Write(transaction)
     }
 }

@@ -3,7 +3,7 @@
 use tensor_kernels::{DeltaVector, MIN_EXPONENT};
 
 use crate::model::addition::Fault;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 
 /// What a key holds, as far as an addition cares.
 #[derive(Debug)]
@@ -15,10 +15,10 @@ pub(crate) enum Held {
 
 impl Held {
     /// What an operation leaves.
-    pub(crate) fn after(operation: &Transaction) -> Self {
+    pub(crate) fn after(operation: &Operation) -> Self {
         match operation {
-            Transaction::Delete { .. } => Self::Nothing,
-            Transaction::Embed { vector, .. } => Self::Vector(vector.clone()),
+            Operation::Delete { .. } => Self::Nothing,
+            Operation::Embed { vector, .. } => Self::Vector(vector.clone()),
             _ => Self::Bytes,
         }
     }

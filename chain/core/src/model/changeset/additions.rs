@@ -7,7 +7,7 @@ use tensor_kernels::DeltaVector;
 
 use super::{Changeset, ChangesetError, Parts};
 use crate::model::addition::{Addition, Step};
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 
@@ -57,7 +57,7 @@ impl Changeset {
     }
 
     /// Like [`transactions`](Self::transactions), each with the addition that it stands for, if any.
-    pub fn operations(&self) -> impl Iterator<Item = (&Transaction, Option<&Addition>)> {
+    pub fn operations(&self) -> impl Iterator<Item = (&Operation, Option<&Addition>)> {
         self.0.operations()
     }
 
@@ -92,7 +92,7 @@ impl Changeset {
             ..Parts::default()
         };
         for ((position, addition), (vector, left_out)) in self.additions().zip(results) {
-            parts.transactions[position] = Transaction::Embed { key: addition.key().to_owned(), vector };
+            parts.transactions[position] = Operation::Embed { key: addition.key().to_owned(), vector };
             parts.additions.push((position, addition.clone().with_left_out(left_out)));
         }
         parts.encoded_len = parts.to_bytes().len();
@@ -101,7 +101,7 @@ impl Changeset {
 }
 
 impl Parts {
-    pub(super) fn operations(&self) -> impl Iterator<Item = (&Transaction, Option<&Addition>)> {
+    pub(super) fn operations(&self) -> impl Iterator<Item = (&Operation, Option<&Addition>)> {
         let mut additions = self.additions.iter().peekable();
         self.transactions.iter().enumerate().map(move |(position, transaction)| {
             (transaction, additions.next_if(|(own, _)| *own == position).map(|(_, addition)| addition))
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn results_change_the_leaf_and_not_what_is_signed() {
         let add = |key| Step::from(Addition::new(key, DeltaVector::zero(3)).deduplicate(true));
-        let steps = vec![add("a"), Transaction::Delete { key: "b".to_owned() }.into(), add("c")];
+        let steps = vec![add("a"), Operation::Delete { key: "b".to_owned() }.into(), add("c")];
         let request = Changeset::from_steps(Some(Height(1)), [].into(), steps.clone(), None).unwrap();
         let stored = request.with_results([(ones(3), false), (ones(3), true)]);
         for changeset in [&request, &stored] {

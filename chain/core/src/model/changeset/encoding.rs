@@ -4,7 +4,7 @@ use tensor_kernels::DeltaVector;
 
 use super::{Changeset, Parts};
 use crate::model::addition::Addition;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::primitives::merkle;
@@ -43,7 +43,7 @@ impl Encode for Parts {
     }
 
     fn size_hint(&self) -> usize {
-        self.transactions.iter().map(Transaction::size_hint).sum()
+        self.transactions.iter().map(Operation::size_hint).sum()
     }
 }
 
@@ -65,7 +65,7 @@ impl Parts {
         writer.varint(self.transactions.len() as u64);
         for operation in self.operations() {
             match operation {
-                (Transaction::Embed { vector, .. }, Some(addition)) => {
+                (Operation::Embed { vector, .. }, Some(addition)) => {
                     addition.encode(with_results.then_some(vector), writer);
                 }
                 (transaction, _) => transaction.encode(writer),
@@ -80,7 +80,7 @@ impl Parts {
 
     fn decode_operation(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let Some((addition, result)) = Addition::decode(reader)? else {
-            self.transactions.push(Transaction::decode(reader)?);
+            self.transactions.push(Operation::decode(reader)?);
             return Ok(());
         };
         if !self.additions.is_empty() && self.has_results != result.is_some() {
@@ -88,7 +88,7 @@ impl Parts {
         }
         self.has_results = result.is_some();
         let transaction = match result {
-            Some(vector) => Transaction::Embed { key: addition.key().to_owned(), vector },
+            Some(vector) => Operation::Embed { key: addition.key().to_owned(), vector },
             None => addition.placeholder(),
         };
         self.additions.push((self.transactions.len(), addition));

@@ -10,7 +10,7 @@ use tensor_kernels::DeltaVector;
 
 use crate::contract::{CONTRACT_KEY, is_record};
 use crate::model::addition::Addition;
-use crate::model::operation::{Transaction, TransactionError, is_key};
+use crate::model::operation::{Operation, TransactionError, is_key};
 use crate::primitives::encoding::Encode;
 use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
@@ -34,7 +34,7 @@ pub struct Changeset(Arc<Parts>);
 struct Parts {
     begin_height: Option<Height>,
     reads: BTreeSet<String>,
-    transactions: Vec<Transaction>,
+    transactions: Vec<Operation>,
     /// The operations that are additions, by ascending position. `transactions` has an `Embed` in each such position.
     additions: Vec<(usize, Addition)>,
     /// Whether there are additions and those `Embed`s are their results, as in a block.
@@ -87,12 +87,12 @@ impl Changeset {
     /// for an auto-commit. `reads` is the read set, and `delta` is the caller's own delta vector.
     ///
     /// # Errors
-    /// There are no operations or more than [`MAX_BLOCK_TRANSACTIONS`], an operation fails [`Transaction::check`], or
+    /// There are no operations or more than [`MAX_BLOCK_TRANSACTIONS`], an operation fails [`Operation::check`], or
     /// the encoded size exceeds [`MAX_BLOCK_BYTES`].
     pub fn new(
         begin_height: Option<Height>,
         reads: BTreeSet<String>,
-        transactions: Vec<Transaction>,
+        transactions: Vec<Operation>,
         delta: Option<DeltaVector>,
     ) -> Result<Self, ChangesetError> {
         Self::request(Parts { begin_height, reads, transactions, delta, ..Parts::default() })
@@ -120,7 +120,7 @@ impl Changeset {
     ///
     /// # Errors
     /// Same as [`new`](Self::new).
-    pub fn single(transaction: Transaction) -> Result<Self, ChangesetError> {
+    pub fn single(transaction: Operation) -> Result<Self, ChangesetError> {
         Self::new(None, BTreeSet::new(), vec![transaction], None)
     }
 
@@ -144,13 +144,13 @@ impl Changeset {
     /// The write set, ascending.
     #[must_use]
     pub fn writes(&self) -> BTreeSet<&str> {
-        self.0.transactions.iter().map(Transaction::key).collect()
+        self.0.transactions.iter().map(Operation::key).collect()
     }
 
-    /// The operations, in order. An addition shows as an [`Embed`](Transaction::Embed): of its result in a block, and of
+    /// The operations, in order. An addition shows as an [`Embed`](Operation::Embed): of its result in a block, and of
     /// its delta before that. [`operations`](Self::operations) tells them apart.
     #[must_use]
-    pub fn transactions(&self) -> &[Transaction] {
+    pub fn transactions(&self) -> &[Operation] {
         &self.0.transactions
     }
 
@@ -164,7 +164,7 @@ impl Changeset {
     #[must_use]
     pub fn writes_contract(&self) -> bool {
         let writes = self.transactions().iter().filter(|operation| operation.key() == CONTRACT_KEY);
-        writes.filter_map(Transaction::written).any(|value| is_record(&value))
+        writes.filter_map(Operation::written).any(|value| is_record(&value))
     }
 
     /// Keeps what the encoder makes of the operations, for all clones.
@@ -209,7 +209,7 @@ impl Parts {
         if self.transactions.is_empty() || self.transactions.len() > MAX_BLOCK_TRANSACTIONS {
             return Err(ChangesetError::TransactionCount { got: self.transactions.len() });
         }
-        self.transactions.iter().try_for_each(Transaction::check)?;
+        self.transactions.iter().try_for_each(Operation::check)?;
         self.additions.iter().try_for_each(|(_, addition)| addition.check())?;
         match self.reads.iter().find(|key| !is_key(key)) {
             Some(key) => Err(TransactionError::KeyLength { got: key.len() }.into()),
@@ -259,7 +259,7 @@ mod tests {
             writer.varint(reads.len() as u64);
             reads.iter().for_each(|key| writer.str(key));
             writer.varint(1);
-            Transaction::Delete { key: "k".to_owned() }.encode(&mut writer);
+            Operation::Delete { key: "k".to_owned() }.encode(&mut writer);
             writer.bool(false);
             Changeset::from_bytes(writer.as_bytes())
         };
@@ -271,12 +271,12 @@ mod tests {
 
     #[test]
     fn counts_and_sizes_have_limits() {
-        let delete = |n: usize| vec![Transaction::Delete { key: "k".to_owned() }; n];
+        let delete = |n: usize| vec![Operation::Delete { key: "k".to_owned() }; n];
         let new = |transactions| Changeset::new(None, BTreeSet::new(), transactions, None);
         assert_eq!(new(delete(0)), Err(ChangesetError::TransactionCount { got: 0 }));
         assert!(new(delete(1_000)).is_ok());
         assert_eq!(new(delete(1_001)), Err(ChangesetError::TransactionCount { got: 1_001 }));
-        let put = |len| Transaction::Put { key: "k".to_owned(), data: vec![0; len] };
+        let put = |len| Operation::Put { key: "k".to_owned(), data: vec![0; len] };
         let room = MAX_BLOCK_BYTES - new(vec![put(500_000), put(500_000)]).unwrap().encoded_len();
         assert!(new(vec![put(500_000), put(500_000 + room)]).is_ok());
         let over = new(vec![put(500_000), put(500_000 + room + 1)]);

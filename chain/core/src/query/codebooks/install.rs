@@ -9,7 +9,7 @@ use crate::codebook::GlobalCodebook;
 use crate::error::ChainError;
 use crate::model::block::CommitReceipt;
 use crate::model::changeset::Changeset;
-use crate::model::operation::{MAX_VALUE_BYTES, Transaction};
+use crate::model::operation::{MAX_VALUE_BYTES, Operation};
 use crate::primitives::encoding::{Decode, Encode};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -48,7 +48,7 @@ impl TensorChain {
         codebook.to_consensus()?;
         let epoch = self.load_global_codebook()?.map_or(0, |active| active.epoch());
         let next = codebook.clone().with_epoch(epoch.saturating_add(1));
-        let put = Transaction::Put { key: CODEBOOK_KEY.to_owned(), data: next.to_bytes() };
+        let put = Operation::Put { key: CODEBOOK_KEY.to_owned(), data: next.to_bytes() };
         let changeset = Changeset::single(put)
             .map_err(|error| Error::Invalid(format!("the codebook does not fit in a block: {error}")))?;
         Ok((changeset, next))

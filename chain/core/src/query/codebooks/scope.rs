@@ -10,7 +10,7 @@ use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
 
 /// The default kind is chosen from this many of the latest vectors.
@@ -149,15 +149,15 @@ impl TensorChain {
 }
 
 /// The key and vector of an operation that stores a vector of dimension `dim`.
-pub(super) fn stored_vector(operation: &Transaction, dim: u32) -> Option<(&str, &DeltaVector)> {
+pub(super) fn stored_vector(operation: &Operation, dim: u32) -> Option<(&str, &DeltaVector)> {
     match operation {
-        Transaction::Embed { key, vector } if vector.dim() == dim => Some((key, vector)),
+        Operation::Embed { key, vector } if vector.dim() == dim => Some((key, vector)),
         _ => None,
     }
 }
 
 fn vectors<'b>(block: &'b Block, kind: VectorKind, prefix: &str) -> Vec<Cow<'b, DeltaVector>> {
-    let is_selected = |operation: &Transaction| {
+    let is_selected = |operation: &Operation| {
         let key = operation.key();
         key.starts_with(prefix) && !SETTINGS_PREFIXES.iter().any(|settings| key.starts_with(settings))
     };

@@ -11,7 +11,7 @@ use crate::apply::head::Head;
 use crate::apply::{self, Applied, Summary};
 use crate::error::ChainError;
 use crate::ledger::Ledger;
-use crate::model::block::{CommitReceipt, Stamp, Tip};
+use crate::model::block::{CommitReceipt, ProposerSignature, Tip};
 use crate::model::verdict::{AbortCause, Refusal};
 use crate::replicated::apply::{applied_op, receipt_at};
 use crate::replicated::chain::ReplicatedChain;
@@ -38,7 +38,8 @@ impl ReplicatedChain {
             _ => None,
         };
         let (identity, chain_id) = (ledger.store().identity()?, ledger.rules().params.chain_id);
-        let stamp = committed.map(|changeset| Stamp::sign(identity, chain_id, timestamp_ms, &[changeset]));
+        let stamp = committed
+            .map(|changeset| ProposerSignature::sign(identity, chain_id, timestamp_ms, &[changeset]));
         Ok(TwoPhaseEntry { step, timestamp_ms, stamp })
     }
 
@@ -222,7 +223,7 @@ impl Turn<'_> {
         };
         let mut tip = head.tip;
         if let Some(changeset) = part.changeset() {
-            let is_valid = |stamp: &&Stamp| {
+            let is_valid = |stamp: &&ProposerSignature| {
                 stamp.timestamp_ms >= tip.timestamp_ms
                     && stamp.is_over(rules.params.chain_id, &[changeset.digest()])
             };

@@ -14,7 +14,7 @@ use crate::apply::head::Rules;
 use crate::contract::CONTRACT_KEY;
 use crate::model::addition::Merge;
 use crate::model::changeset::Changeset;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
 
 /// Maximum transactions that are prepared or waiting in a shard.
@@ -229,5 +229,5 @@ pub(super) fn count(part: &Part) -> u32 {
 }
 
 fn written(part: &Part) -> impl Iterator<Item = &str> {
-    part.changeset().into_iter().flat_map(Changeset::transactions).map(Transaction::key)
+    part.changeset().into_iter().flat_map(Changeset::transactions).map(Operation::key)
 }

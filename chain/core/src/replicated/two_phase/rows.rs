@@ -19,7 +19,7 @@ use crate::model::changeset::Changeset;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexOp, Space};
+use crate::storage::index::{Index, IndexOp, Keyspace};
 
 const PENDING: u8 = b'p';
 const PART: u8 = b'q';
@@ -71,7 +71,7 @@ pub(super) fn put_pending(Holder { pending, is_exclusive, intent }: &Holder) -> 
 }
 
 pub(super) fn delete_pending(id: TxId) -> [IndexOp; 2] {
-    [PENDING, PART].map(|prefix| IndexOp::delete(Space::Sessions, key(prefix, id)))
+    [PENDING, PART].map(|prefix| IndexOp::delete(Keyspace::Sessions, key(prefix, id)))
 }
 
 pub(super) fn put_ended(ended: &Ended) -> [IndexOp; 2] {
@@ -80,7 +80,7 @@ pub(super) fn put_ended(ended: &Ended) -> [IndexOp; 2] {
 }
 
 pub(super) fn delete_ended(Ended { tx, height, .. }: &Ended) -> [IndexOp; 2] {
-    [ended_key(*height, tx.id), key(ENDED_AT, tx.id)].map(|key| IndexOp::delete(Space::Sessions, key))
+    [ended_key(*height, tx.id), key(ENDED_AT, tx.id)].map(|key| IndexOp::delete(Keyspace::Sessions, key))
 }
 
 pub(super) fn ended(index: &dyn Index, id: TxId) -> Result<Option<Ended>, StoreError> {
@@ -117,7 +117,7 @@ fn get<T>(
     key: &[u8],
     read: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<Option<T>, StoreError> {
-    let row = index.get(Space::Sessions, key)?;
+    let row = index.get(Keyspace::Sessions, key)?;
     row.map(|row| read(&mut Reader::new(&row))).transpose().map_err(StoreError::Session)
 }
 
@@ -128,7 +128,7 @@ fn scan(
     limit: usize,
 ) -> Result<Vec<Vec<u8>>, StoreError> {
     let mut rows = Vec::new();
-    index.scan(Space::Sessions, &[prefix], from, &mut |_, row| {
+    index.scan(Keyspace::Sessions, &[prefix], from, &mut |_, row| {
         if rows.len() == limit {
             return ControlFlow::Break(());
         }
@@ -139,7 +139,7 @@ fn scan(
 }
 
 fn put(key: Vec<u8>, row: Vec<u8>) -> IndexOp {
-    IndexOp::put(Space::Sessions, key, row)
+    IndexOp::put(Keyspace::Sessions, key, row)
 }
 
 fn key(prefix: u8, id: TxId) -> Vec<u8> {

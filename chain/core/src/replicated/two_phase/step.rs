@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::tx::{Part, ShardId, Tx, TxId};
 use crate::model::addition::Merge;
-use crate::model::block::{CommitReceipt, Stamp};
+use crate::model::block::{CommitReceipt, ProposerSignature};
 use crate::model::verdict::{AbortCause, Refusal};
 
 /// Maximum ids in one [`Step::Forget`].
@@ -131,7 +131,7 @@ pub struct TwoPhaseEntry {
     pub(super) step: Step,
     pub(super) timestamp_ms: u64,
     /// For the block of a commit, over the prepared changeset.
-    pub(super) stamp: Option<Stamp>,
+    pub(super) stamp: Option<ProposerSignature>,
 }
 
 impl TwoPhaseEntry {
@@ -144,7 +144,7 @@ impl TwoPhaseEntry {
     /// The leader's signature for the block that this step may make.
     #[doc(hidden)]
     #[must_use]
-    pub const fn stamp(&self) -> Option<&Stamp> {
+    pub const fn stamp(&self) -> Option<&ProposerSignature> {
         self.stamp.as_ref()
     }
 

@@ -12,7 +12,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::write_buffer::WriteBuffer;
-use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Lookup, Space, Visit, bounds};
+use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Keyspace, Lookup, Visit, bounds};
 
 /// Age at which the next write flushes the buffer, however small it is. After a crash, the index can reveal lost blocks
 /// only if it knows them.
@@ -98,18 +98,18 @@ impl Pending {
         let is_flush_thread_idle = Arc::strong_count(&self.older) == 1;
         // The state tree is saved when enough has happened that would have to be done again after a crash.
         let is_worth_it = self.newest.bytes() >= FLUSH_BYTES / shares
-            || self.newest.touches(Space::Tree)
+            || self.newest.touches(Keyspace::Tree)
             || self.since.is_some_and(|since| since.elapsed() >= flush_age);
         is_flush_thread_idle && is_worth_it || self.newest.bytes() >= MOST_BYTES / shares
     }
 
     /// What has become of a key; `None` where only the index below knows.
-    fn change(&self, space: Space, key: &[u8]) -> Option<Option<&[u8]>> {
+    fn change(&self, space: Keyspace, key: &[u8]) -> Option<Option<&[u8]>> {
         self.newest.get(space, key).or_else(|| self.older.get(space, key))
     }
 
     /// The greatest key of a range with a value.
-    fn last(&self, space: Space, range: KeyRange) -> Option<Entry> {
+    fn last(&self, space: Keyspace, range: KeyRange) -> Option<Entry> {
         let older = self.older.last(space, range.clone(), |key| self.newest.get(space, key).is_none());
         self.newest.last(space, range, |_| true).max(older)
     }
@@ -190,13 +190,18 @@ impl<I: Index + 'static> BufferedIndex<I> {
 }
 
 impl<I: Index + 'static> Lookup for BufferedIndex<I> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         let change = self.read().change(space, key).map(|value| value.map(<[u8]>::to_vec));
         // What was not pending is below, and stays there until something newer comes.
         change.map_or_else(|| self.below.get(space, key), Ok)
     }
 
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
         let Some(range) = bounds(prefix, None, at_most) else { return Ok(None) };
         // Under the lock, though it reads: what is pending and what is below must be of one moment.
         let pending = self.read();
@@ -218,7 +223,7 @@ impl<I: Index + 'static> Lookup for BufferedIndex<I> {
 impl<I: Index + 'static> Index for BufferedIndex<I> {
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -228,7 +233,7 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         self.below.scan(space, prefix, from, visit)
     }
 
-    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         // A snapshot calls this between two blocks, so it does not flush first.
         let pending = self.read();
         let mut changes = BTreeMap::new();
@@ -313,7 +318,7 @@ mod tests {
     use super::*;
     use crate::storage::index::probe::IndexProbe;
 
-    const SPACE: Space = Space::History;
+    const SPACE: Keyspace = Keyspace::History;
 
     fn put(key: &[u8], bytes: usize) -> IndexOp {
         IndexOp::put(SPACE, key.to_vec(), vec![1; bytes])
@@ -410,7 +415,7 @@ mod tests {
         let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
         index.write(vec![put(b"a", 1)]).unwrap();
         assert!(index.read().newest.touches(SPACE));
-        index.write(vec![IndexOp::put(Space::Tree, Vec::new(), Vec::new())]).unwrap();
+        index.write(vec![IndexOp::put(Keyspace::Tree, Vec::new(), Vec::new())]).unwrap();
         assert_eq!(index.read().newest.bytes(), 0);
     }
 
@@ -443,12 +448,12 @@ mod tests {
     fn what_is_handed_on_is_in_order() {
         let probe = Arc::new(IndexProbe::default());
         let index = BufferedIndex::new(Arc::clone(&probe));
-        let changes =
-            (0..100_u8).flat_map(|n| [Space::Tree, Space::Meta].map(|space| (space, n.wrapping_mul(37))));
+        let changes = (0..100_u8)
+            .flat_map(|n| [Keyspace::Tree, Keyspace::Meta].map(|space| (space, n.wrapping_mul(37))));
         let put = |(space, key)| IndexOp::put(space, vec![key], Vec::new());
         index.write(changes.map(put).collect()).unwrap();
         index.flush().unwrap();
-        assert_eq!(probe.entries(Space::Tree).unwrap().count(), 100);
+        assert_eq!(probe.entries(Keyspace::Tree).unwrap().count(), 100);
     }
 
     #[test]

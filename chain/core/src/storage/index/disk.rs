@@ -10,7 +10,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use super::database::{Database, classify};
 use super::{
-    Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds, end_of_prefix,
+    Change, Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, Visit, bounds, end_of_prefix,
 };
 
 /// Longest key that fjall takes, the byte of the space included.
@@ -71,13 +71,18 @@ impl fmt::Debug for DiskIndex {
 }
 
 impl Lookup for DiskIndex {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         let stored_key = stored_key(space, key)?;
         let stored = self.database()?.get(&stored_key)?;
         stored.map(|stored| checked(space, &stored_key, &stored).map(<[u8]>::to_vec)).transpose()
     }
 
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
         let at_most = at_most.map(|key| stored_key(space, key)).transpose()?;
         let Some(range) = bounds(&stored_key(space, prefix)?, None, at_most.as_deref()) else {
             return Ok(None);
@@ -92,7 +97,7 @@ impl Lookup for DiskIndex {
 impl Index for DiskIndex {
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -109,7 +114,7 @@ impl Index for DiskIndex {
         Ok(())
     }
 
-    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         let first = stored_key(space, &[])?;
         let end = end_of_prefix(&first);
         let entries = self.database()?.range((Bound::Included(first), end));
@@ -164,12 +169,12 @@ impl Index for DiskIndex {
 }
 
 /// The key that an entry has in fjall, which panics at longer ones even when it is only asked for them.
-fn stored_key(space: Space, key: &[u8]) -> Result<Vec<u8>, IndexError> {
+fn stored_key(space: Keyspace, key: &[u8]) -> Result<Vec<u8>, IndexError> {
     let mut stored = Vec::with_capacity(1 + key.len());
     push_key(space, key, &mut stored).map(|()| stored)
 }
 
-fn push_key(space: Space, key: &[u8], stored: &mut Vec<u8>) -> Result<(), IndexError> {
+fn push_key(space: Keyspace, key: &[u8], stored: &mut Vec<u8>) -> Result<(), IndexError> {
     if key.len() >= MAX_STORED_KEY_BYTES {
         return Err(IndexError::KeyTooLong { got: key.len() });
     }
@@ -187,7 +192,7 @@ fn checksum(stored_key: &[u8], value: &[u8]) -> [u8; CRC_BYTES] {
 }
 
 /// The value that was stored under a key, if its checksum says so.
-fn checked<'v>(space: Space, stored_key: &[u8], stored: &'v [u8]) -> Result<&'v [u8], IndexError> {
+fn checked<'v>(space: Keyspace, stored_key: &[u8], stored: &'v [u8]) -> Result<&'v [u8], IndexError> {
     match stored.split_last_chunk() {
         Some((value, crc)) if *crc == checksum(stored_key, value) => Ok(value),
         _ => Err(IndexError::Corrupt { space, key: without_space(stored_key).to_vec() }),
@@ -215,15 +220,15 @@ mod tests {
     fn fill(index: &DiskIndex) {
         for key in 0..KEYS {
             let key_bytes = key.to_be_bytes().to_vec();
-            index.write(vec![IndexOp::put(Space::State, key_bytes, value(key))]).unwrap();
+            index.write(vec![IndexOp::put(Keyspace::State, key_bytes, value(key))]).unwrap();
         }
     }
 
-    fn puts(space: Space, count: usize) -> Vec<IndexOp> {
+    fn puts(space: Keyspace, count: usize) -> Vec<IndexOp> {
         (0..count).map(|key| IndexOp::put(space, vec![key as u8], Vec::new())).collect()
     }
 
-    fn all(index: &DiskIndex, space: Space) -> Result<Vec<Entry>, IndexError> {
+    fn all(index: &DiskIndex, space: Keyspace) -> Result<Vec<Entry>, IndexError> {
         let mut entries = Vec::new();
         index.scan(space, &[], None, &mut |key, value| {
             entries.push((key.to_vec(), value.to_vec()));
@@ -244,13 +249,13 @@ mod tests {
         index.flush().unwrap();
         drop(index);
         let index = DiskIndex::open(dir.path()).unwrap();
-        assert_eq!(all(&index, Space::State).unwrap(), expected());
+        assert_eq!(all(&index, Keyspace::State).unwrap(), expected());
         index.clear().unwrap();
-        index.write(vec![IndexOp::put(Space::Meta, vec![], vec![1])]).unwrap();
+        index.write(vec![IndexOp::put(Keyspace::Meta, vec![], vec![1])]).unwrap();
         drop(index);
         let index = DiskIndex::open(dir.path()).unwrap();
-        assert_eq!(all(&index, Space::State).unwrap(), []);
-        assert_eq!(index.get(Space::Meta, &[]).unwrap(), Some(vec![1]));
+        assert_eq!(all(&index, Keyspace::State).unwrap(), []);
+        assert_eq!(index.get(Keyspace::Meta, &[]).unwrap(), Some(vec![1]));
     }
 
     proptest! {
@@ -272,16 +277,16 @@ mod tests {
                 }
                 let changes = (0..).zip(are_put).map(|(key, is_put)| (vec![key], is_put.then(|| vec![step])));
                 map.extend(changes.clone());
-                index.write(changes.map(|(key, value)| IndexOp { space: Space::State, key, value }).collect()).unwrap();
+                index.write(changes.map(|(key, value)| IndexOp { space: Keyspace::State, key, value }).collect()).unwrap();
                 if reopens {
                     drop(index);
                     index = open();
                 }
                 for (key, value) in &map {
-                    prop_assert_eq!(&index.get(Space::State, key).unwrap(), value);
+                    prop_assert_eq!(&index.get(Keyspace::State, key).unwrap(), value);
                 }
                 let live = map.clone().into_iter().filter_map(|(key, value)| Some((key, value?)));
-                prop_assert_eq!(all(&index, Space::State).unwrap(), live.collect::<Vec<_>>());
+                prop_assert_eq!(all(&index, Keyspace::State).unwrap(), live.collect::<Vec<_>>());
             }
         }
     }
@@ -290,10 +295,10 @@ mod tests {
     fn nothing_is_written_after_a_table_that_could_not_be() {
         let dir = tempfile::tempdir().unwrap();
         let index = DiskIndex::open(dir.path()).unwrap();
-        let mut one_key = std::iter::repeat_n((Space::State, &b"k"[..], Some(&b""[..])), LONG_BATCH);
+        let mut one_key = std::iter::repeat_n((Keyspace::State, &b"k"[..], Some(&b""[..])), LONG_BATCH);
         assert!(matches!(index.write_sorted(&mut one_key), Err(IndexError::NotSorted)));
-        assert!(index.write(puts(Space::State, 1)).is_err());
-        assert_eq!(all(&index, Space::State).unwrap(), []);
+        assert!(index.write(puts(Keyspace::State, 1)).is_err());
+        assert_eq!(all(&index, Keyspace::State).unwrap(), []);
     }
 
     #[test]
@@ -302,23 +307,23 @@ mod tests {
         let path = dir.path().join("index");
         fill(&DiskIndex::create_anew(&path).unwrap());
         let index = DiskIndex::create_anew(&path).unwrap();
-        assert_eq!(all(&index, Space::State).unwrap(), []);
+        assert_eq!(all(&index, Keyspace::State).unwrap(), []);
     }
 
     #[test]
     fn a_key_too_long_for_fjall_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let index = DiskIndex::open(dir.path()).unwrap();
-        let long = |len| vec![IndexOp::put(Space::Meta, vec![0; len], vec![])];
+        let long = |len| vec![IndexOp::put(Keyspace::Meta, vec![0; len], vec![])];
         index.write(long(MAX_STORED_KEY_BYTES - 1)).unwrap();
         let key = vec![0; MAX_STORED_KEY_BYTES];
         let refused = [
             index.write(long(key.len())),
-            index.get(Space::Meta, &key).map(drop),
-            index.last(Space::Meta, &key, None).map(drop),
-            index.last(Space::Meta, &[0], Some(&key)).map(drop),
-            index.scan(Space::Meta, &key, None, &mut |_, _| ControlFlow::Break(())),
-            index.scan(Space::Meta, &[0], Some(&key), &mut |_, _| ControlFlow::Break(())),
+            index.get(Keyspace::Meta, &key).map(drop),
+            index.last(Keyspace::Meta, &key, None).map(drop),
+            index.last(Keyspace::Meta, &[0], Some(&key)).map(drop),
+            index.scan(Keyspace::Meta, &key, None, &mut |_, _| ControlFlow::Break(())),
+            index.scan(Keyspace::Meta, &[0], Some(&key), &mut |_, _| ControlFlow::Break(())),
         ];
         let is_named =
             |refused: &_| matches!(refused, Err(IndexError::KeyTooLong { got }) if *got == key.len());
@@ -330,11 +335,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let index = DiskIndex::open(dir.path()).unwrap();
         fill(&index);
-        let key = stored_key(Space::State, &7_u16.to_be_bytes()).unwrap();
+        let key = stored_key(Keyspace::State, &7_u16.to_be_bytes()).unwrap();
         let database = index.database().unwrap();
         let sound = database.get(&key).unwrap().unwrap().to_vec();
         let elsewhere =
-            database.get(&stored_key(Space::State, &8_u16.to_be_bytes()).unwrap()).unwrap().unwrap();
+            database.get(&stored_key(Keyspace::State, &8_u16.to_be_bytes()).unwrap()).unwrap().unwrap();
         let flips = (0..sound.len()).map(|position| {
             let mut flipped = sound.clone();
             flipped[position] ^= 4;
@@ -343,10 +348,10 @@ mod tests {
         let cuts = (0..sound.len()).map(|len| sound[..len].to_vec());
         for bad in flips.chain(cuts).chain([elsewhere.to_vec()]) {
             database.write([Ok(((&key).into(), Some(bad.into())))].into_iter()).unwrap();
-            let is_named = |error| matches!(error, IndexError::Corrupt { space: Space::State, key } if key == 7_u16.to_be_bytes());
-            assert!(index.get(Space::State, &7_u16.to_be_bytes()).is_err_and(is_named));
-            assert!(all(&index, Space::State).is_err_and(is_named));
-            assert!(index.last(Space::State, &7_u16.to_be_bytes(), None).is_err_and(is_named));
+            let is_named = |error| matches!(error, IndexError::Corrupt { space: Keyspace::State, key } if key == 7_u16.to_be_bytes());
+            assert!(index.get(Keyspace::State, &7_u16.to_be_bytes()).is_err_and(is_named));
+            assert!(all(&index, Keyspace::State).is_err_and(is_named));
+            assert!(index.last(Keyspace::State, &7_u16.to_be_bytes(), None).is_err_and(is_named));
         }
     }
 
@@ -374,9 +379,9 @@ mod tests {
 
     fn read_everything(path: &Path) -> Result<(), IndexError> {
         let index = DiskIndex::open(path)?;
-        assert_eq!(all(&index, Space::State)?, expected());
+        assert_eq!(all(&index, Keyspace::State)?, expected());
         for (key, value) in expected() {
-            assert_eq!(index.get(Space::State, &key)?, Some(value));
+            assert_eq!(index.get(Keyspace::State, &key)?, Some(value));
         }
         Ok(())
     }
@@ -387,7 +392,7 @@ mod tests {
         let path = dir.path().join("index");
         let index = DiskIndex::open(&path).unwrap();
         fill(&index);
-        index.write(puts(Space::Meta, LONG_BATCH)).unwrap(); // so that there are tables
+        index.write(puts(Keyspace::Meta, LONG_BATCH)).unwrap(); // so that there are tables
         drop(index);
         let is_table = |file: &PathBuf| file.parent().unwrap().ends_with("tables");
         let (tables, own): (Vec<_>, Vec<_>) = files(&path).into_iter().partition(is_table);
@@ -430,7 +435,7 @@ mod tests {
             fs::create_dir_all(left.parent().unwrap()).unwrap();
             fs::copy(whole.join("fjall").join(file), left).unwrap();
             match DiskIndex::open(&path) {
-                Ok(index) => assert_eq!(all(&index, Space::State).unwrap(), [], "{file}"),
+                Ok(index) => assert_eq!(all(&index, Keyspace::State).unwrap(), [], "{file}"),
                 Err(error) => {
                     assert!(error.needs_rebuild(), "{file}: {error}");
                     fill(&DiskIndex::create_anew(&path).unwrap());

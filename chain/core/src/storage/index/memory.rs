@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::{Entries, Entry, Index, IndexError, IndexOp, Lookup, Space, Visit, bounds};
+use super::{Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, Visit, bounds};
 
-/// One map for each [`Space`], in the order of its variants.
-type Spaces = [BTreeMap<Vec<u8>, Vec<u8>>; Space::ALL.len()];
+/// One map for each [`Keyspace`], in the order of its variants.
+type Spaces = [BTreeMap<Vec<u8>, Vec<u8>>; Keyspace::ALL.len()];
 
 /// An [`Index`] in memory. Never fails.
 #[derive(Debug, Default)]
@@ -33,11 +33,16 @@ impl MemoryIndex {
 }
 
 impl Lookup for MemoryIndex {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         Ok(self.read()[space as usize].get(key).cloned())
     }
 
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
         let Some(bounds) = bounds(prefix, None, at_most) else { return Ok(None) };
         let spaces = self.read();
         let last = spaces[space as usize].range(bounds).next_back();
@@ -48,7 +53,7 @@ impl Lookup for MemoryIndex {
 impl Index for MemoryIndex {
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -63,7 +68,7 @@ impl Index for MemoryIndex {
         Ok(())
     }
 
-    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         Ok(Box::new(self.read()[space as usize].clone().into_iter().map(Ok)))
     }
 

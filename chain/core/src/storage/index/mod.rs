@@ -23,9 +23,9 @@ pub use memory::MemoryIndex;
 
 use crate::storage::log::{LogError, Poison};
 
-/// A keyspace (column family) of the index. Also named [`Keyspace`].
+/// A keyspace (column family) of the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Space {
+pub enum Keyspace {
     /// The indexed tip and other metadata.
     Meta,
     /// The current value of each key.
@@ -40,10 +40,11 @@ pub enum Space {
     Sessions,
 }
 
-/// A keyspace of the index: an alias of [`Space`].
-pub type Keyspace = Space;
+// Not an alias, through which callers could not import the variants.
+#[deprecated(note = "use `Keyspace`")]
+pub use self::Keyspace as Space;
 
-impl Space {
+impl Keyspace {
     /// Every space, in the order of their numbers.
     const ALL: [Self; 6] = [Self::Meta, Self::State, Self::History, Self::Blocks, Self::Tree, Self::Sessions];
 }
@@ -52,7 +53,7 @@ impl Space {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexOp {
     /// The keyspace.
-    pub space: Space,
+    pub space: Keyspace,
     /// The key within that keyspace.
     pub key: Vec<u8>,
     /// The new value; `None` removes the key.
@@ -62,19 +63,19 @@ pub struct IndexOp {
 impl IndexOp {
     /// Writes a value.
     #[must_use]
-    pub const fn put(space: Space, key: Vec<u8>, value: Vec<u8>) -> Self {
+    pub const fn put(space: Keyspace, key: Vec<u8>, value: Vec<u8>) -> Self {
         Self { space, key, value: Some(value) }
     }
 
     /// Removes a key; removing an absent one changes nothing.
     #[must_use]
-    pub const fn delete(space: Space, key: Vec<u8>) -> Self {
+    pub const fn delete(space: Keyspace, key: Vec<u8>) -> Self {
         Self { space, key, value: None }
     }
 }
 
 /// A borrowed [`IndexOp`]: keyspace, key, and the value or `None` for a delete.
-pub type Change<'c> = (Space, &'c [u8], Option<&'c [u8]>);
+pub type Change<'c> = (Keyspace, &'c [u8], Option<&'c [u8]>);
 
 /// A key and its value.
 pub type Entry = (Vec<u8>, Vec<u8>);
@@ -92,7 +93,7 @@ pub enum IndexError {
     #[error("the index entry {space:?}/{key:02x?} is corrupt")]
     Corrupt {
         /// The keyspace.
-        space: Space,
+        space: Keyspace,
         /// Key of the entry.
         key: Vec<u8>,
     },
@@ -144,13 +145,18 @@ pub trait Lookup: Debug + Send + Sync {
     ///
     /// # Errors
     /// An entry is corrupt, or an I/O error occurs.
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError>;
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError>;
 
     /// The last entry whose key starts with `prefix` and is at most `at_most`.
     ///
     /// # Errors
     /// An entry is corrupt, or an I/O error occurs.
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError>;
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError>;
 }
 
 /// Ordered keyspaces with atomic write batches.
@@ -162,7 +168,7 @@ pub trait Index: Lookup {
     /// An entry is corrupt, or an I/O error occurs. The entries before it have been visited.
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -173,7 +179,7 @@ pub trait Index: Lookup {
     ///
     /// # Errors
     /// An I/O error occurs. The iterator yields an error for each corrupt entry.
-    fn entries(&self, space: Space) -> Result<Entries, IndexError>;
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError>;
 
     /// Applies the changes atomically and in order. Does not sync to disk; see [`flush`](Self::flush).
     ///
@@ -249,8 +255,8 @@ mod tests {
         proptest::collection::vec(prop_oneof![Just(0_u8), Just(1), Just(254), Just(255)], 0..4)
     }
 
-    fn space() -> impl Strategy<Value = Space> {
-        prop_oneof![Just(Space::Meta), Just(Space::History), Just(Space::Tree)]
+    fn space() -> impl Strategy<Value = Keyspace> {
+        prop_oneof![Just(Keyspace::Meta), Just(Keyspace::History), Just(Keyspace::Tree)]
     }
 
     fn batches() -> impl Strategy<Value = Vec<Vec<IndexOp>>> {
@@ -263,7 +269,7 @@ mod tests {
     fn agrees_with_a_map(
         index: &dyn Index,
         batches: Vec<Vec<IndexOp>>,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         key: &[u8],
     ) -> Result<(), TestCaseError> {
@@ -324,7 +330,7 @@ mod tests {
 
     #[test]
     fn entries_are_those_of_the_moment_they_were_asked_for() {
-        const SPACE: Space = Space::Sessions;
+        const SPACE: Keyspace = Keyspace::Sessions;
         let dir = tempfile::tempdir().unwrap();
         let disk = || DiskIndex::open(dir.path()).unwrap();
         let put = |key: u8, value: u8| IndexOp::put(SPACE, vec![key], vec![value]);

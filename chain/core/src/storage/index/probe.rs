@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::storage::index::{
-    Change, Entries, Entry, Index, IndexError, IndexOp, Lookup, MemoryIndex, Space, Visit,
+    Change, Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, MemoryIndex, Visit,
 };
 
 #[derive(Debug, Default)]
@@ -26,12 +26,17 @@ impl IndexProbe {
 
 /// The store keeps one, the test another.
 impl Lookup for std::sync::Arc<IndexProbe> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
+    fn get(&self, space: Keyspace, key: &[u8]) -> Result<Option<Vec<u8>>, IndexError> {
         self.count();
         self.index.get(space, key)
     }
 
-    fn last(&self, space: Space, prefix: &[u8], at_most: Option<&[u8]>) -> Result<Option<Entry>, IndexError> {
+    fn last(
+        &self,
+        space: Keyspace,
+        prefix: &[u8],
+        at_most: Option<&[u8]>,
+    ) -> Result<Option<Entry>, IndexError> {
         self.count();
         self.index.last(space, prefix, at_most)
     }
@@ -40,7 +45,7 @@ impl Lookup for std::sync::Arc<IndexProbe> {
 impl Index for std::sync::Arc<IndexProbe> {
     fn scan(
         &self,
-        space: Space,
+        space: Keyspace,
         prefix: &[u8],
         from: Option<&[u8]>,
         visit: &mut Visit<'_>,
@@ -52,7 +57,7 @@ impl Index for std::sync::Arc<IndexProbe> {
         })
     }
 
-    fn entries(&self, space: Space) -> Result<Entries, IndexError> {
+    fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         self.count();
         self.index.entries(space)
     }
@@ -60,7 +65,7 @@ impl Index for std::sync::Arc<IndexProbe> {
     fn write(&self, ops: Vec<IndexOp>) -> Result<(), IndexError> {
         let _held = self.hold_writes.lock();
         if self.fail_writes.load(Ordering::Relaxed) {
-            return Err(IndexError::Corrupt { space: Space::Meta, key: Vec::new() });
+            return Err(IndexError::Corrupt { space: Keyspace::Meta, key: Vec::new() });
         }
         self.index.write(ops)
     }

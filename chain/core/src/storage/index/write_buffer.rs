@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
-use super::{Change, Entry, IndexOp, KeyRange, Space};
+use super::{Change, Entry, IndexOp, KeyRange, Keyspace};
 
 /// What a key takes in memory besides its bytes and those of its value, about.
 const OVERHEAD_BYTES: usize = if cfg!(test) { 1 } else { size_of::<Row>() + 16 };
@@ -21,7 +21,7 @@ const ORDERED_AT_ONCE: usize = if cfg!(test) { 2 } else { 8_192 };
 /// The last change of each key of each space.
 #[derive(Debug, Default)]
 pub(super) struct WriteBuffer {
-    spaces: [OfSpace; Space::ALL.len()],
+    spaces: [OfSpace; Keyspace::ALL.len()],
 }
 
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl WriteBuffer {
     /// Of these changes. Room is made once: they may be a hundred megabytes.
     pub(super) fn of(ops: Vec<IndexOp>) -> Self {
         let mut buffer = Self::default();
-        let mut room = [(0, 0); Space::ALL.len()];
+        let mut room = [(0, 0); Keyspace::ALL.len()];
         for IndexOp { space, key, value } in &ops {
             let (rows, bytes) = &mut room[*space as usize];
             *rows += 1;
@@ -83,12 +83,12 @@ impl WriteBuffer {
     }
 
     /// Whether it changes anything in a space.
-    pub(super) fn touches(&self, space: Space) -> bool {
+    pub(super) fn touches(&self, space: Keyspace) -> bool {
         !self.spaces[space as usize].rows.is_empty()
     }
 
     /// What has become of a key, if anything: its value, or `None` where it was removed.
-    pub(super) fn get(&self, space: Space, key: &[u8]) -> Option<Option<&[u8]>> {
+    pub(super) fn get(&self, space: Keyspace, key: &[u8]) -> Option<Option<&[u8]>> {
         let space = &self.spaces[space as usize];
         space.find(space.hash(key), key).map(|row| space.value(row))
     }
@@ -96,7 +96,7 @@ impl WriteBuffer {
     /// The greatest key of a range that has a value and `counts`.
     pub(super) fn last(
         &self,
-        space: Space,
+        space: Keyspace,
         range: KeyRange,
         counts: impl Fn(&[u8]) -> bool,
     ) -> Option<Entry> {
@@ -112,7 +112,7 @@ impl WriteBuffer {
     }
 
     /// The changes of a space, in no order.
-    pub(super) fn changes(&self, space: Space) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+    pub(super) fn changes(&self, space: Keyspace) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         let space = &self.spaces[space as usize];
         (0..space.rows.len()).map(|row| (space.key(row), space.value(row)))
     }
@@ -120,7 +120,7 @@ impl WriteBuffer {
     /// All changes, by space and key.
     pub(super) fn sorted(&self) -> impl Iterator<Item = Change<'_>> {
         let mut rows = Vec::with_capacity(self.spaces.iter().map(|space| space.rows.len()).sum());
-        for (name, space) in Space::ALL.into_iter().zip(&self.spaces) {
+        for (name, space) in Keyspace::ALL.into_iter().zip(&self.spaces) {
             rows.extend(space.sorted().map(|row| (name, row)));
         }
         rows.into_iter().map(|(name, row)| {
@@ -203,7 +203,7 @@ mod tests {
             keys in prop::collection::vec((0..20_usize, prop::collection::vec(0..3_u8, 0..4)), 0..50),
         ) {
             let mut keys: Vec<_> = keys.into_iter().map(|(alike, end)| [vec![1; alike], end].concat()).collect();
-            let buffer = WriteBuffer::of(keys.iter().map(|key| IndexOp::delete(Space::State, key.clone())).collect());
+            let buffer = WriteBuffer::of(keys.iter().map(|key| IndexOp::delete(Keyspace::State, key.clone())).collect());
             keys.sort();
             keys.dedup();
             prop_assert_eq!(buffer.sorted().map(|(_, key, _)| key).collect::<Vec<_>>(), keys);

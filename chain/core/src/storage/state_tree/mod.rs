@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Only the tree at the tip is kept. It is updated in memory and periodically saved, with its height, to
-//! [`Space::Tree`](crate::index::Space::Tree). Replaying the blocks above that height brings it up to date.
+//! [`Keyspace::Tree`](crate::index::Keyspace::Tree). Replaying the blocks above that height brings it up to date.
 
 mod nodes;
 mod page;

@@ -15,7 +15,7 @@ use super::nodes::{BranchId, Leaf, Node, Nodes, Slot};
 use super::path::Path;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
-use crate::storage::index::{IndexError, IndexOp, Lookup, Space};
+use crate::storage::index::{IndexError, IndexOp, Keyspace, Lookup};
 
 /// Where the root is; no page has this key, as theirs start with a depth.
 pub(super) const ROOT_KEY: &[u8] = b"";
@@ -37,7 +37,7 @@ pub(super) const fn begins_at(depth: usize) -> bool {
 
 /// Removes the page of what was a branch at `path`.
 pub(super) fn delete(path: Path) -> IndexOp {
-    IndexOp::delete(Space::Tree, path.to_key())
+    IndexOp::delete(Keyspace::Tree, path.to_key())
 }
 
 /// Writes the root, which is that of a height, and every page that has changed since it was saved.
@@ -45,7 +45,7 @@ pub(super) fn save(nodes: &mut Nodes, height: Height, ops: &mut Vec<IndexOp>) {
     let mut root = Writer::new();
     height.encode(&mut root);
     encode(nodes, Slot::ROOT, 0, &mut root);
-    ops.push(IndexOp::put(Space::Tree, ROOT_KEY.to_vec(), root.into_bytes()));
+    ops.push(IndexOp::put(Keyspace::Tree, ROOT_KEY.to_vec(), root.into_bytes()));
     save_below(nodes, Slot::ROOT, Path::ROOT, ops);
 }
 
@@ -56,7 +56,7 @@ fn save_below(nodes: &mut Nodes, slot: Slot, path: Path, ops: &mut Vec<IndexOp>)
         let mut page = Writer::with_capacity(MOST_BYTES);
         encode(nodes, slot, LEVELS, &mut page);
         // A copy without the room to spare: most pages are far from full.
-        ops.push(IndexOp::put(Space::Tree, path.to_key(), page.as_bytes().to_vec()));
+        ops.push(IndexOp::put(Keyspace::Tree, path.to_key(), page.as_bytes().to_vec()));
     }
     for right in [false, true] {
         save_below(nodes, branch.child(right), path.child(right), ops);
@@ -86,7 +86,7 @@ fn encode(nodes: &Nodes, slot: Slot, levels: usize, writer: &mut Writer) {
 
 /// Reads the root into a tree of no keys, and says of which height it is.
 pub(super) fn load_root(nodes: &mut Nodes, index: &dyn Lookup) -> Result<Height, IndexError> {
-    let Some(bytes) = index.get(Space::Tree, ROOT_KEY)? else { return Ok(Height::GENESIS) };
+    let Some(bytes) = index.get(Keyspace::Tree, ROOT_KEY)? else { return Ok(Height::GENESIS) };
     let mut read = || {
         let mut reader = Reader::new(&bytes);
         let height = Height::decode(&mut reader)?;
@@ -105,7 +105,7 @@ pub(super) fn load(
     path: Path,
 ) -> Result<BranchId, IndexError> {
     let (key, expected) = (path.to_key(), *nodes.hash(slot));
-    let bytes = if path.can_branch() { index.get(Space::Tree, &key)? } else { None };
+    let bytes = if path.can_branch() { index.get(Keyspace::Tree, &key)? } else { None };
     let mut reader = Reader::new(bytes.as_deref().unwrap_or_default());
     let read = decode(nodes, slot, LEVELS, &mut reader).and_then(|()| reader.finish());
     match (read, nodes.node(slot)) {
@@ -133,5 +133,5 @@ fn decode(nodes: &mut Nodes, slot: Slot, levels: usize, reader: &mut Reader<'_>)
 }
 
 pub(super) const fn corrupt(key: Vec<u8>) -> IndexError {
-    IndexError::Corrupt { space: Space::Tree, key }
+    IndexError::Corrupt { space: Keyspace::Tree, key }
 }

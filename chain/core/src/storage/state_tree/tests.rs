@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::model::operation::Transaction;
+use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError, Encode};
 use crate::primitives::hash::Hash;
-use crate::storage::index::{Index, MemoryIndex, Space};
+use crate::storage::index::{Index, Keyspace, MemoryIndex};
 
 type State = BTreeMap<Vec<u8>, (Height, Vec<u8>)>;
 /// Keys to set or to remove.
@@ -67,8 +67,8 @@ fn changesets(batch: &Batch) -> Vec<Changeset> {
     let changeset = |(key, value)| {
         let key = String::from_utf8(key).unwrap();
         Changeset::single(match value {
-            Some(data) => Transaction::Put { key, data },
-            None => Transaction::Delete { key },
+            Some(data) => Operation::Put { key, data },
+            None => Operation::Delete { key },
         })
     };
     batch.iter().cloned().map(changeset).collect::<Result<_, _>>().unwrap()
@@ -116,12 +116,12 @@ proptest! {
             prop_assert_eq!(kept.tree.root(), root_by_definition(&kept.state));
         }
         kept.reopen();
-        let entries = kept.index.entries(Space::Tree).unwrap().count();
+        let entries = kept.index.entries(Keyspace::Tree).unwrap().count();
         prop_assert!(entries <= pages(&kept.state) + 1, "{} entries", entries);
         kept.change(&kept.state.keys().map(|key| (key.clone(), None)).collect());
         kept.reopen();
         prop_assert_eq!(kept.tree.root(), StateRoot([0; 32]));
-        prop_assert!(kept.index.entries(Space::Tree).unwrap().count() <= 1);
+        prop_assert!(kept.index.entries(Keyspace::Tree).unwrap().count() <= 1);
     }
 
     #[test]
@@ -131,11 +131,11 @@ proptest! {
     ) {
         let (index, state) = sample();
         let key = Path::ROOT.to_key();
-        let sound = index.get(Space::Tree, &key).unwrap().unwrap();
+        let sound = index.get(Keyspace::Tree, &key).unwrap().unwrap();
         let (mut damaged, bit) = (sound.clone(), flipped.index(8 * sound.len()));
         damaged[bit / 8] ^= 1 << (bit % 8);
         for page in [bytes, damaged, sound[..bit / 8].to_vec(), [sound, vec![0]].concat()] {
-            index.write(vec![IndexOp::put(Space::Tree, key.clone(), page)]).unwrap();
+            index.write(vec![IndexOp::put(Keyspace::Tree, key.clone(), page)]).unwrap();
             let error = prove(&index, &[0], state.get(&vec![0]).cloned()).unwrap_err();
             prop_assert_eq!(error.to_string(), corrupt(key.clone()).to_string());
         }
@@ -240,19 +240,19 @@ fn more_siblings_than_bits_are_refused() {
 fn a_missing_or_unreadable_or_other_page_is_named() {
     let (index, _) = sample();
     let key = Path::above(&[0b1011_0000; 32], 4).to_key();
-    let sound = index.get(Space::Tree, &key).unwrap().unwrap();
-    let other = index.get(Space::Tree, &Path::above(&[0; 32], 0).to_key()).unwrap().unwrap();
+    let sound = index.get(Keyspace::Tree, &key).unwrap().unwrap();
+    let other = index.get(Keyspace::Tree, &Path::above(&[0; 32], 0).to_key()).unwrap().unwrap();
     assert_ne!(sound, other);
     for op in [
-        IndexOp::put(Space::Tree, key.clone(), other),
-        IndexOp::put(Space::Tree, key.clone(), vec![3]),
-        IndexOp::put(Space::Tree, key.clone(), vec![]),
-        IndexOp::delete(Space::Tree, key.clone()),
+        IndexOp::put(Keyspace::Tree, key.clone(), other),
+        IndexOp::put(Keyspace::Tree, key.clone(), vec![3]),
+        IndexOp::put(Keyspace::Tree, key.clone(), vec![]),
+        IndexOp::delete(Keyspace::Tree, key.clone()),
     ] {
         index.write(vec![op]).unwrap();
         let everything = changesets(&(0..64).map(|key| (vec![key], None)).collect());
         let error = StateTree::saved_in(&index).unwrap().apply(&index, Height(2), &everything).unwrap_err();
-        assert!(matches!(error, IndexError::Corrupt { space: Space::Tree, key: named } if named == key));
+        assert!(matches!(error, IndexError::Corrupt { space: Keyspace::Tree, key: named } if named == key));
     }
 }
 

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use crate::model::operation::is_key;
 use crate::primitives::ids::Height;
-use crate::storage::index::{Index, IndexError, IndexOp, Lookup, Space};
+use crate::storage::index::{Index, IndexError, IndexOp, Keyspace, Lookup};
 use crate::storage::tables::position::OpPosition;
 
 /// Rows of one key share this prefix, and no other key's rows do: the length comes first.
@@ -40,7 +40,7 @@ fn place_of(row: &[u8]) -> Option<OpPosition> {
 
 /// Notes an operation.
 pub(crate) fn put(key: &str, place: OpPosition) -> IndexOp {
-    IndexOp::put(Space::History, row(key, place), Vec::new())
+    IndexOp::put(Keyspace::History, row(key, place), Vec::new())
 }
 
 /// Where the key was last written at or below a height.
@@ -53,7 +53,7 @@ pub(crate) fn last_at(
         return Ok(None);
     }
     let at_most = row(key, OpPosition { height, position: u32::MAX });
-    let found = index.last(Space::History, &prefix(key), Some(&at_most))?;
+    let found = index.last(Keyspace::History, &prefix(key), Some(&at_most))?;
     Ok(found.and_then(|(row, _)| place_of(&row)))
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn of_key_from(
         return Ok(places);
     }
     let first = row(key, OpPosition { height: from, position: 0 });
-    index.scan(Space::History, &prefix(key), Some(&first), &mut |row, _| {
+    index.scan(Keyspace::History, &prefix(key), Some(&first), &mut |row, _| {
         if places.len() >= limit {
             return ControlFlow::Break(());
         }
@@ -106,7 +106,7 @@ pub(crate) fn keys(
     let mut wanted = Vec::new();
     loop {
         let (from, mut passed) = (wanted.clone(), 0);
-        index.scan(Space::History, &[], Some(&from), &mut |row, _| {
+        index.scan(Keyspace::History, &[], Some(&from), &mut |row, _| {
             if row < wanted.as_slice() {
                 passed += 1;
                 return if passed < ROWS_BEFORE_SEEK {

@@ -5,11 +5,11 @@ use std::ops::{ControlFlow, Range};
 use tensor_kernels::DeltaVector;
 
 use crate::model::addition::Held;
-use crate::model::operation::{Transaction, is_key};
+use crate::model::operation::{Operation, is_key};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexOp, Lookup, Space};
+use crate::storage::index::{Index, IndexOp, Keyspace, Lookup};
 use crate::storage::log::BlockBytes;
 use crate::storage::tables::blocks;
 use crate::storage::tables::position::OpPosition;
@@ -32,7 +32,7 @@ pub(crate) struct Value {
 
 impl Value {
     /// The value that an operation leaves; `None` for a deletion.
-    pub(crate) fn written_by(transaction: &Transaction) -> Option<Self> {
+    pub(crate) fn written_by(transaction: &Operation) -> Option<Self> {
         let is_vector = is_vector(transaction);
         transaction.written().map(|bytes| Self { is_vector, bytes: bytes.into_owned() })
     }
@@ -49,8 +49,8 @@ pub(crate) fn held(key: &str, value: Option<Value>) -> Result<Held, StoreError> 
     }
 }
 
-fn is_vector(transaction: &Transaction) -> bool {
-    matches!(transaction, Transaction::Embed { .. })
+fn is_vector(transaction: &Operation) -> bool {
+    matches!(transaction, Operation::Embed { .. })
 }
 
 /// Longest value that is kept beside its key. A longer one stays where it is anyway: in the block that wrote it.
@@ -152,7 +152,7 @@ impl State<'_> {
 
     /// What the index keeps of a key. Of one that no operation may have it is not asked.
     fn record(&self, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        if is_key(key) { Ok(self.index.get(Space::State, key.as_bytes())?) } else { Ok(None) }
+        if is_key(key) { Ok(self.index.get(Keyspace::State, key.as_bytes())?) } else { Ok(None) }
     }
 
     fn read(&self, key: &str, height: Height, range: Range<u32>, crc: u32) -> Result<Vec<u8>, StoreError> {
@@ -168,7 +168,7 @@ impl State<'_> {
 }
 
 /// What an operation leaves of a key, for the index. `end` is where the operation ends in its block's canonical bytes.
-pub(crate) fn effect(transaction: &Transaction, place: OpPosition, end: u32) -> IndexOp {
+pub(crate) fn effect(transaction: &Operation, place: OpPosition, end: u32) -> IndexOp {
     let key = transaction.key();
     let Some(bytes) = transaction.written() else { return delete(key) };
     // The value is the last that an operation encodes to.
@@ -177,7 +177,7 @@ pub(crate) fn effect(transaction: &Transaction, place: OpPosition, end: u32) -> 
         len => Kept::InBlock { range: end.saturating_sub(len as u32)..end, crc: crc32c::crc32c(&bytes) },
     };
     let record = Record { place, is_vector: is_vector(transaction), value };
-    IndexOp::put(Space::State, key.as_bytes().to_vec(), record.to_bytes())
+    IndexOp::put(Keyspace::State, key.as_bytes().to_vec(), record.to_bytes())
 }
 
 /// Live keys that start with `prefix`, ascending, at most `limit` of them, beginning after `after`.
@@ -190,7 +190,7 @@ pub(crate) fn list(
     let mut keys = Vec::new();
     // The least key above `after` is `after` and a zero byte.
     let from = after.map(|after| [after.as_bytes(), &[0]].concat());
-    index.scan(Space::State, prefix.as_bytes(), from.as_deref(), &mut |key, _| {
+    index.scan(Keyspace::State, prefix.as_bytes(), from.as_deref(), &mut |key, _| {
         if keys.len() == limit {
             return ControlFlow::Break(());
         }
@@ -208,7 +208,7 @@ pub(crate) fn list(
 
 /// Removes an entry.
 fn delete(key: &str) -> IndexOp {
-    IndexOp::delete(Space::State, key.as_bytes().to_vec())
+    IndexOp::delete(Keyspace::State, key.as_bytes().to_vec())
 }
 
 #[cfg(test)]
@@ -223,7 +223,7 @@ mod tests {
     const HEIGHT: Height = Height(0);
 
     /// The bytes of a block, and the index after it. Keys must be different.
-    fn written(transactions: Vec<Transaction>) -> (Vec<u8>, MemoryIndex) {
+    fn written(transactions: Vec<Operation>) -> (Vec<u8>, MemoryIndex) {
         let (mut writer, mut ends) = (Writer::new(), Vec::new());
         writer.raw(&[7; 5]);
         let changeset = Changeset::new(None, [].into(), transactions, None).unwrap();
@@ -242,8 +242,8 @@ mod tests {
         log
     }
 
-    fn put(key: &str, data: Vec<u8>) -> Transaction {
-        Transaction::Put { key: key.to_owned(), data }
+    fn put(key: &str, data: Vec<u8>) -> Operation {
+        Operation::Put { key: key.to_owned(), data }
     }
 
     proptest! {
@@ -255,13 +255,13 @@ mod tests {
                 let (key, data) = (format!("key-{n}"), (0..len).map(|byte| (byte * 31 + n) as u8).collect());
                 let dense: Vec<f32> = (1..=len.max(1)).map(|n| n as f32).collect();
                 match kind {
-                    0 => Transaction::Put { key, data },
-                    1 => Transaction::Update { key, data },
-                    2 => Transaction::Delete { key },
-                    3 => Transaction::CompareAndSwap { key, expected: Some(vec![1; n]), new: data },
+                    0 => Operation::Put { key, data },
+                    1 => Operation::Update { key, data },
+                    2 => Operation::Delete { key },
+                    3 => Operation::CompareAndSwap { key, expected: Some(vec![1; n]), new: data },
                     _ => {
                         let vector = SparseVec::from_dense(&dense).unwrap();
-                        Transaction::Embed { key, vector: DeltaVector::from_sparse(&vector).unwrap() }
+                        Operation::Embed { key, vector: DeltaVector::from_sparse(&vector).unwrap() }
                     }
                 }
             };

@@ -10,7 +10,7 @@ use crate::model::block::Tip;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, IndexError, IndexOp, Space};
+use crate::storage::index::{Index, IndexError, IndexOp, Keyspace};
 use crate::storage::log::{BlockLog, Damage, LogError};
 use crate::storage::tables::blocks;
 
@@ -37,17 +37,17 @@ pub(crate) fn put(tip: Tip, offset: u64) -> impl Iterator<Item = IndexOp> {
 }
 
 fn meta(key: &[u8], value: Vec<u8>) -> IndexOp {
-    IndexOp::put(Space::Meta, key.to_vec(), value)
+    IndexOp::put(Keyspace::Meta, key.to_vec(), value)
 }
 
 /// Whether the index has ever known a block.
 pub(crate) fn is_known(index: &dyn Index) -> Result<bool, IndexError> {
-    Ok(index.get(Space::Meta, TIP)?.is_some())
+    Ok(index.get(Keyspace::Meta, TIP)?.is_some())
 }
 
 /// Where the index stands; `None` where it is empty or has another layout.
 pub(crate) fn get(index: &dyn Index) -> Result<Option<IndexTip>, IndexError> {
-    let record = index.get(Space::Meta, TIP)?;
+    let record = index.get(Keyspace::Meta, TIP)?;
     Ok(record.and_then(|record| IndexTip::from_bytes(&record).ok()))
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn refuse_loss(
             false => Ok(()),
         };
     };
-    let known = match get(index).and_then(|tip| Ok((tip, index.get(Space::Meta, CHAIN)?))) {
+    let known = match get(index).and_then(|tip| Ok((tip, index.get(Keyspace::Meta, CHAIN)?))) {
         Err(error) if error.needs_rebuild() => return Ok(()),
         known => known?,
     };
@@ -134,16 +134,16 @@ mod tests {
         let before = INDEX_LAYOUT - 1;
         for layout in [&[][..], &before.to_le_bytes()] {
             let index = DiskIndex::open(DataDir::open(dir.path()).unwrap().index_path()).unwrap();
-            let tip = index.get(Space::Meta, TIP).unwrap().unwrap();
+            let tip = index.get(Keyspace::Meta, TIP).unwrap().unwrap();
             let mut tree = Vec::new();
             index
-                .scan(Space::Tree, &[], None, &mut |key, _| {
-                    tree.push(IndexOp::put(Space::Tree, key.to_vec(), vec![0; 2]));
+                .scan(Keyspace::Tree, &[], None, &mut |key, _| {
+                    tree.push(IndexOp::put(Keyspace::Tree, key.to_vec(), vec![0; 2]));
                     ControlFlow::Continue(())
                 })
                 .unwrap();
             assert!(tree.len() > 16);
-            tree.push(IndexOp::put(Space::Meta, TIP.to_vec(), [layout, &tip[2..]].concat()));
+            tree.push(IndexOp::put(Keyspace::Meta, TIP.to_vec(), [layout, &tip[2..]].concat()));
             index.write(tree).unwrap();
             drop(index);
 

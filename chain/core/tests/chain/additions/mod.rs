@@ -11,7 +11,7 @@ use tensor_chain::encoding::Encode;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{
     AutoMergeConfig, CODEBOOK_KEY, ChainConfig, ChainError, Changeset, CommitError, ConflictCause, Height,
-    NearestQuery, Rejection, TensorChain, Transaction,
+    NearestQuery, Operation, Rejection, TensorChain,
 };
 
 use crate::common::{chain, chain_with, config, delete, delta, put};
@@ -22,8 +22,8 @@ fn add(dense: &[f32]) -> Addition {
     Addition::new(KEY, delta(dense))
 }
 
-fn embed(dense: &[f32]) -> Transaction {
-    Transaction::Embed { key: KEY.to_owned(), vector: delta(dense) }
+fn embed(dense: &[f32]) -> Operation {
+    Operation::Embed { key: KEY.to_owned(), vector: delta(dense) }
 }
 
 fn changeset(begin: Option<u64>, steps: impl IntoIterator<Item = Step>) -> Changeset {
@@ -81,7 +81,7 @@ fn an_addition_sees_the_operations_before_it() {
     assert_eq!(commit(&chain, changeset(Some(0), steps)).unwrap().len(), 3);
     assert_eq!(held(&chain), [3.0, 1.0]);
     let (expected, new) = (Some(delta(&[4.0, 1.0]).to_bytes()), b"swapped".to_vec());
-    let swap = Transaction::CompareAndSwap { key: KEY.to_owned(), expected, new };
+    let swap = Operation::CompareAndSwap { key: KEY.to_owned(), expected, new };
     let steps = [add(&[1.0, 0.0]).into(), swap.into(), delete(KEY).into(), add(&[5.0]).into()];
     commit(&chain, changeset(None, steps)).unwrap();
     assert_eq!(held(&chain), [5.0]);

@@ -114,7 +114,7 @@ fn the_key_is_ordinary_until_it_holds_a_contract_and_then_only_a_successor_repla
 #[test]
 fn a_refused_contract_binds_nothing_in_its_block() {
     let chain = chain();
-    let fails = Transaction::Update { key: "absent".to_owned(), data: Vec::new() };
+    let fails = Operation::Update { key: "absent".to_owned(), data: Vec::new() };
     let refused = auto_commit([adding(&chain, short()).transactions()[0].clone(), fails], None);
     let outcomes = chain.commit_changesets(&[refused, auto_commit([put("v/a", "")], None)]).unwrap();
     assert!(outcomes[0].is_err() && outcomes[1].is_ok(), "{outcomes:?}");

@@ -91,9 +91,8 @@ fn a_new_contract_needs_the_whole_shard_and_is_not_starved() {
     let mut contract = Contract::default();
     contract.insert(Rule::new("short", "v", Subject::Step, Shape::MaxStep { limit: 1.0 }).unwrap()).unwrap();
     let install = contract.to_changeset().unwrap();
-    let long = |length| {
-        Part::Write(single(Transaction::Embed { key: "v".to_owned(), vector: delta(&[length, 0.0]) }))
-    };
+    let long =
+        |length| Part::Write(single(Operation::Embed { key: "v".to_owned(), vector: delta(&[length, 0.0]) }));
 
     assert_eq!(shard.prepare(&tx(1), long(5.0)), YES);
     assert_eq!(shard.write(install.clone()), locked(None));

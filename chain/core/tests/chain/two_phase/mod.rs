@@ -15,7 +15,7 @@ use tensor_chain::replicated::{
     SessionRequest, Write,
 };
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{Changeset, Height, Identity, TensorStore, Transaction};
+use tensor_chain::{Changeset, Height, Identity, Operation, TensorStore};
 
 use crate::common::{config, put};
 use crate::replicated::at;
@@ -102,7 +102,7 @@ fn tx(number: u8) -> Tx {
     Tx::new(TxId([number; 16]), [0, 1], number.into())
 }
 
-fn single(operation: Transaction) -> Changeset {
+fn single(operation: Operation) -> Changeset {
     Changeset::single(operation).unwrap()
 }
 
@@ -174,7 +174,7 @@ fn an_abort_that_comes_first_wins_over_a_commit_and_a_late_prepare() {
 #[test]
 fn a_no_vote_is_final_even_when_the_condition_holds_later() {
     let shard = Shard::new(1);
-    let update = || Part::Write(single(Transaction::Update { key: "k".to_owned(), data: Vec::new() }));
+    let update = || Part::Write(single(Operation::Update { key: "k".to_owned(), data: Vec::new() }));
     let refused = shard.prepare(&tx(1), update());
     assert!(matches!(refused, StepOutcome::Ended(Outcome::Aborted(Refusal::Rejected(_)))), "{refused:?}");
     assert_eq!(shard.write(single(put("k", "now"))), None);

@@ -27,7 +27,7 @@ fn unhex(text: &str) -> Vec<u8> {
 /// A changeset as large as a block.
 fn largest() -> Changeset {
     let of = |len| {
-        let puts = [500_000, len].map(|len| Transaction::Put { key: "large".to_owned(), data: vec![7; len] });
+        let puts = [500_000, len].map(|len| Operation::Put { key: "large".to_owned(), data: vec![7; len] });
         Changeset::new(None, [].into(), puts.into(), None).unwrap()
     };
     of(500_000 + MAX_BLOCK_BYTES - of(500_000).encoded_len())

@@ -2,7 +2,7 @@
 
 use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
-use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Transaction};
+use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Operation};
 use tensor_client::wire::{self, OperationName};
 use tensor_kernels::DeltaVector;
 
@@ -107,9 +107,9 @@ impl<'a> Writes<'a> {
     }
 }
 
-fn stored_value(operation: &Transaction) -> Option<Value> {
+fn stored_value(operation: &Operation) -> Option<Value> {
     match operation {
-        Transaction::Embed { vector, .. } => Some(Value::Vector(vector.clone())),
+        Operation::Embed { vector, .. } => Some(Value::Vector(vector.clone())),
         _ => operation.written().map(|bytes| Value::Bytes(bytes.into_owned())),
     }
 }

@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use tensor_chain::{IMPORT_KEY_PREFIX, Transaction};
+use tensor_chain::{IMPORT_KEY_PREFIX, Operation};
 
 use super::sink::{Sink, Spread};
 use crate::exit::{Exit, Failure};
@@ -60,16 +60,16 @@ impl Marker {
     }
 
     /// Adds the operations that mark these rows as imported.
-    pub(super) fn advance(&self, rows: &Range<usize>, operations: &mut Vec<Transaction>) {
+    pub(super) fn advance(&self, rows: &Range<usize>, operations: &mut Vec<Operation>) {
         let counter = |row: usize| row.to_string().into_bytes();
-        operations.push(Transaction::CompareAndSwap {
+        operations.push(Operation::CompareAndSwap {
             key: self.counter_key.clone(),
             expected: (rows.start > 0).then(|| counter(rows.start)),
             new: counter(rows.end),
         });
         if rows.end == self.rows {
             let keys = [&self.counter_key, &self.finished_key];
-            operations.extend(keys.map(|key| Transaction::Delete { key: key.clone() }));
+            operations.extend(keys.map(|key| Operation::Delete { key: key.clone() }));
         }
     }
 }

@@ -8,7 +8,7 @@ use std::num::NonZeroU32;
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::{
     CODEBOOK_KEY, IMPORT_KEY_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, MAX_EMBEDDING_DIM,
-    MAX_KEY_BYTES, MAX_VALUE_BYTES, Transaction,
+    MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation,
 };
 use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Rule, Subject};
 use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
@@ -275,23 +275,19 @@ impl<'a> Table<'a> {
     }
 
     /// Adds the writes of a row.
-    pub(super) fn add_operations(
-        &self,
-        row: usize,
-        operations: &mut Vec<Transaction>,
-    ) -> Result<(), Failure> {
+    pub(super) fn add_operations(&self, row: usize, operations: &mut Vec<Operation>) -> Result<(), Failure> {
         let (key, value) = (self.key(row), self.value(row));
         if self.mode() == Mode::Deltas {
-            operations.push(Transaction::Put { key, data: value.unwrap_or_default().to_vec() });
+            operations.push(Operation::Put { key, data: value.unwrap_or_default().to_vec() });
             return Ok(());
         }
         let value =
-            value.map(|data| Transaction::Put { key: format!("{VALUE_PREFIX}{key}"), data: data.to_vec() });
-        operations.push(Transaction::Embed { key, vector: self.vector(row)? });
+            value.map(|data| Operation::Put { key: format!("{VALUE_PREFIX}{key}"), data: data.to_vec() });
+        operations.push(Operation::Embed { key, vector: self.vector(row)? });
         operations.extend(value);
         // Only dense files have named columns.
         for (key, number) in self.column_keys.iter().zip(self.stored(row).1) {
-            operations.push(Transaction::Put { key: key.clone(), data: format!("{number:?}").into_bytes() });
+            operations.push(Operation::Put { key: key.clone(), data: format!("{number:?}").into_bytes() });
         }
         Ok(())
     }

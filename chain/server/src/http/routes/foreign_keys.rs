@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
-use tensor_chain::{Changeset, Transaction};
+use tensor_chain::{Changeset, Operation};
 use tensor_client::wire::{self, Kind, Problem};
 use tensor_cluster::api::Write;
 use tensor_shards::map::ROOT;
@@ -56,8 +56,8 @@ pub(super) async fn repair_keys(
         });
         let (Some((height, data)), vector) = found.await? else { continue };
         let operation = match vector {
-            Some(vector) => Transaction::Embed { key: key.clone(), vector },
-            None => Transaction::Put { key: key.clone(), data },
+            Some(vector) => Operation::Embed { key: key.clone(), vector },
+            None => Operation::Put { key: key.clone(), data },
         };
         let reason = match Box::pin(copy(&service, sharding, operation)).await? {
             Copied::Yes => {
@@ -78,7 +78,7 @@ pub(super) async fn repair_keys(
     Ok(Answer(repaired))
 }
 
-async fn copy(service: &Service, sharding: &Sharding, operation: Transaction) -> Result<Copied, Refusal> {
+async fn copy(service: &Service, sharding: &Sharding, operation: Operation) -> Result<Copied, Refusal> {
     let own = keys::read(service, operation.key(), &View::default(), false).await?;
     // As after a repair that was interrupted between the copy and the deletion.
     if own.written.is_some() && operation.written().as_deref() == Some(&own.value[..]) {
@@ -118,7 +118,7 @@ async fn has_history(sharding: &Sharding, key: &str) -> Result<bool, Refusal> {
 
 /// Deletes a key from shard 0, and returns it.
 async fn delete(sharding: &Sharding, key: String) -> Result<String, Refusal> {
-    let changeset = Changeset::single(Transaction::Delete { key: key.clone() }).map_err(failed)?;
+    let changeset = Changeset::single(Operation::Delete { key: key.clone() }).map_err(failed)?;
     let deleted = sharding.shards.root().submit_detailed(Write { changeset, session: None }).await;
     deleted.map(|_| key).map_err(|error| of_write(error, None))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json as Answer;
 use axum::extract::State;
 use axum::response::Response;
-use tensor_chain::Transaction;
+use tensor_chain::Operation;
 use tensor_client::answers;
 use tensor_client::at::At;
 use tensor_client::wire::{self, InvalidVector, Problem, Refused, When};
@@ -66,7 +66,7 @@ pub(super) async fn put(
     Json(wire::PutVector { vector }): Json<wire::PutVector>,
 ) -> Result<Response, Refusal> {
     let vector = DeltaVector::from_sparse(&validated(&service, vector)?).map_err(InvalidVector::from)?;
-    let embed = Transaction::Embed { key, vector };
+    let embed = Operation::Embed { key, vector };
     let fingerprint = Fingerprint::of(&embed.written().unwrap_or_default());
     let written = conditional::write(&service, session.0, preconditions, embed).await?;
     Ok(kv::tagged_receipt(&fingerprint, written))

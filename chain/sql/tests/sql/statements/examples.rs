@@ -1,6 +1,6 @@
 //! Each statement, against answers that are worked out by hand.
 
-use tensor_chain::{Changeset, Height, TensorStore, Transaction};
+use tensor_chain::{Changeset, Height, Operation, TensorStore};
 use tensor_sql::{SqlState, Value};
 
 use super::{Fixture, delta};
@@ -9,7 +9,7 @@ use super::{Fixture, delta};
 fn hundred_blocks() -> Fixture {
     let fixture = Fixture::new();
     for n in 1..=100u8 {
-        let put = Transaction::Put { key: format!("key:{n}"), data: n.to_string().into() };
+        let put = Operation::Put { key: format!("key:{n}"), data: n.to_string().into() };
         let changeset = Changeset::new(None, [].into(), vec![put], Some(delta([n.into(), 20.0, 30.0])));
         fixture.chain.commit_changeset(changeset.unwrap()).unwrap();
     }

@@ -7,7 +7,7 @@ mod rollback;
 
 use std::sync::Arc;
 
-use tensor_chain::{ChainConfig, GlobalCodebook, TensorChain, TensorStore, Transaction};
+use tensor_chain::{ChainConfig, GlobalCodebook, Operation, TensorChain, TensorStore};
 use tensor_kernels::{DeltaVector, SparseVec};
 use tensor_sql::{Embedded, Error, Limits, Session, Value};
 
@@ -57,7 +57,7 @@ impl Fixture {
     }
 
     fn embed(&self, key: &str, dense: [f32; 3]) {
-        self.chain.auto_commit(Transaction::Embed { key: key.to_owned(), vector: delta(dense) }).unwrap();
+        self.chain.auto_commit(Operation::Embed { key: key.to_owned(), vector: delta(dense) }).unwrap();
     }
 
     /// Installs the first two axes as the codebook.

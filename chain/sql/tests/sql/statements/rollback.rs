@@ -2,7 +2,7 @@
 
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
 use tensor_chain::encoding::Encode;
-use tensor_chain::{ChainError, Changeset, Height, Transaction};
+use tensor_chain::{ChainError, Changeset, Height, Operation};
 use tensor_sql::{SqlState, local};
 
 use super::{Fixture, delta};
@@ -48,7 +48,7 @@ async fn it_restores_values_and_vectors_and_keeps_the_codebook() {
 #[tokio::test]
 async fn beyond_one_transaction_it_writes_nothing_and_works_in_steps() {
     let mut db = Fixture::new();
-    let puts = (0..1_000).map(|n| Transaction::Put { key: n.to_string(), data: Vec::new() });
+    let puts = (0..1_000).map(|n| Operation::Put { key: n.to_string(), data: Vec::new() });
     db.chain.commit_changeset(Changeset::new(None, [].into(), puts.collect(), None).unwrap()).unwrap();
     db.chain.put("one more", "").unwrap();
     assert_eq!(db.error("ROLLBACK CHAIN TO 0").await.state, SqlState::PROGRAM_LIMIT_EXCEEDED);

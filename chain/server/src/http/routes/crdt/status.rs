@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use serde_json::json;
-use tensor_chain::{Changeset, Transaction};
+use tensor_chain::{Changeset, Operation};
 use tensor_client::text::hex;
 use tensor_client::wire::{self, CRDT_CHECKPOINT_KEY, Problem};
 use tensor_cluster::api::Write;
@@ -60,7 +60,7 @@ pub(in crate::http) async fn checkpoint(
     let checkpoint = gossip.checkpoint().await?;
     let (epoch, root) = (checkpoint.epoch, hex(&checkpoint.root));
     let data = json!({ "epoch": epoch, "root": root }).to_string().into_bytes();
-    let put = Transaction::Put { key: CRDT_CHECKPOINT_KEY.to_owned(), data };
+    let put = Operation::Put { key: CRDT_CHECKPOINT_KEY.to_owned(), data };
     let changeset = Changeset::new(None, [].into(), vec![put], None)
         .map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;
     let written =
