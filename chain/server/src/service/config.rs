@@ -12,7 +12,7 @@ use crate::monitor::evaluator::HealthLimits;
 /// Settings of the HTTP API.
 #[derive(Debug, Clone)]
 pub struct HttpConfig {
-    /// Listen address. Any but a loopback address needs TLS: see [`Security`](crate::http::security::Security).
+    /// Listen address. Any but a loopback address needs TLS: see [`Security`](crate::http::Security).
     /// Default 127.0.0.1:8080.
     pub listen: SocketAddr,
     /// An additional `host:port` that requests may name, such as that of a local proxy. Default: none.

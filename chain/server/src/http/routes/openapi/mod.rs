@@ -51,6 +51,14 @@ use crate::service::refusal::Refusal;
 )]
 struct Api;
 
+/// An operation's tag is the path of its handler above. Generated clients name classes after tags, so these stay as they
+/// were released.
+const RELEASED_TAGS: [(&str, &str); 3] = [
+    ("super::shards", "super::shards::status"),
+    ("super::foreign_keys", "super::shards::repair"),
+    ("super::sql", "super::sql::route"),
+];
+
 /// Returns the OpenAPI document as JSON.
 ///
 /// # Errors
@@ -59,6 +67,9 @@ pub fn document() -> Result<String, serde_json::Error> {
     let mut document = serde_json::to_value(Api::openapi())?;
     for route in routes::all() {
         for (method, operation) in document["paths"][route.path].as_object_mut().into_iter().flatten() {
+            if let Some((_, tag)) = RELEASED_TAGS.iter().find(|(module, _)| operation["tags"][0] == *module) {
+                operation["tags"][0] = json!(tag);
+            }
             let method = Method::try_from(&*method.to_uppercase()).unwrap_or_default();
             statuses::add_to(operation, &route, &method);
             add_shard_parameter(operation, route.scope(&method));
