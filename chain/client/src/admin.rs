@@ -37,7 +37,8 @@ pub enum ExportError {
 #[derive(Clone)]
 pub struct Admin {
     pub(crate) client: Client,
-    pub(crate) token: String,
+    /// `None` leaves the client's own.
+    pub(crate) token: Option<String>,
 }
 
 impl std::fmt::Debug for Admin {
@@ -50,7 +51,7 @@ impl Client {
     /// Returns an admin client that authenticates with `token`.
     #[must_use]
     pub fn admin(&self, token: impl Into<String>) -> Admin {
-        Admin { client: self.clone(), token: token.into() }
+        Admin { client: self.clone(), token: Some(token.into()) }
     }
 
     /// Asks the node that issued `ticket` to add `peer` as a learner.
@@ -86,8 +87,7 @@ impl Admin {
     /// # Errors
     /// No leader responds before the deadline, or the token is wrong.
     pub async fn list_tickets(&self) -> Result<Vec<wire::TicketInfo>, ClientError> {
-        let request =
-            Request { token: Some(self.token.clone()), ..Request::read("/v1/admin/tickets".to_owned()) };
+        let request = Request { token: self.token.clone(), ..Request::read("/v1/admin/tickets".to_owned()) };
         let list: wire::TicketList = self.client.json(&request).await?;
         Ok(list.tickets)
     }
@@ -160,7 +160,7 @@ impl Admin {
     ) -> Result<(), ExportError> {
         let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
         let target = with_query("/v1/admin/snapshot", &[consistency.param()]);
-        let request = Request { token: Some(self.token.clone()), ..Request::read(target) };
+        let request = Request { token: self.token.clone(), ..Request::read(target) };
         let (_, mut body) = self.client.exchange().open_stream(&request, None).await?;
         let mut part = Vec::new();
         loop {
@@ -186,6 +186,6 @@ impl Admin {
     }
 
     pub(crate) fn authorized(&self, method: Method, request: Request) -> Request {
-        Request { method, token: Some(self.token.clone()), ..request }
+        Request { method, token: self.token.clone(), ..request }
     }
 }

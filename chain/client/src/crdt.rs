@@ -5,7 +5,7 @@ use http::Method;
 use crate::admin::Admin;
 use crate::client::{Client, json_body};
 use crate::endpoint::{encoded, with_query};
-use crate::error::ClientError;
+use crate::error::{ClientError, with_cause};
 use crate::request::Request;
 use crate::wire::{self, CrdtReceipt, CrdtWrite, Refused};
 
@@ -63,9 +63,9 @@ impl Client {
     }
 
     async fn crdt_value(&self, target: String) -> Result<Option<wire::CrdtValue>, ClientError> {
-        match self.json(&Request::read(target)).await {
-            Err(error) if error.refused() == Some(Refused::NoSuchCrdt) => Ok(None),
-            result => result.map(Some),
+        match with_cause(self.json(&Request::read(target))).await {
+            (_, Some(Refused::NoSuchCrdt)) => Ok(None),
+            (result, _) => result.map(Some),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Client errors, and whether a failed request may have been applied.
 
+use std::cell::Cell;
+
 use http::StatusCode;
 
 use crate::wire::{BatchError, Kind, Problem, Refused};
@@ -122,8 +124,32 @@ impl ClientError {
     }
 
     /// Returns the specific cause, if the node refused the request for one that [`Problem`] only approximates.
+    /// It is read from the message, whereas [`LedgerError::refused`](crate::LedgerError::refused) has it as data.
     #[must_use]
     pub fn refused(&self) -> Option<Refused> {
         self.problem().and_then(Refused::from_problem)
     }
+}
+
+tokio::task_local! {
+    /// The `cause` of the last error response. It travels beside a [`ClientError`], which cannot gain a field.
+    static CAUSE: Cell<Option<Refused>>;
+}
+
+/// Keeps a response's cause for [`with_cause`], if that is waiting.
+pub(crate) fn note_cause(cause: Option<Refused>) {
+    let _ = CAUSE.try_with(|noted| noted.set(cause));
+}
+
+/// Awaits a request, and returns the cause if it was refused. Only for a node that sends none is the message read.
+pub(crate) async fn with_cause<T>(
+    request: impl Future<Output = Result<T, ClientError>>,
+) -> (Result<T, ClientError>, Option<Refused>) {
+    let (outcome, sent) =
+        CAUSE.scope(Cell::new(None), async { (request.await, CAUSE.with(Cell::take)) }).await;
+    let refusal = outcome.as_ref().err().filter(|error| error.problem().is_some());
+    let cause = refusal.and_then(|error| sent.or_else(|| error.refused()));
+    // The caller may be inside another such call.
+    note_cause(cause.clone());
+    (outcome, cause)
 }

@@ -17,10 +17,10 @@ use crate::client::ClientConfig;
 use crate::connection::{Body, Connection, SendError};
 use crate::credentials::Credentials;
 use crate::endpoint::Endpoint;
-use crate::error::{AttemptError, ClientError};
+use crate::error::{AttemptError, ClientError, note_cause};
 use crate::pool::Pool;
 use crate::request::Request;
-use crate::wire::{Kind, Problem, ProblemBody};
+use crate::wire::{Kind, Problem, ProblemBody, RefusedBody};
 use crate::{socket, tls};
 
 /// Most bytes of an answer. The largest that a node gives is a block of 1 MiB with its text escaped.
@@ -379,6 +379,7 @@ fn broken(endpoint: &Endpoint, reason: String) -> AttemptError {
 impl Answer {
     /// What an answer that is not 2xx says.
     fn problem(self, endpoint: &Endpoint) -> AttemptError {
+        note_cause(serde_json::from_slice::<RefusedBody>(&self.body).ok().map(|body| body.error.cause));
         let problem = match (serde_json::from_slice::<ProblemBody>(&self.body), self.status) {
             (Ok(body), _) => body.error.problem,
             // A proxy has refused the request, and would refuse it again.

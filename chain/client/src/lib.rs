@@ -1,6 +1,6 @@
-//! The HTTP client of a cluster, used by the command line, tests and benchmarks.
+//! [`Ledger`] is one blocking handle for a directory or a cluster. The command line and Python use it too.
 //!
-//! Start with [`Client`]. It follows the leader, fails over to other nodes, and retries only when that is
+//! Beneath it, [`Client`] is the async HTTP client. It follows the leader, fails over to other nodes, and retries only when that is
 //! safe. Every request ends as applied, not applied, or unknown ([`ClientError::is_unknown`]). In a
 //! [`Session`], writes are applied exactly once. The JSON types are in [`wire`], which the node uses too.
 //! [`Credentials`] holds the CAs for `https://` endpoints and the bearer token.
@@ -28,6 +28,7 @@ mod credentials;
 mod endpoint;
 mod error;
 mod exchange;
+mod ledger;
 mod located;
 mod parameters;
 mod past;
@@ -50,6 +51,7 @@ pub use admin::{Admin, ExportError};
 pub use client::{Client, ClientConfig, Consistency, Found};
 pub use credentials::{CaFileError, Credentials};
 pub use error::{AttemptError, ClientError};
+pub use ledger::{Ledger, LedgerError, LedgerErrorKind, State};
 pub use located::Located;
 pub use session::Session;
 pub use sql::SqlStream;

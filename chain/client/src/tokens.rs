@@ -28,8 +28,7 @@ impl Admin {
     /// # Errors
     /// No quorum responds before the deadline, or the token is wrong.
     pub async fn list_tokens(&self) -> Result<Vec<wire::TokenInfo>, ClientError> {
-        let request =
-            Request { token: Some(self.token.clone()), ..Request::read("/v1/admin/tokens".to_owned()) };
+        let request = Request { token: self.token.clone(), ..Request::read("/v1/admin/tokens".to_owned()) };
         let list: wire::TokenList = self.client.json(&request).await?;
         Ok(list.tokens)
     }

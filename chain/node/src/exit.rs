@@ -15,8 +15,8 @@ use tensor_chain::verdict::Refusal;
 use tensor_chain::{
     ChainError, CommitError, ConflictCause, Rejection, StoreError, TransactionFailure, VectorError,
 };
-use tensor_client::ClientError;
 use tensor_client::wire::{Problem, Refused};
+use tensor_client::{ClientError, LedgerError};
 use tensor_cluster::ReplicaError;
 use tensor_datasets::fetch::FetchError;
 use tensor_datasets::files::{FileError, LoadError};
@@ -134,10 +134,10 @@ impl Failure {
     }
 
     /// A write with a begin height that a cluster did not commit. A key conflict counts as a failed compare.
-    pub(crate) fn of_transaction(error: ClientError) -> Self {
-        match error {
-            ClientError::Refused(Problem::KeyConflict { .. }) => Self::new(Exit::Unexpected, error),
-            error => error.into(),
+    pub(crate) fn of_transaction(error: LedgerError) -> Self {
+        match error.problem() {
+            Some(Problem::KeyConflict { .. }) => Self::new(Exit::Unexpected, error),
+            _ => error.into(),
         }
     }
 
@@ -302,6 +302,22 @@ impl From<StoreError> for Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
+        LedgerError::from(error).into()
+    }
+}
+
+impl From<LedgerError> for Failure {
+    fn from(error: LedgerError) -> Self {
+        let (error, cause) = match error {
+            LedgerError::Cluster { error, cause, .. } => (*error, cause),
+            LedgerError::Chain(error) => return error.into(),
+            LedgerError::Commit(error) => return error.into(),
+            LedgerError::Vector(error) => return error.into(),
+            LedgerError::Codebook(error) => return error.into(),
+            LedgerError::Audit(error) => return error.into(),
+            LedgerError::Contract(error) => return error.into(),
+            error => return Self::new(Exit::Failed, error),
+        };
         if let ClientError::Refused(Problem::InvalidRequest { what, reason }) = &error
             && what == "shard"
         {
@@ -320,7 +336,7 @@ impl From<ClientError> for Failure {
             ) => Exit::Unexpected,
             ClientError::Batch(_) | ClientError::Refused(_) | ClientError::Runtime(_) => Exit::Failed,
         };
-        match error.refused() {
+        match cause {
             Some(refused @ Refused::Unauthenticated) => {
                 let remedy = "give a valid one with --token-file or TENSORCHAIN_TOKEN \
                               (the nodes' admin token: TENSORCHAIN_ADMIN_TOKEN)";

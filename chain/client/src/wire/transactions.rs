@@ -97,6 +97,12 @@ impl TxCommit {
     pub const fn new(commit: Commit, shard: Option<u16>) -> Self {
         Self { commit, shard, participants: Vec::new(), id: None }
     }
+
+    /// Returns the height of the block that contains the write.
+    #[must_use]
+    pub const fn height(&self) -> u64 {
+        self.commit.receipt.height
+    }
 }
 
 impl fmt::Display for TxCommit {

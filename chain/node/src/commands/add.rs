@@ -8,10 +8,10 @@ use tensor_chain::{ChainError, Changeset, Height};
 use tensor_client::wire::{self, Vector};
 use tensor_kernels::DeltaVector;
 
-use super::{source, vector_input, write};
+use super::{source, vector_input};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{answers, chain_dir, output};
 
 /// The end of `add --help`.
 pub(crate) const HELP: &str =
@@ -48,19 +48,12 @@ pub(super) fn run(config: &Config, args: AddArgs) -> Result<(), Failure> {
     let vector = vector_input::argument(&vector)?;
     // Validated first, so that a refused addition does not create a chain.
     let addition = Addition::new(&key, DeltaVector::from_sparse(&vector)?).deduplicate(deduplicate);
-    let changeset = Changeset::addition(begin_height.map(Height), addition).map_err(ChainError::from)?;
-    if let Some(node) = source::cluster(config)? {
-        let mut add = wire::Add::new(Vector::Sparse((&vector).into()));
-        (add.begin_height, add.deduplicate) = (begin_height, deduplicate);
-        let commit = node.wait(node.client().located().add(&key, &add)).map_err(Failure::of_transaction)?;
-        return Ok(output::answer(config.output, &commit)?);
-    }
-    let chain = match begin_height {
-        None | Some(0) => chain_dir::open_or_create(config, NonZeroU32::new(vector.dim()))?,
-        Some(_) => chain_dir::open(config)?,
+    Changeset::addition(begin_height.map(Height), addition).map_err(ChainError::from)?;
+    let mut add = wire::Add::new(Vector::Sparse((&vector).into()));
+    (add.begin_height, add.deduplicate) = (begin_height, deduplicate);
+    let dir = || match begin_height {
+        None | Some(0) => chain_dir::open_or_create(config, NonZeroU32::new(vector.dim())),
+        Some(_) => chain_dir::open(config),
     };
-    if let Err(error) = answers::check_dimension(&chain, &vector) {
-        return chain_dir::close(chain).and(Err(error.into()));
-    }
-    write::commit(config, chain, changeset)
+    source::write(config, dir, |ledger| ledger.add(&key, &add).map_err(Failure::of_transaction))
 }

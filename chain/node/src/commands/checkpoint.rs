@@ -5,9 +5,10 @@ use std::fmt;
 use serde::Serialize;
 use tensor_chain::TensorChain;
 use tensor_chain::audit::{AuditError, BlockTree, Layout, SignedCheckpoint, Unsigned, replica_key};
-use tensor_client::{Client, ClientError, wire};
+use tensor_client::{Client, ClientError, LedgerError, wire};
 
-use super::source::{self, Source};
+use super::source;
+use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{chain_dir, notice, output, shard_count};
@@ -28,7 +29,7 @@ impl fmt::Display for KeyList {
 
 pub(super) fn keys(config: &Config) -> Result<(), Failure> {
     let list = match source::cluster(config)? {
-        Some(node) => node.wait(node.client().voter_keys())?,
+        Some(node) => node.ask(node.client().voter_keys())?,
         None => {
             let (_, key) = replica_key(chain_dir::node_dir(config), &config.data_dir)?;
             wire::SignerKeys::new(&[(key.node(), Some(key))]).with_layout(layout(config))
@@ -67,21 +68,20 @@ pub(super) fn checkpoint(config: &Config) -> Result<(), Failure> {
     print(config, &checkpoint, &checkpoint)
 }
 
-/// Gets a checkpoint or a proof, from the directory with its key or from the cluster. The inner error is the cluster's.
+/// Gets a checkpoint or a proof, from the directory with its key or from the cluster. The inner error is the ledger's.
 pub(super) fn signed<T>(
     config: &Config,
     from_dir: impl FnOnce(&mut BlockTree, &TensorChain) -> Result<Unsigned<T>, AuditError>,
     from_cluster: impl AsyncFnOnce(&Client) -> Result<T, ClientError>,
-) -> Result<Result<T, ClientError>, Failure> {
-    let source = Source::open(config)?;
-    let signed = match &source {
+) -> Result<Result<T, LedgerError>, Failure> {
+    let local = |chain: &TensorChain| {
         // Not the store's key: a store that is opened without one makes up a key that nobody trusts.
-        Source::Dir(chain) => replica_key(chain_dir::node_dir(config), &config.data_dir)
-            .and_then(|(identity, _)| Ok(Ok(from_dir(&mut BlockTree::new(), chain)?.sign(&identity)))),
-        Source::Cluster(node) => Ok(node.wait(from_cluster(node.client()))),
+        let (identity, _) = replica_key(chain_dir::node_dir(config), &config.data_dir)?;
+        Ok(from_dir(&mut BlockTree::new(), chain)?.sign(&identity))
     };
-    source.close()?;
-    Ok(signed?)
+    source::read(config, Freshness::default(), |ledger| {
+        Ok(ledger.either(local, |client| from_cluster(client)))
+    })
 }
 
 /// A checkpoint or a proof. JSON has the same text, and the head of the checkpoint.

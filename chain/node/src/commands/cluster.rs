@@ -7,13 +7,12 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use tensor_chain::Parameters;
 use tensor_client::blocking::Node;
-use tensor_client::{Admin, AttemptError, ClientConfig, ClientError, wire};
+use tensor_client::{Admin, AttemptError, ClientConfig, ClientError, LedgerError, wire};
 use tensor_shards::map::MAX_SHARDS;
 
 use super::{InitArgs, cluster_status, crdt, shards, tickets};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::http::Token;
 use crate::progress::Progress;
 use crate::{notice, output};
 
@@ -127,15 +126,13 @@ pub(super) fn endpoints(config: &Config) -> Vec<String> {
 
 /// The same client, allowed to change the cluster.
 pub(super) fn admin(config: &Config, node: &Node) -> Result<Admin, Failure> {
-    let missing = "this needs the admin token: set TENSORCHAIN_ADMIN_TOKEN, or pass one with the admin role in --token-file";
-    let token = config.node.admin_token.as_ref().map(Token::reveal).or(config.client.token.as_deref());
-    Ok(node.client().admin(token.ok_or_else(|| Failure::new(Exit::Usage, missing))?))
+    Ok(node.client().admin(config.admin_token()?))
 }
 
 /// How the first node that answers sees the cluster.
 pub(super) fn seen(config: &Config) -> Result<wire::Status, Failure> {
     let node = status_client(config)?;
-    Ok(node.wait(node.client().status())?)
+    Ok(node.ask(node.client().status())?)
 }
 
 /// A client that soon gives up on a node that hangs.
@@ -168,7 +165,7 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         ClusterAction::Init(args) => {
             let parameters = args.chain.parameters()?;
             let Some(count @ 2..) = args.shards else { return init(config, &node, &admin()?, parameters) };
-            node.wait(admin()?.initialize_sharded(count, parameters.into())).map_err(shards::failure)?;
+            node.ask(admin()?.initialize_sharded(count, parameters.into())).map_err(shards::failure)?;
             done(config, "initialized", Ok(()))
         }
         ClusterAction::Rebalance { wait } => shards::rebalance(config, &node, Duration::from_secs(wait)),
@@ -176,26 +173,26 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         ClusterAction::Status => cluster_status::run(config),
         ClusterAction::Members => {
             let node = status_client(config)?;
-            Ok(output::answer(config.output, &node.wait(node.client().members()).map_err(crdt::failure)?)?)
+            Ok(output::answer(config.output, &node.ask(node.client().members()).map_err(crdt::failure)?)?)
         }
         ClusterAction::Ticket { valid_for } => tickets::issue(config, &node, &admin()?, valid_for),
         ClusterAction::Tickets => tickets::list(config, &node, &admin()?),
         ClusterAction::RevokeTicket { ticket } => tickets::revoke(config, &node, &admin()?, ticket),
         ClusterAction::AddLearner(PeerArgs { node: id, peer_address, http_address }) => {
             let peer = wire::Peer { node: member(config, &node, id)?, peer_address, http_address };
-            done(config, "added", node.wait(admin()?.add_learner(&peer)))
+            done(config, "added", node.ask(admin()?.add_learner(&peer)))
         }
         ClusterAction::Promote { node: id, force: false } => {
-            done(config, "promoted", node.wait(admin()?.promote(&member(config, &node, id)?)))
+            done(config, "promoted", node.ask(admin()?.promote(&member(config, &node, id)?)))
         }
         ClusterAction::Promote { node: id, force: true } => {
-            done(config, "promoted", node.wait(admin()?.promote_by_force(&member(config, &node, id)?)))
+            done(config, "promoted", node.ask(admin()?.promote_by_force(&member(config, &node, id)?)))
         }
         ClusterAction::Remove { node: id } => remove(config, &node, &admin()?, id),
         ClusterAction::Transfer { node: id } => {
-            done(config, "asked", node.wait(admin()?.transfer(&member(config, &node, id)?)))
+            done(config, "asked", node.ask(admin()?.transfer(&member(config, &node, id)?)))
         }
-        ClusterAction::Snapshot => done(config, "asked", node.wait(admin()?.snapshot())),
+        ClusterAction::Snapshot => done(config, "asked", node.ask(admin()?.snapshot())),
     }
 }
 
@@ -242,10 +239,10 @@ fn remove(config: &Config, node: &Node, admin: &Admin, id: String) -> Result<(),
 fn init(config: &Config, node: &Node, admin: &Admin, parameters: Parameters) -> Result<(), Failure> {
     if parameters == Parameters::default() {
         // Nodes of every version have this route.
-        return done(config, "initialized", node.wait(admin.initialize()));
+        return done(config, "initialized", node.ask(admin.initialize()));
     }
-    let outcome = match node.wait(admin.initialize_with(parameters.into())) {
-        Err(ClientError::Refused(wire::Problem::NoSuchRoute)) => {
+    let outcome = match node.ask(admin.initialize_with(parameters.into())) {
+        Err(error) if error.is_old_node() => {
             let message =
                 "the node runs an older version, which supports only the default parameters: upgrade it";
             return Err(Failure::new(Exit::Failed, message));
@@ -267,7 +264,7 @@ impl fmt::Display for Done {
     }
 }
 
-fn done(config: &Config, what: &'static str, outcome: Result<(), ClientError>) -> Result<(), Failure> {
+fn done(config: &Config, what: &'static str, outcome: Result<(), LedgerError>) -> Result<(), Failure> {
     outcome?;
     Ok(output::answer(config.output, &Done { done: what })?)
 }

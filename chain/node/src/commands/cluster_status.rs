@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::Serialize;
-use tensor_client::{ClientConfig, ClientError, wire};
+use tensor_client::{ClientConfig, ClientError, LedgerError, wire};
 
 use super::cluster::{STATUS_TIMEOUT, endpoints};
 use crate::config::Config;
@@ -255,7 +255,7 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
     let found = node.wait(look(config));
     if found.members.is_empty() && found.endpoints.iter().any(|asked| asked.bad_credentials) {
         // That says nothing about the cluster, so fail like any other command, with the remedy.
-        node.wait(node.client().status())?;
+        node.ask(node.client().status())?;
     }
     output::answer(config.output, &found)?;
     match found.health.exit() {
@@ -357,15 +357,14 @@ async fn ask(config: &Config, endpoint: &str) -> (Said, bool) {
         Ok(client) => client,
         Err(failure) => return (Said::Error(failure.message().unwrap_or_default().to_owned()), false),
     };
-    let asked = client.status().await;
-    let bad_credentials =
-        asked.as_ref().is_err_and(|error| error.is_tls_failure() || error.refused().is_some());
-    let said = match asked {
-        Ok(status) => Said::Status(Box::new(status)),
-        Err(ClientError::Unavailable { last }) => Said::Error(last.to_string()),
-        Err(error) => Said::Error(error.to_string()),
-    };
-    (said, bad_credentials)
+    match LedgerError::catch(client.status()).await {
+        Ok(status) => (Said::Status(Box::new(status)), false),
+        Err(LedgerError::Cluster { error, cause, .. }) => match &*error {
+            ClientError::Unavailable { last } => (Said::Error(last.to_string()), error.is_tls_failure()),
+            _ => (Said::Error(error.to_string()), cause.is_some()),
+        },
+        Err(error) => (Said::Error(error.to_string()), false),
+    }
 }
 
 #[cfg(test)]

@@ -8,13 +8,13 @@ use clap::Args;
 use serde::Serialize;
 use tensor_chain::codebooks::{self, MAX_DRIFT_POINTS, TrainOptions};
 use tensor_chain::{ChainError, GlobalCodebook, Height, TensorChain};
-use tensor_client::blocking::Node;
-use tensor_client::wire::{self, Problem, Refused, Scope, VectorKind};
+use tensor_client::Ledger;
+use tensor_client::wire::{self, Refused, Scope, VectorKind};
 use tensor_kernels::Metric;
 
 use super::codebook::scope::{KIND_HELP, kind_parser};
 use super::search::check_range;
-use super::source::{Source, reader};
+use super::source;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -96,14 +96,13 @@ pub(super) fn run(config: &Config, args: DriftArgs) -> Result<(), Failure> {
         ));
     }
     let scope = Scope::new(from, to, prefix.unwrap_or_default(), kind);
-    let source = Source::open(config)?;
-    let progress = Progress::spinner(config, "reading the history");
-    let report = match &source {
-        Source::Dir(chain) => on_directory(chain, (&scope).into(), points, train)?,
-        Source::Cluster(node) => on_cluster(node, &scope, points, freshness)?,
-    };
-    drop(progress);
-    source.close()?;
+    let report = source::read(config, freshness, |ledger| {
+        let _progress = Progress::spinner(config, "reading the history");
+        match ledger.chain() {
+            Some(chain) => on_directory(chain, (&scope).into(), points, train),
+            None => on_cluster(ledger, &scope, points),
+        }
+    })?;
     Ok(output::answer(config.output, &report)?)
 }
 
@@ -137,12 +136,11 @@ fn on_directory(
     Ok(Report::new(answers::drift(chain, from, to, trained.as_ref())?, series))
 }
 
-fn on_cluster(node: &Node, scope: &Scope, points: usize, freshness: Freshness) -> Result<Report, Failure> {
-    let client = reader(node, freshness);
-    let blocks = node.wait(client.drift(scope.from, scope.to))?;
-    let series = match node.wait(client.drift_series(scope, points)) {
+fn on_cluster(ledger: &Ledger, scope: &Scope, points: usize) -> Result<Report, Failure> {
+    let blocks = ledger.ask(|client| client.drift(scope.from, scope.to))?;
+    let series = match ledger.ask(|client| client.drift_series(scope, points)) {
         Err(error) if error.refused() == Some(Refused::NoCodebook) => Err(NO_CODEBOOK),
-        Err(error) if error.problem() == Some(&Problem::NoSuchRoute) => Err(OLD_NODE),
+        Err(error) if error.is_old_node() => Err(OLD_NODE),
         series => Ok(series?),
     };
     Ok(Report::new(blocks, series))

@@ -4,15 +4,14 @@ use std::fmt;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::Height;
 use tensor_chain::encoding::Decode;
 use tensor_client::text::Data;
-use tensor_client::wire::{InShard, Problem, Refused};
-use tensor_client::{ClientError, Found};
+use tensor_client::wire::{InShard, Refused};
+use tensor_client::{Found, Ledger};
 use tensor_kernels::DeltaVector;
 
 use super::checkpoint::check_owner;
-use super::source::{Source, reader, shard_reader};
+use super::source;
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::{Config, Format};
@@ -62,21 +61,18 @@ pub struct GetArgs {
 pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
     let GetArgs { key, at, raw, freshness } = args;
     check_owner(config, &key)?;
-    let source = Source::open(config)?;
-    let at = at.map(|at| source.height(at, freshness)).transpose()?;
-    let InShard { item: Found { value, height }, shard, .. } = match &source {
-        Source::Dir(chain) => {
-            let height = at.map_or(chain.height(), Height);
-            InShard::new(Found { value: chain.get_at(&key, height)?, height: height.0 }, config.client.shard)
-        }
-        Source::Cluster(node) => node.wait(reader(node, freshness).located().get(&key, at))?,
-    };
-    // Most values do not decode as a vector, and need no second request.
-    let vector = match !raw && value.as_deref().is_some_and(|bytes| DeltaVector::from_bytes(bytes).is_ok()) {
-        true => stored_vector(&source, &key, shard, Some(height), freshness)?,
-        false => None,
-    };
-    source.close()?;
+    let (value, height, shard, vector) = source::read(config, freshness, |ledger| {
+        let InShard { item: Found { value, height }, shard, .. } =
+            ledger.find(&key, ledger.height_at(at)?)?;
+        let shard = if ledger.chain().is_some() { config.client.shard } else { shard };
+        // Most values do not decode as a vector, and need no second request.
+        let vector =
+            match !raw && value.as_deref().is_some_and(|bytes| DeltaVector::from_bytes(bytes).is_ok()) {
+                true => stored_vector(&ledger.on_shard(shard.or(config.client.shard)), &key, Some(height))?,
+                false => None,
+            };
+        Ok((value, height, shard, vector))
+    })?;
     let Some(bytes) = value else {
         return Err(Failure::new(Exit::Unexpected, format!("{key:?} has no value at height {height}")));
     };
@@ -90,19 +86,13 @@ pub(super) fn run(config: &Config, args: GetArgs) -> Result<(), Failure> {
 
 /// The vector that a key holds. `None` if it has no value, or one that was not written as a vector.
 pub(super) fn stored_vector(
-    source: &Source,
+    ledger: &Ledger,
     key: &str,
-    shard: Option<u16>,
     at: Option<u64>,
-    freshness: Freshness,
 ) -> Result<Option<Vec<f32>>, Failure> {
-    match source {
-        Source::Dir(chain) => Ok(chain.get_vector(key, at.map(Height))?.map(|stored| stored.values)),
-        Source::Cluster(node) => match node.wait(shard_reader(node, freshness, shard).get_vector(key, at)) {
-            Err(error) if error.refused() == Some(Refused::NotAVector) => Ok(None),
-            // A node of release 0.1.0 serves every value as bytes.
-            Err(ClientError::Refused(Problem::NoSuchRoute)) => Ok(None),
-            found => Ok(found?),
-        },
+    match ledger.get_vector(key, at) {
+        // A node of release 0.1.0 serves every value as bytes.
+        Err(error) if error.refused() == Some(Refused::NotAVector) || error.is_old_node() => Ok(None),
+        found => Ok(found?),
     }
 }

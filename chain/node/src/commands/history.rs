@@ -5,17 +5,16 @@ use std::num::NonZeroUsize;
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::Height;
 use tensor_client::wire::{Added, Change, SparseVector, TimedChange, TimedHistory};
 
 use super::checkpoint::check_owner;
-use super::source::{Source, reader};
+use super::source;
 use crate::at::rfc3339;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::format::positive;
-use crate::{answers, notice, output};
+use crate::{notice, output};
 
 /// Arguments of `history`.
 #[derive(Debug, Default, Args)]
@@ -73,24 +72,8 @@ fn abridged(vector: &SparseVector) -> String {
 pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
     let HistoryArgs { key, from, after, limit, freshness } = args;
     check_owner(config, &key)?;
-    let source = Source::open(config)?;
-    let page = |from, limit| -> Result<TimedHistory, Failure> {
-        match &source {
-            Source::Dir(chain) => Ok(answers::timed_history(chain, &key, Height(from), limit)?),
-            Source::Cluster(node) => Ok(node.wait(reader(node, freshness).timed_history(&key, from, limit))?),
-        }
-    };
-    let mut all = page(from.or(after.map(|after| after.saturating_add(1))).unwrap_or(0), limit)?;
-    while let Some(from) = all.next {
-        let left = limit.map(|limit| NonZeroUsize::new(limit.get().saturating_sub(all.changes.len())));
-        if left == Some(None) {
-            break;
-        }
-        let next = page(from, left.flatten())?;
-        all.changes.extend(next.changes);
-        all.next = next.next;
-    }
-    source.close()?;
+    let from = from.or(after.map(|after| after.saturating_add(1))).unwrap_or(0);
+    let all = source::read(config, freshness, |ledger| Ok(ledger.history(&key, from, limit)?))?;
     let next = all.next;
     output::answer(config.output, &Table(all))?;
     if let Some(next) = next {

@@ -3,14 +3,15 @@
 use std::fmt;
 
 use serde::Serialize;
-use tensor_chain::Parameters;
+use tensor_chain::TensorChain;
 use tensor_client::wire;
 
 use super::shards::is_sharded;
-use super::source::Source;
+use super::source;
+use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{notice, output};
+use crate::notice;
 
 #[derive(Serialize)]
 struct Info {
@@ -21,31 +22,20 @@ struct Info {
 }
 
 pub(super) fn run(config: &Config) -> Result<(), Failure> {
-    let source = Source::open(config)?;
-    let info = match &source {
-        Source::Dir(chain) => {
+    source::show(config, Freshness::default(), |ledger| {
+        let parameters = ledger.parameters()?;
+        let local = |chain: &TensorChain| {
             let tip = chain.tip();
-            Info {
-                parameters: Parameters::from(chain.params()?).into(),
-                height: tip.height.0,
-                tip_hash: tip.hash.to_string(),
-                state_root: tip.state_root.to_string(),
-            }
+            Ok((tip.height.0, tip.hash.to_string(), tip.state_root.to_string()))
+        };
+        let (height, tip_hash, state_root) = ledger.either(local, |client| async {
+            client.status().await.map(|status| (status.height, status.tip_hash, status.state_hash))
+        })?;
+        if is_sharded(ledger).is_ok_and(|is_sharded| is_sharded) {
+            notice::info(config, "this is the tip of shard 0; `tensorchain shards` lists all");
         }
-        Source::Cluster(node) => {
-            let parameters = node.wait(node.client().parameters())?;
-            let wire::Status { height, tip_hash, state_hash, .. } = node.wait(node.client().status())?;
-            if is_sharded(node).is_ok_and(|is_sharded| is_sharded) {
-                notice::info(
-                    config,
-                    format_args!("this is the tip of shard 0; `tensorchain shards` lists all"),
-                );
-            }
-            Info { parameters, height, tip_hash, state_root: state_hash }
-        }
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &info)?)
+        Ok(Info { parameters, height, tip_hash, state_root })
+    })
 }
 
 impl fmt::Display for Info {

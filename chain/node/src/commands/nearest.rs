@@ -2,15 +2,12 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
-use tensor_chain::Height;
-use tensor_client::wire::NearestQuery;
-use tensor_kernels::{Metric, SparseVec};
+use tensor_client::wire::{NearestQuery, When};
+use tensor_kernels::Metric;
 
 use super::checkpoint::check_owner;
 use super::get::stored_vector;
-use super::source::{Source, reader};
-use super::vector_input;
-use crate::answers;
+use super::{source, vector_input};
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::Config;
@@ -52,41 +49,26 @@ pub(super) fn run(config: &Config, args: NearestArgs) -> Result<(), Failure> {
     let (vector, prefix) =
         (vector.as_deref().map(vector_input::argument).transpose()?, prefix.unwrap_or_default());
     key.iter().try_for_each(|key| check_owner(config, key))?;
-    let source = Source::open(config)?;
-    let at = at.map(|at| source.height(at, freshness)).transpose()?;
-    let vector = match (vector, key) {
-        (Some(vector), _) => vector,
-        (None, Some(key)) => match stored_vector(&source, &key, None, at, freshness)? {
-            Some(values) => SparseVec::from_dense(&values)?,
-            None => return Err(Failure::new(Exit::Unexpected, format!("{key:?} holds no vector"))),
-        },
-        (None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --key is required")),
-    };
-    let say_if_empty = |found: usize, height: Option<u64>| {
-        if found == 0 && k > 0 {
-            let keys = if prefix.is_empty() { "key" } else { "key with this prefix" };
-            let when = height.map(|height| format!(" at height {height}")).unwrap_or_default();
-            notice::info(
-                config,
-                format_args!("no {keys} holds a vector{when}; write one with `put --vector` or `import`"),
-            );
-        }
-    };
-    match &source {
-        Source::Dir(chain) => {
-            let nearest = answers::nearest(chain, &vector, k, metric, &prefix, at.map(Height))?;
-            source.close()?;
-            say_if_empty(nearest.results.len(), Some(nearest.height));
-            Ok(output::answer(config.output, &nearest)?)
-        }
-        Source::Cluster(node) => {
-            let mut query = NearestQuery::new(&vector.to_dense(), k).metric(metric).prefix(&*prefix);
-            if let Some(height) = at {
-                query = query.at(height);
-            }
-            let nearest = node.wait(reader(node, freshness).located().nearest(&query))?;
-            say_if_empty(nearest.results.len(), nearest.token.is_none().then_some(nearest.height));
-            Ok(output::answer(config.output, &nearest)?)
-        }
+    let nearest = source::read(config, freshness, |ledger| {
+        let at = ledger.height_at(at)?;
+        let vector = match (vector, key) {
+            (Some(vector), _) => vector.to_dense(),
+            (None, Some(key)) => stored_vector(ledger, &key, at)?
+                .ok_or_else(|| Failure::new(Exit::Unexpected, format!("{key:?} holds no vector")))?,
+            (None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --key is required")),
+        };
+        let mut query = NearestQuery::new(&vector, k).metric(metric).prefix(&*prefix);
+        query.at = at.map(When::Height);
+        Ok(ledger.nearest(&query)?)
+    })?;
+    if nearest.results.is_empty() && k > 0 {
+        let keys = if prefix.is_empty() { "key" } else { "key with this prefix" };
+        let when =
+            if nearest.token.is_none() { format!(" at height {}", nearest.height) } else { String::new() };
+        notice::info(
+            config,
+            format_args!("no {keys} holds a vector{when}; write one with `put --vector` or `import`"),
+        );
     }
+    Ok(output::answer(config.output, &nearest)?)
 }

@@ -4,16 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tensor_chain::Height;
-use tensor_client::ClientError;
 use tensor_client::wire::Problem;
 
 use super::checkpoint::{check_owner, print, signed};
-use super::source::Source;
+use super::source;
 use super::trust::{in_file, read_checkpoint};
 use crate::answers;
+use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// Arguments of `prove`.
 #[derive(Debug, Default, Args)]
@@ -51,19 +50,13 @@ pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
             |tree, chain| tree.prove_value(chain, key),
             async |client| client.prove_value(key).await,
         )??,
-        None => return prove_to_block_hash(config, key),
+        None => {
+            return source::show(config, Freshness::default(), |ledger| {
+                ledger.either(|chain| Ok(answers::proof(chain, key)?), |client| client.prove(key))
+            });
+        }
     };
     print(config, &proof, proof.checkpoint())
-}
-
-fn prove_to_block_hash(config: &Config, key: &str) -> Result<(), Failure> {
-    let source = Source::open(config)?;
-    let proof = match &source {
-        Source::Dir(chain) => answers::proof(chain, key)?,
-        Source::Cluster(node) => node.wait(node.client().prove(key))?,
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &proof)?)
 }
 
 fn prove_extension(config: &Config, file: &Path) -> Result<(), Failure> {
@@ -73,11 +66,11 @@ fn prove_extension(config: &Config, file: &Path) -> Result<(), Failure> {
         |tree, chain| tree.prove_extension(chain, old.size),
         async |client| client.prove_extension(old.size).await,
     )?;
-    let proof = proof.map_err(|error| match error {
-        ClientError::Refused(Problem::NoBlock { .. }) => {
+    let proof = proof.map_err(|error| match error.problem() {
+        Some(Problem::NoBlock { .. }) => {
             in_file(Exit::Mismatch, file, "the chain is shorter than this checkpoint: blocks are missing")
         }
-        error => error.into(),
+        _ => error.into(),
     })?;
     proof.check_hashes(&old).map_err(|error| in_file(Exit::Mismatch, file, error))?;
     print(config, &proof, proof.checkpoint())

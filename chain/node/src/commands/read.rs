@@ -1,18 +1,16 @@
 //! `list`: the keys that have a value.
 
 use clap::Args;
+use tensor_chain::Transaction;
 use tensor_chain::addition::Addition;
-use tensor_chain::{Height, Transaction};
 use tensor_client::text::Data;
 use tensor_client::wire::OperationName;
 
-use super::source::{Source, reader};
-use crate::answers;
+use super::source;
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::output;
 
 /// Arguments of `list`.
 #[derive(Debug, Default, Args)]
@@ -32,16 +30,7 @@ pub struct ListArgs {
 
 pub(super) fn list(config: &Config, args: ListArgs) -> Result<(), Failure> {
     let ListArgs { prefix, at, freshness } = args;
-    let source = Source::open(config)?;
-    let at = at.map(|at| source.height(at, freshness)).transpose()?;
-    let keys = match &source {
-        Source::Dir(chain) => {
-            answers::keys_at(chain, &prefix, None, usize::MAX, at.map_or(chain.height(), Height))?
-        }
-        Source::Cluster(node) => node.wait(reader(node, freshness).list_all(&prefix, at))?,
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &keys)?)
+    source::show(config, freshness, |ledger| ledger.keys(&prefix, ledger.height_at(at)?))
 }
 
 /// An operation in a line.

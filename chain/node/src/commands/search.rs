@@ -1,16 +1,12 @@
 //! `similar`: searches the delta vectors of blocks and transactions.
 
 use clap::{ArgGroup, Args, ValueEnum};
-use tensor_chain::Height;
 use tensor_client::wire::DeltaQuery;
 
-use super::source::{Source, reader};
-use super::vector_input;
-use crate::answers;
+use super::{source, vector_input};
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 
 /// What `similar` compares with the query.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -63,22 +59,11 @@ pub(super) fn similar(config: &Config, args: SimilarArgs) -> Result<(), Failure>
     }
     let SimilarArgs { vector, block, k, freshness, .. } = args;
     let vector = vector.as_deref().map(vector_input::argument).transpose()?;
-    let source = Source::open(config)?;
-    let similar = match (&source, vector, block) {
-        (Source::Dir(chain), Some(vector), _) => answers::similar_to_vector(chain, &vector, k)?,
-        (Source::Dir(chain), None, Some(block)) => answers::similar_to_block(chain, Height(block), k)?,
-        (Source::Cluster(node), Some(vector), _) => {
-            let similar =
-                node.wait(reader(node, freshness).located().similar_to_vector(vector.to_dense(), k))?;
-            return Ok(output::answer(config.output, &similar)?);
-        }
-        (Source::Cluster(node), None, Some(block)) => {
-            node.wait(reader(node, freshness).similar_to_block(block, k))?
-        }
-        (_, None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --block is required")),
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &similar)?)
+    match (vector, block) {
+        (Some(vector), _) => source::show(config, freshness, |ledger| ledger.similar_blocks(&vector, k)),
+        (None, Some(block)) => source::show(config, freshness, |ledger| ledger.similar_to_block(block, k)),
+        (None, None) => Err(Failure::new(Exit::Usage, "either --vector or --block is required")),
+    }
 }
 
 fn similar_transactions(config: &Config, args: SimilarArgs) -> Result<(), Failure> {
@@ -86,18 +71,8 @@ fn similar_transactions(config: &Config, args: SimilarArgs) -> Result<(), Failur
     let vector = vector.ok_or_else(|| Failure::new(Exit::Usage, "--by transaction needs --vector"))?;
     let vector = vector_input::argument(&vector)?;
     check_range(from, to)?;
-    let source = Source::open(config)?;
-    let similar = match &source {
-        Source::Dir(chain) => answers::similar_transactions(chain, &vector, k, prefix.as_deref(), from, to)?,
-        Source::Cluster(node) => {
-            let query = DeltaQuery::new(&vector.to_dense(), k).prefix(prefix.unwrap_or_default());
-            let query = query.heights(from, to);
-            let similar = node.wait(reader(node, freshness).located().similar_transactions(&query))?;
-            return Ok(output::answer(config.output, &similar)?);
-        }
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &similar)?)
+    let query = DeltaQuery::new(&vector.to_dense(), k).prefix(prefix.unwrap_or_default()).heights(from, to);
+    source::show(config, freshness, |ledger| ledger.similar_transactions(&query))
 }
 
 pub(super) fn check_range(from: Option<u64>, to: Option<u64>) -> Result<(), Failure> {

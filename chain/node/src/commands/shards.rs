@@ -4,9 +4,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use tensor_client::ClientError;
 use tensor_client::blocking::Node;
-use tensor_client::wire::{Problem, ShardMap};
+use tensor_client::wire::ShardMap;
+use tensor_client::{Ledger, LedgerError};
 
 use super::{cluster, source, vector_input};
 use crate::config::Config;
@@ -34,12 +34,12 @@ pub struct ShardsArgs {
 pub(super) fn run(config: &Config, args: &ShardsArgs) -> Result<(), Failure> {
     let node = connect(config)?;
     let route = match (&args.key, &args.vector) {
-        (Some(key), _) => node.wait(node.client().route_key(key)),
+        (Some(key), _) => node.ask(node.client().route_key(key)),
         (None, Some(vector)) => {
-            node.wait(node.client().route_vector(&vector_input::argument(vector)?.to_dense()))
+            node.ask(node.client().route_vector(&vector_input::argument(vector)?.to_dense()))
         }
         (None, None) => {
-            let map = node.wait(node.client().shards()).map_err(failure)?;
+            let map = node.ask(node.client().shards()).map_err(failure)?;
             output::answer(config.output, &map)?;
             return degraded(map.shards.iter().filter(|shard| shard.leader.is_none()).count(), "no leader");
         }
@@ -49,13 +49,13 @@ pub(super) fn run(config: &Config, args: &ShardsArgs) -> Result<(), Failure> {
 
 pub(super) fn list_transactions(config: &Config) -> Result<(), Failure> {
     let node = connect(config)?;
-    let pending = node.wait(node.client().pending_transactions()).map_err(failure)?;
+    let pending = node.ask(node.client().pending_transactions()).map_err(failure)?;
     output::answer(config.output, &pending)?;
     degraded(pending.unreachable.len(), "no response")
 }
 
 pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<(), Failure> {
-    let mut map = node.wait(cluster::admin(config, node)?.rebalance()).map_err(failure)?;
+    let mut map = node.ask(cluster::admin(config, node)?.rebalance()).map_err(failure)?;
     let unsettled = |map: &ShardMap| map.shards.iter().filter(|shard| !shard.is_settled()).count() as u64;
     let (epoch, started) = (map.epoch, Instant::now());
     match unsettled(&map) {
@@ -65,7 +65,7 @@ pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<
     let progress = Progress::spinner(config, "moving");
     while unsettled(&map) > 0 && started.elapsed() < wait {
         thread::park_timeout(POLL_INTERVAL);
-        let seen = node.wait(node.client().shards())?;
+        let seen = node.ask(node.client().shards())?;
         // A node that lags still reports the old placement, which was settled.
         if seen.epoch >= epoch {
             map = seen;
@@ -82,7 +82,7 @@ pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<
 }
 
 pub(super) fn repair_keys(config: &Config, node: &Node, discard: bool) -> Result<(), Failure> {
-    let repaired = node.wait(cluster::admin(config, node)?.repair_keys(discard))?;
+    let repaired = node.ask(cluster::admin(config, node)?.repair_keys(discard))?;
     output::answer(config.output, &repaired)?;
     if repaired.left.is_empty() {
         return Ok(());
@@ -94,25 +94,23 @@ pub(super) fn repair_keys(config: &Config, node: &Node, discard: bool) -> Result
 }
 
 /// Whether the cluster has more than one shard.
-pub(super) fn is_sharded(node: &Node) -> Result<bool, Failure> {
-    match node.wait(node.client().shards()) {
-        Err(ClientError::Refused(Problem::NoSuchRoute)) => Ok(false),
-        map => Ok(map?.shards.len() > 1),
+pub(super) fn is_sharded(ledger: &Ledger) -> Result<bool, LedgerError> {
+    match ledger.either(|_| Ok(false), |client| async { Ok(client.shards().await?.shards.len() > 1) }) {
+        Err(error) if error.is_old_node() => Ok(false),
+        is_sharded => is_sharded,
     }
 }
 
 /// Whether the cluster has several shards and the first has a leader, so that replicas can move.
 pub(super) fn are_led(node: &Node) -> bool {
-    node.wait(node.client().shards()).is_ok_and(|map| map.shards.len() > 1 && map.shards[0].leader.is_some())
+    node.ask(node.client().shards()).is_ok_and(|map| map.shards.len() > 1 && map.shards[0].leader.is_some())
 }
 
 /// Explains the response of a node that predates shards.
-pub(super) fn failure(error: ClientError) -> Failure {
-    match error {
-        ClientError::Refused(Problem::NoSuchRoute) => {
-            Failure::new(Exit::Failed, "the node runs an older version, which has no shards: upgrade it")
-        }
-        error => error.into(),
+pub(super) fn failure(error: LedgerError) -> Failure {
+    match error.is_old_node() {
+        true => Failure::new(Exit::Failed, "the node runs an older version, which has no shards: upgrade it"),
+        false => error.into(),
     }
 }
 

@@ -1,72 +1,78 @@
-//! Chooses between a local chain directory and a remote cluster.
+//! Opens the ledger that the configuration names: a directory or a cluster.
 
+use std::fmt::Display;
+
+use serde::Serialize;
 use tensor_chain::TensorChain;
-use tensor_client::Client;
 use tensor_client::blocking::Node;
+use tensor_client::wire::TxCommit;
+use tensor_client::{Client, Ledger, LedgerError};
 
-use crate::at::At;
-use crate::chain_dir;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::{chain_dir, output};
 
-/// A chain to ask.
-#[expect(clippy::large_enum_variant, reason = "one a process, and never in a collection")]
-pub(super) enum Source {
-    /// In a directory.
-    Dir(TensorChain),
-    /// With a cluster.
-    Cluster(Node),
-}
-
-impl Source {
-    /// The chain that the configuration names, which has to be there.
-    pub(super) fn open(config: &Config) -> Result<Self, Failure> {
-        match cluster(config)? {
-            Some(node) => Ok(Self::Cluster(node)),
-            None => chain_dir::open_for_reading(config).map(Self::Dir),
-        }
-    }
-
-    /// The height that `at` names: see [`At::height`].
-    pub(super) fn height(&self, at: At, freshness: Freshness) -> Result<u64, Failure> {
-        Ok(match (self, at) {
-            (Self::Dir(chain), at) => at.height(chain)?.0,
-            (Self::Cluster(_), At::Height(height)) => height,
-            (Self::Cluster(node), time) => {
-                let (_, unix_ms) = time.parts();
-                node.wait(reader(node, freshness).height_at_time(unix_ms))?.unwrap_or(0)
-            }
-        })
-    }
-
-    /// Ends its use.
-    pub(super) fn close(self) -> Result<(), Failure> {
-        match self {
-            Self::Dir(chain) => chain_dir::close(chain),
-            Self::Cluster(_) => Ok(()),
-        }
+/// The cluster, or else the chain that `dir` opens.
+pub(super) fn open_with(
+    config: &Config,
+    freshness: Freshness,
+    dir: impl FnOnce() -> Result<TensorChain, Failure>,
+) -> Result<Ledger, Failure> {
+    match client(config)? {
+        Some(client) => Ok(Ledger::from_client(client.with_consistency(freshness.consistency()))?),
+        None => dir().map(Ledger::from_chain),
     }
 }
 
-/// A client of a cluster whose reads are as fresh as asked.
-pub(super) fn reader(node: &Node, freshness: Freshness) -> Client {
-    node.client().with_consistency(freshness.consistency())
+/// Opens the ledger, which has to be there, reads from it and closes it.
+pub(super) fn read<T>(
+    config: &Config,
+    freshness: Freshness,
+    ask: impl FnOnce(&Ledger) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let ledger = open_with(config, freshness, || chain_dir::open_for_reading(config))?;
+    let answer = ask(&ledger)?;
+    Ok(ledger.close().map(|()| answer)?)
 }
 
-/// Like [`reader`], for one shard if one is given.
-pub(super) fn shard_reader(node: &Node, freshness: Freshness, shard: Option<u16>) -> Client {
-    let client = reader(node, freshness);
-    shard.map(|shard| client.on_shard(shard)).unwrap_or(client)
+/// Like [`read`], and prints the answer.
+pub(super) fn show<T: Serialize + Display>(
+    config: &Config,
+    freshness: Freshness,
+    ask: impl FnOnce(&Ledger) -> Result<T, LedgerError>,
+) -> Result<(), Failure> {
+    Ok(output::answer(config.output, &read(config, freshness, |ledger| Ok(ask(ledger)?))?)?)
 }
 
-/// The cluster that the configuration names, if it names one.
+/// Commits a write, acknowledges it once it is on disk, and closes the ledger.
+pub(super) fn write(
+    config: &Config,
+    dir: impl FnOnce() -> Result<TensorChain, Failure>,
+    commit: impl FnOnce(&Ledger) -> Result<TxCommit, Failure>,
+) -> Result<(), Failure> {
+    let ledger = open_with(config, Freshness::default(), dir)?;
+    let answered = commit(&ledger).and_then(|receipt| Ok(output::answer(config.output, &receipt)?));
+    answered.and(ledger.close().map_err(Failure::from))
+}
+
+/// The same ledger with the admin token, which only a cluster needs.
+pub(super) fn admin(config: &Config, ledger: &Ledger) -> Result<Ledger, Failure> {
+    Ok(if ledger.chain().is_some() {
+        ledger.clone()
+    } else {
+        ledger.clone().with_admin_token(config.admin_token()?)
+    })
+}
+
+/// The cluster that the configuration names, for requests that are not about its ledger.
 pub(super) fn cluster(config: &Config) -> Result<Option<Node>, Failure> {
+    Ok(client(config)?.map(Node::from_client).transpose()?)
+}
+
+fn client(config: &Config) -> Result<Option<Client>, Failure> {
     if let Some(ambiguity) = &config.ambiguity {
         return Err(Failure::new(Exit::BadConfig, ambiguity));
     }
-    match config.endpoints.is_empty() {
-        true => Ok(None),
-        false => Ok(Some(config.connect_blocking(&config.endpoints, Default::default())?)),
-    }
+    (!config.endpoints.is_empty()).then(|| config.connect(&config.endpoints)).transpose()
 }

@@ -15,7 +15,7 @@ use crate::http::{LONG_TICKET, LONG_TICKET_S};
 use crate::{notice, output};
 
 pub(super) fn issue(config: &Config, node: &Node, admin: &Admin, valid_for: u64) -> Result<(), Failure> {
-    let ticket = node.wait(admin.issue_ticket(valid_for))?;
+    let ticket = node.ask(admin.issue_ticket(valid_for))?;
     if valid_for > LONG_TICKET_S {
         notice::warning(config, format_args!("{LONG_TICKET}; `cluster revoke-ticket` ends it sooner"));
     }
@@ -23,13 +23,13 @@ pub(super) fn issue(config: &Config, node: &Node, admin: &Admin, valid_for: u64)
 }
 
 pub(super) fn list(config: &Config, node: &Node, admin: &Admin) -> Result<(), Failure> {
-    Ok(output::answer(config.output, &Listed { tickets: node.wait(admin.list_tickets())? })?)
+    Ok(output::answer(config.output, &Listed { tickets: node.ask(admin.list_tickets())? })?)
 }
 
 /// `ticket` is an id, or a whole ticket.
 pub(super) fn revoke(config: &Config, node: &Node, admin: &Admin, ticket: String) -> Result<(), Failure> {
     let id = id_of(&ticket).unwrap_or(ticket);
-    node.wait(admin.revoke_ticket(&id))?;
+    node.ask(admin.revoke_ticket(&id))?;
     Ok(output::answer(config.output, &Revoked { revoked: id })?)
 }
 

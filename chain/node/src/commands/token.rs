@@ -7,7 +7,7 @@ use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde::Serialize;
 use tensor_chain::replicated::AccessRole;
-use tensor_client::{ClientConfig, ClientError, wire};
+use tensor_client::{ClientConfig, LedgerErrorKind, wire};
 
 use super::cluster;
 use crate::config::Config;
@@ -47,8 +47,8 @@ pub(super) fn run(config: &Config, action: TokenAction) -> Result<(), Failure> {
     let admin = cluster::admin(config, &node)?;
     match action {
         TokenAction::Create { name, role } => {
-            let created = node.wait(admin.create_token(&name, role)).inspect_err(|error| {
-                if matches!(error, ClientError::Unknown { .. }) {
+            let created = node.ask(admin.create_token(&name, role)).inspect_err(|error| {
+                if error.kind() == LedgerErrorKind::Unknown {
                     tracing::warn!("if `token list` shows {name:?}, its secret is lost: revoke it and retry");
                 }
             })?;
@@ -60,10 +60,10 @@ pub(super) fn run(config: &Config, action: TokenAction) -> Result<(), Failure> {
             Ok(output::answer(config.output, &Created(created))?)
         }
         TokenAction::List => {
-            Ok(output::answer(config.output, &Listed { tokens: node.wait(admin.list_tokens())? })?)
+            Ok(output::answer(config.output, &Listed { tokens: node.ask(admin.list_tokens())? })?)
         }
         TokenAction::Revoke { name } => {
-            node.wait(admin.revoke_token(&name))?;
+            node.ask(admin.revoke_token(&name))?;
             Ok(output::answer(config.output, &Revoked { revoked: name })?)
         }
     }

@@ -48,7 +48,7 @@ pub(super) fn run(config: &Config, args: &WatchArgs) -> Result<(), Failure> {
 
 fn watch_cluster(config: &Config, node: &Node, printer: &mut Printer<'_>) -> Result<(), Failure> {
     let client = node.client();
-    let state = node.wait(client.latest_state())?;
+    let state = node.ask(client.latest_state())?;
     if state.sharded_token().is_some() && config.client.shard.is_none() {
         return Err(Failure::new(Exit::Usage, "each shard has its own blocks: choose one with --shard"));
     }
@@ -60,10 +60,10 @@ fn watch_cluster(config: &Config, node: &Node, printer: &mut Printer<'_>) -> Res
     notice::info(config, format_args!("watching from block {next}"));
     let mut watch = client.watch(next);
     while !printer.is_done() {
-        let mut block = node.wait(watch.next()).map_err(|error| resumable(error.into(), next))?;
+        let mut block = node.ask(watch.next()).map_err(|error| resumable(error.into(), next))?;
         // Events carry no values.
         if printer.args.values && block.operations.iter().any(|operation| printer.matches(&operation.key)) {
-            let whole = node.wait(client.block(block.height));
+            let whole = node.ask(client.block(block.height));
             block.operations = whole.map_err(|error| resumable(error.into(), next))?.operations;
         }
         next = block.height.saturating_add(1);

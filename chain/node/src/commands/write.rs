@@ -8,20 +8,18 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, TensorChain, Transaction};
-use tensor_client::Consistency;
+use tensor_chain::{ChainError, Changeset, MAX_VALUE_BYTES, Transaction};
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, TxCommit};
+use tensor_client::wire::{Vector, WriteBatch, WriteOperation};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use super::import::VALUE_PREFIX;
 use super::source;
 use super::vector_input::{self, read_vector};
-use crate::chain_dir;
+use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
-use crate::{answers, notice};
+use crate::{chain_dir, notice, output};
 
 /// Arguments of `put`.
 #[derive(Debug, Default, Args)]
@@ -49,7 +47,7 @@ pub struct PutArgs {
 pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
     let PutArgs { key, value, file, vector, embedding } = args;
     if let Some(vector) = vector {
-        return put_vector(config, key, &vector_input::argument(&vector)?);
+        return put_vector(config, &key, &vector_input::argument(&vector)?);
     }
     let data = match (value, file) {
         (Some(value), _) => value.into_bytes(),
@@ -59,29 +57,25 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
     let vector = embedding.as_deref().map(read_vector).transpose()?;
     // A chain that is made now takes the dimension of the vector that it is to hold.
     let dim = vector.as_ref().and_then(|vector| NonZeroU32::new(vector.dim()));
-    let changeset = changeset(Transaction::Put { key: key.clone(), data: data.clone() }, vector.as_ref())?;
-    match (source::cluster(config)?, vector) {
-        (Some(node), None) => acknowledge(config, &node.wait(node.client().located().put(&key, data))?),
-        (Some(node), Some(vector)) => {
-            let (ops, embedding) = (vec![Operation::Put { key, value: Data::of(&data) }], vector.to_dense());
-            let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding: Some(embedding) };
-            acknowledge(config, &node.wait(node.client().located().commit_batch(&batch.into()))?)
-        }
-        (None, _) => commit(config, chain_dir::open_or_create(config, dim)?, changeset),
-    }
+    validate(Transaction::Put { key: key.clone(), data: data.clone() }, vector.as_ref())?;
+    let dir = || chain_dir::open_or_create(config, dim);
+    source::write(config, dir, |ledger| {
+        let Some(vector) = vector else { return Ok(ledger.put(&key, data)?) };
+        let mut batch = WriteBatch::new(vec![WriteOperation::Put { key, value: Data::of(&data) }]);
+        batch.embedding = Some(Vector::Dense(vector.to_dense()));
+        Ok(ledger.commit(batch, None)?)
+    })
 }
 
-fn put_vector(config: &Config, key: String, vector: &SparseVec) -> Result<(), Failure> {
-    if let Some(node) = source::cluster(config)? {
-        return acknowledge(
-            config,
-            &node.wait(node.client().located().put_vector(&key, &vector.to_dense()))?,
-        );
-    }
-    let changeset = changeset(Transaction::Embed { key, vector: DeltaVector::from_sparse(vector)? }, None)?;
-    let chain = chain_dir::open_or_create(config, NonZeroU32::new(vector.dim()))?;
-    answers::check_dimension(&chain, vector)?;
-    commit(config, chain, changeset)
+fn put_vector(config: &Config, key: &str, vector: &SparseVec) -> Result<(), Failure> {
+    let dir = || {
+        validate(
+            Transaction::Embed { key: key.to_owned(), vector: DeltaVector::from_sparse(vector)? },
+            None,
+        )?;
+        chain_dir::open_or_create(config, NonZeroU32::new(vector.dim()))
+    };
+    source::write(config, dir, |ledger| Ok(ledger.put_vector(key, &vector.to_dense())?))
 }
 
 /// Arguments of `delete`.
@@ -95,20 +89,15 @@ pub struct DeleteArgs {
 pub(super) fn delete(config: &Config, args: DeleteArgs) -> Result<(), Failure> {
     let DeleteArgs { key } = args;
     let value_key = format!("{VALUE_PREFIX}{key}");
-    // Only for the hint, so a read that fails does not fail the command.
-    let has_value = match source::cluster(config)? {
-        Some(node) => {
-            acknowledge(config, &node.wait(node.client().located().delete(&key))?)?;
-            let found = node.wait(node.client().get_with(&value_key, None, Consistency::Stale));
-            found.is_ok_and(|found| found.value.is_some())
-        }
-        None => {
-            let changeset = changeset(Transaction::Delete { key }, None)?;
-            let chain = chain_dir::open(config)?;
-            let has_value = chain.get(&value_key).is_ok_and(|value| value.is_some());
-            commit(config, chain, changeset).map(|()| has_value)?
-        }
-    };
+    // Only the hint reads, so that may be stale, and a read that fails does not fail the command.
+    let ledger = source::open_with(config, Freshness { stale: true }, || {
+        validate(Transaction::Delete { key: key.clone() }, None)?;
+        chain_dir::open(config)
+    })?;
+    let deleted = ledger.delete(&key).map_err(Failure::from);
+    let answered = deleted.and_then(|receipt| Ok(output::answer(config.output, &receipt)?));
+    let has_value = answered.is_ok() && ledger.get(&value_key).is_ok_and(|value| value.is_some());
+    answered.and(ledger.close().map_err(Failure::from))?;
     if has_value {
         notice::info(
             config,
@@ -133,37 +122,22 @@ pub struct CasArgs {
 
 pub(super) fn cas(config: &Config, args: CasArgs) -> Result<(), Failure> {
     let CasArgs { key, expected, new } = args;
-    let expected = expected.map(String::into_bytes);
-    if let Some(node) = source::cluster(config)? {
-        let swap = node.client().located().cas(&key, expected.as_deref(), new.as_bytes());
-        return acknowledge(config, &node.wait(swap)?);
-    }
-    let expects_none = expected.is_none();
-    let swap = Transaction::CompareAndSwap { key, expected, new: new.into_bytes() };
-    let changeset = changeset(swap, None)?;
-    // Where there is no chain there is no value: only a swap that expects none can succeed.
-    let chain = match expects_none {
-        true => chain_dir::open_or_create(config, None)?,
-        false => chain_dir::open(config)?,
+    let (expected, new) = (expected.map(String::into_bytes), new.into_bytes());
+    let dir = || {
+        validate(
+            Transaction::CompareAndSwap { key: key.clone(), expected: expected.clone(), new: new.clone() },
+            None,
+        )?;
+        // Where there is no chain there is no value: only a swap that expects none can succeed.
+        if expected.is_none() { chain_dir::open_or_create(config, None) } else { chain_dir::open(config) }
     };
-    commit(config, chain, changeset)
+    source::write(config, dir, |ledger| Ok(ledger.cas(&key, expected.as_deref(), &new)?))
 }
 
 /// Validates one operation before the chain is opened, so that a refused write does not create a chain.
-fn changeset(operation: Transaction, vector: Option<&SparseVec>) -> Result<Changeset, Failure> {
+fn validate(operation: Transaction, vector: Option<&SparseVec>) -> Result<Changeset, Failure> {
     let delta = vector.map(DeltaVector::from_sparse).transpose()?;
     Ok(Changeset::new(None, BTreeSet::new(), vec![operation], delta).map_err(ChainError::from)?)
-}
-
-/// Commits a changeset, acknowledges it once it is on disk, and closes the chain.
-pub(super) fn commit(config: &Config, chain: TensorChain, changeset: Changeset) -> Result<(), Failure> {
-    let committed = chain.commit_changeset_detailed(changeset).map_err(Failure::from);
-    let answered = committed.and_then(|commit| Ok(output::answer(config.output, &answers::commit(commit))?));
-    answered.and(chain_dir::close(chain))
-}
-
-fn acknowledge(config: &Config, receipt: &TxCommit) -> Result<(), Failure> {
-    Ok(output::answer(config.output, receipt)?)
 }
 
 /// A value from a file, or from standard input where the file is `-`. No more is read than a value may have.

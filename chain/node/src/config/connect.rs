@@ -61,6 +61,14 @@ impl Config {
         Ok(self.client.shard.map(|shard| client.on_shard(shard)).unwrap_or(client))
     }
 
+    /// The token for admin requests.
+    pub(crate) fn admin_token(&self) -> Result<&str, Failure> {
+        let missing = "this needs the admin token: set TENSORCHAIN_ADMIN_TOKEN, or pass one with the admin role in --token-file";
+        let token =
+            self.node.admin_token.as_ref().map(|token| token.reveal()).or(self.client.token.as_deref());
+        token.ok_or_else(|| Failure::new(Exit::Usage, missing))
+    }
+
     /// A blocking client for these endpoints.
     ///
     /// # Errors

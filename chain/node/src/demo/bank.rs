@@ -10,7 +10,7 @@ use serde::Serialize;
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
 use tensor_client::wire::{Problem, Refused, ShardMap, Tx, WriteOperation};
-use tensor_client::{Client, ClientError, Session};
+use tensor_client::{Client, LedgerError, Session};
 
 use super::nodes::in_time;
 use crate::config::Config;
@@ -128,9 +128,9 @@ async fn transfer(session: &Session, number: usize) -> Result<Option<usize>, Fai
     let (debited, credited) = try_join(balance(from), balance(to)).await?;
     let mut tx = Tx::new(vec![put(from, debited - amount), put(to, credited + amount)]);
     tx.begin = Some(token);
-    match session.commit_tx(&tx).await {
+    match LedgerError::catch(session.commit_tx(&tx)).await {
         Ok(commit) => Ok(Some(commit.participants.len().max(1))),
-        Err(ClientError::Refused(Problem::KeyConflict { .. })) => Ok(None),
+        Err(error) if matches!(error.problem(), Some(Problem::KeyConflict { .. })) => Ok(None),
         Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. })) => Ok(None),
         Err(error) => Err(error.into()),
     }

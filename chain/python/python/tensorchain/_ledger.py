@@ -107,11 +107,11 @@ class Ledger:
     @property
     def height(self) -> int:
         """The height of the latest block."""
-        return self._store.latest()[0]
+        return self._store.height()
 
     def get(self, key: str, *, at: int | None = None) -> bytes | None:
         """Returns the value of `key`, now or at a height, or None if it is absent."""
-        return self._store.get(as_key(key), _height(at))
+        return self._store.get(as_key(key), _height(at), None)
 
     def get_vector(self, key: str, *, at: int | None = None) -> NDArray[np.float32] | None:
         """Like `get`, for a key that holds a vector."""
@@ -188,14 +188,10 @@ class Ledger:
     def history(self, key: str) -> list[Change]:
         """Returns every operation on `key`, oldest first."""
         epoch = datetime.fromtimestamp(0, timezone.utc)
-        changes: list[Change] = []
-        start: int | None = 0
-        while start is not None:
-            page, start = self._store.history(as_key(key), start)
-            for height, ms, operation, value in page:
-                time = None if ms is None else epoch + timedelta(milliseconds=ms)
-                changes.append(Change(height, time, operation, value))
-        return changes
+        return [
+            Change(height, None if ms is None else epoch + timedelta(milliseconds=ms), operation, value)
+            for height, ms, operation, value in self._store.history(as_key(key))
+        ]
 
     def prove(self, key: str) -> str:
         """Returns a signed proof of the value or absence of `key`, as text for `verify_proof`."""
@@ -203,11 +199,12 @@ class Ledger:
 
     def public_keys(self) -> list[str]:
         """Returns the keys that sign proofs: the directory's, or one for each voter."""
-        return self._store.public_keys()
+        return self._store.public_keys()[1]
 
     def key_file(self) -> str:
         """Returns the same keys as `tensorchain keys` does: with a line that says which shard they sign, if any."""
-        return self._store.key_file()
+        layout, keys = self._store.public_keys()
+        return "".join(f"{line}\n" for line in [layout, *keys] if line is not None)
 
     def close(self) -> None:
         """Releases the directory or the connections. This also happens on garbage collection and at exit."""

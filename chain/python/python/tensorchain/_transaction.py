@@ -68,7 +68,7 @@ class Transaction:
     def __init__(self, store: _native.Store, dim: int) -> None:
         self.receipt: Receipt | None = None
         self._store, self._dim = store, dim
-        _, self._begin = store.latest()
+        self._begin = store.begin()
         self._reads: set[str] = set()
         self._writes: dict[str, bytes | NDArray[np.float32] | None] = {}
         self._delta: NDArray[np.float32] | None = None
@@ -81,7 +81,7 @@ class Transaction:
             own = self._writes[key]
             return _native.encode_vector(own) if isinstance(own, np.ndarray) else own
         self._reads.add(key)
-        return self._store.get(key, self._begin)
+        return self._store.get(key, None, self._begin)
 
     def get_vector(self, key: str) -> NDArray[np.float32] | None:
         """Like `get`, for a key that holds a vector."""

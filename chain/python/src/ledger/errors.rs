@@ -4,10 +4,8 @@ use std::fmt::Display;
 
 use pyo3::exceptions::{PyConnectionError, PyOSError, PyPermissionError, PyRuntimeError, PyValueError};
 use pyo3::{PyErr, create_exception};
-use tensor_chain::verdict::Refusal;
-use tensor_chain::{ChainError, CommitError, Rejection, TransactionFailure, VectorError};
-use tensor_client::ClientError;
-use tensor_client::wire::{Problem, Refused};
+use tensor_chain::{CommitError, Rejection};
+use tensor_client::{LedgerError, LedgerErrorKind as Kind};
 
 create_exception!(
     tensorchain,
@@ -26,61 +24,23 @@ pub(super) fn invalid(error: impl Display) -> PyErr {
     PyValueError::new_err(error.to_string())
 }
 
-pub(super) fn of_chain(error: impl Into<ChainError>) -> PyErr {
+pub(super) fn exception(error: impl Into<LedgerError>) -> PyErr {
     let error = error.into();
-    let message = error.to_string();
-    match error {
-        ChainError::ConflictDetected { .. }
-        | ChainError::TransactionFailed(TransactionFailure::Rejected(Rejection::BeginTooOld { .. })) => {
-            ConflictError::new_err(message)
+    let (kind, message) = (error.kind(), error.to_string());
+    match (error, kind) {
+        (LedgerError::Interrupted(raised), _) => raised.downcast().map_or_else(invalid, |raised| *raised),
+        // Callers catch a `ValueError` if a transaction on a directory began too long ago.
+        (LedgerError::Commit(CommitError::Refused(refusal)), _)
+            if !matches!(refusal.to_rejection(), Rejection::Conflict { .. }) =>
+        {
+            invalid(message)
         }
-        ChainError::TransactionFailed(_)
-        | ChainError::InvalidEmbedding(_)
-        | ChainError::BlockNotFound(_)
-        | ChainError::Kernel(_) => invalid(message),
-        ChainError::StorageError(_) => PyOSError::new_err(message),
-        ChainError::Replicated => PyPermissionError::new_err(message),
+        (_, Kind::Conflict) => ConflictError::new_err(message),
+        (_, Kind::Condition | Kind::Invalid) => invalid(message),
+        (_, Kind::Denied) => PyPermissionError::new_err(message),
+        (_, Kind::Unavailable) => PyConnectionError::new_err(message),
+        (_, Kind::Unknown) => UnknownOutcomeError::new_err(message),
+        (_, Kind::Storage) => PyOSError::new_err(message),
         _ => PyRuntimeError::new_err(message),
-    }
-}
-
-pub(super) fn of_commit(error: CommitError) -> PyErr {
-    match error {
-        // Only the detailed error names the rule of a contract.
-        CommitError::Refused(refusal) if !is_conflict(&refusal) => invalid(refusal),
-        error => of_chain(error),
-    }
-}
-
-fn is_conflict(refusal: &Refusal) -> bool {
-    matches!(refusal.to_rejection(), Rejection::Conflict { .. })
-}
-
-pub(super) fn of_vectors(error: VectorError) -> PyErr {
-    match error {
-        VectorError::Chain(error) => of_chain(error),
-        error => invalid(error),
-    }
-}
-
-pub(super) fn of_client(error: &ClientError) -> PyErr {
-    let message = error.to_string();
-    match (error, error.refused()) {
-        (_, Some(Refused::Unauthenticated | Refused::Forbidden { .. })) => {
-            PyPermissionError::new_err(message)
-        }
-        (_, Some(Refused::Aborted { .. } | Refused::AdditionConflict { .. }))
-        | (
-            ClientError::Refused(
-                Problem::KeyConflict { .. } | Problem::DeltaConflict { .. } | Problem::BeginOutOfRange { .. },
-            ),
-            _,
-        ) => ConflictError::new_err(message),
-        (ClientError::Refused(Problem::NodeFailed { .. }) | ClientError::Runtime(_), _) => {
-            PyOSError::new_err(message)
-        }
-        (ClientError::Unavailable { .. }, _) => PyConnectionError::new_err(message),
-        (ClientError::Unknown { .. }, _) => UnknownOutcomeError::new_err(message),
-        _ => invalid(message),
     }
 }

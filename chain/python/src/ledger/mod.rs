@@ -1,36 +1,39 @@
-//! `Store`: one class over an embedded chain and a cluster. Python's `Ledger` wraps it and buffers transactions.
+//! `Store`: a [`Ledger`] whose results are tuples, which Python gives names. Python also buffers transactions.
 
-mod backend;
 mod errors;
-mod local;
-mod remote;
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
-use pyo3::exceptions::PyRuntimeError;
+use pyo3::exceptions::{PyConnectionError, PyOSError, PyRuntimeError};
 use pyo3::prelude::*;
 use tensor_chain::audit::{BlockProof, Layout, Statement, TrustedKeys};
 use tensor_chain::encoding::{Decode, Encode};
+use tensor_chain::{ChainConfig, ChainError, Parameters, TensorChain, TensorStore};
 use tensor_client::text::Data;
-use tensor_client::wire::{Vector, WriteBatch, WriteOperation, parse_vector};
+use tensor_client::wire::{self, InShard, TimedChange, Vector, WriteBatch, WriteOperation, parse_vector};
+use tensor_client::{Client, ClientConfig, Credentials, Ledger, LedgerError, State};
 use tensor_kernels::{DeltaVector, Metric};
 
-use self::backend::{Backend, NearKey, NearTransaction, Receipt, State};
-use self::errors::{ConflictError, UnknownOutcomeError, invalid};
-use self::local::Local;
-use self::remote::Remote;
+use self::errors::{ConflictError, UnknownOutcomeError, exception, invalid};
 use crate::engine::Engine;
 
 type Floats<'py> = PyReadonlyArray1<'py, f32>;
-/// As [`backend::Change`], with the operation's name.
+/// Height, block hash and shard.
+type Receipt = (u64, String, Option<u16>);
+/// Key, score, height and shard.
+type NearKey = (String, f64, u64, Option<u16>);
+/// Keys, score, height, position and shard.
+type NearTransaction = (Vec<String>, f64, u64, u32, Option<u16>);
+/// Height, timestamp in milliseconds, operation and value.
 type Change = (u64, Option<u64>, String, Option<Vec<u8>>);
 
 pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<Store>()?;
+    module.add_class::<Begin>()?;
     module.add("ConflictError", module.py().get_type::<ConflictError>())?;
     module.add("UnknownOutcomeError", module.py().get_type::<UnknownOutcomeError>())?;
     module.add_function(wrap_pyfunction!(encode_vector, module)?)?;
@@ -44,40 +47,44 @@ enum Value<'py> {
     Bytes(Vec<u8>),
 }
 
+/// The state that a transaction began at.
+#[pyclass(frozen, module = "tensorchain._native")]
+struct Begin(State);
+
 #[pyclass(frozen, module = "tensorchain._native")]
 struct Store {
-    backend: Mutex<Option<Arc<dyn Backend>>>,
-    /// A forked child has neither the backend's threads nor the right to write its files.
+    ledger: Mutex<Option<Ledger>>,
+    /// A forked child has neither the ledger's threads nor the right to write its files.
     process: u32,
 }
 
 impl Store {
-    fn new(backend: impl Backend + 'static) -> Self {
-        Self { backend: Mutex::new(Some(Arc::new(backend))), process: std::process::id() }
+    fn new(ledger: Ledger) -> Self {
+        Self { ledger: Mutex::new(Some(ledger)), process: std::process::id() }
     }
 
     fn call<T: Send>(
         &self,
         py: Python<'_>,
-        call: impl FnOnce(&dyn Backend) -> PyResult<T> + Send,
+        call: impl FnOnce(&Ledger) -> Result<T, LedgerError> + Send,
     ) -> PyResult<T> {
         if self.process != std::process::id() {
             return Err(PyRuntimeError::new_err(
                 "the ledger was opened before a fork: open it in this process",
             ));
         }
-        let backend = self.backend.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let backend = backend.ok_or_else(|| invalid("the ledger is closed"))?;
-        py.detach(move || call(&*backend))
+        let ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let ledger = ledger.ok_or_else(|| invalid("the ledger is closed"))?;
+        py.detach(move || call(&ledger).map_err(exception))
     }
 
-    /// Takes the backend, unless it is the parent's. That one is leaked: dropping it would wait for its threads.
-    fn take(&self) -> Option<Arc<dyn Backend>> {
-        let backend = self.backend.lock().unwrap_or_else(PoisonError::into_inner).take();
+    /// Takes the ledger, unless it is the parent's. That one is leaked: dropping it would wait for its threads.
+    fn take(&self) -> Option<Ledger> {
+        let ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner).take();
         if self.process == std::process::id() {
-            return backend;
+            return ledger;
         }
-        std::mem::forget(backend);
+        std::mem::forget(ledger);
         None
     }
 }
@@ -90,6 +97,7 @@ impl Drop for Store {
 
 #[pymethods]
 impl Store {
+    /// `dim` and `dense` apply only if the chain is new. Without a path it is in memory.
     #[staticmethod]
     fn open(
         py: Python<'_>,
@@ -98,8 +106,16 @@ impl Store {
         dim: Option<NonZeroU32>,
         dense: bool,
     ) -> PyResult<Self> {
-        let kernels = engine.kernels.clone();
-        py.detach(|| Local::open(path, dim, dense, kernels)).map(Self::new)
+        let mut parameters = if dense { Parameters::dense() } else { Parameters::sparse() };
+        parameters.dim = dim.unwrap_or(parameters.dim);
+        parameters.check().map_err(invalid)?;
+        let config = ChainConfig { kernels: Some(engine.kernels.clone()), ..ChainConfig::new("python") };
+        let open = || -> Result<_, ChainError> {
+            let store = path.map_or_else(|| Ok(TensorStore::new()), TensorStore::open)?;
+            let chain = TensorChain::with_config(store, config.with_parameters(parameters));
+            chain.initialize().map(|_| Ledger::from_chain(chain))
+        };
+        py.detach(open).map(Self::new).map_err(exception)
     }
 
     #[staticmethod]
@@ -110,24 +126,44 @@ impl Store {
         timeout: Duration,
         shard: Option<u16>,
     ) -> PyResult<Self> {
-        Remote::connect(&urls, token, ca_file, timeout, shard).map(Self::new)
+        let mut credentials = token.into_iter().fold(Credentials::default(), Credentials::with_token);
+        if let Some(path) = ca_file {
+            credentials =
+                credentials.with_ca_file(&path).map_err(|error| PyOSError::new_err(error.to_string()))?;
+        }
+        let attempt_timeout = timeout.min(ClientConfig::default().attempt_timeout);
+        let client =
+            Client::with_credentials(urls, ClientConfig { attempt_timeout, deadline: timeout }, credentials);
+        let ledger = Ledger::from_client(client.map_err(exception)?).map_err(exception)?.on_shard(shard);
+        Ok(Self::new(ledger.with_interrupt(|| Ok(Python::attach(|py| py.check_signals())?))))
     }
 
     fn close(&self, py: Python<'_>) -> PyResult<()> {
-        let backend = self.take();
-        py.detach(|| backend.map_or(Ok(()), Backend::close))
+        let ledger = self.take();
+        py.detach(|| ledger.map_or(Ok(()), Ledger::close)).map_err(exception)
     }
 
     fn dim(&self, py: Python<'_>) -> PyResult<u32> {
-        self.call(py, |backend| backend.dim())
+        Ok(self.call(py, Ledger::parameters)?.dim)
     }
 
-    fn latest(&self, py: Python<'_>) -> PyResult<(u64, State)> {
-        self.call(py, |backend| backend.latest())
+    fn height(&self, py: Python<'_>) -> PyResult<u64> {
+        self.call(py, Ledger::height)
     }
 
-    fn get(&self, py: Python<'_>, key: &str, at: Option<State>) -> PyResult<Option<Vec<u8>>> {
-        self.call(py, |backend| backend.get(key, at))
+    fn begin(&self, py: Python<'_>) -> PyResult<Begin> {
+        self.call(py, Ledger::begin).map(Begin)
+    }
+
+    fn get(
+        &self,
+        py: Python<'_>,
+        key: &str,
+        at: Option<u64>,
+        begin: Option<&Begin>,
+    ) -> PyResult<Option<Vec<u8>>> {
+        let state = begin.map(|begin| begin.0.clone()).or(at.map(State::Height));
+        self.call(py, |ledger| state.map_or_else(|| ledger.get(key), |state| ledger.get_at(key, &state)))
     }
 
     fn get_vector<'py>(
@@ -136,18 +172,18 @@ impl Store {
         key: &str,
         at: Option<u64>,
     ) -> PyResult<Option<Bound<'py, PyArray1<f32>>>> {
-        Ok(self.call(py, |backend| backend.get_vector(key, at))?.map(|vector| vector.into_pyarray(py)))
+        Ok(self.call(py, |ledger| ledger.get_vector(key, at))?.map(|vector| vector.into_pyarray(py)))
     }
 
     fn keys(&self, py: Python<'_>, prefix: &str, at: Option<u64>) -> PyResult<Vec<String>> {
-        self.call(py, |backend| backend.keys(prefix, at))
+        Ok(self.call(py, |ledger| ledger.keys(prefix, at))?.keys)
     }
 
     /// A write of `None` deletes its key.
     fn commit(
         &self,
         py: Python<'_>,
-        begin: Option<State>,
+        begin: Option<&Begin>,
         reads: Vec<String>,
         writes: Vec<(String, Option<Value<'_>>)>,
         delta: Option<Floats<'_>>,
@@ -161,7 +197,12 @@ impl Store {
         });
         let mut batch = WriteBatch::new(operations.collect());
         (batch.reads, batch.embedding) = (reads, delta.map(|delta| Vector::base64(&copy(&delta))));
-        self.call(py, |backend| backend.commit(begin, batch))
+        let done = self.call(py, |ledger| match begin {
+            Some(begin) => ledger.commit(batch, Some(&begin.0)),
+            // Without a height, the keys need not be in the ledger's shard.
+            None => ledger.on_shard(None).commit(batch, None),
+        })?;
+        Ok((done.height(), done.commit.receipt.hash, done.shard))
     }
 
     fn nearest(
@@ -179,8 +220,10 @@ impl Store {
             "l2" => Metric::L2,
             _ => return Err(invalid(format!("metric: got {metric:?}, expected cosine, dot or l2"))),
         };
-        let vector = copy(&vector);
-        self.call(py, |backend| backend.nearest(vector, k, metric, prefix, at))
+        let mut query = wire::NearestQuery::new(&copy(&vector), k).metric(metric).prefix(prefix);
+        query.at = at.map(wire::When::Height);
+        let found = self.call(py, |ledger| ledger.nearest(&query))?.results.into_iter();
+        Ok(found.map(|InShard { item, shard, .. }| (item.key, item.score, item.height, shard)).collect())
     }
 
     fn similar(
@@ -190,28 +233,34 @@ impl Store {
         k: usize,
         prefix: &str,
     ) -> PyResult<Vec<NearTransaction>> {
-        let vector = copy(&vector);
-        self.call(py, |backend| backend.similar(vector, k, prefix))
+        let query = wire::DeltaQuery::new(&copy(&vector), k).prefix(prefix);
+        let found = self.call(py, |ledger| ledger.similar_transactions(&query))?.transactions.into_iter();
+        Ok(found
+            .map(|InShard { item, shard, .. }| (item.keys, item.score, item.height, item.position, shard))
+            .collect())
     }
 
-    fn history(&self, py: Python<'_>, key: &str, start: u64) -> PyResult<(Vec<Change>, Option<u64>)> {
-        let (changes, next) = self.call(py, |backend| backend.history(key, start))?;
-        let named =
-            changes.into_iter().map(|(height, time, name, value)| (height, time, name.to_string(), value));
-        Ok((named.collect(), next))
+    fn history(&self, py: Python<'_>, key: &str) -> PyResult<Vec<Change>> {
+        let named = |TimedChange { change, timestamp_ms, .. }| {
+            let value = change.value.map(Data::into_bytes).transpose().map_err(invalid)?;
+            Ok((change.height, timestamp_ms, change.operation.to_string(), value))
+        };
+        self.call(py, |ledger| ledger.history(key, 0, None))?.changes.into_iter().map(named).collect()
     }
 
     fn prove(&self, py: Python<'_>, key: &str) -> PyResult<String> {
-        self.call(py, |backend| backend.prove(key))
+        Ok(self.call(py, |ledger| ledger.prove(key))?.to_string())
     }
 
-    fn public_keys(&self, py: Python<'_>) -> PyResult<Vec<String>> {
-        Ok(self.call(py, |backend| backend.public_keys())?.0)
-    }
-
-    fn key_file(&self, py: Python<'_>) -> PyResult<String> {
-        let (keys, layout) = self.call(py, |backend| backend.public_keys())?;
-        Ok(layout.map(Layout::key_file_line).into_iter().chain(keys).map(|line| line + "\n").collect())
+    /// The line of a key file that gives the layout, if that is known, and the keys.
+    fn public_keys(&self, py: Python<'_>) -> PyResult<(Option<String>, Vec<String>)> {
+        let signers = self.call(py, Ledger::public_keys)?;
+        // A shorter list would lower the majority that a proof needs.
+        let missing = |node| PyConnectionError::new_err(format!("voter {node} did not respond with its key"));
+        let keys = signers.keys.into_iter().map(|voter| voter.key.ok_or_else(|| missing(voter.node)));
+        let keys = keys.collect::<PyResult<_>>()?;
+        let layout = signers.layout.map(|layout| layout.parse().map(Layout::key_file_line)).transpose();
+        Ok((layout.map_err(|error| PyConnectionError::new_err(error.to_string()))?, keys))
     }
 }
 

@@ -1,4 +1,4 @@
-//! `codebook install`, and the chain that a codebook is installed in.
+//! `codebook install`.
 
 use std::path::PathBuf;
 
@@ -7,12 +7,12 @@ use tensor_chain::{ChainError, GlobalCodebook, codebooks};
 use tensor_client::wire::{self, MetricName};
 
 use super::scope::CodebookMetric;
-use crate::commands::cluster;
+use crate::cli::Freshness;
 use crate::commands::files::input::{ColumnArgs, Input};
-use crate::commands::source::{self, Source};
+use crate::commands::source;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::{answers, chain_dir, output};
+use crate::{chain_dir, output};
 
 /// Arguments of `codebook install`.
 #[derive(Debug, Args)]
@@ -39,32 +39,12 @@ pub(super) fn run(config: &Config, args: &InstallArgs) -> Result<(), Failure> {
     let codebook = GlobalCodebook::from_centroids(centroids)
         .and_then(|codebook| codebook.with_metric(MetricName::from(args.metric).into()))
         .map_err(ChainError::from)?;
-    let target = open_for_writing(config)?;
-    let installed = install(config, &target, &codebook)?;
-    target.close()?;
-    Ok(output::answer(config.output, &installed)?)
+    Ok(output::answer(config.output, &install(config, &(&codebook).into())?)?)
 }
 
 /// Does not create a chain, because its conflict thresholds could not be changed afterwards.
-pub(super) fn open_for_writing(config: &Config) -> Result<Source, Failure> {
-    match source::cluster(config)? {
-        Some(node) => Ok(Source::Cluster(node)),
-        None => chain_dir::open(config).map(Source::Dir),
-    }
-}
-
-pub(super) fn install(
-    config: &Config,
-    target: &Source,
-    codebook: &GlobalCodebook,
-) -> Result<wire::Installed, Failure> {
-    match target {
-        Source::Dir(chain) => {
-            let (receipt, installed) = chain.install_codebook(codebook)?;
-            Ok(wire::Installed::new(answers::receipt(receipt), installed.epoch()))
-        }
-        Source::Cluster(node) => {
-            Ok(node.wait(cluster::admin(config, node)?.install_codebook(&codebook.into()))?)
-        }
-    }
+pub(super) fn install(config: &Config, codebook: &wire::CodebookFile) -> Result<wire::Installed, Failure> {
+    let ledger = source::open_with(config, Freshness::default(), || chain_dir::open(config))?;
+    let installed = source::admin(config, &ledger)?.install_codebook(codebook)?;
+    Ok(ledger.close().map(|()| installed)?)
 }

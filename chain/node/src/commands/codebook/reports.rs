@@ -3,15 +3,14 @@
 use clap::Args;
 use tensor_chain::ValidationConfig;
 use tensor_chain::codebooks::key_prefix;
-use tensor_client::wire::{self, VectorKind};
+use tensor_client::wire::VectorKind;
 use tensor_kernels::Decimal;
 
 use super::scope::{KIND_HELP, RangeArgs, kind_parser};
 use crate::cli::Freshness;
-use crate::commands::source::{Source, reader};
+use crate::commands::source;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::output;
 use crate::progress::Progress;
 
 /// Arguments of `codebook show`.
@@ -36,15 +35,10 @@ pub(super) fn show(config: &Config, args: &ShowArgs) -> Result<(), Failure> {
         return show_local(config, prefix, args.freshness);
     }
     let scope = args.range.scope(args.kind)?;
-    let source = Source::open(config)?;
-    let progress = Progress::spinner(config, "reading the history");
-    let codebook: wire::Codebook = match &source {
-        Source::Dir(chain) => chain.codebook_usage(&(&scope).into())?.into(),
-        Source::Cluster(node) => node.wait(reader(node, args.freshness).codebook(&scope))?,
-    };
-    drop(progress);
-    source.close()?;
-    Ok(output::answer(config.output, &codebook)?)
+    source::show(config, args.freshness, |ledger| {
+        let _progress = Progress::spinner(config, "reading the history");
+        ledger.codebook(&scope)
+    })
 }
 
 fn show_local(config: &Config, prefix: &str, freshness: Freshness) -> Result<(), Failure> {
@@ -55,13 +49,10 @@ fn show_local(config: &Config, prefix: &str, freshness: Freshness) -> Result<(),
         );
         return Err(Failure::new(Exit::Usage, message));
     }
-    let source = Source::open(config)?;
-    let local: wire::LocalCodebook = match &source {
-        Source::Dir(chain) => chain.local_codebook(prefix)?.into(),
-        Source::Cluster(node) => node.wait(reader(node, freshness).local_codebook(prefix))?,
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &local)?)
+    source::show(config, freshness, |ledger| {
+        ledger
+            .either(|chain| Ok(chain.local_codebook(prefix)?.into()), |client| client.local_codebook(prefix))
+    })
 }
 
 /// Arguments of `codebook analyze`.
@@ -84,23 +75,16 @@ pub struct AnalyzeArgs {
 pub(super) fn analyze(config: &Config, args: &AnalyzeArgs) -> Result<(), Failure> {
     let AnalyzeArgs { min_similarity, max_step, freshness, .. } = *args;
     let scope = args.range.scope(None)?;
-    let source = Source::open(config)?;
-    let progress = Progress::spinner(config, "reading the history");
-    let analysis: wire::Analysis = match &source {
-        Source::Dir(chain) => {
-            let limits = ValidationConfig {
-                state_threshold: min_similarity,
-                max_transition_magnitude: max_step,
-                ..ValidationConfig::default()
-            };
-            chain.analyze_transitions(&(&scope).into(), limits)?.into()
-        }
-        Source::Cluster(node) => {
-            let (min_similarity, max_step) = (Some(min_similarity.to_f64()), Some(max_step.to_f64()));
-            node.wait(reader(node, freshness).analyze_codebook(&scope, min_similarity, max_step))?
-        }
+    let limits = ValidationConfig {
+        state_threshold: min_similarity,
+        max_transition_magnitude: max_step,
+        ..ValidationConfig::default()
     };
-    drop(progress);
-    source.close()?;
-    Ok(output::answer(config.output, &analysis)?)
+    source::show(config, freshness, |ledger| {
+        let _progress = Progress::spinner(config, "reading the history");
+        ledger.either(
+            |chain| Ok(chain.analyze_transitions(&(&scope).into(), limits)?.into()),
+            |client| client.analyze_codebook(&scope, Some(min_similarity.to_f64()), Some(max_step.to_f64())),
+        )
+    })
 }

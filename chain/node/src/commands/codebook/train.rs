@@ -4,17 +4,17 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tensor_chain::{ChainError, GlobalCodebook, codebooks};
+use tensor_chain::codebooks;
 use tensor_client::wire::{self, TrainQuery, VectorKind};
 use tensor_datasets::files::write::{FileFormat, write_matrix};
 use tensor_kernels::DenseView;
 
-use super::install::{install, open_for_writing};
+use super::install::install;
 use super::scope::{CodebookMetric, KIND_HELP, RangeArgs, kind_parser};
-use crate::commands::cluster;
+use crate::cli::Freshness;
 use crate::commands::files::Destination;
 use crate::commands::files::input::{ColumnArgs, Input};
-use crate::commands::source::Source;
+use crate::commands::source;
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::progress::Progress;
@@ -60,7 +60,10 @@ pub(super) fn run(config: &Config, args: &TrainArgs) -> Result<(), Failure> {
     let out = args.out.as_deref().map(open).transpose()?;
     let mut trained = match &args.file {
         Some(file) => on_file(config, file, &args.columns, &query)?,
-        None => on_history(config, &query)?,
+        None => source::read(config, Freshness::default(), |ledger| {
+            let _progress = Progress::spinner(config, "training");
+            Ok(source::admin(config, ledger)?.train_codebook(&query)?)
+        })?,
     };
     let entries = trained.codebook.centroids.len();
     if entries < query.k {
@@ -78,10 +81,7 @@ pub(super) fn run(config: &Config, args: &TrainArgs) -> Result<(), Failure> {
         notice::info(config, "the codebook is not kept: add --install or --out FILE");
     }
     if args.install {
-        let codebook = GlobalCodebook::try_from(trained.codebook.clone()).map_err(ChainError::from)?;
-        let target = open_for_writing(config)?;
-        trained.installed = Some(install(config, &target, &codebook)?);
-        target.close()?;
+        trained.installed = Some(install(config, &trained.codebook)?);
     }
     Ok(output::answer(config.output, &trained)?)
 }
@@ -99,15 +99,4 @@ fn on_file(
         Ok(trained) => Ok((&trained).into()),
         Err(error) => Err(input.failure(error)),
     })
-}
-
-fn on_history(config: &Config, query: &TrainQuery) -> Result<wire::Trained, Failure> {
-    let source = Source::open(config)?;
-    let _progress = Progress::spinner(config, "training");
-    let trained = match &source {
-        Source::Dir(chain) => (&chain.train_codebook(&query.scope(), &query.options())?).into(),
-        Source::Cluster(node) => node.wait(cluster::admin(config, node)?.train_codebook(query))?,
-    };
-    source.close()?;
-    Ok(trained)
 }

@@ -4,14 +4,13 @@ mod rule_args;
 
 use clap::{Args, Subcommand};
 use tensor_chain::dir::holds_chain;
-use tensor_chain::{Changeset, TensorChain};
 use tensor_client::wire::{self, Refused};
+use tensor_client::{Ledger, LedgerError};
 
 use self::rule_args::NO_SHAPE;
 pub use self::rule_args::RuleArgs;
-use super::source::{self, Source, reader};
-use super::{cluster, write};
-use crate::answers::{self, QueryError};
+use super::source;
+use crate::answers::QueryError;
 use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -92,7 +91,7 @@ pub(super) fn run(config: &Config, action: ContractAction) -> Result<(), Failure
         ContractAction::Add { name, rule } => {
             add(config, rule.rule(&name)?.ok_or_else(|| Failure::new(Exit::Usage, NO_SHAPE))?)
         }
-        ContractAction::List { freshness } => list(config, freshness),
+        ContractAction::List { freshness } => source::show(config, freshness, Ledger::contract),
         ContractAction::Remove { name } => remove(config, &name),
         ContractAction::Check(args) => check(config, args),
     }
@@ -101,21 +100,20 @@ pub(super) fn run(config: &Config, action: ContractAction) -> Result<(), Failure
 fn add(config: &Config, rule: wire::Rule) -> Result<(), Failure> {
     let (name, mut before) = (rule.name.clone(), Vec::new());
     let wants_only_vectors = rule.prefix.is_empty() && rule.subject != wire::Subject::Delta;
-    if let Some(node) = source::cluster(config)? {
-        let admin = cluster::admin(config, &node)?;
-        before = node.wait(node.client().contract())?.rules;
-        output::answer(config.output, &node.wait(admin.put_rule(&rule))?)?;
-    } else if holds_chain(&config.data_dir) {
-        change_dir(config, |chain| {
-            before = answers::contract(chain)?.rules;
-            answers::put_rule(chain, rule)
-        })?;
-    } else {
-        // A chain created here would have the default dimension for good.
-        let dir = config.data_dir.display();
-        let message = format!("no chain in {dir}: create one with `tensorchain init --dim N` first");
-        return Err(Failure::new(Exit::Failed, message));
-    }
+    let dir = || {
+        if !holds_chain(&config.data_dir) {
+            // A chain created here would have the default dimension for good.
+            let dir = config.data_dir.display();
+            let message = format!("no chain in {dir}: create one with `tensorchain init --dim N` first");
+            return Err(Failure::new(Exit::Failed, message));
+        }
+        chain_dir::open(config)
+    };
+    source::write(config, dir, |ledger| {
+        let admin = source::admin(config, ledger)?;
+        before = ledger.contract()?.rules;
+        Ok(admin.put_rule(&rule)?)
+    })?;
     if before.iter().any(|old| old.name == name) {
         notice::info(config, format_args!("replaced the earlier rule {name:?}"));
     }
@@ -128,35 +126,9 @@ fn add(config: &Config, rule: wire::Rule) -> Result<(), Failure> {
 }
 
 fn remove(config: &Config, name: &str) -> Result<(), Failure> {
-    let Some(node) = source::cluster(config)? else {
-        return change_dir(config, |chain| answers::remove_rule(chain, name));
-    };
-    match node.wait(cluster::admin(config, &node)?.remove_rule(name)) {
-        Err(error) if error.refused() == Some(Refused::NoSuchRule) => Err(no_such_rule(name)),
-        removed => Ok(output::answer(config.output, &removed?)?),
-    }
-}
-
-/// Commits a change to the contract of the chain in the data directory.
-fn change_dir(
-    config: &Config,
-    change: impl FnOnce(&TensorChain) -> Result<Changeset, QueryError>,
-) -> Result<(), Failure> {
-    let chain = chain_dir::open(config)?;
-    match change(&chain) {
-        Ok(changeset) => write::commit(config, chain, changeset),
-        Err(error) => chain_dir::close(chain).and(Err(error.into())),
-    }
-}
-
-fn list(config: &Config, freshness: Freshness) -> Result<(), Failure> {
-    let source = Source::open(config)?;
-    let contract = match &source {
-        Source::Dir(chain) => answers::contract(chain)?,
-        Source::Cluster(node) => node.wait(reader(node, freshness).contract())?,
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &contract)?)
+    let remove =
+        |ledger: &_| source::admin(config, ledger)?.remove_rule(name).map_err(|error| named(error, name));
+    source::write(config, || chain_dir::open(config), remove)
 }
 
 fn check(config: &Config, args: CheckArgs) -> Result<(), Failure> {
@@ -167,21 +139,15 @@ fn check(config: &Config, args: CheckArgs) -> Result<(), Failure> {
         Some(rule) => query.rules.push(rule),
         None => query.name = name,
     }
-    let source = Source::open(config)?;
-    let checked = match &source {
-        Source::Dir(chain) => answers::check_contract(chain, &query).map_err(Failure::from),
-        Source::Cluster(node) => {
-            node.wait(reader(node, freshness).check_contract(&query)).map_err(|error| match &query.name {
-                Some(name) if error.refused() == Some(Refused::NoSuchRule) => no_such_rule(name),
-                _ => error.into(),
-            })
-        }
-    };
-    source.close()?;
-    Ok(output::answer(config.output, &checked?)?)
+    let checked = source::read(config, freshness, |ledger| Ok(ledger.check_contract(&query)))?;
+    let checked = checked.map_err(|error| named(error, query.name.as_deref().unwrap_or_default()))?;
+    Ok(output::answer(config.output, &checked)?)
 }
 
-/// The failure that a directory gives. A node's response does not repeat the name.
-fn no_such_rule(name: &str) -> Failure {
-    QueryError::NoSuchRule(name.to_owned()).into()
+/// Names a missing rule, as a directory does. A node's response does not repeat the name.
+fn named(error: LedgerError, name: &str) -> Failure {
+    match error.refused() {
+        Some(Refused::NoSuchRule) => QueryError::NoSuchRule(name.to_owned()).into(),
+        _ => error.into(),
+    }
 }

@@ -6,8 +6,8 @@ mod status;
 mod writes;
 
 use clap::Subcommand;
-use tensor_client::ClientError;
-use tensor_client::wire::{CrdtWrite, Problem};
+use tensor_client::LedgerError;
+use tensor_client::wire::CrdtWrite;
 use tensor_gossip::crdt::{CrdtError, check_key};
 
 pub use self::patterns::{CrdtConflictsArgs, CrdtNearestArgs, PatternArgs};
@@ -133,11 +133,9 @@ fn parse_key(text: &str) -> Result<String, CrdtError> {
 }
 
 /// The failure of a request to one of gossip's routes, which older nodes do not have.
-pub(super) fn failure(error: ClientError) -> Failure {
-    match error {
-        ClientError::Refused(Problem::NoSuchRoute) => {
-            Failure::new(Exit::Failed, "the node runs an older version, without gossip: upgrade it")
-        }
-        error => error.into(),
+pub(super) fn failure(error: LedgerError) -> Failure {
+    match error.is_old_node() {
+        true => Failure::new(Exit::Failed, "the node runs an older version, without gossip: upgrade it"),
+        false => error.into(),
     }
 }

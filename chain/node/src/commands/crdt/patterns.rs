@@ -94,7 +94,7 @@ pub(super) fn write(config: &Config, node: &Node, args: PatternArgs) -> Result<(
 }
 
 fn read(node: &Node, key: &str) -> Result<Option<Pattern>, Failure> {
-    match node.wait(node.client().crdt_get_as(key, "pattern")).map_err(failure)? {
+    match node.ask(node.client().crdt_get_as(key, "pattern")).map_err(failure)? {
         Some(CrdtValue::Pattern(pattern)) => Ok(Some(pattern)),
         _ => Ok(None),
     }
@@ -114,7 +114,7 @@ pub(super) fn nearest(config: &Config, node: &Node, args: CrdtNearestArgs) -> Re
     };
     let mut query = PatternQuery::new(&vector, args.k);
     query.metric = args.metric.into();
-    let nearest = node.wait(node.client().crdt_nearest(&query)).map_err(failure)?;
+    let nearest = node.ask(node.client().crdt_nearest(&query)).map_err(failure)?;
     if nearest.results.is_empty() {
         notice::info(config, "this node has no patterns; write one with `crdt pattern`");
     }
@@ -129,7 +129,7 @@ pub(super) fn duplicates(
     threshold: Option<f32>,
     limit: Option<usize>,
 ) -> Result<(), Failure> {
-    let found = node.wait(node.client().crdt_duplicates(threshold, limit)).map_err(failure)?;
+    let found = node.ask(node.client().crdt_duplicates(threshold, limit)).map_err(failure)?;
     if found.truncated {
         notice::warning(config, "there are more pairs; raise --limit or --threshold");
     } else if found.pairs.is_empty() {
@@ -144,11 +144,11 @@ pub(super) fn duplicates(
 pub(super) fn conflicts(config: &Config, node: &Node, args: CrdtConflictsArgs) -> Result<(), Failure> {
     if let Some(key) = args.resolve {
         existing(node, &key)?;
-        let receipt = node.wait(node.client().crdt_resolve(&key, args.keep.as_deref())).map_err(failure)?;
+        let receipt = node.ask(node.client().crdt_resolve(&key, args.keep.as_deref())).map_err(failure)?;
         return writes::confirm(config, &receipt, "resolved");
     }
     let prefix = args.prefix.unwrap_or_default();
-    let keys = reads::all_pages(|after| node.wait(node.client().crdt_conflicts(after)))?;
+    let keys = reads::all_pages(|after| node.ask(node.client().crdt_conflicts(after)))?;
     let mut patterns = Vec::new();
     for CrdtKey { key, .. } in keys.keys.into_iter().filter(|listed| listed.key.starts_with(&prefix)) {
         // The conflict may have been resolved since it was listed.

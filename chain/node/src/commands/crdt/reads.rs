@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use serde_json::Value;
-use tensor_client::ClientError;
+use tensor_client::LedgerError;
 use tensor_client::blocking::Node;
 use tensor_client::text::Data;
 use tensor_client::wire::{CrdtKey, CrdtKeys, CrdtValue, Pattern};
@@ -15,8 +15,8 @@ use crate::output;
 
 pub(super) fn get(config: &Config, node: &Node, key: &str, kind: Option<&str>) -> Result<(), Failure> {
     let value = match kind {
-        None => node.wait(node.client().crdt_get(key)),
-        Some(kind) => node.wait(node.client().crdt_get_as(key, kind)),
+        None => node.ask(node.client().crdt_get(key)),
+        Some(kind) => node.ask(node.client().crdt_get_as(key, kind)),
     };
     let Some(value) = value.map_err(failure)? else {
         let message = format!("{key:?} has no {} in this node's CRDT store", kind.unwrap_or("value"));
@@ -62,14 +62,14 @@ fn describe(Pattern { winner, citations, conflicts }: &Pattern) -> String {
 }
 
 pub(super) fn list(config: &Config, node: &Node, prefix: &str) -> Result<(), Failure> {
-    let keys = all_pages(|after| node.wait(node.client().crdt_list(prefix, after)))?;
+    let keys = all_pages(|after| node.ask(node.client().crdt_list(prefix, after)))?;
     let line = |CrdtKey { key, kind }: &CrdtKey| format!("{kind:<8}  {}\n", Data::of(key.as_bytes()));
     Ok(output::answer_as(config.output, &keys, &keys.keys.iter().map(line).collect::<String>())?)
 }
 
 /// Requests page after page, and returns them as one.
 pub(super) fn all_pages(
-    page_after: impl Fn(Option<&str>) -> Result<CrdtKeys, ClientError>,
+    page_after: impl Fn(Option<&str>) -> Result<CrdtKeys, LedgerError>,
 ) -> Result<CrdtKeys, Failure> {
     let mut all = page_after(None).map_err(failure)?;
     while let Some(after) = all.next.take() {

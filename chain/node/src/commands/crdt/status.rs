@@ -13,7 +13,7 @@ use crate::format::{counted, grouped};
 use crate::output;
 
 pub(super) fn status(config: &Config, node: &Node) -> Result<(), Failure> {
-    let status = node.wait(node.client().crdt_status()).map_err(failure)?;
+    let status = node.ask(node.client().crdt_status()).map_err(failure)?;
     Ok(output::answer_as(config.output, &status, &describe(&status))?)
 }
 
@@ -47,7 +47,7 @@ fn healing(Healing { peer, phase, duration_ms, entries_sent, entries_received, b
 }
 
 pub(super) fn checkpoint(config: &Config, node: &Node) -> Result<(), Failure> {
-    let checkpoint = node.wait(cluster::admin(config, node)?.crdt_checkpoint()).map_err(failure)?;
+    let checkpoint = node.ask(cluster::admin(config, node)?.crdt_checkpoint()).map_err(failure)?;
     let text =
         format!("checkpoint {} with root {}\n{}", checkpoint.epoch, checkpoint.root, checkpoint.receipt);
     Ok(output::answer_as(config.output, &checkpoint, &text)?)

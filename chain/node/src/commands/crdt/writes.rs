@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::Value;
-use tensor_client::ClientError;
+use tensor_client::LedgerErrorKind;
 use tensor_client::blocking::Node;
 use tensor_client::text::hex;
 use tensor_client::wire::{CrdtReceipt, CrdtWrite};
@@ -59,14 +59,14 @@ pub(super) fn write(
     // Without an idempotency key, the client could not retry after a lost response.
     let id = retry.idempotency_key.map_or_else(random_id, Ok)?;
     let receipt =
-        node.wait(node.client().crdt_write(key, write, Some(&id))).map_err(|error| match error {
-            ClientError::Unknown { .. } => Failure::new(
+        node.ask(node.client().crdt_write(key, write, Some(&id))).map_err(|error| match error.kind() {
+            LedgerErrorKind::Unknown => Failure::new(
                 Exit::Timeout,
                 format!(
                     "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
                 ),
             ),
-            error => failure(error),
+            _ => failure(error),
         })?;
     confirm(config, &receipt, if receipt.applied { "written" } else { "already written" })
 }
@@ -79,7 +79,7 @@ fn random_id() -> Result<String, Failure> {
 }
 
 pub(super) fn delete(config: &Config, node: &Node, key: &str) -> Result<(), Failure> {
-    let receipt = node.wait(node.client().crdt_delete(key)).map_err(failure)?;
+    let receipt = node.ask(node.client().crdt_delete(key)).map_err(failure)?;
     confirm(config, &receipt, if receipt.applied { "deleted" } else { "nothing to delete" })
 }
 

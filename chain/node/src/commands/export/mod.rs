@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tensor_chain::{ChainError, Height};
+use tensor_client::Ledger;
 use tensor_client::wire::OperationName;
 use tensor_datasets::files::write::FileFormat;
 
@@ -20,7 +21,7 @@ use self::rows::Rows;
 use self::writes::{Write, Writes};
 use super::files::Destination;
 use super::shards::is_sharded;
-use super::source::{Source, reader};
+use super::source;
 use crate::at::At;
 use crate::cli::Freshness;
 use crate::config::Config;
@@ -91,11 +92,9 @@ impl fmt::Display for Exported {
 
 pub(super) fn run(config: &Config, args: &ExportArgs) -> Result<(), Failure> {
     let destination = Destination::open("--out", &args.out, FileFormat::TABLES, &[])?;
-    let source = Source::open(config)?;
-    let written = write(config, args, &source, &destination);
-    let closed = source.close();
-    let (rows, heights) = written?;
-    closed?;
+    let written =
+        source::read(config, args.freshness, |ledger| Ok(write(config, args, ledger, &destination)));
+    let (rows, heights) = written??;
     let state = if let [height] = heights[..] { State::Height(height) } else { State::Heights(heights) };
     Ok(output::answer(config.output, &Exported { file: destination.commit()?, rows, state })?)
 }
@@ -104,24 +103,23 @@ pub(super) fn run(config: &Config, args: &ExportArgs) -> Result<(), Failure> {
 fn write(
     config: &Config,
     args: &ExportArgs,
-    source: &Source,
+    ledger: &Ledger,
     destination: &Destination,
 ) -> Result<(u64, Vec<u64>), Failure> {
-    let heights = match source {
-        Source::Cluster(node) if config.client.shard.is_none() && is_sharded(node)? => {
-            if args.at.is_some() || args.freshness.stale {
-                let message = "on a sharded cluster, --at and --stale need --shard";
-                return Err(Failure::new(Exit::Usage, message));
-            }
-            node.wait(node.client().latest_state())?.heights
+    let heights = if config.client.shard.is_none() && is_sharded(ledger)? {
+        if args.at.is_some() || args.freshness.stale {
+            return Err(Failure::new(Exit::Usage, "on a sharded cluster, --at and --stale need --shard"));
         }
-        _ => vec![height(source, args)?],
+        ledger.ask(|client| client.latest_state())?.heights
+    } else {
+        vec![height(ledger, args)?]
     };
     let is_merged = heights.len() > 1;
     let mut rows = Rows::new(args.kind, destination, is_merged);
     for (shard, &height) in (0..).zip(&heights) {
         let prefix = args.prefix.as_deref().unwrap_or_default();
-        let writes = Writes::new(source, is_merged.then_some(shard), args.freshness, prefix);
+        let writes =
+            Writes { ledger: ledger.on_shard(is_merged.then_some(shard).or(config.client.shard)), prefix };
         write_chain(config, args.kind, &writes, height, |write| rows.add(shard, &write))?;
     }
     Ok((rows.finish(config)?, heights))
@@ -147,13 +145,10 @@ fn write_chain(
     })
 }
 
-fn height(source: &Source, args: &ExportArgs) -> Result<u64, Failure> {
-    let asked = args.at.map(|at| source.height(at, args.freshness)).transpose()?;
-    let tip = match source {
-        Source::Dir(chain) => chain.height().0,
-        // Every read reports the height of its state, and this prefix keeps the page short.
-        Source::Cluster(node) => node.wait(reader(node, args.freshness).list("\u{10ffff}", None))?.height,
-    };
+fn height(ledger: &Ledger, args: &ExportArgs) -> Result<u64, Failure> {
+    let asked = ledger.height_at(args.at)?;
+    // Unlike `Ledger::height`, a list may be stale. This prefix keeps it short.
+    let tip = ledger.keys("\u{10ffff}", None)?.height;
     match asked {
         Some(height) if height > tip => Err(ChainError::BlockNotFound(Height(height)).into()),
         _ => Ok(asked.unwrap_or(tip)),

@@ -4,10 +4,9 @@ use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Transaction};
 use tensor_client::wire::{self, OperationName};
+use tensor_client::{Client, Ledger};
 use tensor_kernels::DeltaVector;
 
-use crate::cli::Freshness;
-use crate::commands::source::{Source, shard_reader};
 use crate::exit::{Exit, Failure};
 use crate::progress::Progress;
 
@@ -32,22 +31,11 @@ pub(super) enum Value {
 }
 
 pub(super) struct Writes<'a> {
-    source: &'a Source,
-    shard: Option<u16>,
-    freshness: Freshness,
-    prefix: &'a str,
+    pub(super) ledger: Ledger,
+    pub(super) prefix: &'a str,
 }
 
-impl<'a> Writes<'a> {
-    pub(super) const fn new(
-        source: &'a Source,
-        shard: Option<u16>,
-        freshness: Freshness,
-        prefix: &'a str,
-    ) -> Self {
-        Self { source, shard, freshness, prefix }
-    }
-
+impl Writes<'_> {
     /// Calls `take` with each write in these blocks whose key has the prefix, in order. Import markers are left out.
     pub(super) fn read(
         &self,
@@ -69,8 +57,9 @@ impl<'a> Writes<'a> {
 
     fn of_blocks(&self, heights: &[u64], with_values: bool) -> Result<Vec<Write>, Failure> {
         let mut writes = Vec::new();
-        match self.source {
-            Source::Dir(chain) => {
+        match self.ledger.chain() {
+            // Read directly, to spare the values their form in JSON.
+            Some(chain) => {
                 for &height in heights {
                     let block =
                         chain.get_block(Height(height))?.ok_or(ChainError::BlockNotFound(Height(height)))?;
@@ -84,15 +73,14 @@ impl<'a> Writes<'a> {
                     }));
                 }
             }
-            Source::Cluster(node) => {
-                let client = &shard_reader(node, self.freshness, self.shard);
-                let block = |&height: &u64| async move {
-                    match with_values {
-                        true => client.block_with_vectors(height).await,
-                        false => client.block(height).await,
-                    }
+            None => {
+                let block = async |client: &Client, height| match with_values {
+                    true => client.block_with_vectors(height).await,
+                    false => client.block(height).await,
                 };
-                for block in node.wait(try_join_all(heights.iter().map(block)))? {
+                for block in
+                    self.ledger.ask(|client| try_join_all(heights.iter().map(|&at| block(client, at))))?
+                {
                     let (height, timestamp_ms) = (block.height, block.timestamp_ms);
                     for (position, sent) in block.operations.into_iter().enumerate() {
                         let wire::BlockOperation { key, operation, value } = sent;

@@ -6,7 +6,7 @@ use std::ops::Range;
 use tensor_chain::{ChainError, Changeset, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 
 use super::marker::{self, Marker, Start};
-use super::sink::{Sink, Spread};
+use super::spread::Spread;
 use super::table::{Mode, Table};
 use crate::exit::Failure;
 
@@ -27,17 +27,16 @@ impl<'a> Batches<'a> {
     }
 
     /// The rows of each batch that is still to be written.
-    pub(super) fn ranges(&self, sink: &Sink) -> Vec<Range<usize>> {
+    pub(super) fn ranges(&self, is_cluster: bool, spread: &Spread) -> Vec<Range<usize>> {
         let mode = self.table.mode();
         // Operations, bytes in a block, and bytes in a request.
         let limits = [
             MAX_BLOCK_TRANSACTIONS - marker::MAX_OPERATIONS,
             MAX_BLOCK_BYTES - marker::MAX_BYTES,
-            if sink.is_cluster() { MAX_REQUEST_BYTES } else { usize::MAX },
+            if is_cluster { MAX_REQUEST_BYTES } else { usize::MAX },
         ];
         // Leaves room for a tag in the marker, and for what a shard stores with a prepared transaction.
-        let limits =
-            limits.map(|limit| if matches!(sink.spread(), Spread::Unsharded) { limit } else { limit / 2 });
+        let limits = limits.map(|limit| if matches!(spread, Spread::Unsharded) { limit } else { limit / 2 });
         let own_marker = match mode {
             Mode::Vectors if !self.per_row => [0; 3],
             Mode::Vectors | Mode::Deltas => [1, marker::MAX_BYTES, marker::MAX_BYTES],

@@ -8,8 +8,9 @@
 use std::ops::Range;
 
 use tensor_chain::{IMPORT_KEY_PREFIX, Transaction};
+use tensor_client::{Found, Ledger};
 
-use super::sink::{Sink, Spread};
+use super::spread::Spread;
 use crate::exit::{Exit, Failure};
 
 /// The most operations that [`Marker::advance`] adds to a changeset.
@@ -39,11 +40,11 @@ impl Marker {
     }
 
     /// Finds where to start. An unfinished import is always continued; a finished one is repeated only if `again`.
-    pub(super) fn read(&self, sink: &Sink, again: bool) -> Result<Start, Failure> {
-        let (counter, height) = sink.get(&self.counter_key)?;
+    pub(super) fn read(&self, ledger: &Ledger, again: bool) -> Result<Start, Failure> {
+        let Found { value: counter, height } = ledger.find(&self.counter_key, None)?.item;
         let row = match counter {
             Some(counter) => self.parse(&counter)?,
-            None if !again && sink.has_history(&self.finished_key)? => self.rows,
+            None if !again && !ledger.history(&self.finished_key, 0, None)?.changes.is_empty() => self.rows,
             None => 0,
         };
         Ok(Start { row, height })

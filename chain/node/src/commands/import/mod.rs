@@ -1,11 +1,11 @@
 //! `import`: writes the rows of a data file to a chain.
 //!
 //! `table` loads and checks the whole file first. `batches` turns its rows into changesets, each of which also
-//! advances the `marker` that makes the import resumable. `sink` commits them to a directory or a cluster.
+//! advances the `marker` that makes the import resumable. `spread` finds their shards.
 
 mod batches;
 mod marker;
-mod sink;
+mod spread;
 mod table;
 mod texts;
 
@@ -18,10 +18,11 @@ use std::thread;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tensor_chain::Changeset;
+use tensor_client::Ledger;
 
 use self::batches::Batches;
 use self::marker::Marker;
-use self::sink::{Position, Sink};
+use self::spread::Spread;
 use self::table::Table;
 pub(super) use self::table::VALUE_PREFIX;
 use crate::config::Config;
@@ -125,11 +126,17 @@ impl fmt::Display for Imported {
 pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     let table = Table::load(config, args)?;
     let fingerprint = table.check(config)?;
-    let sink = Sink::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
-    let marker = Marker::new(fingerprint, table.rows(), sink.spread());
-    let start = marker.read(&sink, args.again)?;
-    if let Err(failure) = sink.rules().and_then(|rules| table.check_rules(&rules, start.row)) {
-        return sink.close().and(Err(failure));
+    let (ledger, spread) = spread::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
+    let marker = Marker::new(fingerprint, table.rows(), &spread);
+    let start = marker.read(&ledger, args.again)?;
+    let rules = match ledger.contract() {
+        // Clusters of release 0.1.0 have no contracts.
+        Err(error) if error.is_old_node() => Ok(Vec::new()),
+        contract => contract.map(|contract| contract.rules).map_err(Failure::from),
+    };
+    if let Err(failure) = rules.and_then(|rules| table.check_rules(&rules, start.row)) {
+        ledger.close()?;
+        return Err(failure);
     }
     let mut imported = Imported {
         file: args.file.display().to_string(),
@@ -143,23 +150,32 @@ pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
     if (1..table.rows()).contains(&start.row) {
         notice::info(config, format_args!("resuming at row {}", grouped(start.row as u64)));
     }
-    let written =
-        write(config, &sink, &Batches::new(&table, &marker, start, args.transaction_per_row), &mut imported);
+    let batches = Batches::new(&table, &marker, start, args.transaction_per_row);
+    let written = write(config, &ledger, &spread, &batches, &mut imported);
     interrupt::set_report(config, None);
-    let closed = sink.close();
+    let closed = ledger.close();
     written.map_err(|failure| stopped(&failure, &imported))?;
     closed?;
     Ok(output::answer(config.output, &imported)?)
 }
 
 /// Commits the batches in order, while other threads prepare the next ones.
-fn write(config: &Config, sink: &Sink, batches: &Batches<'_>, done: &mut Imported) -> Result<(), Failure> {
-    let ranges = batches.ranges(sink);
+fn write(
+    config: &Config,
+    ledger: &Ledger,
+    spread: &Spread,
+    batches: &Batches<'_>,
+    done: &mut Imported,
+) -> Result<(), Failure> {
+    let ranges = batches.ranges(ledger.chain().is_none(), spread);
+    let token = if let Spread::AllShards(token) = spread { Some(token.as_str()) } else { None };
     let progress = Progress::new(config, "importing", done.rows - done.skipped);
     let workers = thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
     let prepare = |rows: &Range<usize>| -> Result<Vec<Changeset>, Failure> {
         let changesets = batches.changesets(rows.clone())?;
-        sink.prepare(&changesets)?;
+        if let Some(chain) = ledger.chain() {
+            changesets.iter().try_for_each(|changeset| chain.prepare(changeset))?;
+        }
         Ok(changesets)
     };
     thread::scope(|scope| {
@@ -176,9 +192,9 @@ fn write(config: &Config, sink: &Sink, batches: &Batches<'_>, done: &mut Importe
             interrupt::set_report(config, Some(format!("interrupted: {}", how_far(done, true))));
             let changesets = queue.recv().map_err(|error| broken(&error))??;
             let rows_each = rows.len() / changesets.len();
-            for outcome in sink.commit(&changesets)? {
-                let Position { shard, height } = outcome?;
-                (done.shard, done.height) = (shard, height);
+            for outcome in ledger.commit_all(&changesets, token)? {
+                let receipt = outcome?;
+                (done.shard, done.height) = (receipt.shard, receipt.height());
                 done.imported += rows_each;
             }
             progress.advance(rows.len());

@@ -13,17 +13,16 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{ChainError, Changeset, CommitError, ConflictCause, Height, Rejection};
-use tensor_client::blocking::Node;
-use tensor_client::wire::{Batch, Operation, Problem, Refused, Tx, Vector, WriteBatch, WriteOperation};
-use tensor_client::{ClientError, Consistency};
+use tensor_chain::{Changeset, CommitError, ConflictCause, Rejection};
+use tensor_client::wire::{Batch, Operation, Problem, Refused, TxCommit, Vector, WriteOperation};
+use tensor_client::{Ledger, LedgerError, State};
 
 use self::script::{Condition, Script};
 use super::json_input::{check_dim, decode_text};
 use super::{shards, source};
+use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{answers, chain_dir, output};
 
 /// The longest input. A block holds 1 MiB, and JSON escapes can take six times as much.
 const MAX_INPUT_BYTES: u64 = 8 << 20;
@@ -93,11 +92,16 @@ pub(super) fn run(config: &Config, args: TxArgs) -> Result<(), Failure> {
         // Their reads need a begin height, and the real one is known only once the chain is open.
         batch.begin_height.get_or_insert(0);
     }
-    let request = changeset(batch)?;
-    match source::cluster(config)? {
-        Some(node) => on_cluster(config, &node, script, &request),
-        None => on_dir(config, script, &request),
-    }
+    let request = batch.into_changeset().map_err(|error| Failure::new(Exit::Failed, error))?;
+    let dir = || {
+        if !can_be_first(&script) {
+            return chain_dir::open(config);
+        }
+        let first_addition = request.additions().next().map(|(_, addition)| addition.delta());
+        let vector = request.supplied_delta().or(first_addition);
+        chain_dir::open_or_create(config, vector.and_then(|vector| NonZeroU32::new(vector.dim())))
+    };
+    source::write(config, dir, |ledger| commit(ledger, &script, &request))
 }
 
 fn parse(args: TxArgs) -> Result<Script, Failure> {
@@ -151,101 +155,51 @@ fn read(file: &Path) -> io::Result<String> {
     decode_text(bytes)
 }
 
-fn changeset(batch: WriteBatch) -> Result<Changeset, Failure> {
-    batch.into_changeset().map_err(|error| Failure::new(Exit::Failed, error))
-}
-
-fn on_cluster(config: &Config, node: &Node, script: Script, request: &Changeset) -> Result<(), Failure> {
-    let Script { mut batch, conditions, .. } = script;
-    let client = node.client();
+fn commit(ledger: &Ledger, script: &Script, request: &Changeset) -> Result<TxCommit, Failure> {
+    let Script { batch, conditions, .. } = script;
     // The user's own begin height cannot be moved, so a conflict with it is final.
     let begins_here = batch.begin_height.is_none() && !conditions.is_empty();
     let mut attempts = 0;
     loop {
         attempts += 1;
-        let state = begins_here.then(|| node.wait(client.latest_state())).transpose()?;
-        batch.begin_height = state.as_ref().map(|state| state.height).or(batch.begin_height);
-        let token = state.as_ref().and_then(|state| state.sharded_token());
-        for (key, condition) in &conditions {
-            let found = match token {
-                Some(token) => node.wait(client.get_at_token(key, token))?,
-                None => node.wait(client.get_with(key, batch.begin_height, Consistency::Linearizable))?,
-            };
-            check(key, condition, found.value.as_deref())?;
-        }
-        let committed = match token {
-            Some(token) => node.wait(client.commit_tx(&at_token(&batch, token))),
-            None => node.wait(client.located().commit_batch(&batch)),
-        };
-        match committed {
-            // A rejected transaction changed nothing, so it is safe to check again and retry.
-            Err(ClientError::Refused(Problem::KeyConflict { .. }))
-                if begins_here && attempts < MAX_ATTEMPTS => {}
-            Err(error)
-                if matches!(error.refused(), Some(Refused::Aborted { .. })) && attempts < MAX_ABORTS => {}
-            Err(error @ ClientError::Refused(Problem::DeltaConflict { with, .. })) => {
-                // The rejection stands even if no node can explain it.
-                return Err(match explain_conflict(node, request, with) {
-                    Some(explanation) => Failure::new(Failure::from(error).exit(), explanation),
-                    None => error.into(),
-                });
+        let state = if begins_here { Some(ledger.begin()?) } else { batch.begin_height.map(State::Height) };
+        if let Some(state) = &state {
+            for (key, condition) in conditions {
+                check(key, condition, ledger.get_at(key, state)?.as_deref())?;
             }
-            committed => {
-                return Ok(output::answer(config.output, &committed.map_err(Failure::of_transaction)?)?);
+        }
+        let error = match ledger.commit(batch.clone(), state.as_ref()) {
+            Ok(receipt) => return Ok(receipt),
+            Err(error) => error,
+        };
+        // A rejected transaction changed nothing, so it is safe to check again and retry.
+        match (error.problem(), error.refused()) {
+            (Some(Problem::KeyConflict { .. }), _) if begins_here && attempts < MAX_ATTEMPTS => {}
+            (_, Some(Refused::Aborted { .. })) if attempts < MAX_ABORTS => {}
+            _ => {
+                // The rejection stands even if nobody can explain it.
+                let explanation = explain_conflict(ledger, request, &error);
+                let failure = Failure::of_transaction(error);
+                return Err(explanation.map(|text| Failure::new(failure.exit(), text)).unwrap_or(failure));
             }
         }
     }
 }
 
-/// The batch as a transaction that began in the state of `token`.
-fn at_token(batch: &WriteBatch, token: &str) -> Tx {
-    let WriteBatch { reads, ops, embedding, .. } = batch.clone();
-    let mut tx = Tx::new(ops);
-    (tx.begin, tx.reads, tx.embedding) = (Some(token.to_owned()), reads, embedding);
-    tx
-}
-
-/// Why the supplied delta conflicts with the block at `with`.
-fn explain_conflict(node: &Node, request: &Changeset, with: u64) -> Option<String> {
-    let embedding = Some(request.supplied_delta()?.to_sparse().to_dense());
+/// Why the supplied delta conflicts, if that is the error.
+fn explain_conflict(ledger: &Ledger, request: &Changeset, error: &LedgerError) -> Option<String> {
+    let delta = request.supplied_delta()?;
+    if let LedgerError::Commit(CommitError::Refused(Refusal::Rejected(rejection))) = error
+        && let Rejection::Conflict { cause: ConflictCause::Delta { .. }, with } = *rejection
+    {
+        return Some(ledger.chain()?.explain_conflict(delta, with).ok()??.to_string());
+    }
+    let Problem::DeltaConflict { with, .. } = *error.problem()? else { return None };
     // The node compares only the delta and commits nothing, but a batch must have an operation.
     let ops = vec![Operation::Delete { key: request.transactions().first()?.key().to_owned() }];
-    let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding };
-    Some(node.wait(node.client().explain_conflict(&batch, with)).ok()?.message)
-}
-
-fn on_dir(config: &Config, script: Script, request: &Changeset) -> Result<(), Failure> {
-    let chain = if can_be_first(&script) {
-        let first_addition = request.additions().next().map(|(_, addition)| addition.delta());
-        let vector = request.supplied_delta().or(first_addition);
-        chain_dir::open_or_create(config, vector.and_then(|vector| NonZeroU32::new(vector.dim())))?
-    } else {
-        chain_dir::open(config)?
-    };
-    let Script { mut batch, conditions, .. } = script;
-    let commit = || -> Result<(), Failure> {
-        for (key, condition) in &conditions {
-            let height = Height(*batch.begin_height.get_or_insert(chain.height().0));
-            check(key, condition, chain.get_at(key, height)?.as_deref())?;
-        }
-        let commit = match chain.commit_changeset_detailed(changeset(batch)?) {
-            Err(CommitError::Refused(Refusal::Rejected(
-                rejection @ Rejection::Conflict { cause: ConflictCause::Delta { .. }, with },
-            ))) => {
-                let error = ChainError::from(rejection);
-                return Err(
-                    match request.supplied_delta().map(|delta| chain.explain_conflict(delta, with)) {
-                        Some(Ok(Some(explanation))) => Failure::new(Failure::from(error).exit(), explanation),
-                        _ => error.into(),
-                    },
-                );
-            }
-            committed => committed?,
-        };
-        Ok(output::answer(config.output, &answers::commit(commit))?)
-    };
-    let committed = commit();
-    committed.and(chain_dir::close(chain))
+    let batch =
+        Batch { begin_height: None, reads: Vec::new(), ops, embedding: Some(delta.to_sparse().to_dense()) };
+    Some(ledger.ask(|client| client.explain_conflict(&batch, with)).ok()?.message)
 }
 
 /// Whether the transaction could succeed on an empty chain and store something. Only then is a missing chain created.

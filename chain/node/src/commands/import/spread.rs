@@ -1,0 +1,73 @@
+//! Opens the ledger that an import writes to, and finds the shards of its rows.
+
+use tensor_chain::{DEFAULT_EMBEDDING_DIM, MAX_IMPORT_TAG_BYTES, Parameters};
+use tensor_client::{Ledger, State};
+use tensor_shards::map::tag_of;
+
+use super::table::{Mode, Table};
+use crate::cli::Freshness;
+use crate::commands::source;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::{chain_dir, notice};
+
+/// Where the rows go.
+pub(super) enum Spread {
+    /// The ledger has one chain.
+    Unsharded,
+    /// To the shard of the tag in their prefix.
+    OneShard { shard: u16, tag: String },
+    /// To all shards, by two-phase commit. Holds the token of a state before the marker was read.
+    AllShards(String),
+}
+
+impl Spread {
+    fn of(ledger: &Ledger, table: &Table<'_>, prefix: &str) -> Result<Self, Failure> {
+        let State::Token(token) = ledger.begin()? else { return Ok(Self::Unsharded) };
+        let tag = tag_of(prefix);
+        if tag != prefix && (1..=MAX_IMPORT_TAG_BYTES).contains(&tag.len()) {
+            let tag = format!("{{{tag}}}");
+            return Ok(Self::OneShard { shard: ledger.ask(|client| client.route_key(&tag))?.shard, tag });
+        }
+        if table.mode() == Mode::Vectors {
+            return Ok(Self::AllShards(token));
+        }
+        // Each delta would be stored in the marker's shard too, and a series would have no order.
+        let message = format!(
+            "on a sharded cluster, deltas and series go into one shard: give --prefix a tag of at most \
+             {MAX_IMPORT_TAG_BYTES} bytes, such as '{{rates}}/'"
+        );
+        Err(Failure::new(Exit::Usage, message))
+    }
+}
+
+/// Opens the ledger, which must have the table's dimension. A directory without a chain gets one.
+pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(Ledger, Spread), Failure> {
+    let (mut is_new, mut other) = (false, "a cluster with `tensorchain cluster init`");
+    let mut ledger = source::open_with(config, Freshness::default(), || {
+        let mut dense = Parameters::dense();
+        dense.dim = table.dim();
+        let (chain, created) = chain_dir::open_or_create_with(config, dense)?;
+        (is_new, other) = (created, "a chain in another --data-dir with `tensorchain init`");
+        Ok(chain)
+    })?;
+    let dim = match ledger.parameters() {
+        // Clusters of release 0.1.0 cannot have another dimension.
+        Err(error) if error.is_old_node() => DEFAULT_EMBEDDING_DIM.get(),
+        parameters => parameters?.dim,
+    };
+    if let Err(failure) = table.check_dim(dim, other) {
+        ledger.close()?;
+        return Err(failure);
+    }
+    if is_new {
+        let dir = config.data_dir.display();
+        notice::info(
+            config,
+            format_args!("created a chain in {dir} with dimension {dim} and the dense preset"),
+        );
+    }
+    let spread = Spread::of(&ledger, table, prefix)?;
+    ledger.open_session(if let Spread::OneShard { shard, .. } = spread { Some(shard) } else { None })?;
+    Ok((ledger, spread))
+}
