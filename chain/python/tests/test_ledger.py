@@ -1,6 +1,8 @@
 """`Ledger` and `connect` behave alike: most tests run on a directory, on one node and on two shards."""
 
 import contextlib
+import http.server
+import json
 import os
 import signal
 import socket
@@ -168,6 +170,113 @@ def test_nearest_agrees_with_numpy(ledger, prefix):
     found = ledger.nearest(rows[1050], 5, metric="l2", prefix=prefix)
     assert [near.key for near in found] == [keys[row] for row in distances.argsort(kind="stable")[:5]]
     assert [near.score for near in found] == pytest.approx(np.sort(distances)[:5])
+
+
+@unsharded
+def test_concurrent_additions_merge_or_conflict(ledger, prefix):
+    begin = ledger.height
+    first = ledger.add(prefix, [0, 2, 0, 0], begin=begin)
+    assert (first.receipt.height, *first[1:]) == (begin + 1, "applied", True, 0, False)
+    assert not ledger.add(prefix, [0, 2, 0, 0], begin=begin, deduplicate=True).applied
+    with pytest.raises(tc.ConflictError, match="addition"):
+        ledger.add(prefix, [0.5, 2, 0, 0], begin=begin)
+    assert ledger.add(prefix, [1, 0, 0, 0], begin=begin).outcome == "orthogonal"
+    assert ledger.get_vector(prefix).tolist() == [1, 2, 0, 0]
+    with pytest.raises(ValueError, match="needs begin"):
+        ledger.add(prefix, [1, 0, 0, 0], deduplicate=True)
+
+
+@everywhere
+def test_a_transaction_adds_in_order(ledger, prefix):
+    keys = [prefix + name for name in "abc"]
+    ledger.add(keys[0], [5, 0, 0, 0])
+    with ledger.transaction() as tx:
+        tx.put_vector(keys[1], [0, 1, 0, 0])
+        for key in keys:
+            tx.add(key, [-2, 0, 0, 0])
+        tx.put_vector(keys[2], [0, 0, 1, 0])
+        with pytest.raises(ValueError, match="after the commit"):
+            tx.get(keys[0])
+    assert [ledger.get_vector(key).tolist() for key in keys] == [[3, 0, 0, 0], [-2, 1, 0, 0], [0, 0, 1, 0]]
+
+
+@unsharded
+def test_a_rule_is_tried_enforced_and_removed(ledger, prefix):
+    height = ledger.put_vector(prefix, [3, 4, 0, 0]).height
+    rule = tc.Rule("short", {"type": "max_norm", "limit": np.float32(2)}, prefix)
+    assert ledger.check_rules(rule)[1:] == (1, [(height, "short", prefix, 3)])
+    assert ledger.put_rule(rule).height == height + 1
+    assert (ledger.rules(), ledger.check_rules(limit=0)[1:]) == ([rule], (1, []))
+    with pytest.raises(ValueError, match='rule "short"'):
+        ledger.put_vector(prefix, [0, 0, 3, 0])
+    ledger.remove_rule("short")
+    ledger.put_vector(prefix, [0, 0, 3, 0])
+    with pytest.raises(ValueError, match="no rule"):
+        ledger.remove_rule("short")
+    with pytest.raises(ValueError, match="expected one of `max_norm`"):
+        ledger.put_rule(tc.Rule("odd", {"type": "square"}))
+
+
+@unsharded
+def test_a_codebook_is_trained_installed_and_used(ledger, prefix):
+    ledger.put_vectors([prefix + name for name in "abc"], [[2, 0, 0, 0], [3, 0, 0, 0], [0, 0, 0, 1]])
+    centroids = ledger.train_codebook(2, prefix=prefix, kind="keys")
+    assert ledger.codebook() is None
+    assert ledger.install_codebook(centroids) == 1
+    codebook = ledger.codebook(prefix=prefix, kind="keys")
+    assert sorted(zip(codebook.counts, codebook.centroids.tolist(), strict=True)) == [
+        (1, [0, 0, 0, 1]),
+        (2, [1, 0, 0, 0]),
+    ]
+    assert (codebook.epoch, codebook.metric, codebook.mean_error) == (1, "cosine", 0)
+    with pytest.raises(ValueError, match="dimension"):
+        ledger.install_codebook([[1, 0]])
+
+
+def test_the_crdt_store_holds_its_four_types(url, directory, prefix):
+    crdt = tc.connect(url, token=TOKEN).crdt
+    keys = counter, log, pattern, register = [prefix + name for name in ("counter", "log", "pattern", "register")]
+    assert [crdt.add(counter, 2**62, idempotency_key=key) for key in "aabc"] == [True, False, True, True]
+    crdt.set(register, {"door": "open"})
+    crdt.append(log, "first")
+    crdt.append(log, [2])
+    assert [crdt.get(key) for key in (counter, register, log)] == [3 * 2**62, {"door": "open"}, ["first", [2]]]
+    crdt.put_pattern(pattern, [0, 2, 0], confidence=0.5, citations=["run-4"])
+    found = crdt.get(pattern)
+    assert found.vector == pytest.approx([0, 2, 0], abs=0.01)
+    assert (found.confidence, found.citations, found.conflicts) == (0.5, ["run-4"], [])
+    assert crdt.nearest([0, 1, 0]) == [(pattern, 1)]
+    crdt.resolve(pattern, found.version)
+    with pytest.raises(ValueError, match="version"):
+        crdt.resolve(pattern, "none")
+    with pytest.raises(ValueError, match="holds a log"):
+        crdt.add(log)
+    assert crdt.keys(prefix) == keys
+    assert (crdt.delete(log), crdt.get(log), crdt.delete(log)) == (True, None, False)
+    with pytest.raises(ValueError, match="needs a cluster"):
+        directory.crdt.get(counter)
+
+
+@pytest.mark.parametrize(
+    ("problem", "cause", "exception"),
+    [
+        ({"code": "transaction_failed"}, {"code": "aborted", "reason": "other words"}, tc.ConflictError),
+        ({"code": "invalid_request", "what": "authorization"}, {"code": "forbidden", "needs": "read"}, PermissionError),
+    ],
+)
+def test_an_exception_follows_the_cause_and_not_the_message(problem, cause, exception):
+    body = json.dumps({"error": {**problem, "message": "other words", "reason": "other words", "cause": cause}})
+
+    class Refusing(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(409)
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Refusing) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        with pytest.raises(exception, match="other words"):
+            tc.connect(f"http://127.0.0.1:{server.server_port}")
 
 
 def test_wide_rows_are_split_into_blocks_that_fit():

@@ -10,6 +10,7 @@ another thread during a call.
 """
 
 from ._conflicts import Conflicts, conflicts
+from ._crdt import CrdtStore, Pattern
 from ._engine import RunInfo, last_run, show_config
 from ._index import Index
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
@@ -18,24 +19,32 @@ from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connec
 from ._native import ConflictError, UnknownOutcomeError, __version__
 from ._pairs import distances, pairs
 from ._read import read
+from ._requests import Addition, Codebook, Rule, RuleCheck, Violation
 from ._search import range_search, search, top_n
 from ._transaction import Receipt, Transaction
 
 __all__ = [
+    "Addition",
     "Change",
+    "Codebook",
     "ConflictError",
     "Conflicts",
+    "CrdtStore",
     "Index",
     "Int8Rows",
     "KMeansResult",
     "Ledger",
     "NearKey",
+    "Pattern",
     "Proven",
     "Receipt",
+    "Rule",
+    "RuleCheck",
     "RunInfo",
     "SimilarTransaction",
     "Transaction",
     "UnknownOutcomeError",
+    "Violation",
     "__version__",
     "conflicts",
     "connect",

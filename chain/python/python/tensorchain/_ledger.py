@@ -7,15 +7,18 @@ import weakref
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+import numpy as np
+
 from . import _native
+from ._crdt import CrdtStore
 from ._engine import engine
 from ._inputs import Matrix, as_dense, choice, integer
+from ._requests import Addition, Codebook, Rule, RuleCheck, Violation, receipt, request
 from ._transaction import Receipt, Transaction, as_key, as_value, as_vector
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    import numpy as np
     from numpy.typing import ArrayLike, NDArray
     from typing_extensions import Self
 
@@ -146,6 +149,24 @@ class Ledger:
         step = min(BLOCK_OPERATIONS, max(1, BLOCK_BYTES // row_bytes - 1))
         return [self._write(writes[start : start + step]) for start in range(0, len(writes), step)]
 
+    def add(self, key: str, vector: ArrayLike, *, begin: int | None = None, deduplicate: bool = False) -> Addition:
+        """Adds a vector to the one that `key` holds. An absent key counts as zero.
+
+        Args:
+            begin: The height at which the vector was computed. It then merges with the key's later additions, or
+                raises `ConflictError`. Without it, an addition never conflicts.
+            deduplicate: Leave it out if an identical addition was accepted after `begin`.
+
+        >>> ledger = Ledger(None, dim=2)
+        >>> ledger.add("stock", [5, 0], begin=0).outcome, ledger.add("stock", [0, 1], begin=0).outcome
+        ('applied', 'orthogonal')
+        """
+        if deduplicate and begin is None:
+            raise ValueError("deduplicate: needs begin, because only later additions count as duplicates")
+        add = {"vector": as_vector(vector, self.dim), "begin_height": _height(begin, "begin")}
+        done = request(self._store, "add", [as_key(key), {**add, "deduplicate": bool(deduplicate)}])
+        return Addition(receipt(done), *(done["merges"][0][field] for field in Addition._fields[1:]))
+
     def delete(self, key: str) -> Receipt:
         """Removes a key, if it exists. Its history remains."""
         return self._write([(as_key(key), None)])
@@ -193,6 +214,57 @@ class Ledger:
             for height, ms, operation, value in self._store.history(as_key(key))
         ]
 
+    def rules(self) -> list[Rule]:
+        """Returns the contract: the rules that every commit must satisfy, by name."""
+        return [Rule(*(rule[field] for field in Rule._fields)) for rule in request(self._store, "contract")["rules"]]
+
+    def put_rule(self, rule: Rule) -> Receipt:
+        """Adds a rule, or replaces the one of its name. A later write that breaks it raises `ValueError`."""
+        return receipt(request(self._store, "put_rule", _rule(rule)))
+
+    def remove_rule(self, name: str) -> Receipt:
+        """Removes a rule, which must exist."""
+        return receipt(request(self._store, "remove_rule", name))
+
+    def check_rules(self, *rules: Rule, limit: int = 20) -> RuleCheck:
+        """Returns what these rules, or else the contract's, would have refused in the history. Changes nothing."""
+        query = {"rules": [_rule(rule) for rule in rules], "limit": integer("limit", limit, 0, 1000)}
+        check = request(self._store, "check_contract", query)
+        found = [Violation(*map(finding.get, Violation._fields)) for finding in check["findings"]]
+        return RuleCheck(check["transactions"], check["refused"], found)
+
+    def train_codebook(
+        self,
+        k: int,
+        *,
+        prefix: str = "",
+        kind: Literal["keys", "deltas", "blocks"] | None = None,
+        metric: Literal["cosine", "l2"] = "cosine",
+        seed: int | None = None,
+    ) -> NDArray[np.float32]:
+        """Returns at most `k` centroids of the history's vectors, for `install_codebook`. Changes nothing."""
+        query = {"k": integer("k", k, 1, 65536), "prefix": prefix, "kind": kind, "metric": metric, "seed": seed}
+        return np.array(request(self._store, "train_codebook", query)["codebook"]["centroids"], np.float32)
+
+    def install_codebook(self, centroids: Matrix, *, metric: Literal["cosine", "l2"] = "cosine") -> int:
+        """Makes these rows the codebook from the next block on, and returns its epoch."""
+        codebook = {"centroids": as_dense("centroids", centroids).values, "metric": metric}
+        return int(request(self._store, "install_codebook", codebook)["epoch"])
+
+    def codebook(self, *, prefix: str = "", kind: Literal["keys", "deltas", "blocks"] | None = None) -> Codebook | None:
+        """Returns the installed codebook and its use by the history's vectors, or None if there is none."""
+        found = request(self._store, "codebook", [prefix, kind])
+        if found is None:
+            return None
+        centroids = np.array([entry["centroid"] for entry in found["entries"]], np.float32)
+        counts = [entry["vectors"] for entry in found["entries"]]
+        return Codebook(found["epoch"], found["metric"], centroids, counts, found["mean_error"])
+
+    @property
+    def crdt(self) -> CrdtStore:
+        """The CRDT store of a cluster. On a directory, its calls raise `ValueError`."""
+        return CrdtStore(self._store, self)
+
     def prove(self, key: str) -> str:
         """Returns a signed proof of the value or absence of `key`, as text for `verify_proof`."""
         return self._store.prove(as_key(key))
@@ -220,7 +292,7 @@ class Ledger:
         return f"<Ledger {self._location or 'in memory'}, dim={self.dim}>"
 
     def _write(self, writes: Sequence[tuple[str, bytes | NDArray[np.float32] | None]]) -> Receipt:
-        return Receipt(*self._store.commit(None, [], writes, None))
+        return Receipt(*self._store.commit(None, [], writes, [], None))
 
 
 def connect(
@@ -271,8 +343,14 @@ def verify_proof(proof: str, key: str, trust: str | Iterable[str]) -> Proven:
     return Proven(*_native.verify_proof(proof, key, trust if isinstance(trust, str) else "\n".join(trust)))
 
 
-def _height(at: int | None) -> int | None:
-    return None if at is None else integer("at", at, 0, 2**64 - 1)
+def _height(at: int | None, name: str = "at") -> int | None:
+    return None if at is None else integer(name, at, 0, 2**64 - 1)
+
+
+def _rule(rule: Rule) -> dict[str, object]:
+    if not isinstance(rule, Rule):
+        raise TypeError(f"rule: got {type(rule).__name__}, expected Rule")
+    return {**rule._asdict(), "shape": dict(rule.shape)}
 
 
 def _count(k: int) -> int:

@@ -71,13 +71,16 @@ class Transaction:
         self._begin = store.begin()
         self._reads: set[str] = set()
         self._writes: dict[str, bytes | NDArray[np.float32] | None] = {}
+        self._additions: dict[str, list[NDArray[np.float32]]] = {}
         self._delta: NDArray[np.float32] | None = None
         self._is_open = True
 
     def get(self, key: str) -> bytes | None:
         """Returns the transaction's own write to `key`, or else the value when it began."""
         self._check_open()
-        if as_key(key) in self._writes:
+        if as_key(key) in self._additions:
+            raise ValueError(f"key {key!r} has an addition, whose sum is known only after the commit")
+        if key in self._writes:
             own = self._writes[key]
             return _native.encode_vector(own) if isinstance(own, np.ndarray) else own
         self._reads.add(key)
@@ -96,17 +99,23 @@ class Transaction:
     def put(self, key: str, value: bytes | str) -> None:
         """Writes a value. A str is stored as UTF-8."""
         self._check_open()
-        self._writes[as_key(key)] = as_value(value)
+        self._write(key, as_value(value))
 
     def put_vector(self, key: str, vector: ArrayLike) -> None:
         """Writes a vector of the ledger's dimension."""
         self._check_open()
-        self._writes[as_key(key)] = as_vector(vector, self._dim)
+        self._write(key, as_vector(vector, self._dim))
+
+    def add(self, key: str, vector: ArrayLike) -> None:
+        """Adds a vector to the one that `key` holds. It can merge with concurrent additions: see `Ledger.add`."""
+        self._check_open()
+        addition = as_vector(vector, self._dim)
+        self._additions.setdefault(as_key(key), []).append(addition)
 
     def delete(self, key: str) -> None:
         """Removes a key, if it exists."""
         self._check_open()
-        self._writes[as_key(key)] = None
+        self._write(key, None)
 
     def set_delta(self, delta: ArrayLike) -> None:
         """Describes the change by a vector. Concurrent transactions with similar or opposite deltas conflict."""
@@ -121,9 +130,10 @@ class Transaction:
         """
         self._check_open()
         self._is_open = False
-        if self._writes:
-            writes = list(self._writes.items())
-            self.receipt = Receipt(*self._store.commit(self._begin, list(self._reads), writes, self._delta))
+        if self._writes or self._additions:
+            reads, writes = list(self._reads), list(self._writes.items())
+            additions = [(key, vector) for key, vectors in self._additions.items() for vector in vectors]
+            self.receipt = Receipt(*self._store.commit(self._begin, reads, writes, additions, self._delta))
         return self.receipt
 
     def rollback(self) -> None:
@@ -138,6 +148,10 @@ class Transaction:
         if error_type is None and self._is_open:
             self.commit()
         self.rollback()
+
+    def _write(self, key: str, value: bytes | NDArray[np.float32] | None) -> None:
+        self._writes[as_key(key)] = value
+        self._additions.pop(key, None)
 
     def _check_open(self) -> None:
         if not self._is_open:

@@ -1,5 +1,6 @@
 //! `Store`: a [`Ledger`] whose results are tuples, which Python gives names. Python also buffers transactions.
 
+mod calls;
 mod errors;
 
 use std::num::NonZeroU32;
@@ -179,13 +180,22 @@ impl Store {
         Ok(self.call(py, |ledger| ledger.keys(prefix, at))?.keys)
     }
 
-    /// A write of `None` deletes its key.
+    /// Makes one of the [`calls`].
+    fn request(&self, py: Python<'_>, call: &str) -> PyResult<String> {
+        // By way of a value, so that an error names no position in a text that the user never saw.
+        let call: calls::Call =
+            serde_json::from_str(call).and_then(serde_json::from_value).map_err(invalid)?;
+        self.call(py, |ledger| call.run(ledger))?.map_err(invalid)
+    }
+
+    /// A write of `None` deletes its key. The additions follow the writes.
     fn commit(
         &self,
         py: Python<'_>,
         begin: Option<&Begin>,
         reads: Vec<String>,
         writes: Vec<(String, Option<Value<'_>>)>,
+        additions: Vec<(String, Floats<'_>)>,
         delta: Option<Floats<'_>>,
     ) -> PyResult<Receipt> {
         let operations = writes.into_iter().map(|(key, value)| match value {
@@ -195,7 +205,12 @@ impl Store {
             }
             None => WriteOperation::Delete { key },
         });
-        let mut batch = WriteBatch::new(operations.collect());
+        let additions = additions.into_iter().map(|(key, vector)| WriteOperation::Add {
+            key,
+            vector: Vector::base64(&copy(&vector)),
+            deduplicate: false,
+        });
+        let mut batch = WriteBatch::new(operations.chain(additions).collect());
         (batch.reads, batch.embedding) = (reads, delta.map(|delta| Vector::base64(&copy(&delta))));
         let done = self.call(py, |ledger| match begin {
             Some(begin) => ledger.commit(batch, Some(&begin.0)),

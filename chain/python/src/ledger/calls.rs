@@ -1,0 +1,63 @@
+//! Calls whose arguments and results cross to Python as the JSON of the HTTP API.
+
+use serde::{Deserialize, Serialize};
+use tensor_client::wire::{self, Refused};
+use tensor_client::{Ledger, LedgerError};
+
+/// In JSON, an object whose only key names the call.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Call {
+    Add(String, wire::Add),
+    Contract(()),
+    PutRule(wire::Rule),
+    RemoveRule(String),
+    CheckContract(wire::ContractQuery),
+    Codebook(String, Option<wire::VectorKind>),
+    TrainCodebook(wire::TrainQuery),
+    InstallCodebook(wire::CodebookFile),
+    /// The key, the write and its idempotency key.
+    CrdtWrite(String, wire::CrdtWrite, String),
+    CrdtGet(String),
+    CrdtDelete(String),
+    CrdtList(String, Option<String>),
+    CrdtNearest(wire::PatternQuery),
+    CrdtResolve(String, Option<String>),
+}
+
+impl Call {
+    pub(super) fn run(self, ledger: &Ledger) -> Result<serde_json::Result<String>, LedgerError> {
+        match self {
+            Self::Add(key, addition) if addition.begin_height.is_some() => json(ledger.add(&key, &addition)),
+            Self::Add(key, addition) => json(ledger.on_shard(None).add(&key, &addition)),
+            Self::Contract(()) => json(ledger.contract()),
+            Self::PutRule(rule) => json(ledger.put_rule(&rule)),
+            Self::RemoveRule(name) => json(ledger.remove_rule(&name)),
+            Self::CheckContract(query) => json(ledger.check_contract(&query)),
+            Self::Codebook(prefix, kind) => {
+                match ledger.codebook(&wire::Scope::new(None, None, prefix, kind)) {
+                    Err(error) if error.refused() == Some(Refused::NoCodebook) => json(Ok(())),
+                    codebook => json(codebook),
+                }
+            }
+            Self::TrainCodebook(query) => json(ledger.train_codebook(&query)),
+            Self::InstallCodebook(codebook) => json(ledger.install_codebook(&codebook)),
+            Self::CrdtWrite(key, write, id) => {
+                json(ledger.ask(|client| client.crdt_write(&key, &write, Some(&id))))
+            }
+            Self::CrdtGet(key) => json(ledger.ask(|client| client.crdt_get(&key))),
+            Self::CrdtDelete(key) => json(ledger.ask(|client| client.crdt_delete(&key))),
+            Self::CrdtList(prefix, after) => {
+                json(ledger.ask(|client| client.crdt_list(&prefix, after.as_deref())))
+            }
+            Self::CrdtNearest(query) => json(ledger.ask(|client| client.crdt_nearest(&query))),
+            Self::CrdtResolve(key, keep) => {
+                json(ledger.ask(|client| client.crdt_resolve(&key, keep.as_deref())))
+            }
+        }
+    }
+}
+
+fn json(result: Result<impl Serialize, LedgerError>) -> Result<serde_json::Result<String>, LedgerError> {
+    Ok(serde_json::to_string(&result?))
+}
