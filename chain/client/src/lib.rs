@@ -42,6 +42,7 @@ mod tls;
 mod tls_tests;
 mod tokens;
 mod transactions;
+mod unwind;
 mod vectors;
 mod watch;
 mod workspace;
