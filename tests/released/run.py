@@ -1,0 +1,117 @@
+"""Holds today's code to the public Rust items, command outputs, integration tests and Python tests of the releases."""
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+import time
+import tomllib
+from pathlib import Path
+from typing import Any
+
+import outputs
+from workspace import ROOT, Program, Workspace
+
+RELEASES = ["bc88793", "861618f"]
+TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
+BUILT, FOLDER = TARGET / "debug", TARGET / "released"
+
+
+def entries(release: str, kind: type) -> list[Any]:
+    """The exclusions of a release: strings name tests, and lists are edits."""
+    groups = tomllib.loads((Path(__file__).parent / "exclusions.toml").read_text())["exclude"]
+    for group in groups:
+        if not group.get("reason") or not set(group) <= {"reason", *RELEASES}:
+            sys.exit(f"FAILED: an exclusion lacks a reason, or names no release: {group}")
+    return [entry for group in groups for entry in group.get(release, []) if isinstance(entry, kind)]
+
+
+def exclusions(programs: list[Program]) -> dict[str, list[str]]:
+    """The excluded tests of each program, with an empty name for all of them. Exits if one does not exist."""
+    excluded: dict[str, list[str]] = {program.target: [] for program in programs}
+    for release in RELEASES:
+        for entry in entries(release, str):
+            name, _, test = entry.partition(" ")
+            program = next((p for p in programs if (p.release, p.name) == (release, name)), None)
+            if program is None or (test and not has_test(program, test)):
+                sys.exit(f"FAILED: the exclusion `{entry}` matches nothing in {release}")
+            excluded[program.target].append(test)
+    return excluded
+
+
+def has_test(program: Program, test: str) -> bool:
+    if program.name == "outputs":
+        return any(case.name == test for case in outputs.cases(program.files))
+    return re.search(rf"\b(fn|def) {re.escape(test.split('::')[-1])}\(", program.text()) is not None
+
+
+def call(*command: str | Path) -> bool:
+    programs = {f"CARGO_BIN_EXE_{name}": str(BUILT / name) for name in ("tensorchain", "tensor-bench")}
+    return subprocess.run(command, cwd=ROOT, env=os.environ | programs, check=False).returncode == 0
+
+
+def cargo(command: str, *arguments: str) -> bool:
+    return call("cargo", command, "--manifest-path", FOLDER / "Cargo.toml", "--workspace", *arguments)
+
+
+def compiles(programs: list[Program]) -> bool:
+    targets = [f"--test={program.target}" for program in programs if program.name not in ("outputs", "python")]
+    return not targets or cargo("check", "--keep-going", "--features=tensor-kernels/ndarray", *targets)
+
+
+def passes(program: Program, excluded: list[str]) -> bool:
+    if program.name == "api":
+        return compiles([program])
+    needed = ["--bin=tensor-bench"] if program.name.startswith("bench/") else []
+    needed += ["--bin=tensorchain"] if program.name.startswith(("node/", "outputs", "python")) else []
+    needed += ["--lib"] if program.name == "python" else []
+    if needed and not cargo("build", "--test=empty", *needed):
+        return False
+    if program.name == "outputs":
+        return outputs.check(program.files, BUILT / "tensorchain", excluded)
+    if program.name == "python":
+        tests = program.files[0].parent
+        skips = [f"--deselect=tests/{test}" for test in excluded]
+        return call(".ci/python-package", BUILT, "-c", tests.parent / "pyproject.toml", tests, *skips)
+    return cargo("test", f"--test={program.target}", "--", "-q", "--exact", *(f"--skip={test}" for test in excluded))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog=".ci/released", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="PROGRAM", help="such as api, outputs, python or node/http")
+    parser.add_argument("--release", choices=RELEASES, help="only this release")
+    parser.add_argument("--compile-only", action="store_true", help="only check that the Rust programs compile")
+    parser.add_argument("--list", action="store_true", help="only name the programs")
+    options = parser.parse_args()
+
+    workspace = Workspace(FOLDER)
+    programs = [
+        program
+        for release in RELEASES
+        for program in workspace.add(release, entries(release, list), entries(release, str))
+    ]
+    workspace.finish()
+    excluded = exclusions(programs)
+    programs = [p for p in programs if options.release in (None, p.release) and "" not in excluded[p.target]]
+    known = sorted({program.name for program in programs})
+    if unknown := [name for name in options.names if name not in known]:
+        parser.error(f"no program is called {unknown[0]}: choose from {' '.join(known)}")
+    programs = [program for program in programs if program.name in (options.names or known)]
+
+    if options.list:
+        print(*(f"{program.release} {program.name}" for program in programs), sep="\n")
+    elif options.compile_only:
+        sys.exit(0 if compiles(programs) else "FAILED: code written for a release no longer compiles")
+    else:
+        failed = []
+        for program in programs:
+            title, start = f"{program.release} {program.name}", time.monotonic()
+            print(f"\n-- {title}", flush=True)
+            failed += [] if passes(program, excluded[program.target]) else [title]
+            print(f"-- {title}: {'FAILED' if title in failed else 'ok'}, {time.monotonic() - start:.0f} s", flush=True)
+        sys.exit(f"FAILED: {', '.join(failed)}" if failed else 0)
+
+
+if __name__ == "__main__":
+    main()
