@@ -13,7 +13,8 @@ from pathlib import Path
 
 from signatures import Crate, Json, Private, angled, tagged
 
-HEADER = "use std::marker::PhantomData as Is; fn is<T: ?Sized>(_: &T) -> Is<T> { Is } fn send<T: Send>(t: T) -> T { t }"
+HEADER = """#![recursion_limit = "256"]
+use std::marker::PhantomData as Is; fn is<T: ?Sized>(_: &T) -> Is<T> { Is } fn send<T: Send>(t: T) -> T { t }"""
 NO_BOUNDS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone", "Drop", "ComposeSchema"}
 
 
