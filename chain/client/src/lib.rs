@@ -43,6 +43,7 @@ mod tls;
 mod tls_tests;
 mod tokens;
 mod transactions;
+mod unwind;
 mod vectors;
 mod watch;
 mod workspace;
