@@ -296,7 +296,10 @@ fn streamed(
 }
 
 fn draw(options: &ReportOptions, out: &mut impl Write) -> Result<(), BenchError> {
-    let record = Record::read(&options.file)?;
+    let mut record = Record::read(&options.file)?;
+    for case in &mut record.cases {
+        case.workload = crate::record::names::full_name(&case.workload).to_owned();
+    }
     if options.markdown {
         write!(out, "{}", report::markdown(&record))?;
         return Ok(());

@@ -42,9 +42,9 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Case {
-    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`. Files hold the alias of a name that has one, such
-    /// as `w1`, which programs that read them rely on.
-    #[serde(serialize_with = "names::write_alias", deserialize_with = "names::read_full_name")]
+    /// What was computed, e.g. `search-one`, `conflict_matrix` or `limits`. Files, and records read from them, hold the alias of a
+    /// name that has one, such as `w1`, which programs rely on.
+    #[serde(serialize_with = "names::write_alias")]
     pub workload: String,
     /// Who computed it: `tensor-kernels`, or a peer's package name and version.
     #[serde(rename = "impl")]
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
 
     fn case() -> Case {
-        let mut case = Case::new("search-one", "tensor-kernels", "1 x 10 x 4").on("scalar", 1);
+        let mut case = Case::new("w1", "tensor-kernels", "1 x 10 x 4").on("scalar", 1);
         case.params.insert("dim".to_owned(), 4.0);
         case.timed((vec![2.0, 1.0, 4.0], vec![2.0, 1.0, 3.0]), 10.0, "rows")
     }

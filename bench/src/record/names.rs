@@ -1,6 +1,6 @@
 //! The names under which results are recorded.
 
-use serde::{Deserialize, Deserializer, Serializer};
+use serde::Serializer;
 
 /// The implementation name of our kernels.
 pub const KERNELS: &str = "tensor-kernels";
@@ -92,8 +92,4 @@ pub fn alias(id: &str) -> String {
 
 pub(super) fn write_alias<S: Serializer>(workload: &str, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&alias(workload))
-}
-
-pub(super) fn read_full_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    String::deserialize(deserializer).map(|workload| full_name(&workload).to_owned())
 }

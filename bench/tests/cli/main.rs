@@ -308,21 +308,7 @@ fn every_named_workload_runs_and_is_drawn() {
     assert!(output.status.success(), "{}", stderr(&output));
     let path = folder.path().join("target/tensor-bench/all.json");
     let record = Record::read(&path).unwrap();
-    for name in [
-        "limits",
-        "search-one",
-        "search-batch",
-        "classes",
-        "classes-int8",
-        "sparse-even",
-        "sparse-zipf",
-        "sparse-transactions",
-        "kmeans-train",
-        "nearest-centroid",
-        "int8-convert",
-        "sparse-one-pair",
-        "sparse-small-batch",
-    ] {
+    for name in ["limits", "w1", "w2", "w3", "w3i", "w4a", "w4b", "w4c", "w5", "w6", "w7", "w8", "w9"] {
         assert!(record.cases.iter().any(|case| case.workload == name), "{name}");
     }
     assert!(bench(folder.path(), &["report", &path.to_string_lossy()]).status.success());
