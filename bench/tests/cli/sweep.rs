@@ -87,10 +87,10 @@ fn an_alias_selects_its_workload_and_compares_with_it() {
     for command in ["peers", "kmeans"] {
         let flags = [command, "--threads", "1", "--filter", "w6"];
         let (_, mut record) = run(folder.path(), &flags);
-        assert_eq!(parts(&record, 0), ["nearest-centroid"].into());
+        assert_eq!(parts(&record, 0), ["w6"].into());
         let file = std::fs::read_to_string(folder.path().join("run.json")).unwrap();
         assert!(file.contains(r#""w6""#) && !file.contains("nearest-centroid"), "{file}");
-        record.cases.iter_mut().for_each(|case| "w6".clone_into(&mut case.workload));
+        record.cases.iter_mut().for_each(|case| "nearest-centroid".clone_into(&mut case.workload));
         let now = Record::read(&folder.path().join("run.json")).unwrap();
         assert_eq!(tensor_bench::compare::compare(&record, &now).changes.len(), now.cases.len());
     }
