@@ -201,7 +201,7 @@ pub struct Change {
     pub height: u64,
     /// The time of its block, in milliseconds since 1970-01-01 UTC.
     pub timestamp_ms: u64,
-    /// The operation's [name](Transaction::name), or `add`.
+    /// The operation's [name](Operation::name), or `add`.
     pub operation: String,
     /// What the key held afterwards; `None` after a deletion.
     pub content: Option<Content>,
