@@ -11,7 +11,7 @@ use tensor_chain::encoding::Decode;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{FileLog, Frame, LOG_FILE_NAME};
 use tensor_chain::replicated::{
-    Electorate, LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry, Write,
+    LogPosition, MembershipChange, ReplicatedChain, ReplicatedEntry, VoterSet, Write,
 };
 use tensor_chain::{ChainConfig, ChainId, Changeset, Height, Identity, TensorChain, TensorStore};
 use tensor_cluster::api::Peer;
@@ -70,7 +70,7 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
     let node = identity.node_id();
     let replica = ReplicatedChain::open(TensorStore::replicated(identity), ChainConfig::default())?;
     let at = |index| LogPosition { term: 1, index };
-    let electorate = Electorate::new(vec![BTreeSet::from([node])]);
+    let electorate = VoterSet::new(vec![BTreeSet::from([node])]);
     replica.advance(at(1), Some(MembershipChange { record: vec![7], electorate }))?;
     let genesis = replica.genesis_entry()?;
     replica.apply(at(2), &genesis)?;
