@@ -2,6 +2,7 @@
 
 use crate::delta::merge::manager::ConflictDetector;
 use crate::model::block::{ProposerSignature, RejectedDigest};
+use crate::replicated::VoterSet;
 
 // Callers could not import the variants of an enum through an alias. The compiler does not warn about a re-export.
 #[deprecated(note = "use `Operation`")]
@@ -18,3 +19,7 @@ pub type Stamp = ProposerSignature;
 /// An earlier name of [`RejectedDigest`].
 #[deprecated(note = "use `RejectedDigest`")]
 pub type Omitted = RejectedDigest;
+
+/// An earlier name of [`VoterSet`].
+#[deprecated(note = "use `VoterSet`")]
+pub type Electorate = VoterSet;

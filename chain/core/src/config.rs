@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tensor_kernels::{Decimal, KernelError, Kernels, Thresholds, ThresholdsBuilder};
 
 use crate::delta::encoder::DEFAULT_EMBEDDING_DIM;
-use crate::model::changeset::MAX_BLOCK_TRANSACTIONS;
+use crate::model::operation::MAX_BLOCK_TRANSACTIONS;
 use crate::model::parameters::Parameters;
 use crate::primitives::ids::{ChainId, NodeId};
 

@@ -12,8 +12,8 @@ use tensor_kernels::{KernelError, independent_set};
 use crate::apply::active_codebook::CODEBOOK_KEY;
 use crate::contract::CONTRACT_KEY;
 use crate::delta::conflict_detector::DeltaConflictDetector;
-use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES};
-use crate::model::operation::Operation;
+use crate::model::changeset::Changeset;
+use crate::model::operation::{MAX_BLOCK_BYTES, Operation};
 
 /// What a block may hold.
 #[derive(Debug, Clone, Copy)]

@@ -8,7 +8,8 @@ use tensor_kernels::{DeltaVector, KernelError};
 use crate::apply::head::{Head, Rules};
 use crate::apply::recent_deltas::SegmentSlice;
 use crate::delta::conflict_detector::similarity;
-use crate::model::changeset::{BEGIN_WINDOW, Changeset};
+use crate::model::changeset::Changeset;
+use crate::model::operation::BEGIN_WINDOW;
 use crate::model::rejection::{ConflictCause, Rejection};
 use crate::primitives::ids::Height;
 

@@ -8,7 +8,8 @@ use tensor_kernels::{DeltaBatch, DeltaVector, KernelError};
 
 use crate::apply::additions::RecentAdditions;
 use crate::model::block::Block;
-use crate::model::changeset::{BEGIN_WINDOW, Changeset};
+use crate::model::changeset::Changeset;
+use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::ids::Height;
 
 /// Number of deltas at which a segment is full.

@@ -10,8 +10,8 @@
 use tensor_kernels::DeltaSum;
 
 use crate::model::addition::Addition;
-use crate::model::changeset::{Changeset, MAX_BLOCK_TRANSACTIONS};
-use crate::model::operation::Operation;
+use crate::model::changeset::Changeset;
+use crate::model::operation::{MAX_BLOCK_TRANSACTIONS, Operation};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::{Domain, Hash};
 use crate::primitives::identity::{Identity, PublicIdentity};

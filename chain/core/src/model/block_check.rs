@@ -1,8 +1,8 @@
 //! Stateless block checks: height, previous hash, sizes, transaction root, timestamp and signature.
 
 use crate::model::block::{BLOCK_VERSION, Block, Tip};
-use crate::model::changeset::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::model::genesis::ChainParams;
+use crate::model::operation::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::model::rejection::Rejection;
 use crate::primitives::ids::{BlockHash, Height, NodeId, StateRoot, TxRoot};
 

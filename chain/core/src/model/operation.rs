@@ -4,8 +4,6 @@ use std::borrow::Cow;
 
 use tensor_kernels::DeltaVector;
 
-use crate::model::addition::MAX_ADDITION_DIM;
-use crate::model::changeset::MAX_BLOCK_BYTES;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 /// Maximum key length in bytes of UTF-8.
@@ -23,6 +21,15 @@ pub const IMPORT_KEY_PREFIX: &str = "_import:";
 pub const MAX_VALUE_BYTES: usize = (1 << 20) - (16 << 10);
 /// Maximum dimension of a stored vector.
 pub const MAX_EMBED_DIM: u32 = 1 << 20;
+/// Maximum dimension of an addition. A dense delta and its result then fit in one block.
+pub const MAX_ADDITION_DIM: u32 = 1 << 17;
+/// Maximum number of blocks between a transaction's begin height and the tip when it commits, if it has a supplied delta
+/// or an addition. In a cluster below version 5 the limit applies to every transaction.
+pub const BEGIN_WINDOW: u64 = 1_024;
+/// Maximum operations in a block, and therefore in a changeset.
+pub const MAX_BLOCK_TRANSACTIONS: usize = 1_000;
+/// Maximum encoded size of a block's changesets, in bytes.
+pub const MAX_BLOCK_BYTES: usize = 1 << 20;
 
 /// One write to one key. A whole transaction is a
 /// [`TransactionWorkspace`](crate::TransactionWorkspace).

@@ -1,6 +1,6 @@
 //! Why `apply` rejected a changeset. Every node computes the same rejections.
 
-use crate::model::changeset::BEGIN_WINDOW;
+use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::encoding::DecodeError;
 use crate::primitives::ids::Height;
 

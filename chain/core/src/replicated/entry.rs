@@ -4,8 +4,9 @@ use std::sync::OnceLock;
 
 use super::checkpoint::CheckpointVote;
 use crate::model::block::{ProposerSignature, decode_list, encode_list};
-use crate::model::changeset::{Changeset, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
+use crate::model::changeset::Changeset;
 use crate::model::genesis::ChainParams;
+use crate::model::operation::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::Hash;
 use crate::primitives::identity::Identity;

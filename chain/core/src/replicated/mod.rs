@@ -44,6 +44,5 @@ pub use version::{
     check_supported,
 };
 
-/// An earlier name of [`VoterSet`].
-#[deprecated(note = "use `VoterSet`")]
-pub type Electorate = VoterSet;
+#[expect(deprecated, reason = "its released path")]
+pub use crate::compat::Electorate;

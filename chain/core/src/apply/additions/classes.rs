@@ -8,7 +8,8 @@ use tensor_kernels::{ConflictClass, DeltaVector, KernelError};
 use crate::apply::head::{Head, Rules};
 use crate::delta::conflict_detector::similarity;
 use crate::model::addition::{Addition, Fault, Merge};
-use crate::model::changeset::{BEGIN_WINDOW, Changeset};
+use crate::model::changeset::Changeset;
+use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::ids::Height;
 
 /// Pairs after which a kernel call is full. All of them may be listed, and the list is held in memory.

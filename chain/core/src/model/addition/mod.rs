@@ -47,11 +47,9 @@ pub use fault::Fault;
 pub use merge::Merge;
 pub(crate) use sum::{Held, Sum};
 
+pub use crate::model::operation::MAX_ADDITION_DIM;
 use crate::model::operation::{Operation, TransactionError, is_key};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
-
-/// Maximum dimension of an addition. A dense delta and its result then fit in one block.
-pub const MAX_ADDITION_DIM: u32 = 1 << 17;
 
 /// Operation tags, after those of [`Operation`]. A request has the first, and a block has the others.
 const REQUESTED: u8 = 5;

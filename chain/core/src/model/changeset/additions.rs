@@ -113,8 +113,7 @@ impl Parts {
 mod tests {
     use super::*;
     use crate::model::addition::MAX_ADDITION_DIM;
-    use crate::model::changeset::MAX_BLOCK_BYTES;
-    use crate::model::operation::MAX_KEY_BYTES;
+    use crate::model::operation::{MAX_BLOCK_BYTES, MAX_KEY_BYTES};
     use crate::primitives::encoding::{Decode, Reader};
     use tensor_kernels::SparseVec;
 

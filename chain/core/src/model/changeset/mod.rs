@@ -10,19 +10,13 @@ use tensor_kernels::DeltaVector;
 
 use crate::contract::{CONTRACT_KEY, is_record};
 use crate::model::addition::Addition;
-use crate::model::operation::{Operation, TransactionError, is_key};
+use crate::model::operation::{
+    BEGIN_WINDOW, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation, TransactionError, is_key,
+};
 use crate::primitives::encoding::Encode;
 use crate::primitives::hash::Hash;
 use crate::primitives::ids::Height;
 use crate::primitives::merkle;
-
-/// Maximum number of blocks between a transaction's begin height and the tip when it commits, if it has a supplied delta
-/// or an addition. In a cluster below version 5 the limit applies to every transaction.
-pub const BEGIN_WINDOW: u64 = 1_024;
-/// Maximum operations in a block, and therefore in a changeset.
-pub const MAX_BLOCK_TRANSACTIONS: usize = 1_000;
-/// Maximum encoded size of a block's changesets, in bytes.
-pub const MAX_BLOCK_BYTES: usize = 1 << 20;
 
 /// An atomic write batch with its read set.
 ///

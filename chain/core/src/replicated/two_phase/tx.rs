@@ -6,8 +6,8 @@ use std::fmt;
 use tensor_kernels::DeltaVector;
 
 use crate::model::addition::Step;
-use crate::model::changeset::{Changeset, ChangesetError, MAX_BLOCK_BYTES};
-use crate::model::operation::{TransactionError, is_key};
+use crate::model::changeset::{Changeset, ChangesetError};
+use crate::model::operation::{MAX_BLOCK_BYTES, TransactionError, is_key};
 use crate::primitives::encoding::{Encode, Writer};
 use crate::primitives::hash::Domain;
 use crate::primitives::ids::Height;
