@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 use tensor_chain::{Changeset, Operation};
 use tensor_kernels::Metric;
 
-pub use crate::chain::Report;
-use crate::error::Result;
-use crate::value::Row;
+use crate::error::{Error, Result, SqlState};
+use crate::value::{Row, Value};
 
 /// An embedded chain or a cluster, as one user sees it. An implementation checks that user's role in every call.
 ///
@@ -265,4 +264,70 @@ pub struct Member {
     pub health: String,
     /// Its height. `None` if it did not respond.
     pub height: Option<u64>,
+}
+
+pub(crate) fn block_row(block: BlockSummary) -> Row {
+    vec![
+        block.height.into(),
+        block.hash.into(),
+        block.previous_hash.into(),
+        Value::from_unix_ms(block.timestamp_ms),
+        block.proposer.into(),
+        block.transactions.into(),
+        block.operations.into(),
+        block.state_root.into(),
+    ]
+}
+
+/// The shard of `ON SHARD`, which a statement about heights needs where there are several.
+pub(crate) fn choose_shard(named: Option<u64>, count: u16) -> Result<u16> {
+    let refuse = |message: String| {
+        let hint = match count {
+            0 | 1 => "There are no shards here. Leave out ON SHARD.".to_owned(),
+            _ => format!("End the statement with ON SHARD n, where n is from 0 to {}.", count - 1),
+        };
+        Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(hint)
+    };
+    match named {
+        None if count > 1 => {
+            Err(refuse("each shard has its own chain, so this statement needs one".to_owned()))
+        }
+        None => Ok(0),
+        Some(named) => (u16::try_from(named).ok().filter(|&shard| shard < count))
+            .ok_or_else(|| refuse(format!("there is no shard {named}"))),
+    }
+}
+
+/// A question to one chain. It can be sent to the node that hosts a shard.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Report(pub(crate) Question);
+
+/// A statement with its arguments. A range without a bound reaches that end of the chain.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Question {
+    Height,
+    Tip,
+    Block { height: u64 },
+    Verify,
+    SimilarBlocks { vector: Vec<f32>, k: u64 },
+    SimilarTransactions { vector: Vec<f32>, k: u64 },
+    Drift { from: Option<u64>, to: Option<u64> },
+    GlobalCodebook,
+    LocalCodebook { domain: String },
+    Transitions { from: Option<u64>, to: Option<u64> },
+}
+
+impl Report {
+    /// Whether it reads a range of blocks. A node limits how many of those run at once.
+    #[must_use]
+    pub const fn is_scan(&self) -> bool {
+        use Question::{Drift, LocalCodebook, Transitions, Verify};
+        matches!(self.0, Verify | Drift { .. } | LocalCodebook { .. } | Transitions { .. })
+    }
+
+    /// Whether it searches the vector index.
+    #[must_use]
+    pub const fn uses_index(&self) -> bool {
+        matches!(self.0, Question::SimilarBlocks { .. } | Question::SimilarTransactions { .. })
+    }
 }

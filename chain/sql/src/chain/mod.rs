@@ -12,13 +12,11 @@ use std::sync::Arc;
 use futures_util::stream::{self, BoxStream, StreamExt};
 
 pub(crate) use grammar::parse;
-pub use report::Report;
 
 use self::argument::Argument;
-use self::report::{Fields, Question, block_columns, columns};
-use crate::database::{Change, Content, Database};
+use self::report::{Fields, block_columns, columns};
+use crate::database::{Change, Content, Database, Question, Report, choose_shard};
 use crate::error::{Error, Result, SqlState};
-use crate::execute::choose_shard;
 use crate::table::Table;
 use crate::value::{Column, Row, Type, Value};
 

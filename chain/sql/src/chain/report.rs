@@ -2,36 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
 use tensor_chain::{Block, ChainError, DeltaQuery, MAX_NEAREST, Operation, TensorChain, VectorError};
 use tensor_kernels::SparseVec;
 
 use super::codebooks;
+use crate::database::{Question, Report, block_row};
 use crate::error::{Error, Result, SqlState};
-use crate::execute::blocks::block_row;
 use crate::local;
 use crate::table::Table;
 use crate::value::Type::{Float8, Int8, Int8Array, Text, TextArray, Vector};
 use crate::value::{Column, Row, Type, Value};
-
-/// A question to one chain. It can be sent to the node that hosts a shard.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Report(pub(super) Question);
-
-/// A statement with its arguments. A range without a bound reaches that end of the chain.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) enum Question {
-    Height,
-    Tip,
-    Block { height: u64 },
-    Verify,
-    SimilarBlocks { vector: Vec<f32>, k: u64 },
-    SimilarTransactions { vector: Vec<f32>, k: u64 },
-    Drift { from: Option<u64>, to: Option<u64> },
-    GlobalCodebook,
-    LocalCodebook { domain: String },
-    Transitions { from: Option<u64>, to: Option<u64> },
-}
 
 pub(super) type Fields = &'static [(&'static str, Type)];
 
@@ -56,19 +36,6 @@ pub(super) fn block_columns(more: Fields) -> Vec<Column> {
 }
 
 impl Report {
-    /// Whether it reads a range of blocks. A node limits how many of those run at once.
-    #[must_use]
-    pub const fn is_scan(&self) -> bool {
-        use Question::{Drift, LocalCodebook, Transitions, Verify};
-        matches!(self.0, Verify | Drift { .. } | LocalCodebook { .. } | Transitions { .. })
-    }
-
-    /// Whether it searches the vector index.
-    #[must_use]
-    pub const fn uses_index(&self) -> bool {
-        matches!(self.0, Question::SimilarBlocks { .. } | Question::SimilarTransactions { .. })
-    }
-
     /// Computes the rows. It blocks. `finalized` is the height of the last block that is final.
     ///
     /// # Errors

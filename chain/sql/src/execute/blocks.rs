@@ -8,7 +8,7 @@ use futures_util::stream::{self, StreamExt};
 
 use super::Pages;
 use crate::budget::hold;
-use crate::database::{BlockSummary, Change, Content, Database};
+use crate::database::{Change, Content, Database, block_row};
 use crate::error::{Error, Result, SqlState};
 use crate::table::Table;
 use crate::value::{Row, Value, size_of_rows};
@@ -92,17 +92,4 @@ fn change_row(Change { key, height, timestamp_ms, operation, content }: Change) 
         None => (Value::Null, Value::Null),
     };
     vec![key.into(), height.into(), Value::from_unix_ms(timestamp_ms), operation.into(), value, embedding]
-}
-
-pub(crate) fn block_row(block: BlockSummary) -> Row {
-    vec![
-        block.height.into(),
-        block.hash.into(),
-        block.previous_hash.into(),
-        Value::from_unix_ms(block.timestamp_ms),
-        block.proposer.into(),
-        block.transactions.into(),
-        block.operations.into(),
-        block.state_root.into(),
-    ]
 }

@@ -1,7 +1,7 @@
 //! Runs plans against a [`Database`]. Rows travel in pages, so memory does not follow the size of a result.
 
 mod access;
-pub(crate) mod blocks;
+mod blocks;
 mod explain;
 mod keys;
 mod pending;
@@ -19,7 +19,7 @@ pub(crate) use self::pending::{Pending, Size, too_large};
 pub(crate) use self::select::select;
 pub(crate) use self::write::{Changed, insert, operation, rounded, write};
 use crate::database::{Database, Snapshot, View};
-use crate::error::{Error, Result, SqlState};
+use crate::error::Result;
 use crate::value::Row;
 
 /// The size at which pages stop growing.
@@ -32,26 +32,6 @@ pub(crate) type Pages = BoxStream<'static, Result<Vec<Row>>>;
 pub(crate) fn one_page(rows: Vec<Row>) -> Pages {
     stream::iter([Ok(rows)]).boxed()
 }
-
-/// The shard of `ON SHARD`, which a statement about heights needs where there are several.
-pub(crate) fn choose_shard(named: Option<u64>, count: u16) -> Result<u16> {
-    let refuse = |message: String| {
-        let hint = match count {
-            0 | 1 => "There are no shards here. Leave out ON SHARD.".to_owned(),
-            _ => format!("End the statement with ON SHARD n, where n is from 0 to {}.", count - 1),
-        };
-        Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(hint)
-    };
-    match named {
-        None if count > 1 => {
-            Err(refuse("each shard has its own chain, so this statement needs one".to_owned()))
-        }
-        None => Ok(0),
-        Some(named) => (u16::try_from(named).ok().filter(|&shard| shard < count))
-            .ok_or_else(|| refuse(format!("there is no shard {named}"))),
-    }
-}
-
 /// What a statement runs in.
 pub(crate) struct Scope<'a> {
     pub(crate) database: &'a Arc<dyn Database>,

@@ -4,8 +4,8 @@ use bytes::{Buf, BufMut, BytesMut};
 
 use super::socket::utf8;
 use super::types::{Encoding, WireType};
-use crate::value::check_elements;
-use crate::{Error, Result, SqlState, Type, Value};
+use crate::error::{Error, Result, SqlState};
+use crate::value::{Type, Value, check_elements};
 
 /// PostgreSQL counts microseconds from 2000-01-01.
 const EPOCH: i64 = 946_684_800_000_000;

@@ -6,8 +6,10 @@ use super::connection::Connection;
 use super::extended::no_portal;
 use super::socket::Outcome;
 use super::types::{Field, TEXT};
+use crate::error::{Error, Result, SqlState};
+use crate::session::{Notice, TransactionStatus};
 use crate::syntax::Reader;
-use crate::{Error, Notice, Result, Row, SqlState, TransactionStatus};
+use crate::value::Row;
 
 pub(super) enum Command {
     /// Without a value, it goes back to the default.

@@ -14,9 +14,9 @@ use super::socket::{Failure, MAX_MESSAGE, Outcome, Socket, violation};
 use super::startup::Registration;
 use super::statement::Statement;
 use crate::budget::step;
-use crate::session::Boundary;
+use crate::error::SqlState;
+use crate::session::{Boundary, Session, TransactionStatus};
 use crate::syntax::pieces;
-use crate::{Session, SqlState, TransactionStatus};
 
 pub(super) struct Connection {
     // First, so that its place is free by the time that the client sees the socket close.

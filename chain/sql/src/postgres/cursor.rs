@@ -10,8 +10,9 @@ use super::portal::{Layout, Portal};
 use super::socket::Outcome;
 use super::statement::Statement;
 use super::types::{Field, WireType};
+use crate::error::{Error, Result, SqlState};
 use crate::syntax::Reader;
-use crate::{Error, Result, SqlState, Value};
+use crate::value::Value;
 
 pub(super) enum Cursor {
     Declare { name: String, query: Arc<Statement>, is_held: bool },

@@ -13,9 +13,9 @@ use super::portal::Portal;
 use super::socket::{Outcome, violation};
 use super::statement::{Action, Statement};
 use crate::budget::step;
+use crate::error::{Error, Result, SqlState};
 use crate::session::Boundary;
 use crate::syntax::pieces;
-use crate::{Error, Result, SqlState};
 
 const MAX_STATEMENTS: usize = 1_024;
 const MAX_PORTALS: usize = 64;

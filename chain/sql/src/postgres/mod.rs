@@ -29,7 +29,10 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 
-use crate::{Canceller, Result, Session, async_trait};
+use crate::budget::Canceller;
+use crate::error::Result;
+use crate::session::Session;
+use async_trait::async_trait;
 
 /// Most connections that have not logged in yet. More wait in the listener's backlog. They are counted apart from the
 /// sessions, so that a cancel request reaches a full server.

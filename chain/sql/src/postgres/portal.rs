@@ -15,10 +15,10 @@ use super::extended::no_portal;
 use super::socket::{Outcome, violation};
 use super::statement::{Action, Statement};
 use super::types::{Encoding, Field, WireType, column_count};
-use crate::budget::{hold, step};
-use crate::session::Boundary;
-use crate::value::{size_of_row, size_of_rows};
-use crate::{Error, Reservation, Result, Row, Rows, SqlState, TransactionStatus, Value};
+use crate::budget::{Reservation, hold, step};
+use crate::error::{Error, Result, SqlState};
+use crate::session::{Boundary, Rows, TransactionStatus};
+use crate::value::{Row, Value, size_of_row, size_of_rows};
 
 /// A smaller row is encoded without a budget.
 const LARGE_ROW_BYTES: usize = 32 << 10;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::session::Boundary;
-use crate::{Error, Limits, Result, Session, SqlState};
+use crate::error::{Error, Result, SqlState};
+use crate::session::{Boundary, Limits, Session};
 
 /// The version that clients are told. They choose their catalogue queries by it.
 pub(super) const SERVER_VERSION: &str = concat!("15.0 (Tensor Chain ", env!("CARGO_PKG_VERSION"), ")");

@@ -10,7 +10,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Options;
-use crate::{Error, Notice, Reservation, SqlState};
+use crate::budget::Reservation;
+use crate::error::{Error, SqlState};
+use crate::session::Notice;
 
 /// Most bytes of a message from a client that has logged in.
 pub(super) const MAX_MESSAGE: usize = 8 << 20;
@@ -43,7 +45,7 @@ pub(super) fn violation(message: impl Into<String>) -> Error {
     Error::new(SqlState::PROTOCOL_VIOLATION, message)
 }
 
-pub(super) fn utf8(bytes: &[u8]) -> crate::Result<&str> {
+pub(super) fn utf8(bytes: &[u8]) -> crate::error::Result<&str> {
     str::from_utf8(bytes).map_err(|error| {
         let byte = bytes[error.valid_up_to()];
         let message = format!("invalid byte sequence for encoding \"UTF8\": 0x{byte:02x}");
@@ -116,7 +118,10 @@ impl Socket {
 
     /// Reads a message and returns it with its type. One that is too long or malformed is consumed all the same, so
     /// that the connection can go on. It can also go on if this future is dropped.
-    pub(super) async fn read(&mut self, limit: usize) -> Outcome<(u8, crate::Result<PgWireFrontendMessage>)> {
+    pub(super) async fn read(
+        &mut self,
+        limit: usize,
+    ) -> Outcome<(u8, crate::error::Result<PgWireFrontendMessage>)> {
         let deadline = self.deadline();
         self.memory.clear();
         self.fill(5, deadline).await?;
@@ -270,7 +275,7 @@ pub(super) fn context() -> DecodeContext {
 }
 
 /// Decodes one whole message.
-fn decode(mut frame: BytesMut) -> crate::Result<PgWireFrontendMessage> {
+fn decode(mut frame: BytesMut) -> crate::error::Result<PgWireFrontendMessage> {
     // pgwire would replace invalid UTF-8 in a statement, and so store other text than the client sent.
     let strings = match frame[0] {
         b'Q' => 1,

@@ -16,7 +16,8 @@ use super::connection::Connection;
 use super::settings::Settings;
 use super::socket::{self, Failure, MAX_STARTUP_MESSAGE, Outcome, Socket, Stream, violation};
 use super::{CancelKey, Event, Shared};
-use crate::{Error, Result, Session, SqlState};
+use crate::error::{Error, Result, SqlState};
+use crate::session::Session;
 
 const CANCEL_REQUEST: u32 = 80_877_102;
 const SSL_REQUEST: u32 = 80_877_103;

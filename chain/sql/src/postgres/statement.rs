@@ -8,9 +8,10 @@ use super::connection::Connection;
 use super::copy::CopyStatement;
 use super::cursor::Cursor;
 use super::types::{Encoding, Field, WireType, column_count};
-use crate::budget::hold;
+use crate::budget::{Reservation, hold};
+use crate::error::Result;
 use crate::expr::bind::Declared;
-use crate::{Prepared, Reservation, Result};
+use crate::session::Prepared;
 
 pub(super) struct Statement {
     pub(super) action: Action,

@@ -6,9 +6,9 @@ use bytes::{BufMut, BytesMut};
 
 use super::binary;
 use super::socket::{utf8, violation};
+use crate::error::{Error, Result, SqlState};
 use crate::expr::bind::Declared;
-use crate::value::Real;
-use crate::{Column, Error, Result, SqlState, Type, Value};
+use crate::value::{Column, Real, Type, Value};
 
 /// A type of the protocol. Several can stand for the same [`Type`].
 #[derive(Debug, PartialEq, Eq)]

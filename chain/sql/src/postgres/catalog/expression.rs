@@ -7,10 +7,11 @@ use sqlparser::ast::{self, BinaryOperator, Expr, Ident, InTarget, UnaryOperator}
 use super::super::types::{BOOL, Field, INT8, OID, TEXT};
 use super::select::{Evaluator, Scope};
 use super::{function, parameter_number, qualified, tables, unsupported};
+use crate::error::Result;
 use crate::expr::forms::arguments;
 use crate::expr::like;
 use crate::syntax::{MAX_NESTING, Name, too_deep};
-use crate::{Result, Type, Value};
+use crate::value::{Type, Value};
 
 /// The name and the type of an output column. Whatever is not known to be a number or a truth value is text.
 pub(super) fn field(mut expr: &Expr, scope: &Scope<'_>) -> Result<Field> {

@@ -6,7 +6,8 @@ use super::super::settings::SERVER_VERSION;
 use super::super::types::{self, BOOL, Field, INT8, TEXT, TEXT_ARRAY, WireType};
 use super::select::{Evaluator, Scope};
 use super::{qualified, tables, unsupported};
-use crate::{Error, Result, SqlState, Type, Value};
+use crate::error::{Error, Result, SqlState};
+use crate::value::{Type, Value};
 
 /// A `SELECT` without a table is answered here if it has one of these.
 pub(super) const ABOUT_SERVER: &[&str] = &[

@@ -14,8 +14,10 @@ use sqlparser::tokenizer::Token;
 use self::select::Evaluator;
 use super::settings::Settings;
 use super::types::{Field, OID, OID_ARRAY, TEXT, WireType};
+use crate::budget::Reservation;
+use crate::error::{Error, Result};
 use crate::syntax::{Name, Reader};
-use crate::{Error, Reservation, Result, Row, Value};
+use crate::value::{Row, Value};
 
 /// A longer statement is no catalogue query.
 const MAX_BYTES: usize = 16 << 10;

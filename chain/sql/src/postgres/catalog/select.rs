@@ -14,8 +14,9 @@ use super::super::types::{Field, TEXT};
 use super::expression::{compare, field};
 use super::{function, qualified, tables, unsupported};
 use crate::budget::{keep, step};
+use crate::error::{Error, Result, SqlState};
 use crate::syntax::Name;
-use crate::{Error, Result, Row, SqlState, Value};
+use crate::value::{Row, Value};
 
 /// Most work of one query, in expressions, values and bytes of text.
 const MAX_STEPS: usize = 500_000;

@@ -3,7 +3,8 @@
 use super::super::settings::Settings;
 use super::super::types::{self, BOOL, CHAR, Field, INT8, INT8_ARRAY, OID, TEXT, VECTOR, WireType};
 use super::select::Relation;
-use crate::{Column, Table, Value};
+use crate::table::Table;
+use crate::value::{Column, Value};
 
 const PG_CATALOG: u32 = 11;
 const PUBLIC: u32 = 2_200;

@@ -13,7 +13,10 @@ use super::connection::Connection;
 use super::socket::{Failure, MAX_MESSAGE, Outcome, violation};
 use super::types::{Encoding, Field, column_count};
 use crate::budget::{hold, step};
-use crate::{CopyIn, Error, Prepared, SqlState, Table, Type, Value};
+use crate::error::{Error, SqlState};
+use crate::session::{CopyIn, Prepared};
+use crate::table::Table;
+use crate::value::{Type, Value};
 
 /// The start of the binary format: its signature, no flags and no header extension.
 const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";

@@ -6,7 +6,8 @@ use super::super::binary::take_field;
 use super::super::socket::MAX_MESSAGE;
 use super::super::types::Field;
 use super::{BINARY_HEADER, Format, Style};
-use crate::{Error, Result, Row, SqlState, Value};
+use crate::error::{Error, Result, SqlState};
+use crate::value::{Row, Value};
 
 const PAGE_ROWS: usize = 1_000;
 

@@ -4,8 +4,10 @@ use sqlparser::tokenizer::{Location, Token};
 
 use super::super::command::word;
 use super::{CopyStatement, Direction, Format, Style};
+use crate::error::{Error, Result, SqlState};
+use crate::session::{Prepared, Session};
 use crate::syntax::Reader;
-use crate::{Error, Prepared, Result, Session, SqlState, Table};
+use crate::table::Table;
 
 const OPTIONS: &str = "The options are FORMAT text, csv or binary; HEADER, DELIMITER and NULL for text and csv; and QUOTE for csv.";
 

@@ -4,7 +4,8 @@ use bytes::{BufMut, BytesMut};
 
 use super::super::types::{Encoding, Field, TEXT};
 use super::{BINARY_HEADER, Format, Style};
-use crate::{Result, Value};
+use crate::error::Result;
+use crate::value::Value;
 
 impl Format {
     pub(super) fn write_header(&self, fields: &[Field], out: &mut BytesMut) {
