@@ -1,4 +1,4 @@
-//! Writes that may add to vectors. An addition that is sent twice is applied twice, so prefer a [`Session`].
+//! Batches and additions. An addition that is sent twice is applied twice, so prefer a [`Session`].
 
 use crate::client::{Client, json_body};
 use crate::endpoint::encoded;
@@ -26,18 +26,19 @@ impl Client {
         self.json(&add(key, addition)).await
     }
 
-    /// Like [`commit`](Self::commit), for a batch that may have additions.
+    /// Commits a batch of operations atomically.
     ///
     /// # Errors
-    /// As [`commit`](Self::commit).
+    /// The node rejects the batch; [`ClientError::Unknown`] if it may have been committed.
     pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
         self.json(&post_batch(batch)).await
     }
 
-    /// Like [`commit_many`](Self::commit_many), for batches that may have additions.
+    /// Commits up to 1,000 independent batches in one request, and returns a receipt or an error for each, in
+    /// order. Batches on the same keys are applied in that order.
     ///
     /// # Errors
-    /// As [`commit_many`](Self::commit_many).
+    /// [`ClientError::Unknown`] if any batch may have been committed. Any other error means that none was.
     pub async fn commit_batches(
         &self,
         batches: Vec<WriteBatch>,
@@ -55,18 +56,12 @@ impl Session {
         self.send(add(key, addition)).await
     }
 
-    /// Like [`commit`](Self::commit), for a batch that may have additions.
-    ///
-    /// # Errors
-    /// As [`commit`](Self::commit).
+    /// Like [`Client::commit_batch`], exactly once.
     pub async fn commit_batch(&self, batch: &WriteBatch) -> Result<Commit, ClientError> {
         self.send(post_batch(batch)).await
     }
 
-    /// Like [`commit_many`](Self::commit_many), for batches that may have additions.
-    ///
-    /// # Errors
-    /// As [`commit_many`](Self::commit_many).
+    /// Like [`Client::commit_batches`], exactly once.
     pub async fn commit_batches(
         &self,
         batches: Vec<WriteBatch>,

@@ -12,9 +12,6 @@ use crate::wire;
 
 impl Client {
     /// Returns the public keys of the voters, as the responding node reports them.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn voter_keys(&self) -> Result<wire::SignerKeys, ClientError> {
         self.json(&Request::read("/v1/audit/keys".to_owned())).await
     }

@@ -52,7 +52,13 @@ impl Node {
 
     /// Blocks until the future completes. Must not be called from async code.
     pub fn wait<F: Future>(&self, question: F) -> F::Output {
-        // Boxed: the runtime is compiled once for a type of answer, not for each question.
-        self.runtime.block_on(Box::pin(question) as Pin<Box<dyn Future<Output = F::Output> + '_>>)
+        let mut output = None;
+        self.run(Box::pin(async { output = Some(question.await) }));
+        output.unwrap_or_else(|| unreachable!("the future has completed"))
+    }
+
+    /// Not generic, so that the runtime's code is compiled once.
+    fn run(&self, question: Pin<Box<dyn Future<Output = ()> + '_>>) {
+        self.runtime.block_on(question);
     }
 }

@@ -61,8 +61,8 @@ pub struct Found {
 
 /// A cluster client. Cheap to clone; share it between tasks.
 ///
-/// A write is retried only if it is certain that the earlier attempt was not applied. For idempotent writes,
-/// which are always safe to retry, open a [`Session`].
+/// Any request fails if no node responds before the deadline. A write is retried only if it is certain that the earlier
+/// attempt was not applied. For idempotent writes, which are always safe to retry, open a [`Session`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), tensor_client::ClientError> {
@@ -136,9 +136,6 @@ impl Client {
     }
 
     /// Begins a transaction at the latest state. On a sharded cluster it may touch keys of any shards.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn begin(&self) -> Result<Workspace, ClientError> {
         Ok(Workspace::new(self.clone(), &self.latest_state().await?))
     }
@@ -215,26 +212,6 @@ impl Client {
         self.json(&cas(key, expected, new)).await
     }
 
-    /// Commits a batch of operations atomically.
-    ///
-    /// # Errors
-    /// The node rejects the batch; [`ClientError::Unknown`] if it may have been committed.
-    pub async fn commit(&self, batch: &wire::Batch) -> Result<wire::Receipt, ClientError> {
-        self.json(&commit(batch)).await
-    }
-
-    /// Commits up to 1,000 independent batches in one request, and returns a receipt or an error for each, in
-    /// order. Batches on the same keys are applied in that order.
-    ///
-    /// # Errors
-    /// [`ClientError::Unknown`] if any batch may have been committed. Any other error means that none was.
-    pub async fn commit_many(
-        &self,
-        batches: Vec<wire::Batch>,
-    ) -> Result<Vec<Result<wire::Receipt, Problem>>, ClientError> {
-        self.outcomes(&commit_many(batches)).await.map(receipts)
-    }
-
     /// Sends batches and returns the outcome of each.
     pub(crate) async fn outcomes(
         &self,
@@ -254,27 +231,18 @@ impl Client {
 
     /// Lists one page of the keys that start with `prefix` and sort after `after`, in the latest state. For
     /// further pages of the same state, see [`list_at`](Self::list_at) and [`list_all`](Self::list_all).
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn list(&self, prefix: &str, after: Option<&str>) -> Result<wire::Keys, ClientError> {
         self.look_up("/v1/kv", [("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))])
             .await
     }
 
     /// Returns one page of a key's history, starting at height `from`.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn history(&self, key: &str, from: u64) -> Result<wire::History, ClientError> {
         let path = format!("/v1/history/{}", encoded(key));
         self.look_up(&path, [("from", Some(from.to_string()))]).await
     }
 
     /// Returns a proof of a key's value or absence.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn prove(&self, key: &str) -> Result<wire::Proof, ClientError> {
         self.look_up(&format!("/v1/proof/{}", encoded(key)), []).await
     }
@@ -417,18 +385,6 @@ pub(crate) fn delete(key: &str) -> Request {
 pub(crate) fn cas(key: &str, expected: Option<&[u8]>, new: &[u8]) -> Request {
     let body = wire::Cas { expected: expected.map(Data::of), new: Data::of(new) };
     json_body(format!("/v1/kv/{}/cas", encoded(key)), &body)
-}
-
-pub(crate) fn commit(batch: &wire::Batch) -> Request {
-    json_body("/v1/batch".to_owned(), batch)
-}
-
-pub(crate) fn commit_many(batches: Vec<wire::Batch>) -> Request {
-    json_body("/v1/batches".to_owned(), &wire::Batches { batches })
-}
-
-pub(crate) fn receipts(outcomes: Vec<Result<wire::Commit, Problem>>) -> Vec<Result<wire::Receipt, Problem>> {
-    outcomes.into_iter().map(|outcome| outcome.map(|commit| commit.receipt)).collect()
 }
 
 pub(crate) fn json_body(target: String, body: &impl Serialize) -> Request {

@@ -11,9 +11,6 @@ use crate::wire;
 
 impl Client {
     /// Returns the rules that every commit must satisfy.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn contract(&self) -> Result<wire::Contract, ClientError> {
         self.look_up("/v1/contract", []).await
     }

@@ -46,9 +46,6 @@ impl Client {
     }
 
     /// Reads a key of the CRDT store. `None` if the responding node has no value for it.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn crdt_get(&self, key: &str) -> Result<Option<wire::CrdtValue>, ClientError> {
         self.crdt_value(path(key)).await
     }
@@ -78,9 +75,6 @@ impl Client {
     }
 
     /// Lists one page of the CRDT store's keys that start with `prefix` and sort after `after`.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn crdt_list(&self, prefix: &str, after: Option<&str>) -> Result<wire::CrdtKeys, ClientError> {
         let params = [("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))];
         self.json(&Request::read(with_query("/v1/crdt", &params))).await
@@ -88,9 +82,6 @@ impl Client {
 
     /// Lists one page of the patterns that have conflicting versions and sort after `after`.
     /// [`crdt_get`](Self::crdt_get) returns the versions.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn crdt_conflicts(&self, after: Option<&str>) -> Result<wire::CrdtKeys, ClientError> {
         self.json(&Request::read(with_query("/v1/crdt-conflicts", &[("after", after.map(str::to_owned))])))
             .await

@@ -8,6 +8,7 @@
 
 #[doc(hidden)]
 pub mod answers;
+#[doc(hidden)]
 pub mod at;
 pub mod blocking;
 pub mod text;
@@ -19,6 +20,7 @@ mod audit;
 mod client;
 mod cluster;
 mod codebooks;
+mod compat;
 mod connection;
 #[cfg(test)]
 mod connection_tests;

@@ -6,7 +6,7 @@ use crate::admin::Admin;
 use crate::client::{Client, json_body};
 use crate::error::ClientError;
 use crate::request::Request;
-use crate::wire;
+use crate::wire::{self, Conflict, WriteBatch};
 
 impl Client {
     /// Returns the chain's dimension and conflict thresholds.
@@ -21,11 +21,7 @@ impl Client {
     ///
     /// # Errors
     /// The batch's embedding does not conflict with that block; otherwise as [`parameters`](Self::parameters).
-    pub async fn explain_conflict(
-        &self,
-        batch: &wire::Batch,
-        with: u64,
-    ) -> Result<wire::Conflict, ClientError> {
+    pub async fn explain_rejection(&self, batch: &WriteBatch, with: u64) -> Result<Conflict, ClientError> {
         self.json(&Request { is_read: true, ..json_body(format!("/v1/conflict?with={with}"), batch) }).await
     }
 }

@@ -10,9 +10,6 @@ use crate::wire;
 impl Client {
     /// Returns the height of the last block whose timestamp is at most `unix_ms`; `None` if the chain began
     /// later.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn height_at_time(&self, unix_ms: u64) -> Result<Option<u64>, ClientError> {
         let params = [("timestamp_ms", Some(unix_ms.to_string()))];
         let found: wire::HeightAtTime = self.look_up("/v1/height", params).await?;
@@ -21,9 +18,6 @@ impl Client {
 
     /// Like [`history`](Self::history), with times. The page ends with the block in which it reaches `limit`
     /// operations, or earlier at the node's own limits.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn timed_history(
         &self,
         key: &str,

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::client::{self, Client};
 use crate::error::ClientError;
 use crate::request::Request;
-use crate::wire::{self, Problem};
+use crate::wire;
 
 /// A client session. Share it between tasks: about a thousand writes may be in flight at once.
 #[derive(Debug)]
@@ -63,8 +63,7 @@ impl Session {
     /// exist.
     ///
     /// # Errors
-    /// [`Problem::ValueDiffers`] with the current value, or [`Problem::LongValueDiffers`] if the values are
-    /// too long to include; otherwise as [`put`](Self::put).
+    /// As [`Client::cas`].
     pub async fn cas(
         &self,
         key: &str,
@@ -72,26 +71,6 @@ impl Session {
         new: &[u8],
     ) -> Result<wire::Receipt, ClientError> {
         self.send(client::cas(key, expected, new)).await
-    }
-
-    /// Commits a batch of operations atomically.
-    ///
-    /// # Errors
-    /// The node rejects the batch; otherwise as [`put`](Self::put).
-    pub async fn commit(&self, batch: &wire::Batch) -> Result<wire::Receipt, ClientError> {
-        self.send(client::commit(batch)).await
-    }
-
-    /// Commits independent batches in one request: see [`Client::commit_many`].
-    ///
-    /// # Errors
-    /// As [`put`](Self::put).
-    pub async fn commit_many(
-        &self,
-        batches: Vec<wire::Batch>,
-    ) -> Result<Vec<Result<wire::Receipt, Problem>>, ClientError> {
-        let count = batches.len() as u64;
-        self.client.outcomes(&self.numbered(client::commit_many(batches), count)).await.map(client::receipts)
     }
 
     /// Sends one write with the next sequence number.

@@ -8,9 +8,6 @@ use crate::wire::{Begin, PendingTxs, Tx, TxCommit};
 
 impl Client {
     /// Returns the height and the token of the latest state.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn latest_state(&self) -> Result<Begin, ClientError> {
         self.json(&Request::read("/v1/begin".to_owned())).await
     }
@@ -32,9 +29,6 @@ impl Client {
     }
 
     /// Lists the transactions that hold locks or wait for them.
-    ///
-    /// # Errors
-    /// No node responds before the deadline.
     pub async fn pending_transactions(&self) -> Result<PendingTxs, ClientError> {
         self.json(&Request::read("/v1/tx".to_owned())).await
     }

@@ -9,8 +9,10 @@ use crate::error::ClientError;
 use crate::request::Request;
 use crate::session::Session;
 use crate::text::Data;
-use crate::wire::{Batch, BatchError, Begin, Operation, Receipt, Tx, Vector, parse_vector};
-use crate::{client, transactions};
+use crate::wire::{
+    BatchError, Begin, Problem, Receipt, Tx, Vector, WriteBatch, WriteOperation, fixed_point, parse_vector,
+};
+use crate::{additions, transactions};
 
 /// An open transaction: it reads one state, and commits its operations atomically.
 ///
@@ -31,7 +33,7 @@ pub struct Workspace {
     /// Takes the place of the height on a sharded cluster.
     token: Option<String>,
     reads: BTreeSet<String>,
-    ops: Vec<Operation>,
+    ops: Vec<WriteOperation>,
     embedding: Option<Vec<f32>>,
 }
 
@@ -58,10 +60,10 @@ impl Workspace {
     /// read from the chain joins the read set, so the commit fails if someone else writes it first.
     ///
     /// # Errors
-    /// No node responds before the deadline, or a value is not valid hexadecimal.
+    /// No node responds before the deadline, or the transaction's own write is invalid or an addition.
     pub async fn get(&mut self, key: &str) -> Result<Option<Vec<u8>>, ClientError> {
         if let Some(operation) = self.ops.iter().rev().find(|operation| operation.key() == key) {
-            return Ok(written(operation)?);
+            return written(operation);
         }
         self.reads.insert(key.to_owned());
         let at = self.token.clone().unwrap_or_else(|| self.begin_height.to_string());
@@ -70,16 +72,16 @@ impl Workspace {
 
     /// Adds a write.
     pub fn put(&mut self, key: impl Into<String>, value: impl AsRef<[u8]>) {
-        self.add(Operation::Put { key: key.into(), value: Data::of(value.as_ref()) });
+        self.push(WriteOperation::Put { key: key.into(), value: Data::of(value.as_ref()) });
     }
 
     /// Adds a deletion.
     pub fn delete(&mut self, key: impl Into<String>) {
-        self.add(Operation::Delete { key: key.into() });
+        self.push(WriteOperation::Delete { key: key.into() });
     }
 
     /// Adds any operation. Operations are applied in the order they were added.
-    pub fn add(&mut self, operation: Operation) {
+    pub fn push(&mut self, operation: WriteOperation) {
         self.ops.push(operation);
     }
 
@@ -91,7 +93,7 @@ impl Workspace {
     /// Commits the transaction.
     ///
     /// # Errors
-    /// [`Problem::KeyConflict`](crate::wire::Problem::KeyConflict) or another conflict if a concurrent commit
+    /// [`Problem::KeyConflict`] or another conflict if a concurrent commit
     /// won: retry the transaction. [`ClientError::Unknown`] if it may have been committed.
     pub async fn commit(self) -> Result<Receipt, ClientError> {
         let (client, request) = self.into_request();
@@ -108,26 +110,33 @@ impl Workspace {
 
     fn into_request(self) -> (Client, Request) {
         let Self { client, begin_height, token, reads, ops, embedding } = self;
-        let reads = reads.into_iter().collect();
+        let (reads, embedding) = (reads.into_iter().collect(), embedding.map(Vector::Dense));
         let request = match token {
-            None => client::commit(&Batch { begin_height: Some(begin_height), reads, ops, embedding }),
-            begin => {
-                let (ops, embedding) =
-                    (ops.into_iter().map(Into::into).collect(), embedding.map(Vector::Dense));
-                transactions::post_tx(&Tx { begin, reads, embedding, ..Tx::new(ops) })
+            None => {
+                additions::post_batch(&WriteBatch { begin_height: Some(begin_height), reads, ops, embedding })
             }
+            begin => transactions::post_tx(&Tx { begin, reads, embedding, ..Tx::new(ops) }),
         };
         (client, request)
     }
 }
 
 /// The value an operation leaves behind.
-fn written(operation: &Operation) -> Result<Option<Vec<u8>>, BatchError> {
-    Ok(match operation {
-        Operation::Put { value, .. }
-        | Operation::Update { value, .. }
-        | Operation::Cas { new: value, .. } => Some(value.clone().into_bytes()?),
-        Operation::Embed { vector, .. } => Some(parse_vector(vector)?.to_bytes()),
-        Operation::Delete { .. } => None,
-    })
+fn written(operation: &WriteOperation) -> Result<Option<Vec<u8>>, ClientError> {
+    use WriteOperation::{Add, Cas, Delete, Embed, Put, Update};
+    let invalid = |reason| ClientError::Refused(Problem::InvalidRequest { what: "key".to_owned(), reason });
+    let bytes = match operation {
+        Put { value, .. } | Update { value, .. } | Cas { new: value, .. } => {
+            value.clone().into_bytes().map_err(BatchError::from)?
+        }
+        Embed { vector: Vector::Dense(vector), .. } => {
+            parse_vector(vector).map_err(BatchError::from)?.to_bytes()
+        }
+        Embed { vector, .. } => fixed_point(vector.clone()).map_err(ClientError::Refused)?.to_bytes(),
+        Add { .. } => {
+            return Err(invalid("the sum of an addition is known only after the commit".to_owned()));
+        }
+        Delete { .. } => return Ok(None),
+    };
+    Ok(Some(bytes))
 }

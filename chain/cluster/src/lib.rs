@@ -20,7 +20,8 @@
 //! replica.watch().until(|status| status.tip_hash != BlockHash::default()).await;
 //!
 //! let put = Operation::Put { key: "key".to_owned(), data: b"value".to_vec() };
-//! let committed = replica.submit(Write { changeset: Changeset::single(put)?, session: None }).await?;
+//! let write = Write { changeset: Changeset::single(put)?, session: None };
+//! let committed = replica.submit_detailed(write).await?.committed;
 //! assert!(replica.read_barrier().await? >= committed.log_index);
 //! assert_eq!(replica.chain().get("key")?, Some(b"value".to_vec()));
 //! replica.shutdown().await?;
@@ -40,6 +41,7 @@ pub mod multiplexer;
 pub mod ticket;
 pub mod transport;
 
+mod compat;
 mod fuzz;
 mod raft;
 

@@ -6,7 +6,7 @@ mod rules;
 mod writes;
 
 use std::path::Path;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 pub use self::error::{LedgerError, LedgerErrorKind};
 pub use self::reads::State;
 use crate::blocking::Node;
-use crate::{Client, ClientError, Session};
+use crate::{Admin, Client, ClientError, Session};
 
 type Result<T, E = LedgerError> = std::result::Result<T, E>;
 /// Ends the wait for a cluster by returning an error.
@@ -50,7 +50,6 @@ pub struct Ledger {
     tree: Arc<Mutex<BlockTree>>,
     /// Lets the client retry an import's write whose response was lost.
     session: Option<Arc<Session>>,
-    admin_token: Option<String>,
     interrupt: Option<Interrupt>,
 }
 
@@ -64,7 +63,7 @@ impl std::fmt::Debug for Ledger {
 enum Place {
     Local(Arc<TensorChain>),
     /// The node lends its runtime. Its client may name another shard than this one.
-    Cluster(Arc<Node>, Client),
+    Cluster(Arc<Node>, Admin),
 }
 
 impl Ledger {
@@ -94,11 +93,12 @@ impl Ledger {
 
     /// Uses a client's cluster, with its settings.
     pub fn from_client(client: Client) -> Result<Self> {
-        Ok(Self::at(Place::Cluster(Arc::new(Node::from_client(client.clone())?), client)))
+        let node = Arc::new(Node::from_client(client.clone())?);
+        Ok(Self::at(Place::Cluster(node, Admin { client, token: None })))
     }
 
     fn at(place: Place) -> Self {
-        Self { place, tree: Arc::default(), session: None, admin_token: None, interrupt: None }
+        Self { place, tree: Arc::default(), session: None, interrupt: None }
     }
 
     /// Ends this handle. The last one closes a directory cleanly, so that the next open also detects damage to the last
@@ -121,9 +121,19 @@ impl Ledger {
     /// A handle whose requests name this shard, or none.
     #[must_use]
     pub fn on_shard(&self, shard: Option<u16>) -> Self {
+        self.with(|admin| admin.client.shard = shard)
+    }
+
+    /// A handle that sends this token instead of the client's with calls that need the admin role.
+    #[must_use]
+    pub fn with_admin_token(&self, token: &str) -> Self {
+        self.with(|admin| admin.token = Some(token.into()))
+    }
+
+    fn with(&self, change: impl FnOnce(&mut Admin)) -> Self {
         let mut ledger = self.clone();
-        if let Place::Cluster(_, client) = &mut ledger.place {
-            client.shard = shard;
+        if let Place::Cluster(_, admin) = &mut ledger.place {
+            change(admin);
         }
         ledger
     }
@@ -135,38 +145,51 @@ impl Ledger {
     }
 
     /// Makes a request that only a cluster serves.
-    pub fn ask<'a, T, F: Future<Output = Result<T, ClientError>>>(
-        &'a self,
-        request: impl FnOnce(&'a Client) -> F,
-    ) -> Result<T> {
-        self.either(|_| Err(LedgerError::invalid("ledger", "this call needs a cluster")), request)
+    pub fn ask<'a, T, F: Request<T>>(&'a self, request: impl FnOnce(&'a Client) -> F) -> Result<T> {
+        self.administer(|admin| request(&admin.client))
+    }
+
+    /// Like [`ask`](Self::ask), with the admin role.
+    pub fn administer<'a, T, F: Request<T>>(&'a self, request: impl FnOnce(&'a Admin) -> F) -> Result<T> {
+        self.run(|_| Err(LedgerError::invalid("ledger", "this call needs a cluster")), request)
     }
 
     /// Runs `local` on a chain, or waits for `request` to a cluster.
-    pub fn either<'a, T, F: Future<Output = Result<T, ClientError>>>(
+    pub fn either<'a, T, F: Request<T>>(
         &'a self,
         local: impl FnOnce(&'a TensorChain) -> Result<T>,
         request: impl FnOnce(&'a Client) -> F,
     ) -> Result<T> {
-        let (node, client) = match &self.place {
+        self.run(local, |admin| request(&admin.client))
+    }
+
+    fn run<'a, T, F: Request<T>>(
+        &'a self,
+        local: impl FnOnce(&'a TensorChain) -> Result<T>,
+        request: impl FnOnce(&'a Admin) -> F,
+    ) -> Result<T> {
+        let (node, request) = match &self.place {
             Place::Local(chain) => return local(chain),
-            Place::Cluster(node, client) => (node, client),
+            Place::Cluster(node, admin) => (node, request(admin)),
         };
-        let mut request = pin!(LedgerError::catch(request(client)));
+        let mut answer = None;
+        self.wait(node, Box::pin(async { request.await.map(|value| answer = Some(value)) }))?;
+        Ok(answer.unwrap_or_else(|| unreachable!("the request has succeeded")))
+    }
+
+    /// Not generic, so that it is compiled once.
+    fn wait(&self, node: &Node, request: Pin<Box<dyn Request<()> + '_>>) -> Result<()> {
+        let mut request = pin!(LedgerError::catch(request));
         loop {
-            if let Ok(outcome) = node.wait(async { timeout(Duration::from_millis(100), &mut request).await })
-            {
-                return outcome;
+            match node.wait(async { timeout(Duration::from_millis(100), &mut request).await }) {
+                Ok(outcome) => return outcome,
+                Err(_) => self.interrupt.map_or(Ok(()), |check| check()).map_err(LedgerError::Interrupted)?,
             }
-            self.interrupt.map_or(Ok(()), |check| check()).map_err(LedgerError::Interrupted)?;
         }
     }
 }
 
-impl Node {
-    /// Like [`wait`](Self::wait), for a request whose error is to have its cause.
-    #[doc(hidden)]
-    pub fn ask<T>(&self, request: impl Future<Output = Result<T, ClientError>>) -> Result<T> {
-        self.wait(LedgerError::catch(request))
-    }
-}
+/// A request of a [`Client`].
+pub trait Request<T>: Future<Output = Result<T, ClientError>> {}
+
+impl<T, F: Future<Output = Result<T, ClientError>>> Request<T> for F {}

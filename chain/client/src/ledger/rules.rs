@@ -6,21 +6,10 @@ use tensor_chain::{Changeset, CommitError, GlobalCodebook, TensorChain, codebook
 
 use super::writes::commit;
 use super::{Ledger, LedgerError, Result};
+use crate::answers;
 use crate::wire::{self, TxCommit};
-use crate::{Admin, Client, answers};
 
 impl Ledger {
-    /// Sends this token instead of the client's with calls that need the admin role.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_admin_token(self, token: &str) -> Self {
-        Self { admin_token: Some(token.into()), ..self }
-    }
-
-    fn admin(&self, client: &Client) -> Admin {
-        Admin { client: client.clone(), token: self.admin_token.clone() }
-    }
-
     /// Returns the rules that every commit must satisfy.
     pub fn contract(&self) -> Result<wire::Contract> {
         self.either(|chain| Ok(answers::contract(chain)?), |client| client.contract())
@@ -28,17 +17,17 @@ impl Ledger {
 
     /// Adds a rule, or replaces the one of its name. It applies to later writes. Needs the admin role.
     pub fn put_rule(&self, rule: &wire::Rule) -> Result<TxCommit> {
-        self.either(
+        self.run(
             |chain| change(chain, || answers::put_rule(chain, rule.clone())),
-            |client| async { self.admin(client).put_rule(rule).await.map(committed) },
+            |admin| async { admin.put_rule(rule).await.map(committed) },
         )
     }
 
     /// Removes a rule. Needs the admin role.
     pub fn remove_rule(&self, name: &str) -> Result<TxCommit> {
-        self.either(
+        self.run(
             |chain| change(chain, || answers::remove_rule(chain, name)),
-            |client| async { self.admin(client).remove_rule(name).await.map(committed) },
+            |admin| async { admin.remove_rule(name).await.map(committed) },
         )
     }
 
@@ -59,14 +48,14 @@ impl Ledger {
             let installed = query.install.then(|| install(chain, &trained.codebook)).transpose()?;
             Ok(wire::Trained { installed, ..(&trained).into() })
         };
-        self.either(local, |client| async { self.admin(client).train_codebook(query).await })
+        self.run(local, |admin| admin.train_codebook(query))
     }
 
     /// Installs a codebook as the next epoch. Needs the admin role.
     pub fn install_codebook(&self, codebook: &wire::CodebookFile) -> Result<wire::Installed> {
-        self.either(
+        self.run(
             |chain| install(chain, &codebook.clone().try_into().map_err(codebooks::Error::from)?),
-            |client| async { self.admin(client).install_codebook(codebook).await },
+            |admin| admin.install_codebook(codebook),
         )
     }
 }

@@ -58,7 +58,7 @@ pub use parameters::{Conflict, Parameters, StatusWithParameters};
 pub use past::{HeightAtTime, TimedChange, TimedHistory};
 pub use problem::{Kind, Problem, ProblemBody, ProblemDetail};
 pub use refused::{Refused, RefusedBody, RefusedDetail};
-pub use requests::{Batch, BatchError, Batches, Cas, Operation, OperationName, SimilarQuery, parse_vector};
+pub use requests::{BatchError, Cas, OperationName, SimilarQuery, parse_vector};
 pub use rule::{InvalidRule, Rule, RuleBody, Shape, Subject};
 pub use scope::{Errors, Scanned, Scope, VectorKind};
 pub use search::{
@@ -71,7 +71,11 @@ pub use tokens::{CreatedToken, TokenInfo, TokenList};
 pub use transactions::{Begin, PendingTx, PendingTxs, Tx, TxCommit};
 pub use vector::{InvalidVector, SparseVector, Vector};
 pub use version::{MemberVersion, Versions};
+pub(crate) use write_batch::fixed_point;
 pub use write_batch::{WriteBatch, WriteBatches, WriteOperation};
+
+#[expect(deprecated, reason = "their released paths")]
+pub use crate::compat::{Batch, Batches, Operation};
 
 /// Request header of a write: the session's client id.
 pub const CLIENT_ID_HEADER: &str = "x-client-id";

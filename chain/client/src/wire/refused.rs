@@ -151,25 +151,20 @@ impl Refused {
     #[must_use]
     pub fn nearest(&self) -> Problem {
         let reason = self.to_string();
-        match self {
-            Self::Unauthenticated => Problem::Unauthorized,
-            Self::Forbidden { .. } => Problem::InvalidRequest { what: "authorization".to_owned(), reason },
-            Self::NoCodebook => Problem::InvalidRequest { what: "codebook".to_owned(), reason },
-            Self::NoSuchRule => Problem::InvalidRequest { what: "rule".to_owned(), reason },
-            Self::NotAVector | Self::NoSuchCrdt | Self::WrongCrdtType { .. } => {
-                Problem::InvalidRequest { what: "key".to_owned(), reason }
-            }
-            Self::IdempotencyKeyReused => {
-                Problem::InvalidRequest { what: super::IDEMPOTENCY_KEY_HEADER.to_owned(), reason }
-            }
+        let what = match self {
+            Self::Unauthenticated => return Problem::Unauthorized,
             Self::PreconditionFailed
             | Self::ContractViolated { .. }
             | Self::AdditionConflict { .. }
-            | Self::Aborted { .. } => Problem::TransactionFailed { reason },
-            Self::SequenceReused { .. } => {
-                Problem::InvalidRequest { what: super::SEQUENCE_HEADER.to_owned(), reason }
-            }
-        }
+            | Self::Aborted { .. } => return Problem::TransactionFailed { reason },
+            Self::Forbidden { .. } => "authorization",
+            Self::NoCodebook => "codebook",
+            Self::NoSuchRule => "rule",
+            Self::NotAVector | Self::NoSuchCrdt | Self::WrongCrdtType { .. } => "key",
+            Self::IdempotencyKeyReused => super::IDEMPOTENCY_KEY_HEADER,
+            Self::SequenceReused { .. } => super::SEQUENCE_HEADER,
+        };
+        Problem::InvalidRequest { what: what.to_owned(), reason }
     }
 
     /// The inverse of [`nearest`](Self::nearest). It reads the message, so use it only where the field `cause` is missing.

@@ -1,13 +1,11 @@
-//! Batches with every operation and every form of vector. [`Batch`] has no additions and only dense vectors, and
-//! cannot grow, because callers match its operations exhaustively.
+//! Batches of operations, with every form of vector.
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::addition::{Addition, Step};
-use tensor_chain::{Changeset, Height, Transaction};
+use tensor_chain::{Changeset, Height, Operation};
 use tensor_kernels::DeltaVector;
 
 use super::problem::Problem;
-use super::requests::{Batch, Operation};
 use super::vector::Vector;
 use crate::text::Data;
 
@@ -140,42 +138,25 @@ impl WriteOperation {
     /// # Errors
     /// A value is not valid hexadecimal, or a vector is invalid.
     pub fn into_step(self) -> Result<Step, Problem> {
-        let plain = match self {
+        let bytes = |value: Data| value.into_bytes().map_err(failed);
+        Ok(Step::from(match self {
             Self::Add { key, vector, deduplicate } => {
                 return Ok(Addition::new(key, fixed_point(vector)?).deduplicate(deduplicate).into());
             }
-            Self::Embed { key, vector } => {
-                return Ok(Transaction::Embed { key, vector: fixed_point(vector)? }.into());
-            }
-            Self::Put { key, value } => Operation::Put { key, value },
-            Self::Update { key, value } => Operation::Update { key, value },
+            Self::Embed { key, vector } => Operation::Embed { key, vector: fixed_point(vector)? },
+            Self::Put { key, value } => Operation::Put { key, data: bytes(value)? },
+            Self::Update { key, value } => Operation::Update { key, data: bytes(value)? },
             Self::Delete { key } => Operation::Delete { key },
-            Self::Cas { key, expected, new } => Operation::Cas { key, expected, new },
-        };
-        plain.into_transaction().map(Step::from).map_err(failed)
+            Self::Cas { key, expected, new } => Operation::CompareAndSwap {
+                key,
+                expected: expected.map(bytes).transpose()?,
+                new: bytes(new)?,
+            },
+        }))
     }
 }
 
-impl From<Batch> for WriteBatch {
-    fn from(Batch { begin_height, reads, ops, embedding }: Batch) -> Self {
-        let ops = ops.into_iter().map(WriteOperation::from).collect();
-        Self { begin_height, reads, ops, embedding: embedding.map(Vector::Dense) }
-    }
-}
-
-impl From<Operation> for WriteOperation {
-    fn from(operation: Operation) -> Self {
-        match operation {
-            Operation::Put { key, value } => Self::Put { key, value },
-            Operation::Update { key, value } => Self::Update { key, value },
-            Operation::Delete { key } => Self::Delete { key },
-            Operation::Cas { key, expected, new } => Self::Cas { key, expected, new },
-            Operation::Embed { key, vector } => Self::Embed { key, vector: Vector::Dense(vector) },
-        }
-    }
-}
-
-fn fixed_point(vector: Vector) -> Result<DeltaVector, Problem> {
+pub(crate) fn fixed_point(vector: Vector) -> Result<DeltaVector, Problem> {
     DeltaVector::from_sparse(&vector.into_sparse().map_err(failed)?).map_err(failed)
 }
 
@@ -197,18 +178,6 @@ mod tests {
             {"op": "add", "key": "b", "vector": {"dim": 2, "indices": [1], "values": [4]}, "deduplicate": true}]}"#;
         let addition = Addition::new("b", crate::wire::parse_vector(&[0.0, 4.0]).unwrap()).deduplicate(true);
         assert_eq!(changeset(text).unwrap().additions().collect::<Vec<_>>(), [(1, &addition)]);
-    }
-
-    #[test]
-    fn a_batch_of_the_first_release_means_the_same() {
-        let text = r#"{"begin_height": 7, "reads": ["r"], "embedding": [0.5, 0], "ops": [
-            {"op": "put", "key": "a", "value": {"hex": "00ff"}}, {"op": "update", "key": "a", "value": {"text": "u"}},
-            {"op": "cas", "key": "b", "new": {"text": "n"}}, {"op": "delete", "key": "c"},
-            {"op": "embed", "key": "d", "vector": [1, 2]}]}"#;
-        let old: Batch = serde_json::from_str(text).unwrap();
-        let converted = WriteBatch::from(old.clone());
-        assert_eq!(serde_json::to_value(&converted).unwrap(), serde_json::to_value(&old).unwrap());
-        assert_eq!(converted.into_changeset().unwrap(), old.into_changeset().unwrap());
     }
 
     #[test]

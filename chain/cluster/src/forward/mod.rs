@@ -1,7 +1,7 @@
 //! Writes through any node: a follower or learner forwards them to the leader over the peer link.
 //!
 //! ```text
-//! Forwarder::submit ─► batcher ─► link (Channel::Bulk) ─► service ─► the leader's Replica::submit
+//! Forwarder ─► batcher ─► link (Channel::Bulk) ─► service ─► the leader's Replica
 //! ```
 //!
 //! The leader applies a forwarded request itself or refuses it, so there is never a second hop. A request is
@@ -30,7 +30,7 @@ use self::messages::{FULL_FRAME_BYTES, Request, Response, cost};
 pub use self::remote::Remote;
 use self::service::Service;
 use crate::Replica;
-use crate::api::{Committed, Peer, SubmitError, Write, WriteError, WriteResult, without_details};
+use crate::api::{Peer, SubmitError, Write, WriteError, WriteResult};
 use crate::multiplexer::ServiceId;
 
 /// How long a request waits for a leader. It covers an election with the default timing, and is well below a
@@ -153,27 +153,14 @@ impl Forwarder {
         &self.0.replica
     }
 
-    /// Like [`Replica::submit`], on any member. On `Ok` the write is durable on a majority and applied on the
-    /// leader. Call [`Replica::read_barrier`] before reading it on this node.
+    /// Like [`Replica::submit_detailed`], on any member. On `Ok` the write is durable on a majority and applied on
+    /// the leader. Call [`Replica::read_barrier`] before reading it on this node.
     ///
     /// # Errors
     /// [`NotLeader`](SubmitError::NotLeader) without a leader if none took the write within [`LEADER_WAIT`].
     /// It names the leader only if that node does not accept forwarded writes.
-    pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
-        without_details(self.submit_detailed(write).await)
-    }
-
-    /// Like [`Replica::submit_detailed`], on any member.
-    ///
-    /// # Errors
-    /// As [`submit`](Self::submit), with refusals in full.
     pub async fn submit_detailed(&self, write: Write) -> WriteResult {
         self.submit_many_detailed(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown.into()))
-    }
-
-    /// Like [`Replica::submit_many`], on any member. The errors are those of [`submit`](Self::submit).
-    pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
-        self.submit_many_detailed(writes).await.into_iter().map(without_details).collect()
     }
 
     /// Like [`Replica::submit_many_detailed`], on any member.
@@ -183,20 +170,8 @@ impl Forwarder {
         outcomes.unwrap_or_else(|Denied| vec![Err(SubmitError::Retry.into()); count])
     }
 
-    /// Like [`submit_many`](Self::submit_many), if the leader accepts the caller. If its token is revoked after some
-    /// of the writes were applied, the others fail with [`Retry`](SubmitError::Retry).
-    ///
-    /// # Errors
-    /// The leader does not accept the caller.
-    pub async fn submit_for(
-        &self,
-        caller: Caller,
-        writes: Vec<Write>,
-    ) -> Result<Vec<Result<Committed, SubmitError>>, Denied> {
-        Ok(self.submit_for_detailed(caller, writes).await?.into_iter().map(without_details).collect())
-    }
-
-    /// Like [`submit_for`](Self::submit_for), with the results of [`submit_detailed`](Self::submit_detailed).
+    /// Like [`submit_many_detailed`](Self::submit_many_detailed), if the leader accepts the caller. If its token is
+    /// revoked after some of the writes were applied, the others fail with [`Retry`](SubmitError::Retry).
     ///
     /// # Errors
     /// The leader does not accept the caller.
@@ -231,7 +206,7 @@ impl Forwarder {
     /// Like [`Replica::open_session`], on any member.
     ///
     /// # Errors
-    /// As [`submit`](Self::submit).
+    /// As [`submit_detailed`](Self::submit_detailed).
     pub async fn open_session(&self) -> Result<u64, SubmitError> {
         self.open_session_for(Caller::Trusted).await.unwrap_or(Err(SubmitError::Retry))
     }

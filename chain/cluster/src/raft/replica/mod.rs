@@ -166,7 +166,7 @@ impl Replica {
     /// exactly once.
     ///
     /// # Errors
-    /// As [`submit`](Self::submit).
+    /// As [`submit_detailed`](Self::submit_detailed).
     pub async fn open_session(&self) -> Result<u64, SubmitError> {
         self.check_room()?;
         if !self.inner.chain.has_begun() {

@@ -4,7 +4,7 @@ use tensor_chain::Changeset;
 use tensor_chain::replicated::{ReplicatedChain, check_proposal, check_supported};
 use tokio::time::{Instant, timeout_at};
 
-use crate::api::{Committed, ReadError, SubmitError, Write, WriteResult, without_details};
+use crate::api::{ReadError, SubmitError, Write, WriteResult};
 use crate::raft::replica::Replica;
 
 impl Replica {
@@ -15,19 +15,11 @@ impl Replica {
         self.inner.admits.get_or_init(|| admits);
     }
 
-    /// Replicates and applies a write. On `Ok` it is durable on a majority and applied on this node.
+    /// Replicates and applies a write. On `Ok` it is durable on a majority and applied on this node. The result says
+    /// what became of each addition, or which rule refused the write and by what margin.
     ///
     /// # Errors
     /// See [`SubmitError`] for whether the write may have been applied.
-    pub async fn submit(&self, write: Write) -> Result<Committed, SubmitError> {
-        without_details(self.submit_detailed(write).await)
-    }
-
-    /// Like [`submit`](Self::submit), and also reports what became of each addition, or which rule refused the write
-    /// and by what margin.
-    ///
-    /// # Errors
-    /// As [`submit`](Self::submit), with refusals in full.
     pub async fn submit_detailed(&self, write: Write) -> WriteResult {
         self.submit_many_detailed(vec![write]).await.pop().unwrap_or_else(|| Err(SubmitError::Unknown.into()))
     }
@@ -35,11 +27,6 @@ impl Replica {
     /// Replicates and applies several writes, and returns one result for each, in order. Writes to the same
     /// keys are applied in that order. If one fails without a verdict, no later one is applied, so they can
     /// be retried in order.
-    pub async fn submit_many(&self, writes: Vec<Write>) -> Vec<Result<Committed, SubmitError>> {
-        self.submit_many_detailed(writes).await.into_iter().map(without_details).collect()
-    }
-
-    /// Like [`submit_many`](Self::submit_many), with the results of [`submit_detailed`](Self::submit_detailed).
     pub async fn submit_many_detailed(&self, mut writes: Vec<Write>) -> Vec<WriteResult> {
         let version = match self.check_room().and(self.version_for(&writes).await) {
             Ok(version) => version,
