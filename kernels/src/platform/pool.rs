@@ -6,15 +6,22 @@ use std::thread;
 use rayon::ThreadPool;
 
 /// Runs something on the worker threads and returns when it is done.
+pub(crate) fn install<T: Send>(pool: &ThreadPool, work: impl FnOnce() -> T + Send) -> T {
+    let (mut work, mut result) = (Some(work), None);
+    install_dyn(pool, &mut || result = work.take().map(|work| work()));
+    result.unwrap_or_else(|| unreachable!("the work has run"))
+}
+
+/// Not generic, so that the code of threads and jobs is compiled once and not for each operation.
 ///
 /// A worker of another pool would run that pool's jobs while it waits, on top of the caller's stack and under its locks: one
 /// that wants the same lock would wait for ever. So a thread of its own waits in its place.
-pub(crate) fn install<T: Send>(pool: &ThreadPool, work: impl FnOnce() -> T + Send) -> T {
+fn install_dyn(pool: &ThreadPool, work: &mut (dyn FnMut() + Send)) {
     if rayon::current_thread_index().is_none() || pool.current_thread_index().is_some() {
         return pool.install(work);
     }
     thread::scope(|scope| scope.spawn(|| pool.install(work)).join())
-        .unwrap_or_else(|panic| resume_unwind(panic))
+        .unwrap_or_else(|panic| resume_unwind(panic));
 }
 
 #[cfg(test)]

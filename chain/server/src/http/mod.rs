@@ -34,4 +34,3 @@ pub use crate::monitor::evaluator::HealthLimits;
 pub use crate::service::config::{HttpConfig, Token};
 pub use crate::sql::SqlConfig;
 pub use crate::tls::{Tls, TlsError};
-pub use crate::upstream;

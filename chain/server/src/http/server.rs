@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::OptionFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -158,7 +158,17 @@ impl Server {
 
     /// Serves until `stop` is set or its sender is dropped. Then stops accepting, lets requests in flight
     /// finish, and aborts those that remain at the shutdown deadline.
-    pub async fn serve(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
+    pub async fn serve(self, upstream: Arc<dyn Upstream>, stop: watch::Receiver<bool>) {
+        self.boxed(upstream, stop).await;
+    }
+
+    /// A future is compiled in the crate that polls it. The box keeps all of the server's code in this one.
+    #[inline(never)]
+    fn boxed(self, upstream: Arc<dyn Upstream>, stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+        Box::pin(self.run(upstream, stop))
+    }
+
+    async fn run(self, upstream: Arc<dyn Upstream>, mut stop: watch::Receiver<bool>) {
         let Self { listener, config, security, sql, postgres, .. } = self;
         let acceptor = security.tls.as_ref().map(Tls::acceptor);
         // Dropping the set ends the task.

@@ -260,13 +260,25 @@ impl Service {
         self.ask(turn, SEARCH_BYTES, search).await
     }
 
-    /// The work stops at its next block or page once nobody waits for it, and keeps its turn until then.
+    /// Erases the types, so that the runtime's code for a task is compiled once and not for each question.
     async fn ask<T: Send + 'static, E: Into<Refusal> + Send + 'static>(
         &self,
         turn: OwnedSemaphorePermit,
         max_bytes: usize,
         question: impl FnOnce(&TensorChain) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Refusal> {
+        let answer = self.ask_any(turn, max_bytes, Box::new(|chain| Box::new(question(chain)))).await?;
+        let other = |_| Problem::NodeFailed { reason: "an answer has another type".to_owned() };
+        answer.downcast::<Result<T, E>>().map_err(other)?.map_err(Into::into)
+    }
+
+    /// The work stops at its next block or page once nobody waits for it, and keeps its turn until then.
+    async fn ask_any(
+        &self,
+        turn: OwnedSemaphorePermit,
+        max_bytes: usize,
+        question: Box<dyn FnOnce(&TensorChain) -> AnyAnswer + Send>,
+    ) -> Result<AnyAnswer, Refusal> {
         let chain = self.upstream.chain();
         let span = tracing::Span::current();
         let limits = ReadLimits::new(max_bytes);
@@ -282,9 +294,11 @@ impl Service {
         if waiting.0.is_exceeded() {
             return Err(too_much(format!("its result needs more than {} MiB", max_bytes >> 20)));
         }
-        answer.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?.map_err(Into::into)
+        Ok(answer.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?)
     }
 }
+
+type AnyAnswer = Box<dyn std::any::Any + Send>;
 
 struct CancelOnDrop(ReadLimits);
 

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use futures_util::future::BoxFuture;
 use serde_json::Value as Json;
 use tensor_client::wire::{SqlColumn, SqlEvent};
 use tensor_sql::{Error, Reservation, Result, Row, Rows, Session, SqlState, Type, Value};
@@ -72,13 +73,18 @@ impl Script {
                     return Some(SqlEvent::Row(values.collect()));
                 }
             }
-            if let Some(error) = self.refusal.take() {
-                self.fail(error).await;
-                continue;
-            }
-            let (step, offset) = match self.running.take() {
-                Some((rows, offset)) => (self.fetch(rows, offset).await, offset),
-                None => {
+            self.advance().await?;
+        }
+    }
+
+    /// Starts a statement or fetches a page; `None` at the end. Boxed, so that the shell does not compile SQL again.
+    #[inline(never)]
+    fn advance(&mut self) -> BoxFuture<'_, Option<()>> {
+        Box::pin(async {
+            let (step, offset) = match (self.refusal.take(), self.running.take()) {
+                (Some(error), _) => (Err(error), 0),
+                (None, Some((rows, offset))) => (self.fetch(rows, offset).await, offset),
+                (None, None) => {
                     let (sql, offset) = self.waiting.pop_front()?;
                     (self.start(&sql, offset).await, offset)
                 }
@@ -86,7 +92,8 @@ impl Script {
             if let Err(error) = step {
                 self.fail(error.shifted(offset)).await;
             }
-        }
+            Some(())
+        })
     }
 
     /// Ends the script with an error, and fails its transaction.

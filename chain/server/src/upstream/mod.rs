@@ -126,31 +126,19 @@ pub trait Upstream: Send + Sync + 'static {
     fn heights(&self) -> watch::Receiver<Height>;
 
     /// Issues an encoded ticket that lets one node join within `valid_for`. Only the leader can do this.
-    ///
-    /// # Errors
-    /// As [`administer`](Self::administer).
     fn issue_ticket(&self, valid_for: Duration) -> Result<String, AdminError>;
 
     /// Like [`issue_ticket`](Self::issue_ticket), for a ticket that is void once the issuer's token is revoked.
-    ///
-    /// # Errors
-    /// As [`administer`](Self::administer).
     fn issue_ticket_for(&self, _issuer: Caller, valid_for: Duration) -> Result<String, AdminError> {
         self.issue_ticket(valid_for)
     }
 
     /// Lists the tickets that can still be used. Only the leader can do this.
-    ///
-    /// # Errors
-    /// As [`administer`](Self::administer).
     fn tickets(&self) -> Result<Vec<TicketInfo>, AdminError> {
         Ok(Vec::new())
     }
 
     /// Revokes a ticket, and returns whether a usable one had this id. Only the leader can do this.
-    ///
-    /// # Errors
-    /// As [`administer`](Self::administer).
     fn revoke_ticket(&self, _id: &str) -> Result<bool, AdminError> {
         Ok(false)
     }

@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use tensor_chain::NodeId;
+use tensor_chain::ids::ParseIdError;
 use tensor_client::wire::{self, Kind, Problem};
 use tensor_cluster::api::{AdminError, Peer};
 use tensor_cluster::ticket::Ticket;
@@ -16,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::http::body::Json;
 use crate::service::access::caller;
-use crate::service::refusal::Refusal;
+use crate::service::refusal::{Refusal, invalid};
 use crate::service::{Consistency, Service};
 use crate::upstream::AdminRequest;
 
@@ -61,11 +62,7 @@ impl PeerBody {
 }
 
 fn node_id(text: &str) -> Result<NodeId, Refusal> {
-    let invalid = |error: tensor_chain::ids::ParseIdError| Problem::InvalidRequest {
-        what: "node".to_owned(),
-        reason: error.to_string(),
-    };
-    text.parse().map_err(|error| invalid(error).into())
+    text.parse().map_err(|error: ParseIdError| invalid("node", error))
 }
 
 async fn administer(service: &Service, change: AdminRequest) -> Done {
@@ -164,8 +161,7 @@ pub(super) async fn join(
     State(service): State<Arc<Service>>,
     Json(JoinBody { ticket, peer }): Json<JoinBody>,
 ) -> Done {
-    let invalid = |reason: String| Problem::InvalidRequest { what: "ticket".to_owned(), reason };
-    let ticket = Ticket::decode(&ticket).map_err(|error| invalid(error.to_string()))?;
+    let ticket = Ticket::decode(&ticket).map_err(|error| invalid("ticket", error))?;
     let peer = peer.peer()?;
     tracing::info!(node = %peer.node, "a node asks to join");
     service.upstream.administer(AdminRequest::Join { ticket, peer }).await?;

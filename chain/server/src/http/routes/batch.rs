@@ -21,7 +21,7 @@ use crate::http::body::Json;
 use crate::http::dispatch::Named;
 use crate::http::request::{Params, Session};
 use crate::service::commit::Verdict;
-use crate::service::refusal::{Refusal, of_write};
+use crate::service::refusal::{Refusal, invalid, of_write};
 use crate::service::shards::{check_key, needs_shard};
 use crate::service::{Consistency, Service, ledger};
 
@@ -174,15 +174,11 @@ pub(super) async fn batches(
 ) -> Result<Answer<Outcomes>, Refusal> {
     let count = batches.len();
     if !(1..=MAX_BLOCK_TRANSACTIONS).contains(&count) {
-        let reason = format!("expected 1 to {MAX_BLOCK_TRANSACTIONS}, got {count}");
-        return Err(Problem::InvalidRequest { what: "batches".to_owned(), reason }.into());
+        return Err(invalid("batches", format!("expected 1 to {MAX_BLOCK_TRANSACTIONS}, got {count}")));
     }
     if session.is_some_and(|first| first.sequence.checked_add(count as u64).is_none()) {
-        let (what, reason) = (
-            wire::SEQUENCE_HEADER.to_owned(),
-            "too large: the sequence numbers of the batches would overflow".to_owned(),
-        );
-        return Err(Problem::InvalidRequest { what, reason }.into());
+        let reason = "too large: the sequence numbers of the batches would overflow";
+        return Err(invalid(wire::SEQUENCE_HEADER, reason));
     }
     let mut writes: Vec<Write> = Vec::with_capacity(count);
     let mut parse = |(number, batch): (u64, WriteBatch)| {

@@ -7,8 +7,9 @@ use axum::http::header::{CACHE_CONTROL, ETAG};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_chain::Transaction;
-use tensor_client::wire::{self, Operation, Problem, Refused};
+use tensor_chain::Operation;
+use tensor_client::text::Data;
+use tensor_client::wire::{self, BatchError, Problem, Refused};
 use tensor_cluster::api::Applied;
 
 use crate::http::admission;
@@ -127,7 +128,7 @@ pub(super) async fn put(
 ) -> Result<Response, Refusal> {
     let fingerprint = Fingerprint::of(&data);
     let written =
-        conditional::write(&service, session.0, preconditions, Transaction::Put { key, data }).await?;
+        conditional::write(&service, session.0, preconditions, Operation::Put { key, data }).await?;
     Ok(tagged_receipt(&fingerprint, written))
 }
 
@@ -147,7 +148,7 @@ pub(super) async fn delete(
     session: Session,
     preconditions: Preconditions,
 ) -> Result<Response, Refusal> {
-    conditional::write(&service, session.0, preconditions, Transaction::Delete { key }).await.map(receipt)
+    conditional::write(&service, session.0, preconditions, Operation::Delete { key }).await.map(receipt)
 }
 
 /// Compare and swap: writes a value if the current one is as expected, and fails otherwise.
@@ -165,7 +166,9 @@ pub(super) async fn cas(
     session: Session,
     Json(wire::Cas { expected, new }): Json<wire::Cas>,
 ) -> Result<Response, Refusal> {
-    let swap = Operation::Cas { key, expected, new }.into_transaction()?;
+    let bytes = |value: Data| value.into_bytes().map_err(BatchError::from);
+    let swap =
+        Operation::CompareAndSwap { key, expected: expected.map(bytes).transpose()?, new: bytes(new)? };
     let fingerprint = Fingerprint::of(&swap.written().unwrap_or_default());
     let written = conditional::swap(&service, session.0, swap).await?;
     Ok(tagged_receipt(&fingerprint, written))

@@ -201,9 +201,7 @@ impl From<ChainError> for Refusal {
             // Vectors of another dimension, and codebooks that cannot be had.
             error @ (ChainError::Kernel(_)
             | ChainError::InvalidEmbedding(_)
-            | ChainError::CodebookError(_)) => {
-                Problem::InvalidRequest { what: "question".to_owned(), reason: error.to_string() }
-            }
+            | ChainError::CodebookError(_)) => return invalid("question", error),
             error => Problem::NodeFailed { reason: error.to_string() },
         })
     }

@@ -4,8 +4,7 @@ use tensor_chain::VectorError;
 use tensor_chain::audit::AuditError;
 use tensor_chain::codebooks::Error;
 use tensor_client::answers::QueryError;
-use tensor_client::wire::InvalidVector;
-use tensor_client::wire::{Problem, Refused};
+use tensor_client::wire::{InvalidVector, Problem, Refused};
 use tensor_cluster::TokenError;
 use tensor_cluster::audit::AuditorError;
 use tensor_shards::placement::PlacementError;
@@ -57,9 +56,7 @@ impl From<AuditorError> for Refusal {
         Self::from(match error {
             AuditorError::Audit(AuditError::Chain(error)) => return error.into(),
             AuditorError::Audit(AuditError::Shorter { old, .. }) => Problem::NoBlock { height: old - 1 },
-            AuditorError::Audit(error) => {
-                Problem::InvalidRequest { what: "query".to_owned(), reason: error.to_string() }
-            }
+            AuditorError::Audit(error) => return invalid("query", error),
             AuditorError::CatchingUp => Problem::Busy,
             AuditorError::NoQuorum { .. } => Problem::NoQuorum,
             error => Problem::NodeFailed { reason: error.to_string() },
@@ -71,9 +68,7 @@ impl From<TokenError> for Refusal {
     fn from(error: TokenError) -> Self {
         Self::from(match error {
             TokenError::Submit(error) => return error.into(),
-            TokenError::InvalidName => {
-                Problem::InvalidRequest { what: "name".to_owned(), reason: error.to_string() }
-            }
+            TokenError::InvalidName => return invalid("name", error),
             refused => Problem::AdminRefused { reason: refused.to_string() },
         })
     }
@@ -83,9 +78,7 @@ impl From<PlacementError> for Refusal {
     fn from(error: PlacementError) -> Self {
         Self::from(match error {
             PlacementError::Admin(error) => return error.into(),
-            PlacementError::Count(_) => {
-                Problem::InvalidRequest { what: "shards".to_owned(), reason: error.to_string() }
-            }
+            PlacementError::Count(_) => return invalid("shards", error),
             // Clients retry this one.
             PlacementError::Creating | PlacementError::Moving { .. } => Problem::MembershipChangeInProgress,
             refused => Problem::AdminRefused { reason: refused.to_string() },

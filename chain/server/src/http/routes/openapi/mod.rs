@@ -60,9 +60,6 @@ const RELEASED_TAGS: [(&str, &str); 3] = [
 ];
 
 /// Returns the OpenAPI document as JSON.
-///
-/// # Errors
-/// None in practice: the document contains only strings and numbers.
 pub fn document() -> Result<String, serde_json::Error> {
     let mut document = serde_json::to_value(Api::openapi())?;
     for route in routes::all() {
@@ -166,5 +163,14 @@ mod tests {
         let described: BTreeSet<&str> = api.paths.paths.keys().map(String::as_str).collect();
         let served: BTreeSet<&str> = routes::all().iter().map(|route| route.path).collect();
         assert_eq!(described, served);
+    }
+
+    #[test]
+    fn operations_keep_their_released_tags() {
+        let paths = &parsed()["paths"];
+        let tag = |path: &str| paths[path]["post"]["tags"][0].clone();
+        assert_eq!(tag("/v1/route"), "super::shards::status");
+        assert_eq!(tag("/v1/admin/repair-keys"), "super::shards::repair");
+        assert_eq!(tag("/v1/sql"), "super::sql::route");
     }
 }
