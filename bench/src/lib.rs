@@ -3,23 +3,21 @@
 //! A case checks its answer against the oracle before it is timed; a wrong answer is a failure, not
 //! a row. Figures are ratios within one run, because machines differ and drift.
 #![forbid(unsafe_code)]
+#![doc(hidden)]
 
 pub mod cli;
+mod compat;
 pub mod error;
 mod harness;
 pub mod record;
 pub mod report;
 mod suites;
 
+pub use compat::{given, standing, workloads};
 pub use harness::{gpu, inputs, options, progress, runner};
-pub use record::{compare, environment, ratios as standing, timing, work};
+pub use record::{compare, environment, ratios, timing, work};
 pub use report::text as table;
-pub use suites::{chain, cluster, kernels as workloads, peers};
-
-/// The user's own rows, from a file or a fetched data set.
-pub mod given {
-    pub use crate::harness::user_data::{UserData, UserData as Given};
-}
+pub use suites::{chain, cluster, kernels, peers};
 
 /// The measured peak compute and memory rates of this machine.
 pub mod limits {

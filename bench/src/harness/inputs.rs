@@ -27,9 +27,6 @@ impl Dense {
     }
 
     /// The rows.
-    ///
-    /// # Errors
-    /// More values than a view can hold.
     pub fn view(&self) -> Result<DenseView<'_>, KernelError> {
         DenseView::new(&self.values, self.rows, self.dim)
     }
@@ -54,9 +51,6 @@ impl Dense {
 }
 
 /// A corpus and its queries, from 100 clusters: `search-one`, `search-batch` and `search-batch-int8`.
-///
-/// # Errors
-/// Sizes that no buffer can hold.
 pub fn corpus_and_queries(rows: usize, queries: usize, dim: usize) -> Result<(Dense, Dense), GenerateError> {
     let all = clustered_dense(rows.saturating_add(queries), dim, 100, 0.5, 2)?;
     let view = all.view()?;
@@ -65,9 +59,6 @@ pub fn corpus_and_queries(rows: usize, queries: usize, dim: usize) -> Result<(De
 }
 
 /// Points from 256 clusters for `kmeans-train` and `nearest-centroid`, and rows for `classes` and `int8-convert`.
-///
-/// # Errors
-/// Sizes that no buffer can hold.
 pub fn points(rows: usize, dim: usize) -> Result<Dense, GenerateError> {
     let all = clustered_dense(rows, dim, 256, 0.5, 4)?;
     Ok(Dense::copy(all.view()?.iter(), dim))
@@ -82,18 +73,12 @@ pub fn even_sparse(rows: usize, dim: u32, density: f64) -> Result<SparseBatch<'s
 }
 
 /// Sparse rows of 64 components each, few of them frequent and most rare: `sparse-zipf`.
-///
-/// # Errors
-/// Sizes that no batch can hold.
 pub fn zipf_rows(rows: usize, dim: u32) -> Result<SparseBatch<'static>, GenerateError> {
     zipf_sparse(rows, dim, 1.0, 64.min(dim as usize), 1)
 }
 
 /// Sparse rows as wide as everyday transactions are, 7.15 components on average, at positions of which few
 /// are frequent: `sparse-transactions`.
-///
-/// # Errors
-/// Sizes that no batch can hold.
 pub fn transaction_rows(rows: usize, dim: u32) -> Result<SparseBatch<'static>, GenerateError> {
     let widths = profile_mix(rows, 1)?;
     let width = |row: usize| widths.row(row).0.len().min(dim as usize);

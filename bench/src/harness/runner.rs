@@ -148,9 +148,6 @@ impl Bench {
     }
 
     /// Our handles at these levels, unless others were chosen, and the GPU where that was.
-    ///
-    /// # Errors
-    /// As [`kernels`](Self::kernels).
     pub fn kernels_and_gpu(&self, levels: &[Isa]) -> Result<Vec<Kernels>, BenchError> {
         self.levels_and_gpu(&levels.iter().copied().map(CpuLevel::from).collect::<Vec<_>>())
     }
@@ -163,9 +160,6 @@ impl Bench {
     }
 
     /// Times everyone who does `work` in turns, and records each.
-    ///
-    /// # Errors
-    /// A limit that cannot be measured.
     pub fn contest(
         &mut self,
         work: &Work,
@@ -192,9 +186,6 @@ impl Bench {
 
     /// Our own operation at every handle given: the first answer passes `check`, the others equal the
     /// first, then all are timed in turns. Returns the answer.
-    ///
-    /// # Errors
-    /// A wrong answer, or a kernel that refuses its input.
     pub fn ours<T: PartialEq>(
         &mut self,
         work: &Work,
@@ -207,9 +198,6 @@ impl Bench {
     }
 
     /// As [`ours`](Self::ours), for one of several ways to do the same, under a name that begins with [`KERNELS`].
-    ///
-    /// # Errors
-    /// As [`ours`](Self::ours).
     pub fn ours_as<T: PartialEq>(
         &mut self,
         name: &str,
@@ -231,9 +219,6 @@ impl Bench {
 
     /// As [`ours`](Self::ours) for an operation that writes into memory of the caller's, here `out`, which
     /// begins as it is given for every answer that is checked.
-    ///
-    /// # Errors
-    /// As [`ours`](Self::ours).
     pub fn ours_into<T: PartialEq + Clone>(
         &mut self,
         work: &Work,

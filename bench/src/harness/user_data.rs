@@ -23,9 +23,6 @@ pub struct UserData {
 
 impl UserData {
     /// Reads a file by its path or a fetched data set by its name.
-    ///
-    /// # Errors
-    /// The data cannot be read.
     pub fn open(name_or_path: &str) -> Result<Self, BenchError> {
         Self::open_column(name_or_path, None)
     }

@@ -249,9 +249,6 @@ impl Record {
     }
 
     /// Writes the record, with its parent directory.
-    ///
-    /// # Errors
-    /// Numbers that cannot be measurements, or whatever the file system refuses.
     pub fn write(&self, path: &Path) -> Result<(), RecordError> {
         let text = self.to_json()?;
         let io = |source| RecordError::Io { path: path.to_owned(), source };
@@ -262,9 +259,6 @@ impl Record {
     }
 
     /// The record as one JSON document with one case per line, which keeps files and their diffs short.
-    ///
-    /// # Errors
-    /// Numbers that cannot be measurements.
     pub fn to_json(&self) -> Result<String, RecordError> {
         self.check()?;
         let Self { format, environment, cases } = self;

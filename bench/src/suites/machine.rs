@@ -8,9 +8,6 @@ use crate::harness::runner::Bench;
 use crate::record::names::WORKLOAD;
 
 /// Measures every limit at each thread count.
-///
-/// # Errors
-/// Memory that cannot be mapped.
 pub fn run(bench: &mut Bench) -> Result<(), BenchError> {
     bench.without_data(WORKLOAD)?;
     for limit in Limit::ALL {

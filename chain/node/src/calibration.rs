@@ -32,9 +32,6 @@ pub fn path() -> Option<PathBuf> {
 }
 
 /// The figures in a file; `None` where there is no file.
-///
-/// # Errors
-/// Why the file cannot be used.
 pub fn read(path: &Path) -> Result<Option<Calibration>, String> {
     let text = match std::fs::read(path) {
         Ok(text) => text,

@@ -20,9 +20,6 @@ pub(crate) const SHARDS_DIR: &str = "shards";
 const QUIET_WAIT: Duration = Duration::from_secs(1);
 
 /// Opens the chain, or creates it with vectors of `dim` components. Waits for the directory's lock.
-///
-/// # Errors
-/// Exit codes of storage, configuration and device.
 pub fn open_or_create(config: &Config, dim: Option<NonZeroU32>) -> Result<TensorChain, Failure> {
     let kernels = device::open(config)?;
     chain_in(TensorStore::open_locked(lock(config)?)?, kernels, dim)
@@ -94,9 +91,6 @@ pub(crate) fn node_dir(config: &Config) -> &Path {
 }
 
 /// Closes a chain cleanly, so that the next open also detects damage to the last block.
-///
-/// # Errors
-/// Exit codes of storage.
 pub fn close(chain: TensorChain) -> Result<(), Failure> {
     Ok(chain.close()?)
 }

@@ -1,32 +1,33 @@
 //! The argument types of the first release. Callers match on them exhaustively, so they cannot grow; each converts into
 //! the type that the program parses today.
-#![expect(missing_docs, reason = "each variant and field is documented on the type that it converts into")]
+#![expect(deprecated, reason = "they name each other")]
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Parser, Subcommand};
 
-use super::{AnyCommand, ConfigCommand, DataCommand, EXIT_CODES, Freshness, GlobalArgs};
+use crate::commands::program::{AnyCommand, ConfigCommand, DataCommand, EXIT_CODES};
+use crate::commands::source::Freshness;
 use crate::commands::{
     AddressArgs, BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs,
     DumpArgs, GetArgs, HistoryArgs, ListArgs, NodeArgs, PeerArgs, ProveArgs, PutArgs, ReadyArgs, SimilarArgs,
     SnapshotAction, VerifyArgs, VerifyProofArgs,
 };
+use crate::config::{Config, GlobalArgs};
+use crate::exit::Failure;
 
-/// The command line of the first release. [`Program`](super::Program) has all commands.
+#[deprecated(note = "use `Program`")]
 #[derive(Debug, Parser)]
 #[command(name = "tensorchain", version, max_term_width = 100, after_help = EXIT_CODES)]
 pub struct Cli {
-    /// Flags of every command.
     #[command(flatten)]
     pub global: GlobalArgs,
-    /// The command.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The first release's commands. [`AnyCommand`] has all commands.
+#[deprecated(note = "use `AnyCommand`")]
 #[derive(Debug, Subcommand)]
 pub enum Command {
     Demo(DemoArgs),
@@ -126,7 +127,7 @@ pub enum Command {
     },
 }
 
-/// The first release's subcommands of `cluster`. [`ClusterAction`] has all of them.
+#[deprecated(note = "use `ClusterAction`")]
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     Init,
@@ -150,7 +151,7 @@ pub enum ClusterCommand {
     Snapshot,
 }
 
-/// The first release's subcommands of `snapshot`. [`SnapshotAction`] has all of them.
+#[deprecated(note = "use `SnapshotAction`")]
 #[derive(Debug, Subcommand)]
 pub enum SnapshotCommand {
     Save {
@@ -165,6 +166,11 @@ pub enum SnapshotCommand {
     },
 }
 
+#[deprecated(note = "use `run_any`")]
+pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
+    crate::commands::run_any(command.into(), config)
+}
+
 impl From<Command> for AnyCommand {
     fn from(command: Command) -> Self {
         match command {
@@ -177,7 +183,7 @@ impl From<Command> for AnyCommand {
                 Self::Put(PutArgs { key, value, file, embedding, vector: None })
             }
             Command::Get { key, at, freshness } => {
-                Self::Get(GetArgs { key, at: at.map(crate::at::At::Height), raw: false, freshness })
+                Self::Get(GetArgs { key, at: at.map(tensor_client::at::At::Height), raw: false, freshness })
             }
             Command::Delete { key } => Self::Delete(DeleteArgs { key }),
             Command::Cas { key, expected, new } => Self::Cas(CasArgs { key, expected, new }),

@@ -23,7 +23,7 @@ use tensor_datasets::files::{FileError, LoadError};
 use tensor_datasets::{CacheError, EcbFxError, Name};
 use tensor_kernels::KernelError;
 
-use crate::answers::QueryError;
+use tensor_client::answers::QueryError;
 
 /// The errno of a failing disk; `ErrorKind` has no variant for it.
 const EIO: i32 = 5;
@@ -138,6 +138,14 @@ impl Failure {
         match error.problem() {
             Some(Problem::KeyConflict { .. }) => Self::new(Exit::Unexpected, error),
             _ => error.into(),
+        }
+    }
+
+    /// A request to a route that older nodes lack. `lack` describes their version.
+    pub(crate) fn of_route(error: LedgerError, lack: &str) -> Self {
+        match error.is_old_node() {
+            true => Self::new(Exit::Failed, format!("the node runs an older version, {lack}: upgrade it")),
+            false => error.into(),
         }
     }
 

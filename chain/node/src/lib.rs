@@ -3,15 +3,15 @@
 //! Reading order: [`cli`] (the arguments) → [`config`] (flag > environment > file > default) →
 //! [`commands`] (one file each) → [`output`] (the only place that writes to stdout) → [`exit`].
 #![forbid(unsafe_code)]
+#![doc(hidden)]
 
 #[cfg(feature = "gpu")]
 pub mod calibration;
 pub mod chain_dir;
 pub mod classes;
-pub mod cli;
 pub mod commands;
+mod compat;
 pub mod config;
-mod crdt_files;
 pub mod demo;
 pub mod device;
 pub mod exit;
@@ -23,9 +23,28 @@ pub mod node;
 mod notice;
 pub mod output;
 pub mod progress;
-mod shard_count;
-mod snapshot_check;
 
 pub use demo::report;
 pub use tensor_client::{answers, at};
-pub use tensor_server::{http, upstream};
+
+/// The command line's types.
+pub mod cli {
+    pub use crate::commands::program::{AnyCommand, ConfigCommand, DataCommand, Program};
+    pub use crate::commands::source::Freshness;
+    #[expect(deprecated, reason = "their released paths")]
+    pub use crate::compat::{Cli, Command};
+    pub use crate::config::GlobalArgs;
+}
+
+/// What the releases had of [`tensor_server::http`].
+pub mod http {
+    pub use tensor_server::http::{HealthLimits, HttpConfig, Security, SqlConfig, Tls, TlsError, Token};
+    pub use tensor_server::http::{document, server};
+
+    pub use crate::upstream;
+}
+
+/// What the releases had of [`tensor_server::upstream`].
+pub mod upstream {
+    pub use tensor_server::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
+}

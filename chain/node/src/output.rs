@@ -2,6 +2,7 @@
 //!
 //! With `--output json` a command prints one document, except `dump`, `watch` and `sql` (one per line), `completions` and `man`.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
@@ -17,9 +18,6 @@ impl<T: Display + Serialize> Answer for T {}
 
 /// Writes one answer in the format asked for. A reader that is gone does not want it: how the command ends follows from
 /// what it found, as ever.
-///
-/// # Errors
-/// Whatever stdout refuses.
 pub fn answer(format: Format, answer: &impl Answer) -> Result<(), OutputError> {
     answer_as(format, answer, answer)
 }
@@ -30,10 +28,13 @@ pub(crate) fn answer_as(
     json: &impl Serialize,
     table: &impl Display,
 ) -> Result<(), OutputError> {
-    let mut text = match format {
+    lines(match format {
         Format::Table => table.to_string(),
         Format::Json => serde_json::to_string_pretty(json).map_err(OutputError::Json)?,
-    };
+    })
+}
+
+fn lines(mut text: String) -> Result<(), OutputError> {
     // An empty list has no line.
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
@@ -44,10 +45,17 @@ pub(crate) fn answer_as(
     }
 }
 
+/// Like [`answer_as`], for a JSON object with one field.
+pub(crate) fn field(
+    format: Format,
+    name: &str,
+    value: impl Serialize,
+    table: impl Display,
+) -> Result<(), OutputError> {
+    answer_as(format, &BTreeMap::from([(name, value)]), &table)
+}
+
 /// Writes one answer of many as a line of JSON.
-///
-/// # Errors
-/// Whatever stdout refuses.
 pub fn json_line(answer: &impl Serialize) -> Result<(), OutputError> {
     let mut line = serde_json::to_vec(answer).map_err(OutputError::Json)?;
     line.push(b'\n');
@@ -55,18 +63,12 @@ pub fn json_line(answer: &impl Serialize) -> Result<(), OutputError> {
 }
 
 /// Writes a value as it is, so that a pipe gets what was put; on a terminal what follows begins a new line.
-///
-/// # Errors
-/// Whatever stdout refuses.
 pub fn value(value: &[u8]) -> Result<(), OutputError> {
     bytes(value)?;
     if io::stdout().is_terminal() { bytes(b"\n") } else { Ok(()) }
 }
 
 /// Writes raw bytes: a value, a completion script, a man page.
-///
-/// # Errors
-/// Whatever stdout refuses.
 pub fn bytes(bytes: &[u8]) -> Result<(), OutputError> {
     let mut stdout = io::stdout().lock();
     stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| match error.kind() {

@@ -19,9 +19,6 @@ use limit::{case, on_each};
 use memory::Level;
 
 /// Measures one limit; `None` where this machine has none of the kind.
-///
-/// # Errors
-/// Memory that cannot be mapped.
 pub fn measure(
     limit: Limit,
     isa: Isa,

@@ -166,9 +166,6 @@ fn without_pause(
 }
 
 /// Records what one fsync takes on the disk of the temporary directory.
-///
-/// # Errors
-/// A file that cannot be written.
 pub fn bare_fsync(bench: &mut Bench, workload: &str) -> Result<(), BenchError> {
     let folder = disk_folder()?;
     // So many however long the others take: each is a row of the record.

@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tensor_chain::DEFAULT_EMBEDDING_DIM;
 use tensor_chain::encoding::Decode;
-use tensor_client::wire::{Add, Batch, Operation, Problem, Vector};
+use tensor_client::wire::{Add, Problem, Vector, WriteBatch, WriteOperation};
 use tensor_client::{Client, ClientError, Found};
 use tensor_kernels::{DeltaVector, SparseVec};
 
@@ -155,9 +155,10 @@ impl Writer {
                 value.and_then(|bytes| DeltaVector::from_bytes(&bytes).ok()).ok_or_else(other_value)?;
             let mut vector = held.to_sparse().to_dense();
             add_delta(request, &mut vector);
-            let ops = vec![Operation::Embed { key: KEY.to_owned(), vector }];
-            let batch = Batch { begin_height: Some(height), reads: Vec::new(), ops, embedding: None };
-            match self.client.commit(&batch).await {
+            let embed = WriteOperation::Embed { key: KEY.to_owned(), vector: Vector::Dense(vector) };
+            let mut batch = WriteBatch::new(vec![embed]);
+            batch.begin_height = Some(height);
+            match self.client.commit_batch(&batch).await {
                 Ok(_) => return Ok(()),
                 Err(ClientError::Refused(Problem::KeyConflict { .. })) => {
                     self.conflicts.fetch_add(1, Relaxed)

@@ -66,9 +66,6 @@ pub fn run(bench: &mut Bench, options: &ClusterOptions) -> Result<(), BenchError
 }
 
 /// Measures our nodes and etcd in turns, each with the other stopped.
-///
-/// # Errors
-/// As [`run`].
 pub fn race(bench: &mut Bench, options: &ClusterOptions) -> Result<(), BenchError> {
     let rounds = if bench.options.quick { 1 } else { ROUNDS };
     measured(bench, options, rounds, true)

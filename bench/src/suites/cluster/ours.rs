@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use tempfile::TempDir;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Kind, Operation, Status};
+use tensor_client::wire::{Kind, Status, WriteBatch, WriteOperation};
 use tensor_client::{Admin, Client, ClientConfig, Credentials};
 
 use super::load::Connection;
@@ -382,15 +382,11 @@ impl Connection for Client {
                 self.put(&key, value).await?;
                 return Ok(());
             }
-            let batch = |(key, value)| Batch {
-                begin_height: None,
-                reads: Vec::new(),
-                ops: vec![Operation::Put { key, value: Data::Text(value) }],
-                embedding: None,
-            };
-            let mut batches: Vec<Batch> = puts.into_iter().map(batch).collect();
+            let batch =
+                |(key, value)| WriteBatch::new(vec![WriteOperation::Put { key, value: Data::Text(value) }]);
+            let mut batches: Vec<WriteBatch> = puts.into_iter().map(batch).collect();
             while !batches.is_empty() {
-                let outcomes = self.commit_many(batches.clone()).await?;
+                let outcomes = self.commit_batches(batches.clone()).await?;
                 let mut again = Vec::new();
                 for (batch, outcome) in batches.into_iter().zip(outcomes) {
                     match outcome {

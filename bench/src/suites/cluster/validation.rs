@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, Problem};
+use tensor_client::wire::{Problem, Vector, WriteBatch, WriteOperation};
 use tensor_client::{Client, ClientError};
 
 use super::ClusterOptions;
@@ -141,15 +141,16 @@ impl Connection for Committer {
     fn write(&self, puts: Vec<(String, String)>) -> BoxFuture<'_, Result<(), ClusterError>> {
         async move {
             let Shared { client, deltas, height, rejected } = &*self.shared;
-            let ops = puts.into_iter().map(|(key, value)| Operation::Put { key, value: Data::Text(value) });
-            let mut batch =
-                Batch { begin_height: None, reads: Vec::new(), ops: ops.collect(), embedding: None };
+            let ops =
+                puts.into_iter().map(|(key, value)| WriteOperation::Put { key, value: Data::Text(value) });
+            let mut batch = WriteBatch::new(ops.collect());
             loop {
                 batch.begin_height = Some(height.load(Relaxed));
-                batch.embedding = Some(deltas.get(self.number, self.attempts.fetch_add(1, Relaxed)).to_vec());
-                match client.commit(&batch).await {
-                    Ok(receipt) => {
-                        height.fetch_max(receipt.height, Relaxed);
+                let delta = deltas.get(self.number, self.attempts.fetch_add(1, Relaxed));
+                batch.embedding = Some(Vector::Dense(delta.to_vec()));
+                match client.commit_batch(&batch).await {
+                    Ok(commit) => {
+                        height.fetch_max(commit.receipt.height, Relaxed);
                         return Ok(());
                     }
                     Err(ClientError::Refused(Problem::DeltaConflict { with, .. })) => {

@@ -38,9 +38,6 @@ impl Family {
     pub const NAMED: [Self; 5] = [Self::Search, Self::DensePairs, Self::Sparse, Self::KMeans, Self::Int8];
 
     /// Measures the family.
-    ///
-    /// # Errors
-    /// A wrong answer, an input that cannot be made, a level this machine lacks.
     pub fn run(self, bench: &mut Bench) -> Result<(), BenchError> {
         match self {
             Self::Operations => operations::run(bench),

@@ -66,9 +66,6 @@ pub struct Listed {
 
 impl Python {
     /// Writes the scripts out.
-    ///
-    /// # Errors
-    /// Whatever the file system refuses.
     pub fn new(program: &Path) -> Result<Self, PeerError> {
         let scripts = tempfile::tempdir()?;
         for (name, text) in SCRIPTS {

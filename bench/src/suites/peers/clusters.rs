@@ -37,9 +37,6 @@ pub struct KMeansWork {
 
 impl KMeansWork {
     /// The workload.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn new(quick: bool) -> Result<Self, BenchError> {
         let (rows, k) = (rows(quick)?, if quick { 16 } else { 256 });
         // Enough rows for every centroid; all of them would take the oracle minutes.
@@ -105,9 +102,6 @@ pub struct NearestWork {
 
 impl NearestWork {
     /// The workload; the centroids are one round of k-means away from its seeds.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn new(quick: bool) -> Result<Self, BenchError> {
         let rows = rows(quick)?;
         let k = if quick { 16 } else { 256 };

@@ -11,15 +11,9 @@ pub type Sample = (Duration, Duration);
 /// One implementation with its inputs in memory.
 pub trait Contender {
     /// Runs once.
-    ///
-    /// # Errors
-    /// The library failed.
     fn sample(&mut self) -> Result<Sample, PeerError>;
 
     /// The result of the last run, flat, as [`Workload::check`](super::workload::Workload::check) reads it.
-    ///
-    /// # Errors
-    /// The library failed.
     fn answer(&mut self) -> Result<Vec<f64>, PeerError>;
 
     /// The instruction set it says it uses; `-` where it does not say.

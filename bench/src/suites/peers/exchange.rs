@@ -25,9 +25,6 @@ macro_rules! elements {
 elements!(f32 = "<f4", f64 = "<f8", i8 = "|i1", u32 = "<u4", i64 = "<i8");
 
 /// Writes `values` to `folder/name.npy` as rows of `dim`, or as one flat array where `dim` is `None`.
-///
-/// # Errors
-/// Whatever the file system refuses.
 pub fn write<T: Element>(folder: &Path, name: &str, values: &[T], dim: Option<usize>) -> io::Result<()> {
     let shape = match dim {
         Some(dim) => format!("({}, {dim})", values.len() / dim.max(1)),

@@ -38,9 +38,6 @@ pub struct Int8Work {
 
 impl Int8Work {
     /// The workload.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn new(direction: Direction, quick: bool) -> Result<Self, BenchError> {
         let rows = points(if quick { 500 } else { 100_000 }, DIM)?;
         let codes = Kernels::scalar()?.int8_quantize(rows.view()?, Int8Mode::Symmetric).value;

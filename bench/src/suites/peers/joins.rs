@@ -102,9 +102,6 @@ pub struct JoinWork {
 
 impl JoinWork {
     /// `target` is the ratio to reach. `input` describes the rows.
-    ///
-    /// # Errors
-    /// The kernels refuse the input.
     pub fn new(id: &str, input: &str, task: Task, target: f64) -> Result<Self, BenchError> {
         let rows = task.rows();
         let wanted =

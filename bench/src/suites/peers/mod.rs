@@ -77,9 +77,6 @@ pub(crate) struct FileOptions {
 }
 
 /// Measures every workload whose name matches the filter, and leaves the table in [`Bench::table`].
-///
-/// # Errors
-/// Our kernels reject an input or return a wrong result, or the interpreter cannot be started.
 pub fn run(bench: &mut Bench, options: &PeerOptions) -> Result<(), BenchError> {
     let mut table = String::new();
     let ended = stream(bench, options, &FileOptions::default(), &mut |text| table.push_str(text));

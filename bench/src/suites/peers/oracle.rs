@@ -33,9 +33,6 @@ fn sum(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> f64) -> f64 {
 }
 
 /// The rows as int8, each under its own scale.
-///
-/// # Errors
-/// More values than a view can hold.
 pub fn codes_of(rows: &Dense) -> Result<Vec<i8>, BenchError> {
     Ok(Kernels::detect()?.int8_quantize(rows.view()?, Int8Mode::Symmetric).value.codes().to_vec())
 }

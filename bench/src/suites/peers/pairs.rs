@@ -36,9 +36,6 @@ pub struct PairsWork {
 
 impl PairsWork {
     /// Rows of f32.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn f32(dim: usize, quick: bool) -> Result<Self, BenchError> {
         let count = if quick { 300 } else { 4_096 };
         let rows = unit_rows(&points(count, dim)?);
@@ -46,9 +43,6 @@ impl PairsWork {
     }
 
     /// The same rows as int8.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn codes(dim: usize, quick: bool) -> Result<Self, BenchError> {
         let rows = Self::f32(dim, quick)?.rows;
         let work = Work::dense_pairs("classes-int8", rows.rows(), dim, "int8 codes");

@@ -46,9 +46,6 @@ pub struct Race<'a> {
 
 impl<'a> Race<'a> {
     /// A race with only ourselves in it, run and checked once.
-    ///
-    /// # Errors
-    /// Our kernels refuse the input, or answer wrongly.
     pub fn new(
         id: &'a str,
         workload: &'a dyn Workload,
@@ -70,9 +67,6 @@ impl<'a> Race<'a> {
     }
 
     /// Runs a peer in turns with ourselves, or notes why it cannot run.
-    ///
-    /// # Errors
-    /// Our own side fails.
     pub fn against(
         &mut self,
         name: &str,
@@ -82,9 +76,6 @@ impl<'a> Race<'a> {
     }
 
     /// Runs our kernels on another workload as the baseline of this one.
-    ///
-    /// # Errors
-    /// Our kernels fail or answer wrongly, in either workload.
     pub fn against_own(
         &mut self,
         name: &str,
@@ -160,9 +151,6 @@ impl<'a> Race<'a> {
     }
 
     /// Everybody's outcome, ours first.
-    ///
-    /// # Errors
-    /// Our own side fails.
     pub fn finish(mut self) -> Result<Vec<Outcome>, BenchError> {
         let mut outcome = self.outcome(KERNELS);
         match (&mut self.ours, self.our_verdict) {

@@ -31,25 +31,16 @@ pub struct SearchWork {
 
 impl SearchWork {
     /// One query.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn one(quick: bool) -> Result<Self, BenchError> {
         Self::new("search-one", 1, 768, quick)
     }
 
     /// A thousand queries.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn many(dim: usize, quick: bool) -> Result<Self, BenchError> {
         Self::new("search-batch", if quick { 40 } else { 1_000 }, dim, quick)
     }
 
     /// A thousand queries on int8.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn codes(dim: usize, quick: bool) -> Result<Self, BenchError> {
         let work = Self::many(dim, quick)?;
         let (corpus, queries) = (codes_of(&work.corpus)?, codes_of(&work.queries)?);

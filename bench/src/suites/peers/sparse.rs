@@ -46,9 +46,6 @@ pub struct SparseWork {
 
 impl SparseWork {
     /// 768 dimensions, 5 % present.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn even(score: Score, quick: bool) -> Result<Self, BenchError> {
         let rows = unit_length(&even_sparse(if quick { 200 } else { 4_096 }, 768, 0.05)?)?;
         let work = Work::sparse_pairs("sparse-even", score.name(), rows.rows(), 768, 0.05, "5 %");
@@ -56,9 +53,6 @@ impl SparseWork {
     }
 
     /// 65,536 dimensions, 64 present.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn zipf(score: Score, quick: bool) -> Result<Self, BenchError> {
         let rows = unit_length(&zipf_rows(if quick { 300 } else { 20_000 }, 65_536)?)?;
         let density = 64.0 / 65_536.0;
@@ -74,9 +68,6 @@ impl SparseWork {
 }
 
 /// The rows scaled to unit length.
-///
-/// # Errors
-/// None for rows without overflowing norms.
 pub fn unit_length(rows: &SparseBatch<'_>) -> Result<SparseBatch<'static>, BenchError> {
     let mut values = Vec::with_capacity(rows.nnz());
     for row in 0..rows.rows() {
@@ -87,9 +78,6 @@ pub fn unit_length(rows: &SparseBatch<'_>) -> Result<SparseBatch<'static>, Bench
 }
 
 /// Writes CSR rows for a child process.
-///
-/// # Errors
-/// Whatever the file system refuses.
 pub fn write_csr(folder: &Path, rows: &SparseBatch<'_>) -> io::Result<()> {
     let indptr: Vec<i64> = rows.indptr().iter().map(|&at| exchange::integer(at)).collect();
     exchange::write(folder, "indptr", &indptr, None)?;

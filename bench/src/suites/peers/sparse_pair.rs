@@ -22,9 +22,6 @@ pub struct SparsePairWork {
 
 impl SparsePairWork {
     /// The workload: few enough pairs to stay in cache, enough to time.
-    ///
-    /// # Errors
-    /// None for these sizes.
     pub fn new(quick: bool) -> Result<Self, BenchError> {
         let rows = unit_length(&even_sparse(if quick { 40 } else { 2_000 }, 768, 0.05)?)?;
         let vector = |row| SparseVec::new(rows.dim(), rows.row(row).0.to_vec(), rows.row(row).1.to_vec());

@@ -87,15 +87,9 @@ pub trait Workload {
     }
 
     /// Writes the input for child processes.
-    ///
-    /// # Errors
-    /// Whatever the file system refuses.
     fn write(&self, folder: &Path) -> io::Result<()>;
 
     /// Our own side; `None` where there is no such operation yet.
-    ///
-    /// # Errors
-    /// The kernels refuse the input.
     fn ours<'a>(&'a self, kernels: &'a Kernels) -> Result<Option<Box<dyn Contender + 'a>>, BenchError>;
 
     /// The peers that were linked in.

@@ -1,6 +1,5 @@
 //! `backup`: a consistent copy of the chain, and of the CRDT store if the directory has one.
 
-use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -11,8 +10,8 @@ use tensor_shards::groups::shards_in;
 
 use crate::chain_dir;
 use crate::config::Config;
-use crate::crdt_files::{KeysCopied, StoreCopy};
 use crate::exit::{Exit, Failure};
+use crate::node::crdt_files::{KeysCopied, StoreCopy};
 use crate::output;
 
 #[derive(Serialize)]
@@ -21,18 +20,6 @@ struct Copied {
     height: u64,
     #[serde(skip_serializing_if = "KeysCopied::is_none")]
     crdt_keys: KeysCopied,
-}
-
-impl fmt::Display for Copied {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "copied to {}: {} blocks{}",
-            self.to.display(),
-            self.height.saturating_add(1),
-            self.crdt_keys
-        )
-    }
 }
 
 /// Arguments of `backup`.
@@ -62,6 +49,7 @@ pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
     umask(usual);
     let height = copied?;
     chain_dir::close(chain)?;
-    let copied = Copied { to, height: height.0, crdt_keys: store.keys() };
-    Ok(output::answer(config.output, &copied)?)
+    let (height, crdt_keys) = (height.0, store.keys());
+    let text = format!("copied to {}: {} blocks{crdt_keys}", to.display(), height.saturating_add(1));
+    Ok(output::answer_as(config.output, &Copied { to, height, crdt_keys }, &text)?)
 }

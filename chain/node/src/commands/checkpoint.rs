@@ -7,29 +7,15 @@ use tensor_chain::TensorChain;
 use tensor_chain::audit::{AuditError, BlockTree, Layout, SignedCheckpoint, Unsigned, replica_key};
 use tensor_client::{Client, ClientError, LedgerError, wire};
 
-use super::source;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{chain_dir, notice, output, shard_count};
-
-#[derive(Serialize)]
-#[serde(transparent)]
-struct KeyList {
-    list: wire::SignerKeys,
-    #[serde(skip)]
-    file: String,
-}
-
-impl fmt::Display for KeyList {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.file)
-    }
-}
+use crate::node::shard_count;
+use crate::{chain_dir, notice, output};
 
 pub(super) fn keys(config: &Config) -> Result<(), Failure> {
     let list = match source::cluster(config)? {
-        Some(node) => node.ask(node.client().voter_keys())?,
+        Some(ledger) => ledger.ask(|client| client.voter_keys())?,
         None => {
             let (_, key) = replica_key(chain_dir::node_dir(config), &config.data_dir)?;
             wire::SignerKeys::new(&[(key.node(), Some(key))]).with_layout(layout(config))
@@ -41,7 +27,7 @@ pub(super) fn keys(config: &Config) -> Result<(), Failure> {
         notice::info(config, format_args!("{why}"));
     }
     let (voters, missing) = (list.keys.len(), list.keys.iter().filter(|signer| signer.key.is_none()).count());
-    output::answer(config.output, &KeyList { file: list.key_file()?, list })?;
+    output::answer_as(config.output, &list, &list.key_file()?)?;
     if missing > 0 {
         let message = format!(
             "{missing} of {voters} voters did not send their key; add it with `tensorchain keys --data-dir` on that node"
@@ -93,12 +79,6 @@ struct Document {
     text: String,
 }
 
-impl fmt::Display for Document {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
 pub(super) fn print(
     config: &Config,
     text: &dyn fmt::Display,
@@ -107,5 +87,5 @@ pub(super) fn print(
     let head = checkpoint.head();
     let document =
         Document { origin: head.origin(), size: head.size, root: head.root_base64(), text: text.to_string() };
-    Ok(output::answer(config.output, &document)?)
+    Ok(output::answer_as(config.output, &document, &document.text)?)
 }

@@ -1,16 +1,14 @@
 //! `cluster`: bootstrap, membership changes and leadership transfer, through the admin API.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use serde::Serialize;
+use futures_util::FutureExt;
 use tensor_chain::Parameters;
-use tensor_client::blocking::Node;
-use tensor_client::{Admin, AttemptError, ClientConfig, ClientError, LedgerError, wire};
+use tensor_client::{Admin, AttemptError, Client, ClientConfig, ClientError, Ledger, LedgerError, wire};
 use tensor_shards::map::MAX_SHARDS;
 
-use super::{InitArgs, cluster_status, crdt, shards, tickets};
+use super::{InitArgs, cluster_status, crdt, shards, source, tickets};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::progress::Progress;
@@ -124,32 +122,26 @@ pub(super) fn endpoints(config: &Config) -> Vec<String> {
     }
 }
 
-/// The same client, allowed to change the cluster.
-pub(super) fn admin(config: &Config, node: &Node) -> Result<Admin, Failure> {
-    Ok(node.client().admin(config.admin_token()?))
-}
-
 /// How the first node that answers sees the cluster.
 pub(super) fn seen(config: &Config) -> Result<wire::Status, Failure> {
-    let node = status_client(config)?;
-    Ok(node.ask(node.client().status())?)
+    Ok(status_client(config)?.ask(Client::status)?)
 }
 
 /// A client that soon gives up on a node that hangs.
-fn status_client(config: &Config) -> Result<Node, Failure> {
+fn status_client(config: &Config) -> Result<Ledger, Failure> {
     let endpoints = endpoints(config);
     // Time for each, should those before it hang.
     let deadline = STATUS_TIMEOUT.saturating_mul(endpoints.len().try_into().unwrap_or(u32::MAX));
-    config.connect_blocking(&endpoints, ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline })
+    source::connect(config, &endpoints, ClientConfig { attempt_timeout: STATUS_TIMEOUT, deadline })
 }
 
 /// The id of the one member whose id begins so.
-fn member(config: &Config, node: &Node, id: String) -> Result<String, Failure> {
+fn member(config: &Config, ledger: &Ledger, id: String) -> Result<String, Failure> {
     if id.len() == ID_DIGITS {
         return Ok(id);
     }
     seen(config)?; // says so where nobody answers
-    let members = node.wait(cluster_status::known_members(config));
+    let members = ledger.ask(|_| cluster_status::known_members(config).map(Ok))?;
     let mut named = members.into_iter().map(|member| member.node).filter(|node| node.starts_with(&id));
     match (named.next(), named.next()) {
         (Some(node), None) => Ok(node),
@@ -159,55 +151,55 @@ fn member(config: &Config, node: &Node, id: String) -> Result<String, Failure> {
 }
 
 pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure> {
-    let node = config.connect_blocking(&endpoints(config), ClientConfig::default())?;
-    let admin = || admin(config, &node);
+    let ledger = &source::connect(config, &endpoints(config), ClientConfig::default())?;
+    let admin = || source::admin(config, ledger);
+    let with_member = |id| Ok::<_, Failure>((admin()?, member(config, ledger, id)?));
     match command {
-        ClusterAction::Init(args) => {
-            let parameters = args.chain.parameters()?;
-            let Some(count @ 2..) = args.shards else { return init(config, &node, &admin()?, parameters) };
-            node.ask(admin()?.initialize_sharded(count, parameters.into())).map_err(shards::failure)?;
-            done(config, "initialized", Ok(()))
-        }
-        ClusterAction::Rebalance { wait } => shards::rebalance(config, &node, Duration::from_secs(wait)),
-        ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &node, discard),
-        ClusterAction::Status => cluster_status::run(config),
+        ClusterAction::Init(args) => init(config, args.chain.parameters()?, args.shards, &admin()?),
+        ClusterAction::Rebalance { wait } => shards::rebalance(config, &admin()?, Duration::from_secs(wait)),
+        ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &admin()?, discard),
+        ClusterAction::Status => cluster_status::run(config, ledger),
         ClusterAction::Members => {
-            let node = status_client(config)?;
-            Ok(output::answer(config.output, &node.ask(node.client().members()).map_err(crdt::failure)?)?)
+            let members = status_client(config)?.ask(Client::members).map_err(crdt::failure)?;
+            Ok(output::answer(config.output, &members)?)
         }
-        ClusterAction::Ticket { valid_for } => tickets::issue(config, &node, &admin()?, valid_for),
-        ClusterAction::Tickets => tickets::list(config, &node, &admin()?),
-        ClusterAction::RevokeTicket { ticket } => tickets::revoke(config, &node, &admin()?, ticket),
-        ClusterAction::AddLearner(PeerArgs { node: id, peer_address, http_address }) => {
-            let peer = wire::Peer { node: member(config, &node, id)?, peer_address, http_address };
-            done(config, "added", node.ask(admin()?.add_learner(&peer)))
+        ClusterAction::Ticket { valid_for } => tickets::issue(config, &admin()?, valid_for),
+        ClusterAction::Tickets => tickets::list(config, &admin()?),
+        ClusterAction::RevokeTicket { ticket } => tickets::revoke(config, &admin()?, ticket),
+        ClusterAction::AddLearner(PeerArgs { node, peer_address, http_address }) => {
+            let peer = wire::Peer { node: member(config, ledger, node)?, peer_address, http_address };
+            done(config, "added", admin()?.administer(|admin| admin.add_learner(&peer)))
         }
-        ClusterAction::Promote { node: id, force: false } => {
-            done(config, "promoted", node.ask(admin()?.promote(&member(config, &node, id)?)))
+        ClusterAction::Promote { node, force } => {
+            let (ledger, id) = with_member(node)?;
+            let promoted = match force {
+                true => ledger.administer(|admin| admin.promote_by_force(&id)),
+                false => ledger.administer(|admin| admin.promote(&id)),
+            };
+            done(config, "promoted", promoted)
         }
-        ClusterAction::Promote { node: id, force: true } => {
-            done(config, "promoted", node.ask(admin()?.promote_by_force(&member(config, &node, id)?)))
+        ClusterAction::Remove { node } => remove(config, &admin()?, node),
+        ClusterAction::Transfer { node } => {
+            let (ledger, id) = with_member(node)?;
+            done(config, "asked", ledger.administer(|admin| admin.transfer(&id)))
         }
-        ClusterAction::Remove { node: id } => remove(config, &node, &admin()?, id),
-        ClusterAction::Transfer { node: id } => {
-            done(config, "asked", node.ask(admin()?.transfer(&member(config, &node, id)?)))
-        }
-        ClusterAction::Snapshot => done(config, "asked", node.ask(admin()?.snapshot())),
+        ClusterAction::Snapshot => done(config, "asked", admin()?.administer(Admin::snapshot)),
     }
 }
 
-fn remove(config: &Config, node: &Node, admin: &Admin, id: String) -> Result<(), Failure> {
+fn remove(config: &Config, ledger: &Ledger, id: String) -> Result<(), Failure> {
     // No member may have the prefix, but the cluster may know it as that of one which is already removed.
-    let (id, mut unknown) = match member(config, node, id.clone()) {
+    let (id, unknown) = match member(config, ledger, id.clone()) {
         Ok(whole) => (whole, None),
         Err(unknown) if unknown.exit() == Exit::Failed => (id, Some(unknown)),
         Err(failure) => return Err(failure),
     };
     let (started, mut progress, mut may_be_done) = (Instant::now(), None, false);
-    while let Err(error) = node.wait(admin.remove(&id)) {
-        if let Some(unknown) = unknown.take_if(|_| matches!(error, ClientError::Refused(_))) {
-            return Err(unknown);
-        }
+    while let Err(error) = ledger.administer(|admin| admin.remove(&id)) {
+        let error = match error {
+            LedgerError::Cluster { error, .. } if error.problem().is_none() => *error,
+            refusal => return Err(unknown.unwrap_or_else(|| refusal.into())),
+        };
         may_be_done |= matches!(error, ClientError::Unknown { .. });
         // While replicas move, the client's deadline mostly ends in the middle of an attempt, with an unknown outcome.
         let may_pass = matches!(
@@ -217,7 +209,7 @@ fn remove(config: &Config, node: &Node, admin: &Admin, id: String) -> Result<(),
                     last: AttemptError::Problem { problem: wire::Problem::MembershipChangeInProgress, .. }
                 }
         );
-        if !(may_pass && shards::are_led(node)) {
+        if !(may_pass && shards::are_led(ledger)) {
             return Err(match error {
                 ClientError::Unavailable { last } if may_be_done => ClientError::Unknown { last }.into(),
                 error => error.into(),
@@ -236,35 +228,26 @@ fn remove(config: &Config, node: &Node, admin: &Admin, id: String) -> Result<(),
     done(config, "removed", Ok(()))
 }
 
-fn init(config: &Config, node: &Node, admin: &Admin, parameters: Parameters) -> Result<(), Failure> {
-    if parameters == Parameters::default() {
+fn init(
+    config: &Config,
+    parameters: Parameters,
+    shards: Option<u16>,
+    ledger: &Ledger,
+) -> Result<(), Failure> {
+    match shards {
+        Some(count @ 2..) => ledger
+            .administer(|admin| admin.initialize_sharded(count, parameters.into()))
+            .map_err(shards::failure),
         // Nodes of every version have this route.
-        return done(config, "initialized", node.ask(admin.initialize()));
-    }
-    let outcome = match node.ask(admin.initialize_with(parameters.into())) {
-        Err(error) if error.is_old_node() => {
-            let message =
-                "the node runs an older version, which supports only the default parameters: upgrade it";
-            return Err(Failure::new(Exit::Failed, message));
-        }
-        outcome => outcome,
-    };
-    done(config, "initialized", outcome)
+        _ if parameters == Parameters::default() => Ok(ledger.administer(Admin::initialize)?),
+        _ => ledger
+            .administer(|admin| admin.initialize_with(parameters.into()))
+            .map_err(|error| Failure::of_route(error, "which supports only the default parameters")),
+    }?;
+    done(config, "initialized", Ok(()))
 }
 
-/// That something was done.
-#[derive(Serialize)]
-struct Done {
-    done: &'static str,
-}
-
-impl fmt::Display for Done {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.done)
-    }
-}
-
-fn done(config: &Config, what: &'static str, outcome: Result<(), LedgerError>) -> Result<(), Failure> {
+fn done(config: &Config, what: &str, outcome: Result<(), LedgerError>) -> Result<(), Failure> {
     outcome?;
-    Ok(output::answer(config.output, &Done { done: what })?)
+    Ok(output::field(config.output, "done", what, what)?)
 }

@@ -4,9 +4,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::Serialize;
-use tensor_client::{ClientConfig, ClientError, LedgerError, wire};
+use tensor_client::{ClientConfig, ClientError, Ledger, LedgerError, wire};
 use tensor_server::monitor::{QUORUM_MISSING, REMOVED_CHECK};
 
 use super::cluster::{STATUS_TIMEOUT, endpoints};
@@ -250,12 +251,11 @@ impl ClusterStatus {
     }
 }
 
-pub(super) fn run(config: &Config) -> Result<(), Failure> {
-    let node = config.connect_blocking(&endpoints(config), ClientConfig::default())?;
-    let found = node.wait(look(config));
+pub(super) fn run(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
+    let found = ledger.ask(|_| look(config).map(Ok))?;
     if found.members.is_empty() && found.endpoints.iter().any(|asked| asked.bad_credentials) {
         // That says nothing about the cluster, so fail like any other command, with the remedy.
-        node.ask(node.client().status())?;
+        ledger.ask(|client| client.status())?;
     }
     output::answer(config.output, &found)?;
     match found.health.exit() {
@@ -271,7 +271,7 @@ async fn look(config: &Config) -> ClusterStatus {
     let mut versions = None;
     if let Some((endpoint, status)) = best_informed(&endpoints) {
         scheme = if endpoint.starts_with("https://") { "https" } else { "http" };
-        let (view, reported) = tokio::join!(ask_view(config, endpoint), ask_versions(config, endpoint));
+        let (view, reported) = ask_view(config, endpoint).await;
         versions = reported;
         match view {
             Some(view) => {
@@ -317,14 +317,10 @@ fn best_informed(endpoints: &[EndpointStatus]) -> Option<(&str, &wire::Status)> 
 }
 
 /// `None` if the node has an older version, or has stopped responding.
-async fn ask_view(config: &Config, endpoint: &str) -> Option<wire::ClusterView> {
+async fn ask_view(config: &Config, endpoint: &str) -> (Option<wire::ClusterView>, Option<wire::Versions>) {
     let timeouts = ClientConfig { attempt_timeout: VIEW_TIMEOUT, deadline: VIEW_TIMEOUT };
-    config.connect_with(&[endpoint.to_owned()], timeouts).ok()?.cluster().await.ok()
-}
-
-async fn ask_versions(config: &Config, endpoint: &str) -> Option<wire::Versions> {
-    let timeouts = ClientConfig { attempt_timeout: VIEW_TIMEOUT, deadline: VIEW_TIMEOUT };
-    config.connect_with(&[endpoint.to_owned()], timeouts).ok()?.versions().await.ok()
+    let Ok(client) = config.connect_with(&[endpoint.to_owned()], timeouts) else { return (None, None) };
+    tokio::join!(client.cluster().map(Result::ok), client.versions().map(Result::ok))
 }
 
 /// A member of an older version reports to no other node, so it is asked directly.

@@ -3,7 +3,7 @@
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use crate::cli::Program;
+use super::Program;
 use crate::exit::Failure;
 use crate::output;
 

@@ -12,12 +12,6 @@ use crate::home::cache;
 use crate::output;
 use crate::progress::Progress;
 
-/// Data sets in the cache.
-#[derive(Serialize)]
-struct FetchedSets {
-    fetched: Vec<FetchedSet>,
-}
-
 #[derive(Serialize)]
 struct FetchedSet {
     name: Name,
@@ -28,17 +22,10 @@ struct FetchedSet {
     terms: Option<String>,
 }
 
-impl fmt::Display for FetchedSets {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for FetchedSet { name, path, sha256, was_there, licence, terms } in &self.fetched {
-            writeln!(f, "{name}: {}", if *was_there { "already cached" } else { "fetched" })?;
-            writeln!(f, "  file     {path}\n  sha256   {sha256}\n  licence  {licence}")?;
-            if let Some(terms) = terms {
-                writeln!(f, "  terms    {terms}")?;
-            }
-        }
-        Ok(())
-    }
+fn describe(FetchedSet { name, path, sha256, was_there, licence, terms }: &FetchedSet) -> String {
+    let state = if *was_there { "already cached" } else { "fetched" };
+    let terms = terms.as_ref().map(|terms| format!("  terms    {terms}\n")).unwrap_or_default();
+    format!("{name}: {state}\n  file     {path}\n  sha256   {sha256}\n  licence  {licence}\n{terms}")
 }
 
 pub(super) fn fetch_sets(config: &Config, names: &[Name]) -> Result<(), Failure> {
@@ -58,7 +45,7 @@ pub(super) fn fetch_sets(config: &Config, names: &[Name]) -> Result<(), Failure>
         });
     }
     drop(progress);
-    Ok(output::answer(config.output, &FetchedSets { fetched })?)
+    Ok(output::field(config.output, "fetched", &fetched, fetched.iter().map(describe).collect::<String>())?)
 }
 
 /// What there is to fetch, and what has been.

@@ -14,12 +14,12 @@ use tensor_kernels::Metric;
 
 use super::codebook::scope::{KIND_HELP, kind_parser};
 use super::search::check_range;
-use super::source;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use crate::output;
 use crate::progress::Progress;
-use crate::{answers, output};
+use tensor_client::answers;
 
 /// Maximum k-means rounds for `drift --train`.
 const TRAINING_ROUNDS: usize = 100;

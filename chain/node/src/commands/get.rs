@@ -11,12 +11,11 @@ use tensor_client::{Found, Ledger};
 use tensor_kernels::DeltaVector;
 
 use super::checkpoint::check_owner;
-use super::source;
-use crate::at::At;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
 use crate::output;
+use tensor_client::at::At;
 
 #[derive(Serialize)]
 struct Value {

@@ -1,20 +1,17 @@
 //! `history`: the changes of a key.
 
-use std::fmt;
 use std::num::NonZeroUsize;
 
 use clap::Args;
-use serde::Serialize;
-use tensor_client::wire::{Added, Change, SparseVector, TimedChange, TimedHistory};
+use tensor_client::wire::{Added, Change, SparseVector, TimedChange};
 
 use super::checkpoint::check_owner;
-use super::source;
-use crate::at::rfc3339;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::format::positive;
 use crate::{notice, output};
+use tensor_client::at::rfc3339;
 
 /// Arguments of `history`.
 #[derive(Debug, Default, Args)]
@@ -36,25 +33,16 @@ pub struct HistoryArgs {
     pub freshness: Freshness,
 }
 
-#[derive(Serialize)]
-#[serde(transparent)]
-struct Table(TimedHistory);
-
-impl fmt::Display for Table {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for TimedChange { change, timestamp_ms, addition } in &self.0.changes {
-            let Change { height, operation, value } = change;
-            let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
-            match (addition, value) {
-                (Some(Added { delta, applied, .. }), _) => {
-                    let note = if *applied { "" } else { " (left out as a duplicate)" };
-                    writeln!(f, "{height:>8}  {time}  add     {}{note}", abridged(delta))?;
-                }
-                (None, Some(value)) => writeln!(f, "{height:>8}  {time}  {operation:<7} {value}")?,
-                (None, None) => writeln!(f, "{height:>8}  {time}  {operation}")?,
-            }
+fn line(TimedChange { change, timestamp_ms, addition }: &TimedChange) -> String {
+    let Change { height, operation, value } = change;
+    let time = timestamp_ms.map_or_else(|| "-".to_owned(), rfc3339);
+    match (addition, value) {
+        (Some(Added { delta, applied, .. }), _) => {
+            let note = if *applied { "" } else { " (left out as a duplicate)" };
+            format!("{height:>8}  {time}  add     {}{note}\n", abridged(delta))
         }
-        Ok(())
+        (None, Some(value)) => format!("{height:>8}  {time}  {operation:<7} {value}\n"),
+        (None, None) => format!("{height:>8}  {time}  {operation}\n"),
     }
 }
 
@@ -74,9 +62,8 @@ pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
     check_owner(config, &key)?;
     let from = from.or(after.map(|after| after.saturating_add(1))).unwrap_or(0);
     let all = source::read(config, freshness, |ledger| Ok(ledger.history(&key, from, limit)?))?;
-    let next = all.next;
-    output::answer(config.output, &Table(all))?;
-    if let Some(next) = next {
+    output::answer_as(config.output, &all, &all.changes.iter().map(line).collect::<String>())?;
+    if let Some(next) = all.next {
         notice::info(config, format_args!("more changes follow: continue with --from {next}"));
     }
     Ok(())

@@ -7,8 +7,7 @@ use tensor_chain::TensorChain;
 use tensor_client::wire;
 
 use super::shards::is_sharded;
-use super::source;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::notice;

@@ -1,6 +1,5 @@
 //! `init`: creates a chain with chosen parameters. `cluster init` takes the same flags.
 
-use std::fmt;
 use std::num::NonZeroU32;
 
 use clap::{Args, ValueEnum};
@@ -74,8 +73,6 @@ struct Initialized {
     created: bool,
     data_dir: String,
     parameters: wire::Parameters,
-    #[serde(skip)]
-    chosen: Parameters,
 }
 
 pub(super) fn run(config: &Config, args: &InitArgs) -> Result<(), Failure> {
@@ -91,12 +88,11 @@ pub(super) fn run(config: &Config, args: &InitArgs) -> Result<(), Failure> {
         );
         return Err(Failure::new(Exit::Failed, message));
     }
-    Ok(output::answer(config.output, &Initialized { created, data_dir, parameters: chosen.into(), chosen })?)
-}
-
-impl fmt::Display for Initialized {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.created { "created a chain" } else { "a chain already exists" };
-        write!(f, "{what} in {}: {}", self.data_dir, self.chosen)
-    }
+    let what = if created { "created a chain" } else { "a chain already exists" };
+    let text = format!("{what} in {data_dir}: {chosen}");
+    Ok(output::answer_as(
+        config.output,
+        &Initialized { created, data_dir, parameters: chosen.into() },
+        &text,
+    )?)
 }

@@ -1,6 +1,7 @@
 //! Reads the JSON that users pass to commands: proofs and vectors.
 
-use std::io::{self, ErrorKind};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use serde::Deserialize;
@@ -11,6 +12,16 @@ use tensor_kernels::{KernelError, SparseVec};
 /// Reads a text file in UTF-8 or UTF-16. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16.
 pub(super) fn read_text(path: &Path) -> io::Result<String> {
     decode_text(std::fs::read(path)?)
+}
+
+/// Reads at most `limit` bytes of a file, or of standard input where the file is `-`.
+pub(super) fn read_up_to(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    match path == Path::new("-") {
+        true => io::stdin().lock().take(limit).read_to_end(&mut bytes)?,
+        false => File::open(path)?.take(limit).read_to_end(&mut bytes)?,
+    };
+    Ok(bytes)
 }
 
 /// Decodes the content of a text file, as [`read_text`] does.

@@ -2,7 +2,7 @@
 
 use clap::CommandFactory;
 
-use crate::cli::Program;
+use super::Program;
 use crate::exit::{Exit, Failure};
 use crate::output;
 

@@ -10,9 +10,10 @@ use serde::Serialize;
 use tensor_chain::StoreError;
 use tensor_chain::dir::DirError;
 use tensor_chain::log::LOG_FILE_NAME;
+use tokio::runtime::Builder;
 
-use super::node::AddressArgs;
-use crate::config::{Config, NodeConfig};
+use super::node::{AddressArgs, runtime};
+use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::node::restore::migrate;
 use crate::{device, output};
@@ -52,15 +53,10 @@ impl fmt::Display for Migrated<'_> {
 pub(super) fn run(config: &Config, MigrateArgs { source, addresses }: MigrateArgs) -> Result<(), Failure> {
     check_source(&source, &config.data_dir)?;
     let _lock = keep_writers_out(&source)?;
-    let NodeConfig { listen_peer, listen_http, advertise_peer, advertise_http, .. } =
-        addresses.over(&config.node);
-    let peer = advertise_peer.unwrap_or_else(|| listen_peer.to_string());
-    let http = advertise_http.unwrap_or_else(|| listen_http.to_string());
+    let addresses = addresses.advertised(&config.node);
     let kernels = device::open(config)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
-    let (node, cluster, report) =
-        runtime.block_on(migrate(&source, &config.data_dir, kernels, (peer, http)))?;
+    let runtime = runtime(&mut Builder::new_current_thread())?;
+    let (node, cluster, report) = runtime.block_on(migrate(&source, &config.data_dir, kernels, addresses))?;
     let migrated = Migrated {
         data_dir: &config.data_dir,
         node: node.node.to_string(),

@@ -1,6 +1,6 @@
 //! Dispatches to the commands, which have one file each.
 
-pub(crate) mod add;
+mod add;
 mod backup;
 mod caps;
 mod cert;
@@ -12,8 +12,8 @@ mod completions;
 mod config_show;
 mod conflict_pairs;
 mod conflicts;
-pub(crate) mod contract;
-pub(crate) mod crdt;
+mod contract;
+mod crdt;
 mod data;
 mod demo;
 mod drift;
@@ -30,6 +30,7 @@ mod man;
 mod migrate;
 mod nearest;
 mod node;
+pub(crate) mod program;
 mod prove;
 mod read;
 mod ready;
@@ -38,13 +39,13 @@ mod report;
 mod search;
 mod shards;
 mod snapshot;
-mod source;
-pub(crate) mod sql;
+pub(crate) mod source;
+mod sql;
 mod target;
 mod tickets;
 mod token;
 mod trust;
-pub(crate) mod tx;
+mod tx;
 mod vector_input;
 mod verify;
 mod verify_proof;
@@ -71,6 +72,7 @@ pub use init::{InitArgs, Preset};
 pub use migrate::MigrateArgs;
 pub use nearest::NearestArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
+use program::{AnyCommand, ConfigCommand, DataCommand, Program};
 pub use prove::ProveArgs;
 pub use read::ListArgs;
 pub use ready::ReadyArgs;
@@ -78,6 +80,7 @@ pub use report::ReportArgs;
 pub use search::{SimilarArgs, SimilarBy};
 pub use shards::ShardsArgs;
 pub use snapshot::SnapshotAction;
+use source::Freshness;
 pub use sql::SqlArgs;
 pub use token::TokenAction;
 pub use trust::TrustArgs;
@@ -87,16 +90,13 @@ pub use verify_proof::VerifyProofArgs;
 pub use watch::WatchArgs;
 pub use write::{CasArgs, DeleteArgs, PutArgs};
 
-pub use crate::cli::released::{ClusterCommand, SnapshotCommand};
-use crate::cli::{AnyCommand, Command, ConfigCommand, DataCommand};
+#[expect(deprecated, reason = "their released paths")]
+pub use crate::compat::{ClusterCommand, SnapshotCommand, run};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::notice;
 
 /// Runs any command of the program.
-///
-/// # Errors
-/// The failure, with its exit code.
 pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
     for warning in config.warnings().iter().chain(&target::check(&command, config)?) {
         notice::warning(config, warning);
@@ -157,14 +157,6 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Completions { shell } => completions::run(shell),
         AnyCommand::Man { command } => man::run(&command),
     }
-}
-
-/// Runs a command of the first release.
-///
-/// # Errors
-/// The failure, with its exit code.
-pub fn run(command: Command, config: &Config) -> Result<(), Failure> {
-    run_any(command.into(), config)
 }
 
 /// Refuses directory-only commands on a cluster and cluster-only flags on a directory, so that a command never reads a

@@ -7,12 +7,11 @@ use tensor_kernels::Metric;
 
 use super::checkpoint::check_owner;
 use super::get::stored_vector;
-use super::{source, vector_input};
-use crate::at::At;
-use crate::cli::Freshness;
+use super::{Freshness, source, vector_input};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{notice, output};
+use tensor_client::at::At;
 
 /// Arguments of `nearest`.
 #[derive(Debug, Default, Args)]

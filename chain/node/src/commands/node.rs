@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
@@ -14,9 +15,9 @@ use super::join;
 use super::relocation::{self, RelocationArgs};
 use crate::config::{ApiArgs, ApiSettings, Config, NodeConfig};
 use crate::exit::{Exit, Failure};
-use crate::http::{Security, Tls};
 use crate::node::{Node, NodeOptions, service_manager};
 use crate::{device, logging, output};
+use tensor_server::http::{Security, Tls};
 
 /// How long a node may take to stop.
 const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(20);
@@ -33,7 +34,7 @@ pub struct RunNodeArgs {
     /// Read the join ticket from this file; or set TENSORCHAIN_JOIN.
     #[arg(long, value_name = "FILE", conflicts_with = "join")]
     pub join_file: Option<PathBuf>,
-    /// How the API is protected. [`Program::config`](crate::cli::Program::config) puts these into [`Config::api`].
+    /// How the API is protected. [`Program::config`](super::Program::config) puts these into [`Config::api`].
     #[command(flatten)]
     pub api: ApiArgs,
     #[command(flatten)]
@@ -76,7 +77,7 @@ pub struct AddressArgs {
 
 impl AddressArgs {
     /// The configuration with these in place of what it says.
-    pub(super) fn over(self, node: &NodeConfig) -> NodeConfig {
+    fn over(self, node: &NodeConfig) -> NodeConfig {
         let node = node.clone();
         NodeConfig {
             listen_peer: self.listen_peer.unwrap_or(node.listen_peer),
@@ -85,6 +86,13 @@ impl AddressArgs {
             advertise_http: self.advertise_http.or(node.advertise_http),
             ..node
         }
+    }
+
+    /// The peer and HTTP addresses that a node with these flags will advertise.
+    pub(super) fn advertised(self, node: &NodeConfig) -> (String, String) {
+        let node = self.over(node);
+        let peer = node.advertise_peer.unwrap_or_else(|| node.listen_peer.to_string());
+        (peer, node.advertise_http.unwrap_or_else(|| node.listen_http.to_string()))
     }
 }
 
@@ -121,37 +129,24 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     let capture = logging::capture_stderr();
     let kernels = device::open(config)?;
     let measuring = device::measure_and_then(&kernels, move || drop(capture));
-    let NodeConfig {
-        listen_peer,
-        listen_http,
-        advertise_peer,
-        advertise_http,
-        health,
-        admin_token,
-        timing,
-        checkpoint_every,
-        disk_limit_percent,
-    } = args.addresses.over(&config.node);
+    let node = args.addresses.over(&config.node);
     let options = NodeOptions {
         data_dir: config.data_dir.clone(),
-        listen_peer,
-        listen_http,
-        advertise_peer,
-        advertise_http,
-        health,
+        listen_peer: node.listen_peer,
+        listen_http: node.listen_http,
+        advertise_peer: node.advertise_peer,
+        advertise_http: node.advertise_http,
+        health: node.health,
         join,
-        admin_token,
-        timing,
-        checkpoint_every,
-        disk_limit_percent,
+        admin_token: node.admin_token,
+        timing: node.timing,
+        checkpoint_every: node.checkpoint_every,
+        disk_limit_percent: node.disk_limit_percent,
         kernels,
     };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(network_threads())
-        .max_blocking_threads(blocking_threads())
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
+    let mut builder = Builder::new_multi_thread();
+    let runtime =
+        runtime(builder.worker_threads(network_threads()).max_blocking_threads(blocking_threads()))?;
     let ended = runtime.block_on(serve(config, options, security, moved));
     if let Some(measuring) = measuring {
         // A measurement that panicked has measured nothing.
@@ -160,6 +155,10 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
     // What is still running may not hold up the end: whatever was acknowledged is on disk.
     runtime.shutdown_timeout(LINGER);
     ended
+}
+
+pub(super) fn runtime(builder: &mut Builder) -> Result<Runtime, Failure> {
+    builder.enable_all().build().map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))
 }
 
 fn security(api: &ApiSettings) -> Result<Security, Failure> {

@@ -3,25 +3,22 @@
 //! Configurable flags have no default here, because it would override the configuration file. Defaults
 //! are in [`config`](crate::config).
 
-pub(crate) mod released;
-
-use clap::{Args, Parser, Subcommand};
-use tensor_client::Consistency;
+use clap::{Parser, Subcommand};
 use tensor_datasets::Name;
 use tensor_shards::map::MAX_SHARDS;
 
-pub use self::released::{Cli, Command};
-use crate::chain_dir::SHARDS_DIR;
-use crate::commands::{
-    BackupArgs, CasArgs, ClusterAction, ConflictsArgs, DeleteArgs, DemoArgs, DriftArgs, DumpArgs,
-    FileCommand, GetArgs, HistoryArgs, ListArgs, MigrateArgs, ProveArgs, PutArgs, ReadyArgs, RunNodeArgs,
-    SimilarArgs, SnapshotAction, TxArgs, VerifyArgs, VerifyProofArgs, WatchArgs, tx,
+use super::{
+    AddArgs, BackupArgs, CasArgs, CertArgs, ClusterAction, CodebookAction, ConflictsArgs, ContractAction,
+    CrdtAction, DeleteArgs, DemoArgs, DriftArgs, DumpArgs, ExportArgs, FileCommand, GetArgs, HistoryArgs,
+    ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, ProveArgs, PutArgs, ReadyArgs, ReportArgs,
+    RunNodeArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs, TokenAction, TxArgs, VerifyArgs,
+    VerifyProofArgs, WatchArgs, add, contract, crdt, sql, tx,
 };
-pub use crate::config::GlobalArgs;
-use crate::config::{ApiArgs, Config, ConnectionArgs, GpuArgs};
+use crate::chain_dir::SHARDS_DIR;
+use crate::config::{ApiArgs, Config, ConnectionArgs, GlobalArgs, GpuArgs};
 use crate::exit::Failure;
 
-const EXIT_CODES: &str = "Exit codes:
+pub(crate) const EXIT_CODES: &str = "Exit codes:
     0  success
     1  failure without a more specific code
     2  invalid arguments
@@ -67,9 +64,6 @@ pub struct Program {
 
 impl Program {
     /// Loads the settings, with the flags of this command line on top.
-    ///
-    /// # Errors
-    /// As [`Config::load`].
     pub fn config(&self) -> Result<Config, Failure> {
         let mut config = match &self.command {
             AnyCommand::Node(args) => Config::load_with(&self.global, &self.connection, &self.gpu, &args.api),
@@ -100,7 +94,7 @@ pub enum AnyCommand {
     /// Show each shard's leader, replicas and size, or the shard of a key or a vector.
     ///
     /// Needs --endpoint. Exits with 3 if a shard has no leader.
-    Shards(crate::commands::ShardsArgs),
+    Shards(ShardsArgs),
     /// Check whether nodes are ready to serve, or wait until they are.
     ///
     /// Exits with 0 if all are ready, 4 if one is not, and 7 if --wait times out.
@@ -110,9 +104,9 @@ pub enum AnyCommand {
     Snapshot(SnapshotAction),
     /// Create, list and revoke a cluster's access tokens.
     #[command(subcommand)]
-    Token(crate::commands::TokenAction),
+    Token(TokenAction),
     /// Create TLS certificates for nodes, and a CA if there is none.
-    Cert(crate::commands::CertArgs),
+    Cert(CertArgs),
     /// Create the first node of a NEW cluster from a directory's chain.
     ///
     /// Copies every block into --data-dir, which must be empty or not exist, and verifies it. The cluster keeps the
@@ -124,7 +118,7 @@ pub enum AnyCommand {
     /// They cannot be changed later. If the directory has a chain, this succeeds only if its parameters are the same.
     #[command(after_help = "Example:
   tensorchain init --dim 384 --preset dense")]
-    Init(crate::commands::InitArgs),
+    Init(InitArgs),
     /// Show a chain's dimension, conflict thresholds and tip.
     Info,
     /// Write a value or a vector. Creates the chain if needed.
@@ -143,8 +137,8 @@ pub enum AnyCommand {
     ///
     /// A missing key counts as zero, and the chain is created if needed. The sum is computed in integers and stored in
     /// 16-bit fixed point; the output says if it was rounded.
-    #[command(after_help = crate::commands::add::HELP)]
-    Add(crate::commands::AddArgs),
+    #[command(after_help = add::HELP)]
+    Add(AddArgs),
     /// Apply several writes atomically, if all conditions hold.
     ///
     /// Either all writes are committed, in one block of each shard, or none is. Exits with 8 if a condition or a compare fails. Creates
@@ -155,8 +149,8 @@ pub enum AnyCommand {
     ///
     /// Without -c it reads statements from stdin, which is a shell on a terminal. Outside BEGIN and COMMIT each
     /// statement is its own transaction. The first error ends a script. With --output json, each result is one line.
-    #[command(after_help = crate::commands::sql::HELP)]
-    Sql(crate::commands::SqlArgs),
+    #[command(after_help = sql::HELP)]
+    Sql(SqlArgs),
     /// Write the rows of a data file to the chain. Creates the chain if needed.
     ///
     /// Checks every row before it writes any. If an import stops, the same command continues it, and no row is written
@@ -165,14 +159,14 @@ pub enum AnyCommand {
   tensorchain import embeddings.npy --prefix doc/
   tensorchain import docs.parquet --key-column url --column embedding --value-column title
   tensorchain import rates.csv --key-column date --series --log-returns")]
-    Import(crate::commands::ImportArgs),
+    Import(ImportArgs),
     /// Write the state, the history or the vectors to a Parquet, CSV or JSON Lines file.
     ///
     /// All rows are from one height. The file appears only when it is complete.
     #[command(after_help = "Examples:
   tensorchain export vectors --out vectors.parquet
   tensorchain export state --prefix config/ --at 2026-01-31 --out config.csv")]
-    Export(crate::commands::ExportArgs),
+    Export(ExportArgs),
     /// Print changes as they are committed.
     ///
     /// Prints one line per operation or, with --output json, one JSON object per block. On a cluster it reconnects and
@@ -206,7 +200,7 @@ pub enum AnyCommand {
   tensorchain nearest --vector '[0.6, 0.8, 0]' -k 3
   tensorchain nearest --vector query.npy --prefix docs/ --metric l2
   tensorchain nearest --key docs/17 --at 2026-01-31")]
-    Nearest(crate::commands::NearestArgs),
+    Nearest(NearestArgs),
     /// Find the blocks or transactions whose deltas are most similar to a query.
     Similar(SimilarArgs),
     /// Show how far the history is from the codebook, and where that changes for good.
@@ -220,7 +214,7 @@ pub enum AnyCommand {
     Drift(DriftArgs),
     /// Train, install and show the codebook: the chain's list of typical vectors.
     #[command(subcommand)]
-    Codebook(crate::commands::CodebookAction),
+    Codebook(CodebookAction),
     /// Verify the hashes and signatures of a chain, read-only.
     Verify(VerifyArgs),
     /// Print every block, one per line, read-only.
@@ -236,16 +230,16 @@ pub enum AnyCommand {
     ///
     /// A rule keeps the vectors written under a key prefix inside a shape. Every node checks it exactly. A write that
     /// breaks one exits with 1, and the error names the rule and the margin.
-    #[command(subcommand, after_help = crate::commands::contract::HELP)]
-    Contract(crate::commands::ContractAction),
+    #[command(subcommand, after_help = contract::HELP)]
+    Contract(ContractAction),
     /// Use counters, registers, logs and patterns that any node serves without a quorum.
     ///
     /// This store is not the ledger. A write is durable on the node that confirms it and reaches the others later; a read
     /// returns what that node has received so far. There is no history and no proof. Needs --endpoint.
-    #[command(subcommand, after_help = crate::commands::crdt::HELP)]
-    Crdt(crate::commands::CrdtAction),
+    #[command(subcommand, after_help = crdt::HELP)]
+    Crdt(CrdtAction),
     /// Write an HTML report of a chain: its moves, conflicts and typical deltas.
-    Report(crate::commands::ReportArgs),
+    Report(ReportArgs),
     /// Download, list and verify the benchmark data sets.
     ///
     /// They are stored in TENSORCHAIN_CACHE, or else in the user's cache directory.
@@ -266,22 +260,6 @@ pub enum AnyCommand {
         /// The command, such as `put` or `cluster status`.
         command: Vec<String>,
     },
-}
-
-/// Read consistency: linearizable unless `--stale` is given.
-#[derive(Debug, Default, Clone, Copy, Args)]
-pub struct Freshness {
-    /// Read the node's local state without a quorum check; may miss acknowledged writes. Needs --endpoint.
-    #[arg(long)]
-    pub stale: bool,
-}
-
-impl Freshness {
-    /// The consistency level to request.
-    #[must_use]
-    pub const fn consistency(self) -> Consistency {
-        if self.stale { Consistency::Stale } else { Consistency::Linearizable }
-    }
 }
 
 /// Subcommands of `data`.

@@ -7,12 +7,11 @@ use tensor_chain::Height;
 use tensor_client::wire::Problem;
 
 use super::checkpoint::{check_owner, print, signed};
-use super::source;
+use super::source::{self, Freshness};
 use super::trust::{in_file, read_checkpoint};
-use crate::answers;
-use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
+use tensor_client::answers;
 
 /// Arguments of `prove`.
 #[derive(Debug, Default, Args)]

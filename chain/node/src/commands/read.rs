@@ -6,11 +6,10 @@ use tensor_chain::addition::Addition;
 use tensor_client::text::Data;
 use tensor_client::wire::OperationName;
 
-use super::source;
-use crate::at::At;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
+use tensor_client::at::At;
 
 /// Arguments of `list`.
 #[derive(Debug, Default, Args)]

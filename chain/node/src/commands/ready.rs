@@ -1,16 +1,13 @@
 //! `ready`: the readiness check, with an optional wait.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use serde::Serialize;
-use tensor_client::blocking::Node;
 use tensor_client::wire::Problem;
-use tensor_client::{AttemptError, ClientConfig, ClientError};
+use tensor_client::{AttemptError, ClientConfig, ClientError, Ledger, LedgerError};
 use tensor_server::monitor::LOG_REVERTED_CHECK;
 
-use super::cluster;
+use super::{cluster, source};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
@@ -34,17 +31,6 @@ pub struct ReadyArgs {
     no_leader: bool,
 }
 
-#[derive(Serialize)]
-struct Ready {
-    ready: Vec<String>,
-}
-
-impl fmt::Display for Ready {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.ready.iter().try_for_each(|endpoint| writeln!(f, "{endpoint} is ready"))
-    }
-}
-
 pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
     let endpoints = cluster::endpoints(config);
     let timeout = match args.wait {
@@ -55,30 +41,34 @@ pub(super) fn run(config: &Config, args: &ReadyArgs) -> Result<(), Failure> {
     for endpoint in &endpoints {
         let left = timeout.saturating_sub(began.elapsed());
         let timeouts = ClientConfig { attempt_timeout: ONCE, deadline: left };
-        let node = config.connect_blocking(std::slice::from_ref(endpoint), timeouts)?;
-        node.wait(node.client().ready(!args.no_leader))
-            .map_err(|error| not_ready(&node, args.wait, error))?;
+        let ledger = source::connect(config, std::slice::from_ref(endpoint), timeouts)?;
+        ledger
+            .ask(|client| client.ready(!args.no_leader))
+            .map_err(|error| not_ready(&ledger, args.wait, error))?;
     }
-    Ok(output::answer(config.output, &Ready { ready: endpoints })?)
+    let lines: String = endpoints.iter().map(|endpoint| format!("{endpoint} is ready\n")).collect();
+    Ok(output::field(config.output, "ready", endpoints, lines)?)
 }
 
 /// An unavailable node is a timeout with `--wait`, and plain unavailability without.
-fn not_ready(node: &Node, waited: bool, error: ClientError) -> Failure {
-    match error {
-        error if error.is_tls_failure() => error.into(),
-        ClientError::Unavailable { last } => {
-            let exit = if waited { Exit::Timeout } else { Exit::Unavailable };
-            let why = reverted_log(node, &last).unwrap_or_else(|| last.to_string());
-            Failure::new(exit, format!("not ready: {why}"))
-        }
-        error => error.into(),
+fn not_ready(ledger: &Ledger, waited: bool, error: LedgerError) -> Failure {
+    if let LedgerError::Cluster { error, .. } = &error
+        && let ClientError::Unavailable { last } = &**error
+        && !error.is_tls_failure()
+    {
+        let why = reverted_log(ledger, last).unwrap_or_else(|| last.to_string());
+        return Failure::new(
+            if waited { Exit::Timeout } else { Exit::Unavailable },
+            format!("not ready: {why}"),
+        );
     }
+    error.into()
 }
 
 /// A node whose log has reverted answers like one without a leader. Its health check has the cause and the remedy.
-fn reverted_log(node: &Node, last: &AttemptError) -> Option<String> {
+fn reverted_log(ledger: &Ledger, last: &AttemptError) -> Option<String> {
     let AttemptError::Problem { endpoint, problem: Problem::NoLeader } = last else { return None };
-    let checks = node.wait(node.client().status()).ok()?.health.checks;
+    let checks = ledger.ask(|client| client.status()).ok()?.health.checks;
     let check = checks.into_iter().find(|check| check.name == LOG_REVERTED_CHECK && check.value > 0.0)?;
     Some(format!("{endpoint}: {}", check.what))
 }

@@ -1,7 +1,5 @@
 //! The flags of `node` for address changes, and `node --show-id`.
 
-use std::fmt;
-
 use clap::Args;
 use serde::Serialize;
 
@@ -31,13 +29,11 @@ struct Ids {
     cluster: String,
 }
 
-impl fmt::Display for Ids {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.node)
-    }
-}
-
 pub(super) fn show_id(config: &Config) -> Result<(), Failure> {
     let (cluster, node) = stored_ids(&config.data_dir)?;
-    Ok(output::answer(config.output, &Ids { node: node.to_string(), cluster: cluster.to_string() })?)
+    Ok(output::answer_as(
+        config.output,
+        &Ids { node: node.to_string(), cluster: cluster.to_string() },
+        &node,
+    )?)
 }

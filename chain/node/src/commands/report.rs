@@ -1,6 +1,5 @@
 //! `report`: an HTML page about the chain in the data directory.
 
-use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -39,12 +38,7 @@ pub(super) fn run(config: &Config, args: &ReportArgs) -> Result<(), Failure> {
     drop(progress);
     chain_dir::close(chain)?;
     file.write(&path, &chain_page::html(&survey))?;
-    let written = Written { report: args.out.display().to_string(), height: survey.tip.height.0 };
-    Ok(output::answer(config.output, &written)?)
-}
-
-impl fmt::Display for Written {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "wrote a report of {} to {}", counted(self.height, "block"), self.report)
-    }
+    let (report, height) = (args.out.display().to_string(), survey.tip.height.0);
+    let text = format!("wrote a report of {} to {report}", counted(height, "block"));
+    Ok(output::answer_as(config.output, &Written { report, height }, &text)?)
 }

@@ -3,8 +3,7 @@
 use clap::{ArgGroup, Args, ValueEnum};
 use tensor_client::wire::DeltaQuery;
 
-use super::{source, vector_input};
-use crate::cli::Freshness;
+use super::{Freshness, source, vector_input};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 

@@ -4,11 +4,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use tensor_client::blocking::Node;
 use tensor_client::wire::ShardMap;
 use tensor_client::{Ledger, LedgerError};
 
-use super::{cluster, source, vector_input};
+use super::{source, vector_input};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
@@ -32,14 +31,15 @@ pub struct ShardsArgs {
 }
 
 pub(super) fn run(config: &Config, args: &ShardsArgs) -> Result<(), Failure> {
-    let node = connect(config)?;
+    let ledger = connect(config)?;
     let route = match (&args.key, &args.vector) {
-        (Some(key), _) => node.ask(node.client().route_key(key)),
+        (Some(key), _) => ledger.ask(|client| client.route_key(key)),
         (None, Some(vector)) => {
-            node.ask(node.client().route_vector(&vector_input::argument(vector)?.to_dense()))
+            let vector = vector_input::argument(vector)?.to_dense();
+            ledger.ask(|client| client.route_vector(&vector))
         }
         (None, None) => {
-            let map = node.ask(node.client().shards()).map_err(failure)?;
+            let map = ledger.ask(|client| client.shards()).map_err(failure)?;
             output::answer(config.output, &map)?;
             return degraded(map.shards.iter().filter(|shard| shard.leader.is_none()).count(), "no leader");
         }
@@ -48,14 +48,14 @@ pub(super) fn run(config: &Config, args: &ShardsArgs) -> Result<(), Failure> {
 }
 
 pub(super) fn list_transactions(config: &Config) -> Result<(), Failure> {
-    let node = connect(config)?;
-    let pending = node.ask(node.client().pending_transactions()).map_err(failure)?;
+    let ledger = connect(config)?;
+    let pending = ledger.ask(|client| client.pending_transactions()).map_err(failure)?;
     output::answer(config.output, &pending)?;
     degraded(pending.unreachable.len(), "no response")
 }
 
-pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<(), Failure> {
-    let mut map = node.ask(cluster::admin(config, node)?.rebalance()).map_err(failure)?;
+pub(super) fn rebalance(config: &Config, ledger: &Ledger, wait: Duration) -> Result<(), Failure> {
+    let mut map = ledger.administer(|admin| admin.rebalance()).map_err(failure)?;
     let unsettled = |map: &ShardMap| map.shards.iter().filter(|shard| !shard.is_settled()).count() as u64;
     let (epoch, started) = (map.epoch, Instant::now());
     match unsettled(&map) {
@@ -65,7 +65,7 @@ pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<
     let progress = Progress::spinner(config, "moving");
     while unsettled(&map) > 0 && started.elapsed() < wait {
         thread::park_timeout(POLL_INTERVAL);
-        let seen = node.ask(node.client().shards())?;
+        let seen = ledger.ask(|client| client.shards())?;
         // A node that lags still reports the old placement, which was settled.
         if seen.epoch >= epoch {
             map = seen;
@@ -81,8 +81,8 @@ pub(super) fn rebalance(config: &Config, node: &Node, wait: Duration) -> Result<
     Ok(())
 }
 
-pub(super) fn repair_keys(config: &Config, node: &Node, discard: bool) -> Result<(), Failure> {
-    let repaired = node.ask(cluster::admin(config, node)?.repair_keys(discard))?;
+pub(super) fn repair_keys(config: &Config, ledger: &Ledger, discard: bool) -> Result<(), Failure> {
+    let repaired = ledger.administer(|admin| admin.repair_keys(discard))?;
     output::answer(config.output, &repaired)?;
     if repaired.left.is_empty() {
         return Ok(());
@@ -102,19 +102,18 @@ pub(super) fn is_sharded(ledger: &Ledger) -> Result<bool, LedgerError> {
 }
 
 /// Whether the cluster has several shards and the first has a leader, so that replicas can move.
-pub(super) fn are_led(node: &Node) -> bool {
-    node.ask(node.client().shards()).is_ok_and(|map| map.shards.len() > 1 && map.shards[0].leader.is_some())
+pub(super) fn are_led(ledger: &Ledger) -> bool {
+    ledger
+        .ask(|client| client.shards())
+        .is_ok_and(|map| map.shards.len() > 1 && map.shards[0].leader.is_some())
 }
 
 /// Explains the response of a node that predates shards.
 pub(super) fn failure(error: LedgerError) -> Failure {
-    match error.is_old_node() {
-        true => Failure::new(Exit::Failed, "the node runs an older version, which has no shards: upgrade it"),
-        false => error.into(),
-    }
+    Failure::of_route(error, "which has no shards")
 }
 
-fn connect(config: &Config) -> Result<Node, Failure> {
+fn connect(config: &Config) -> Result<Ledger, Failure> {
     let missing = "this command needs a running node: use --endpoint";
     source::cluster(config)?.ok_or_else(|| Failure::new(Exit::Usage, missing))
 }

@@ -13,13 +13,14 @@ use tensor_chain::{ChainId, VerifyDepth};
 use tensor_client::{ClientConfig, ExportError};
 use tensor_kernels::Kernels;
 use tensor_shards::map::ROOT;
+use tokio::runtime::Builder;
 
-use super::cluster;
-use super::node::AddressArgs;
-use crate::config::{Config, NodeConfig};
-use crate::crdt_files::{KeysCopied, SnapshotFile};
+use super::node::{AddressArgs, runtime};
+use super::{cluster, source};
+use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::interrupt::InTheMaking;
+use crate::node::crdt_files::{KeysCopied, SnapshotFile};
 use crate::node::restore::restore_from;
 use crate::progress::Progress;
 use crate::{device, output};
@@ -90,13 +91,6 @@ struct Saved<'f> {
     crdt_keys: KeysCopied,
 }
 
-impl fmt::Display for Saved<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, bytes, height, tip_hash, shards, crdt_keys } = self;
-        write!(f, "saved to {}: {bytes} bytes, tip {height} {tip_hash}{shards}{crdt_keys}", file.display())
-    }
-}
-
 #[derive(Serialize)]
 struct RestoredNode<'d> {
     data_dir: &'d Path,
@@ -127,8 +121,7 @@ pub(super) fn run(config: &Config, command: SnapshotAction) -> Result<(), Failur
 
 fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     let timeouts = ClientConfig { attempt_timeout: SAVE_TIMEOUT, deadline: SAVE_TIMEOUT };
-    let node = config.connect_blocking(&cluster::endpoints(config), timeouts)?;
-    let admin = cluster::admin(config, &node)?;
+    let ledger = source::admin(config, &source::connect(config, &cluster::endpoints(config), timeouts)?)?;
     // A node that is not there is not waited for so long.
     cluster::seen(config)?;
     let kernels = device::open(config)?;
@@ -136,7 +129,13 @@ fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     let mut writer = AtomicWriter::private(file).map_err(failed)?;
     let _in_the_making = InTheMaking::new(writer.settle().map_err(failed)?);
     let mut writer = BufWriter::new(writer);
-    node.wait(admin.snapshot_to(stale, |part| writer.write_all(part))).map_err(|error| match error {
+    let downloaded = ledger.administer(|admin| async {
+        match admin.snapshot_to(stale, |part| writer.write_all(part)).await {
+            Err(ExportError::Client(error)) => Err(error),
+            begun => Ok(begun),
+        }
+    });
+    downloaded?.map_err(|error| match error {
         ExportError::Broken(_) => {
             let hint = "a node breaks off at a damaged block, so see its log, then retry or ask another";
             Failure::new(Exit::Failed, format!("{error}; {} was not written: {hint}", file.display()))
@@ -156,7 +155,9 @@ fn save(config: &Config, file: &Path, stale: bool) -> Result<(), Failure> {
     writer.commit().map_err(failed)?;
     let bytes = std::fs::metadata(file).map_err(ExportError::Io)?.len();
     let (height, tip_hash) = (report.height.0, report.tip_hash.to_string());
-    Ok(output::answer(config.output, &Saved { file, bytes, height, tip_hash, shards, crdt_keys })?)
+    let text =
+        format!("saved to {}: {bytes} bytes, tip {height} {tip_hash}{shards}{crdt_keys}", file.display());
+    Ok(output::answer_as(config.output, &Saved { file, bytes, height, tip_hash, shards, crdt_keys }, &text)?)
 }
 
 /// A wrong endpoint, or a cluster that was created anew, must not cost the only copy of another chain.
@@ -189,16 +190,12 @@ fn check(
 }
 
 fn restore_to(config: &Config, file: &Path, addresses: AddressArgs) -> Result<(), Failure> {
-    let NodeConfig { listen_peer, listen_http, advertise_peer, advertise_http, .. } =
-        addresses.over(&config.node);
-    let peer = advertise_peer.unwrap_or_else(|| listen_peer.to_string());
-    let http = advertise_http.unwrap_or_else(|| listen_http.to_string());
+    let addresses = addresses.advertised(&config.node);
     let kernels = device::open(config)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
+    let runtime = runtime(&mut Builder::new_current_thread())?;
     let snapshot = SnapshotFile::open(file)?;
     let (restored, cluster) =
-        runtime.block_on(restore_from(&snapshot, &config.data_dir, kernels, (peer, http)))?;
+        runtime.block_on(restore_from(&snapshot, &config.data_dir, kernels, addresses))?;
     let answer = RestoredNode {
         data_dir: &config.data_dir,
         node: restored.node.to_string(),

@@ -2,16 +2,31 @@
 
 use std::fmt::Display;
 
+use clap::Args;
 use serde::Serialize;
 use tensor_chain::TensorChain;
-use tensor_client::blocking::Node;
 use tensor_client::wire::TxCommit;
-use tensor_client::{Client, Ledger, LedgerError};
+use tensor_client::{Client, ClientConfig, Consistency, Ledger, LedgerError};
 
-use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{chain_dir, output};
+
+/// Read consistency: linearizable unless `--stale` is given.
+#[derive(Debug, Default, Clone, Copy, Args)]
+pub struct Freshness {
+    /// Read the node's local state without a quorum check; may miss acknowledged writes. Needs --endpoint.
+    #[arg(long)]
+    pub stale: bool,
+}
+
+impl Freshness {
+    /// The consistency level to request.
+    #[must_use]
+    pub const fn consistency(self) -> Consistency {
+        if self.stale { Consistency::Stale } else { Consistency::Linearizable }
+    }
+}
 
 /// The cluster, or else the chain that `dir` opens.
 pub(super) fn open_with(
@@ -58,19 +73,24 @@ pub(super) fn write(
 
 /// The same ledger with the admin token, which only a cluster needs.
 pub(super) fn admin(config: &Config, ledger: &Ledger) -> Result<Ledger, Failure> {
-    Ok(if ledger.chain().is_some() {
-        ledger.clone()
-    } else {
-        ledger.clone().with_admin_token(config.admin_token()?)
-    })
+    Ok(if ledger.chain().is_some() { ledger.clone() } else { ledger.with_admin_token(config.admin_token()?) })
 }
 
-/// The cluster that the configuration names, for requests that are not about its ledger.
-pub(super) fn cluster(config: &Config) -> Result<Option<Node>, Failure> {
-    Ok(client(config)?.map(Node::from_client).transpose()?)
+/// The cluster that the configuration names, for a command that opens no directory.
+pub(super) fn cluster(config: &Config) -> Result<Option<Ledger>, Failure> {
+    Ok(client(config)?.map(Ledger::from_client).transpose()?)
 }
 
-fn client(config: &Config) -> Result<Option<Client>, Failure> {
+/// The cluster with these nodes.
+pub(super) fn connect(
+    config: &Config,
+    endpoints: &[String],
+    timeouts: ClientConfig,
+) -> Result<Ledger, Failure> {
+    Ok(Ledger::from_client(config.connect_with(endpoints, timeouts)?)?)
+}
+
+pub(super) fn client(config: &Config) -> Result<Option<Client>, Failure> {
     if let Some(ambiguity) = &config.ambiguity {
         return Err(Failure::new(Exit::BadConfig, ambiguity));
     }

@@ -4,8 +4,7 @@
 
 use tensor_chain::dir::holds_chain;
 
-use super::{ContractAction, SnapshotAction};
-use crate::cli::AnyCommand;
+use super::{AnyCommand, ContractAction, SnapshotAction};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -127,7 +126,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::cli::Program;
+    use crate::commands::Program;
 
     /// Checks a command line without running it.
     fn checked(line: &str) -> Result<Option<String>, Failure> {

@@ -1,15 +1,12 @@
 //! `token`: creates, lists and revokes a cluster's access tokens.
 
-use std::fmt;
-
 use chrono::{DateTime, SecondsFormat};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use serde::Serialize;
 use tensor_chain::replicated::AccessRole;
-use tensor_client::{ClientConfig, LedgerErrorKind, wire};
+use tensor_client::{Admin, ClientConfig, LedgerErrorKind, wire};
 
-use super::cluster;
+use super::source;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::output;
@@ -43,67 +40,44 @@ pub(super) fn run(config: &Config, action: TokenAction) -> Result<(), Failure> {
     if config.endpoints.is_empty() {
         return Err(Failure::new(Exit::Usage, "tokens belong to a cluster: name a node with --endpoint"));
     }
-    let node = config.connect_blocking(&config.endpoints, ClientConfig::default())?;
-    let admin = cluster::admin(config, &node)?;
+    let ledger =
+        source::admin(config, &source::connect(config, &config.endpoints, ClientConfig::default())?)?;
     match action {
         TokenAction::Create { name, role } => {
-            let created = node.ask(admin.create_token(&name, role)).inspect_err(|error| {
-                if error.kind() == LedgerErrorKind::Unknown {
-                    tracing::warn!("if `token list` shows {name:?}, its secret is lost: revoke it and retry");
-                }
-            })?;
+            let created =
+                ledger.administer(|admin| admin.create_token(&name, role)).inspect_err(|error| {
+                    if error.kind() == LedgerErrorKind::Unknown {
+                        tracing::warn!(
+                            "if `token list` shows {name:?}, its secret is lost: revoke it and retry"
+                        );
+                    }
+                })?;
             if created.first {
                 tracing::warn!(
                     "this is the cluster's first token: from now on every node requires a token, also on loopback"
                 );
             }
-            Ok(output::answer(config.output, &Created(created))?)
+            // The secret alone, so that it can be redirected into a token file.
+            Ok(output::answer_as(config.output, &created, &created.secret)?)
         }
         TokenAction::List => {
-            Ok(output::answer(config.output, &Listed { tokens: node.ask(admin.list_tokens())? })?)
+            let tokens = ledger.administer(Admin::list_tokens)?;
+            Ok(output::field(config.output, "tokens", &tokens, table(&tokens))?)
         }
         TokenAction::Revoke { name } => {
-            node.ask(admin.revoke_token(&name))?;
-            Ok(output::answer(config.output, &Revoked { revoked: name })?)
+            ledger.administer(|admin| admin.revoke_token(&name))?;
+            Ok(output::field(config.output, "revoked", &name, format_args!("revoked {name}"))?)
         }
     }
 }
 
-/// Prints the secret alone, so that it can be redirected into a token file.
-#[derive(Serialize)]
-struct Created(wire::CreatedToken);
-
-impl fmt::Display for Created {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.secret)
+fn table(tokens: &[wire::TokenInfo]) -> String {
+    let width = tokens.iter().map(|token| token.name.len()).fold("name".len(), usize::max);
+    let mut table = format!("{:width$}  {:5}  created\n", "name", "role");
+    for token in tokens {
+        let time = token.created_ms.try_into().ok().and_then(DateTime::from_timestamp_millis);
+        let time = time.map_or("-".to_owned(), |time| time.to_rfc3339_opts(SecondsFormat::Secs, true));
+        table += &format!("{:width$}  {:5}  {time}\n", token.name, token.role);
     }
-}
-
-#[derive(Serialize)]
-struct Listed {
-    tokens: Vec<wire::TokenInfo>,
-}
-
-impl fmt::Display for Listed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let width = self.tokens.iter().map(|token| token.name.len()).fold("name".len(), usize::max);
-        writeln!(f, "{:width$}  {:5}  created", "name", "role")?;
-        for token in &self.tokens {
-            let time = token.created_ms.try_into().ok().and_then(DateTime::from_timestamp_millis);
-            let time = time.map_or("-".to_owned(), |time| time.to_rfc3339_opts(SecondsFormat::Secs, true));
-            writeln!(f, "{:width$}  {:5}  {time}", token.name, token.role)?;
-        }
-        Ok(())
-    }
-}
-
-#[derive(Serialize)]
-pub(super) struct Revoked {
-    pub(super) revoked: String,
-}
-
-impl fmt::Display for Revoked {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "revoked {}", self.revoked)
-    }
+    table
 }

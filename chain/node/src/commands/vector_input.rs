@@ -1,14 +1,14 @@
 //! Reads one vector from an argument, a file or standard input.
 
 use std::fmt;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use tensor_datasets::files::write::FileFormat;
 use tensor_datasets::files::{ReadOptions, Rows, load};
 use tensor_kernels::SparseVec;
 
-use super::json_input::{check_dim, decode_text, parse_vector, read_text};
+use super::json_input::{check_dim, decode_text, parse_vector, read_text, read_up_to};
 use crate::exit::{Exit, Failure};
 
 /// Limit of standard input. A vector of the largest dimension needs less, also in UTF-16.
@@ -37,8 +37,8 @@ pub(super) fn value_of(flag: &str, text: &str) -> Result<SparseVec, Failure> {
 }
 
 fn read_stdin() -> io::Result<String> {
-    let mut bytes = Vec::new();
-    if io::stdin().lock().take(MAX_STDIN_BYTES as u64 + 1).read_to_end(&mut bytes)? > MAX_STDIN_BYTES {
+    let bytes = read_up_to(Path::new("-"), MAX_STDIN_BYTES as u64 + 1)?;
+    if bytes.len() > MAX_STDIN_BYTES {
         return Err(io::Error::other(format!("standard input has more than {MAX_STDIN_BYTES} bytes")));
     }
     decode_text(bytes)

@@ -15,13 +15,13 @@ use tensor_shards::map::{ROOT, ShardId};
 
 use super::trust::{TrustArgs, read_checkpoint};
 use super::verify_shards::{self, Misplaced, Outcomes};
-use crate::answers;
 use crate::config::{Config, Format};
-use crate::crdt_files::SnapshotFile;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
+use crate::node::crdt_files::SnapshotFile;
 use crate::node::in_shard;
 use crate::{device, output};
+use tensor_client::answers;
 
 #[derive(Serialize)]
 struct Verified {

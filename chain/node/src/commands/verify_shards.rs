@@ -22,7 +22,7 @@ use tensor_shards::map::{ROOT, ShardId, shard_of};
 
 use crate::exit::{Exit, Failure};
 use crate::node::{in_shard, stored_ids};
-use crate::upstream::foreign_keys;
+use tensor_server::upstream::foreign_keys;
 
 /// Outcomes that are read at once.
 const PAGE: usize = 1_024;

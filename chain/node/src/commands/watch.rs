@@ -8,14 +8,15 @@ use std::time::Duration;
 use clap::Args;
 use tensor_chain::dir::holds_chain;
 use tensor_chain::{ChainError, DirWatch, Height};
-use tensor_client::blocking::Node;
+use tensor_client::Ledger;
 use tensor_client::text::Data;
 use tensor_client::wire::BlockSeen;
 
 use super::source;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
-use crate::{answers, chain_dir, notice, output};
+use crate::{chain_dir, notice, output};
+use tensor_client::answers;
 
 /// How often a directory is checked for new blocks. Polling also works on network file systems.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -41,14 +42,13 @@ pub struct WatchArgs {
 pub(super) fn run(config: &Config, args: &WatchArgs) -> Result<(), Failure> {
     let mut printer = Printer { format: config.output, args, printed: 0 };
     match source::cluster(config)? {
-        Some(node) => watch_cluster(config, &node, &mut printer),
+        Some(ledger) => watch_cluster(config, &ledger, &mut printer),
         None => watch_dir(config, &mut printer),
     }
 }
 
-fn watch_cluster(config: &Config, node: &Node, printer: &mut Printer<'_>) -> Result<(), Failure> {
-    let client = node.client();
-    let state = node.ask(client.latest_state())?;
+fn watch_cluster(config: &Config, ledger: &Ledger, printer: &mut Printer<'_>) -> Result<(), Failure> {
+    let state = ledger.ask(|client| client.latest_state())?;
     if state.sharded_token().is_some() && config.client.shard.is_none() {
         return Err(Failure::new(Exit::Usage, "each shard has its own blocks: choose one with --shard"));
     }
@@ -58,12 +58,12 @@ fn watch_cluster(config: &Config, node: &Node, printer: &mut Printer<'_>) -> Res
         return Err(beyond_the_tip(next, first_new));
     }
     notice::info(config, format_args!("watching from block {next}"));
-    let mut watch = client.watch(next);
+    let mut watch = ledger.ask(|client| async move { Ok(client.watch(next)) })?;
     while !printer.is_done() {
-        let mut block = node.ask(watch.next()).map_err(|error| resumable(error.into(), next))?;
+        let mut block = ledger.ask(|_| watch.next()).map_err(|error| resumable(error.into(), next))?;
         // Events carry no values.
         if printer.args.values && block.operations.iter().any(|operation| printer.matches(&operation.key)) {
-            let whole = node.ask(client.block(block.height));
+            let whole = ledger.ask(|client| client.block(block.height));
             block.operations = whole.map_err(|error| resumable(error.into(), next))?.operations;
         }
         next = block.height.saturating_add(1);
@@ -83,8 +83,6 @@ fn watch_dir(config: &Config, printer: &mut Printer<'_>) -> Result<(), Failure> 
         }
         (watch, _) => watch?,
     };
-    let timer = tokio::runtime::Builder::new_current_thread().enable_time().build();
-    let timer = timer.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
     let mut next = watch.first_height().0;
     notice::info(config, format_args!("watching from block {next}"));
     loop {
@@ -107,7 +105,7 @@ fn watch_dir(config: &Config, printer: &mut Printer<'_>) -> Result<(), Failure> 
         if printer.is_done() {
             return Ok(());
         }
-        timer.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
@@ -14,9 +12,9 @@ use tensor_client::wire::{Vector, WriteBatch, WriteOperation};
 use tensor_kernels::{DeltaVector, SparseVec};
 
 use super::import::VALUE_PREFIX;
-use super::source;
+use super::json_input::read_up_to;
+use super::source::{self, Freshness};
 use super::vector_input::{self, read_vector};
-use crate::cli::Freshness;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{chain_dir, notice, output};
@@ -141,13 +139,8 @@ fn validate(operation: Operation, vector: Option<&SparseVec>) -> Result<Changese
 fn read_value(path: &Path) -> Result<Vec<u8>, Failure> {
     let failed =
         |error: &dyn fmt::Display| Failure::new(Exit::Failed, format!("{}: {error}", path.display()));
-    let most = MAX_VALUE_BYTES as u64 + 1;
-    let mut value = Vec::new();
-    let read = match path == Path::new("-") {
-        true => io::stdin().lock().take(most).read_to_end(&mut value),
-        false => File::open(path).and_then(|file| file.take(most).read_to_end(&mut value)),
-    };
-    match read.map_err(|error| failed(&error))? {
+    let value = read_up_to(path, MAX_VALUE_BYTES as u64 + 1).map_err(|error| failed(&error))?;
+    match value.len() {
         0..=MAX_VALUE_BYTES => Ok(value),
         _ => Err(failed(&format!("too long: a value has at most {MAX_VALUE_BYTES} bytes"))),
     }

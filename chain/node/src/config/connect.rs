@@ -34,17 +34,11 @@ impl fmt::Debug for ClientSettings {
 
 impl Config {
     /// A client for these endpoints, with the default timeouts.
-    ///
-    /// # Errors
-    /// An endpoint or a client setting is invalid.
     pub fn connect(&self, endpoints: &[String]) -> Result<Client, Failure> {
         self.connect_with(endpoints, ClientConfig::default())
     }
 
     /// A client for these endpoints.
-    ///
-    /// # Errors
-    /// As [`connect`](Self::connect).
     pub fn connect_with(&self, endpoints: &[String], timeouts: ClientConfig) -> Result<Client, Failure> {
         let mut credentials = Credentials::default();
         if let Some(file) = &self.client.ca_file {
@@ -70,9 +64,6 @@ impl Config {
     }
 
     /// A blocking client for these endpoints.
-    ///
-    /// # Errors
-    /// As [`connect`](Self::connect), or its runtime cannot start.
     pub fn connect_blocking(&self, endpoints: &[String], timeouts: ClientConfig) -> Result<Node, Failure> {
         Ok(Node::from_client(self.connect_with(endpoints, timeouts)?)?)
     }

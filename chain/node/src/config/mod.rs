@@ -28,7 +28,7 @@ use self::layers::{AsWritten, Named, check_keys, defaults, in_words, origin, rea
 use self::secret::secret;
 use crate::exit::{Exit, Failure};
 use crate::home;
-use crate::http::{HealthLimits, SqlConfig, Token};
+use tensor_server::http::{HealthLimits, SqlConfig, Token};
 
 /// Prefix of environment variables.
 const PREFIX: &str = "TENSORCHAIN_";

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tensor_sql::MemoryBudget;
 
 use super::Raw;
-use crate::http::SqlConfig;
+use tensor_server::http::SqlConfig;
 
 /// The settings, or the key, the value and the valid values of the one that is wrong.
 pub(super) fn checked(raw: &Raw) -> Result<SqlConfig, (&'static str, String, &'static str)> {

@@ -43,9 +43,6 @@ const EVENTS: [(&str, &str); 2] =
     [("2015-01-15", "the franc unpegged"), ("2022-02-28", "the rouble sanctioned")];
 
 /// Runs every stage and writes the report.
-///
-/// # Errors
-/// Whatever a stage fails of.
 pub fn run(config: &Config, kernels: &Kernels, threshold: f64, report: &Path) -> Result<Demo, Failure> {
     let mut watch = Stopwatch::start();
     let report_file = ReportFile::at(report)?;

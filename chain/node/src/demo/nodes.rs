@@ -130,7 +130,7 @@ fn replay(
     let (began, progress) = (Instant::now(), Progress::new(config, "chain", fx.dates().len()));
     for day in 0..fx.dates().len() {
         is_interrupted()?;
-        client.wait(client.client().commit(&transaction(&fx, day, threshold)?))?;
+        client.wait(client.client().commit_batch(&transaction(&fx, day, threshold)?))?;
         progress.step();
     }
     let replay_s = began.elapsed().as_secs_f64();
@@ -158,16 +158,17 @@ fn watch_for_signals() -> io::Result<mpsc::Receiver<()>> {
 }
 
 /// A day's rates as writes, and its log returns as the delta.
-fn transaction(fx: &EcbFx, day: usize, threshold: f64) -> Result<wire::Batch, Failure> {
+fn transaction(fx: &EcbFx, day: usize, threshold: f64) -> Result<wire::WriteBatch, Failure> {
     let (operations, delta) = super::ledger::content(fx, day, threshold)?;
     let put = |operation: tensor_chain::Operation| {
         let value = operation.written().unwrap_or_default();
-        wire::Operation::Put { key: operation.key().to_owned(), value: Data::of(&value) }
+        wire::WriteOperation::Put { key: operation.key().to_owned(), value: Data::of(&value) }
     };
     let mut embedding = delta.to_sparse().to_dense();
     embedding.resize(tensor_chain::ChainConfig::new("demo").embedding_dim.get() as usize, 0.0);
-    let ops = operations.into_iter().map(put).collect();
-    Ok(wire::Batch { begin_height: None, reads: Vec::new(), ops, embedding: Some(embedding) })
+    let mut batch = wire::WriteBatch::new(operations.into_iter().map(put).collect());
+    batch.embedding = Some(wire::Vector::Dense(embedding));
+    Ok(batch)
 }
 
 /// What the nodes say, once all say the same.

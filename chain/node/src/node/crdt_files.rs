@@ -11,8 +11,8 @@ use tensor_gossip::store::{self, Store, StoreError};
 
 use crate::exit::{self, Exit, Failure};
 use crate::node::restore::of_snapshot;
-use crate::upstream::crdt_files::read_store;
-use crate::upstream::shard_files::{self, Section};
+use tensor_server::upstream::crdt_files::read_store;
+use tensor_server::upstream::shard_files::{self, Section};
 
 /// The store's directory within a data directory.
 const DIR_NAME: &str = "crdt";

@@ -7,9 +7,9 @@ use tensor_cluster::Replica;
 
 use super::NodeOptions;
 use crate::exit::{Exit, Failure};
-use crate::http::server::BindError;
-use crate::http::{Security, SqlConfig};
-use crate::upstream::TokenStore;
+use tensor_server::http::server::BindError;
+use tensor_server::http::{Security, SqlConfig};
+use tensor_server::upstream::TokenStore;
 
 /// What is left to check once the replica has started.
 pub(super) struct Exposure {

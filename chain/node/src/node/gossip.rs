@@ -17,8 +17,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::advertised::Advertised;
+use super::crdt_files;
 use super::{relocation, standing};
-use crate::crdt_files;
 use crate::exit::{Exit, Failure};
 
 /// Pause between checks for a new codebook. Until then vectors are rounded against the previous one.

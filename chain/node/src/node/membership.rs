@@ -108,9 +108,6 @@ async fn report_forever(replica: &Replica) {
 }
 
 /// Presents the ticket until this node is a member. Any member forwards it to the leader.
-///
-/// # Errors
-/// Why they do not let it in.
 pub(super) async fn join(
     mut status: StatusWatch,
     me: Peer,

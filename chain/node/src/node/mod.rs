@@ -4,6 +4,7 @@
 mod advertised;
 mod changes;
 mod cluster_id;
+pub(crate) mod crdt_files;
 mod exposure;
 mod gossip;
 mod membership;
@@ -11,13 +12,14 @@ mod open_files;
 pub(crate) mod relocation;
 pub mod restore;
 pub mod service_manager;
+pub(crate) mod shard_count;
 mod shards;
+mod snapshot_check;
 mod standing;
 mod supervisor;
 mod tickets;
 mod upstream;
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -25,11 +27,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use futures_util::FutureExt;
 use tensor_chain::dir::{DataDir, holds_chain};
 use tensor_chain::{ChainConfig, ChainId, Identity, StoreError};
 use tensor_client::Client;
 use tensor_cluster::api::Peer;
+use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
@@ -43,9 +45,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use crate::exit::{Exit, Failure};
-use crate::http::server::{BindError, Server};
-use crate::http::{HealthLimits, HttpConfig, Security, SqlConfig, Token};
-use crate::{crdt_files, logging, shard_count};
+use crate::logging;
 use advertised::Advertised;
 use changes::SeenMembers;
 pub(crate) use cluster_id::stored_ids;
@@ -53,6 +53,8 @@ use exposure::Exposure;
 use gossip::ReplicaHost;
 pub(crate) use shards::in_shard;
 use supervisor::Supervisor;
+use tensor_server::http::server::{BindError, Server};
+use tensor_server::http::{HealthLimits, HttpConfig, Security, SqlConfig, Token};
 use upstream::ReplicaUpstream;
 
 /// Settings of a node.
@@ -102,9 +104,6 @@ pub struct Node {
 
 impl Node {
     /// Opens the data directory and starts listening, with the API as plain HTTP on loopback.
-    ///
-    /// # Errors
-    /// A storage or configuration failure with its exit code, or an address is in use.
     pub async fn start(options: NodeOptions) -> Result<Self, Failure> {
         Self::start_with(options, Security::default()).await
     }
@@ -128,27 +127,15 @@ impl Node {
         mut sql: SqlConfig,
     ) -> Result<Self, Failure> {
         let exposure = Exposure::check(&options, &security, &sql)?;
-        let NodeOptions {
-            data_dir,
-            listen_peer,
-            listen_http,
-            advertise_peer,
-            advertise_http,
-            health,
-            join,
-            admin_token,
-            timing,
-            checkpoint_every,
-            disk_limit_percent,
-            kernels,
-        } = options;
+        let NodeOptions { data_dir, listen_peer, advertise_peer, advertise_http, join, kernels, .. } =
+            options;
         let (cluster, identity) = prepare(&data_dir, join.as_ref())?;
         let defaults = HttpConfig::default();
         let mut http_config = HttpConfig {
-            listen: listen_http,
-            admin_token,
+            listen: options.listen_http,
+            admin_token: options.admin_token,
             kernels: Some(kernels.clone()),
-            health,
+            health: options.health,
             advertised: advertise_http.clone(),
             max_connections: open_files::connections(defaults.max_connections),
             ..defaults
@@ -192,9 +179,9 @@ impl Node {
             ..ChainConfig::new("tensorchain")
         };
         let config = ReplicaConfig {
-            timing,
-            checkpoint_every,
-            disk_limit_percent,
+            timing: options.timing,
+            checkpoint_every: options.checkpoint_every,
+            disk_limit_percent: options.disk_limit_percent,
             ..ReplicaConfig::new(data_dir.clone(), chain)
         };
         let replica = Replica::start(config.clone(), Arc::new(transport.clone())).await?;
@@ -224,36 +211,25 @@ impl Node {
         let shards = sharding.shards.clone();
         let mut tasks = Supervisor::new();
         shards::run(&sharding, &mut tasks);
-        tasks.run("codebook", move || Arc::clone(&host).follow_codebook().map(Ok::<_, Infallible>));
+        tasks.follow("codebook", host, ReplicaHost::follow_codebook);
         relocation::serve(&replica, &known);
-        let (watching, allowlist) = (replica.clone(), known.clone());
-        tasks.run("membership", move || {
-            membership::follow(watching.clone(), allowlist.clone(), hosts.clone()).map(Ok::<_, Infallible>)
-        });
-        let seen = SeenMembers::in_dir(&data_dir);
-        let (recording, watching) = (seen.clone(), replica.clone());
+        let state = (replica.clone(), known.clone(), hosts);
         tasks
-            .run("seen_members", move || recording.clone().follow(watching.clone()).map(Ok::<_, Infallible>));
-        let reporting = replica.clone();
-        tasks.run("silence", move || membership::report_silence(reporting.clone()).map(Ok::<_, Infallible>));
+            .follow("membership", state, |(replica, known, hosts)| membership::follow(replica, known, hosts));
+        let seen = SeenMembers::in_dir(&data_dir);
+        tasks.follow("seen_members", (seen.clone(), replica.clone()), |(seen, replica)| seen.follow(replica));
+        tasks.follow("silence", replica.clone(), membership::report_silence);
         transport.listen(listener, replica.service()).map_err(|error| Failure::new(Exit::Failed, error))?;
 
         let (stop_http, stop) = watch::channel(false);
         let upstream =
             Arc::new(ReplicaUpstream::new(forwarder, sharding, gossip.clone(), me.clone(), cluster, seen));
-        let auditor = upstream.auditor.clone();
-        tasks.run("block_tree", move || auditor.clone().follow().map(Ok::<_, Infallible>));
-        let shown = Arc::clone(&upstream);
-        tasks.run("heights", move || upstream::show_heights(Arc::clone(&shown)).map(Ok::<_, Infallible>));
-        let standing = (Arc::clone(&upstream), known.clone(), data_dir.clone());
-        tasks.run("standing", move || {
-            let (upstream, known, data_dir) = standing.clone();
-            standing::follow(upstream, known, data_dir).map(Ok::<_, Infallible>)
-        });
-        let (counted, dir) = (replica.clone(), data_dir.clone());
-        tasks.run("shard_count", move || {
-            shard_count::record(counted.clone(), dir.clone()).map(Ok::<_, Infallible>)
-        });
+        tasks.follow("block_tree", upstream.auditor.clone(), Auditor::follow);
+        tasks.follow("heights", Arc::clone(&upstream), upstream::show_heights);
+        let state = (Arc::clone(&upstream), known.clone(), data_dir.clone());
+        tasks.follow("standing", state, |(upstream, known, dir)| standing::follow(upstream, known, dir));
+        let state = (replica.clone(), data_dir.clone());
+        tasks.follow("shard_count", state, |(replica, dir)| shard_count::record(replica, dir));
         starting.shutdown().await;
         let mut bound = Some(http);
         tasks.run("http", move || {

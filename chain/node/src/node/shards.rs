@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::supervisor::Supervisor;
 use crate::exit::{Exit, Failure};
-use crate::upstream::{Sharding, foreign_keys, shard_exports};
+use tensor_server::upstream::{Sharding, foreign_keys, shard_exports};
 
 /// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use tensor_chain::replicated::{SnapshotHeader, SnapshotTip};
 use tensor_cluster::RestoreError;
 use tensor_shards::map::{ROOT, ShardId};
 
-use crate::crdt_files::SnapshotFile;
+use super::crdt_files::SnapshotFile;
 use crate::exit::{Exit, Failure};
 use crate::node::in_shard;
 use crate::node::restore::of_snapshot;

@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::upstream::ReplicaUpstream;
-use crate::upstream::Upstream;
+use tensor_server::upstream::Upstream;
 
 const PAUSE: Duration = Duration::from_millis(250);
 

@@ -2,10 +2,11 @@
 //! many restarts the node stops and names the task, so that its service manager can restart it.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::fmt::Display;
-use std::future::Future;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -53,6 +54,15 @@ impl Supervisor {
                 sleep(pause).await;
             }
         });
+    }
+
+    /// Runs a task that fails only by panicking, on a clone of `state` for each start.
+    pub(super) fn follow<S, F>(&mut self, name: &'static str, state: S, start: fn(S) -> F)
+    where
+        S: Clone + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.run(name, move || start(state.clone()).map(Ok::<_, Infallible>));
     }
 
     /// Returns when a task has failed too often, with what there is to say about it.

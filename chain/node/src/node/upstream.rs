@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::changes::{self, SeenMembers};
 use super::tickets::{Leadership, Tickets};
-use crate::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
+use tensor_server::upstream::{AdminRequest, Sharding, TokenStore, Upstream};
 
 /// The replica of this node.
 #[derive(Debug)]
@@ -96,6 +96,7 @@ pub(super) async fn show_heights(upstream: Arc<ReplicaUpstream>) {
     }
 }
 
+#[expect(deprecated, reason = "the trait requires the calls without details")]
 impl Upstream for ReplicaUpstream {
     fn submit(&self, write: Write) -> BoxFuture<'_, Result<Committed, SubmitError>> {
         Box::pin(self.forwarder.submit(write))

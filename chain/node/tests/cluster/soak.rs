@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation};
+use tensor_client::wire::{WriteBatch, WriteOperation};
 use tensor_client::{Client, ClientConfig, Consistency};
 use tensor_tests::faults::dose;
 use tokio::task::JoinSet;
@@ -114,9 +114,12 @@ async fn visits(endpoint: String, number: usize, end: Instant) -> u64 {
             let (receipt, expected) = match round % 7 {
                 0 => (session.delete(&key).await, None),
                 1 => {
-                    let ops = vec![Operation::Put { key: key.clone(), value: Data::Text(value.clone()) }];
-                    let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding: None };
-                    (session.commit(&batch).await, Some(value.into_bytes()))
+                    let ops =
+                        vec![WriteOperation::Put { key: key.clone(), value: Data::Text(value.clone()) }];
+                    (
+                        session.commit_batch(&WriteBatch::new(ops)).await.map(|commit| commit.receipt),
+                        Some(value.into_bytes()),
+                    )
                 }
                 _ => (session.put(&key, value.clone()).await, Some(value.into_bytes())),
             };

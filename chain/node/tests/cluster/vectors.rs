@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use tensor_client::wire::{Batch, NearestQuery, Operation};
+use tensor_client::wire::{NearestQuery, Vector, WriteBatch, WriteOperation};
 use tensor_kernels::Metric;
 
 use crate::operations::free_port;
@@ -40,17 +40,21 @@ fn nearest_equals_brute_force_through_deletes_kills_and_a_snapshot_install() {
     let (mut cluster, mut rng) = (Cluster::of_three(), ChaCha8Rng::seed_from_u64(1));
     let follower = client(&[cluster.endpoint((cluster.leader() + 1) % 3)]);
     let session = follower.wait(follower.client().session()).unwrap();
-    let commit = |ops: Vec<Operation>| {
-        let batch = Batch { begin_height: None, reads: Vec::new(), ops, embedding: None };
-        follower.wait(session.commit(&batch)).unwrap().height
+    let commit = |ops: Vec<WriteOperation>| {
+        follower.wait(session.commit_batch(&WriteBatch::new(ops))).unwrap().receipt.height
     };
     let earlier: State = (0..400).map(|n| (format!("{}/{n}", n % 4), random_vector(&mut rng))).collect();
-    let height =
-        commit(earlier.clone().into_iter().map(|(key, vector)| Operation::Embed { key, vector }).collect());
+    let height = commit(
+        earlier
+            .clone()
+            .into_iter()
+            .map(|(key, vector)| WriteOperation::Embed { key, vector: Vector::Dense(vector) })
+            .collect(),
+    );
     cluster.endpoints().iter().for_each(|endpoint| check(endpoint, &earlier, None));
 
     let mut state = earlier.clone();
-    commit(earlier.keys().step_by(3).map(|key| Operation::Delete { key: key.clone() }).collect());
+    commit(earlier.keys().step_by(3).map(|key| WriteOperation::Delete { key: key.clone() }).collect());
     earlier.keys().step_by(3).for_each(|key| drop(state.remove(key)));
     for key in earlier.keys().step_by(20) {
         state.insert(key.clone(), random_vector(&mut rng));

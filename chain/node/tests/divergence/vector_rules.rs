@@ -5,7 +5,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 use tensor_chain::DEFAULT_EMBEDDING_DIM;
-use tensor_client::wire::{Add, Batch, Operation, Vector};
+use tensor_client::wire::{Add, Vector, WriteBatch, WriteOperation};
 use tensor_datasets::generate::clustered_dense;
 
 use crate::nodes::{Machine, Nodes, await_that, client};
@@ -46,14 +46,12 @@ fn train_and_install(nodes: &Nodes) -> Vec<f32> {
     let rows = clustered_dense(32, DIM, 4, 0.1, 1).unwrap();
     let rows: Vec<Vec<f32>> = rows.view().unwrap().iter().map(<[f32]>::to_vec).collect();
     let node = client(&nodes.endpoints());
-    let batch = |(n, row): (usize, &Vec<f32>)| Batch {
-        begin_height: None,
-        reads: Vec::new(),
-        ops: vec![Operation::Embed { key: format!("item/{n}"), vector: row.clone() }],
-        embedding: Some(row.clone()),
-    };
-    for batch in rows.iter().enumerate().map(batch) {
-        node.wait(node.client().commit(&batch)).unwrap();
+    for (n, row) in rows.iter().enumerate() {
+        let vector = Vector::Dense(row.clone());
+        let mut batch =
+            WriteBatch::new(vec![WriteOperation::Embed { key: format!("item/{n}"), vector: vector.clone() }]);
+        batch.embedding = Some(vector);
+        node.wait(node.client().commit_batch(&batch)).unwrap();
     }
     let trained = [0, 1, 2].map(|node| answer(nodes.run(node, &["codebook", "train", "-k", "4"])));
     assert!(trained[0] == trained[1] && trained[1] == trained[2], "{trained:?}");

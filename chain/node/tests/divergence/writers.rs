@@ -50,14 +50,12 @@ fn write_until(writer: u64, mut random: ChaCha8Rng, endpoints: &[String], stop: 
             break;
         }
         let key = format!("{writer}-{n}");
-        let batch = wire::Batch {
-            begin_height: Some(tip.saturating_sub(u64::from(random.next_u32()) % BEHIND)),
-            reads: Vec::new(),
-            ops: vec![wire::Operation::Put { key, value: Data::of(b"value") }],
-            embedding: Some(vector(&mut random)),
-        };
-        match node.wait(node.client().commit(&batch)) {
-            Ok(receipt) => (tip, stood) = (receipt.height, stood + 1),
+        let mut batch =
+            wire::WriteBatch::new(vec![wire::WriteOperation::Put { key, value: Data::of(b"value") }]);
+        batch.begin_height = Some(tip.saturating_sub(u64::from(random.next_u32()) % BEHIND));
+        batch.embedding = Some(wire::Vector::Dense(vector(&mut random)));
+        match node.wait(node.client().commit_batch(&batch)) {
+            Ok(commit) => (tip, stood) = (commit.receipt.height, stood + 1),
             Err(ClientError::Refused(wire::Problem::DeltaConflict { with, .. })) => {
                 (tip, refused) = (tip.max(with), refused + 1);
             }

@@ -1,4 +1,5 @@
 //! The client crate against real servers: what it sends again, what it does not, and what it says when it cannot know.
+#![expect(deprecated, reason = "the first release's batches call their successors, so this covers both")]
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -6,8 +7,9 @@ use std::thread;
 use std::time::Duration;
 
 use tensor_chain::MAX_VALUE_BYTES;
+use tensor_chain::encoding::Encode;
 use tensor_client::text::Data;
-use tensor_client::wire::{Batch, Operation, Problem};
+use tensor_client::wire::{Batch, Operation, Problem, Vector, WriteOperation, parse_vector};
 use tensor_client::{Client, ClientConfig, ClientError, Consistency};
 use tokio::runtime::Runtime;
 
@@ -184,6 +186,28 @@ fn a_write_of_unknown_outcome_is_repeated_in_a_session_only() {
 }
 
 /// The write was applied by the first attempt; that its number is not remembered later takes nothing back.
+#[test]
+fn a_workspace_takes_additions_but_cannot_read_their_sums() {
+    let node = Node::start();
+    let client = Client::new([node.url()]).unwrap();
+    Runtime::new().unwrap().block_on(async {
+        let ones = vec![1.0; client.parameters().await.unwrap().dim as usize];
+        let mut workspace = client.begin().await.unwrap();
+        workspace.push(WriteOperation::Embed { key: "sum".into(), vector: Vector::base64(&ones) });
+        let embedded = workspace.get("sum").await.unwrap();
+        assert_eq!(embedded, Some(parse_vector(&ones).unwrap().to_bytes()));
+        workspace.push(WriteOperation::Add {
+            key: "sum".into(),
+            vector: Vector::base64(&ones),
+            deduplicate: false,
+        });
+        let unread = workspace.get("sum").await.unwrap_err();
+        assert!(matches!(unread.problem(), Some(Problem::InvalidRequest { .. })), "{unread}");
+        workspace.commit().await.unwrap();
+        assert_eq!(client.get_vector("sum", None).await.unwrap(), Some(vec![2.0; ones.len()]));
+    });
+}
+
 #[test]
 fn what_is_refused_after_an_attempt_of_unknown_outcome_stays_unknown() {
     let put = |key: &str| Batch {

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use tensor_client::text::Data;
-use tensor_client::wire::{Operation, ShardInfo, Tx};
+use tensor_client::wire::{ShardInfo, Tx, WriteOperation};
 use tensor_shards::map::shard_of;
 
 use super::ClusterOptions;
@@ -64,8 +64,6 @@ fn tag(shard: u16, count: u16) -> String {
 
 fn transaction(puts: impl IntoIterator<Item = (String, String)>) -> Tx {
     Tx::new(
-        puts.into_iter()
-            .map(|(key, value)| Operation::Put { key, value: Data::Text(value) }.into())
-            .collect(),
+        puts.into_iter().map(|(key, value)| WriteOperation::Put { key, value: Data::Text(value) }).collect(),
     )
 }

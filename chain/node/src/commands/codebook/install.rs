@@ -7,9 +7,8 @@ use tensor_chain::{ChainError, GlobalCodebook, codebooks};
 use tensor_client::wire::{self, MetricName};
 
 use super::scope::CodebookMetric;
-use crate::cli::Freshness;
 use crate::commands::files::input::{ColumnArgs, Input};
-use crate::commands::source;
+use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::{chain_dir, output};

@@ -7,8 +7,7 @@ use tensor_client::wire::VectorKind;
 use tensor_kernels::Decimal;
 
 use super::scope::{KIND_HELP, RangeArgs, kind_parser};
-use crate::cli::Freshness;
-use crate::commands::source;
+use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::progress::Progress;

@@ -11,10 +11,9 @@ use tensor_kernels::DenseView;
 
 use super::install::install;
 use super::scope::{CodebookMetric, KIND_HELP, RangeArgs, kind_parser};
-use crate::cli::Freshness;
 use crate::commands::files::Destination;
 use crate::commands::files::input::{ColumnArgs, Input};
-use crate::commands::source;
+use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::progress::Progress;

@@ -9,12 +9,11 @@ use tensor_client::{Ledger, LedgerError};
 
 use self::rule_args::NO_SHAPE;
 pub use self::rule_args::RuleArgs;
-use super::source;
-use crate::answers::QueryError;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{chain_dir, notice, output};
+use tensor_client::answers::QueryError;
 
 /// The end of `contract --help`.
 pub(crate) const HELP: &str = "Examples:

@@ -104,26 +104,30 @@ pub enum CrdtAction {
 pub(super) fn run(config: &Config, action: CrdtAction) -> Result<(), Failure> {
     let missing =
         "the CRDT store is served by running nodes: name one with --endpoint or TENSORCHAIN_ENDPOINT";
-    let node = &source::cluster(config)?.ok_or_else(|| Failure::new(Exit::Usage, missing))?;
+    let ledger = &source::cluster(config)?.ok_or_else(|| Failure::new(Exit::Usage, missing))?;
     match action {
         CrdtAction::Add { key, amount, retry } => {
-            writes::write(config, node, &key, &CrdtWrite::Counter { add: amount }, retry)
+            writes::write(config, ledger, &key, &CrdtWrite::Counter { add: amount }, retry)
         }
-        CrdtAction::Set(args) => {
-            writes::write(config, node, &args.key, &CrdtWrite::Register { value: args.parse()? }, args.retry)
-        }
+        CrdtAction::Set(args) => writes::write(
+            config,
+            ledger,
+            &args.key,
+            &CrdtWrite::Register { value: args.parse()? },
+            args.retry,
+        ),
         CrdtAction::Append(args) => {
-            writes::write(config, node, &args.key, &CrdtWrite::Log { append: args.parse()? }, args.retry)
+            writes::write(config, ledger, &args.key, &CrdtWrite::Log { append: args.parse()? }, args.retry)
         }
-        CrdtAction::Pattern(args) => patterns::write(config, node, args),
-        CrdtAction::Get { key, kind } => reads::get(config, node, &key, kind.as_deref()),
-        CrdtAction::Delete { key } => writes::delete(config, node, &key),
-        CrdtAction::List { prefix } => reads::list(config, node, &prefix.unwrap_or_default()),
-        CrdtAction::Nearest(args) => patterns::nearest(config, node, args),
-        CrdtAction::Duplicates { threshold, limit } => patterns::duplicates(config, node, threshold, limit),
-        CrdtAction::Conflicts(args) => patterns::conflicts(config, node, args),
-        CrdtAction::Status => status::status(config, node),
-        CrdtAction::Checkpoint => status::checkpoint(config, node),
+        CrdtAction::Pattern(args) => patterns::write(config, ledger, args),
+        CrdtAction::Get { key, kind } => reads::get(config, ledger, &key, kind.as_deref()),
+        CrdtAction::Delete { key } => writes::delete(config, ledger, &key),
+        CrdtAction::List { prefix } => reads::list(config, ledger, &prefix.unwrap_or_default()),
+        CrdtAction::Nearest(args) => patterns::nearest(config, ledger, args),
+        CrdtAction::Duplicates { threshold, limit } => patterns::duplicates(config, ledger, threshold, limit),
+        CrdtAction::Conflicts(args) => patterns::conflicts(config, ledger, args),
+        CrdtAction::Status => status::status(config, ledger),
+        CrdtAction::Checkpoint => status::checkpoint(config, ledger),
     }
 }
 
@@ -134,8 +138,5 @@ fn parse_key(text: &str) -> Result<String, CrdtError> {
 
 /// The failure of a request to one of gossip's routes, which older nodes do not have.
 pub(super) fn failure(error: LedgerError) -> Failure {
-    match error.is_old_node() {
-        true => Failure::new(Exit::Failed, "the node runs an older version, without gossip: upgrade it"),
-        false => error.into(),
-    }
+    Failure::of_route(error, "without gossip")
 }

@@ -1,14 +1,12 @@
 //! Writes and searches patterns, and lists and resolves their conflicts.
 
-use std::fmt;
-
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use tensor_client::blocking::Node;
+use tensor_client::Ledger;
 use tensor_client::text::Data;
 use tensor_client::wire::{
-    CrdtKey, CrdtValue, CrdtWrite, Duplicate, NearPattern, Pattern, PatternQuery, Vector,
+    CrdtKey, CrdtValue, CrdtWrite, Duplicate, NearPattern, Pattern, PatternQuery, PatternVersion, Vector,
 };
 use tensor_kernels::Metric;
 
@@ -87,34 +85,40 @@ pub struct CrdtConflictsArgs {
     pub keep: Option<String>,
 }
 
-pub(super) fn write(config: &Config, node: &Node, args: PatternArgs) -> Result<(), Failure> {
+pub(super) fn write(config: &Config, ledger: &Ledger, args: PatternArgs) -> Result<(), Failure> {
     let PatternArgs { key, vector, confidence, citations, tolerance, retry } = args;
     let vector = Vector::base64(&vector_input::argument(&vector)?.to_dense());
-    writes::write(config, node, &key, &CrdtWrite::Pattern { vector, confidence, citations, tolerance }, retry)
+    writes::write(
+        config,
+        ledger,
+        &key,
+        &CrdtWrite::Pattern { vector, confidence, citations, tolerance },
+        retry,
+    )
 }
 
-fn read(node: &Node, key: &str) -> Result<Option<Pattern>, Failure> {
-    match node.ask(node.client().crdt_get_as(key, "pattern")).map_err(failure)? {
+fn read(ledger: &Ledger, key: &str) -> Result<Option<Pattern>, Failure> {
+    match ledger.ask(|client| client.crdt_get_as(key, "pattern")).map_err(failure)? {
         Some(CrdtValue::Pattern(pattern)) => Ok(Some(pattern)),
         _ => Ok(None),
     }
 }
 
-fn existing(node: &Node, key: &str) -> Result<Pattern, Failure> {
+fn existing(ledger: &Ledger, key: &str) -> Result<Pattern, Failure> {
     let missing =
         || Failure::new(Exit::Unexpected, format!("{key:?} has no pattern in this node's CRDT store"));
-    read(node, key)?.ok_or_else(missing)
+    read(ledger, key)?.ok_or_else(missing)
 }
 
-pub(super) fn nearest(config: &Config, node: &Node, args: CrdtNearestArgs) -> Result<(), Failure> {
+pub(super) fn nearest(config: &Config, ledger: &Ledger, args: CrdtNearestArgs) -> Result<(), Failure> {
     let vector = match (args.vector, args.key) {
         (Some(vector), _) => vector_input::argument(&vector)?.to_dense(),
-        (None, Some(key)) => existing(node, &key)?.winner.vector,
+        (None, Some(key)) => existing(ledger, &key)?.winner.vector,
         (None, None) => return Err(Failure::new(Exit::Usage, "either --vector or --key is required")),
     };
     let mut query = PatternQuery::new(&vector, args.k);
     query.metric = args.metric.into();
-    let nearest = node.ask(node.client().crdt_nearest(&query)).map_err(failure)?;
+    let nearest = ledger.ask(|client| client.crdt_nearest(&query)).map_err(failure)?;
     if nearest.results.is_empty() {
         notice::info(config, "this node has no patterns; write one with `crdt pattern`");
     }
@@ -125,11 +129,11 @@ pub(super) fn nearest(config: &Config, node: &Node, args: CrdtNearestArgs) -> Re
 
 pub(super) fn duplicates(
     config: &Config,
-    node: &Node,
+    ledger: &Ledger,
     threshold: Option<f32>,
     limit: Option<usize>,
 ) -> Result<(), Failure> {
-    let found = node.ask(node.client().crdt_duplicates(threshold, limit)).map_err(failure)?;
+    let found = ledger.ask(|client| client.crdt_duplicates(threshold, limit)).map_err(failure)?;
     if found.truncated {
         notice::warning(config, "there are more pairs; raise --limit or --threshold");
     } else if found.pairs.is_empty() {
@@ -141,29 +145,30 @@ pub(super) fn duplicates(
     Ok(output::answer_as(config.output, &found, &found.pairs.iter().map(line).collect::<String>())?)
 }
 
-pub(super) fn conflicts(config: &Config, node: &Node, args: CrdtConflictsArgs) -> Result<(), Failure> {
+pub(super) fn conflicts(config: &Config, ledger: &Ledger, args: CrdtConflictsArgs) -> Result<(), Failure> {
     if let Some(key) = args.resolve {
-        existing(node, &key)?;
-        let receipt = node.ask(node.client().crdt_resolve(&key, args.keep.as_deref())).map_err(failure)?;
+        existing(ledger, &key)?;
+        let receipt =
+            ledger.ask(|client| client.crdt_resolve(&key, args.keep.as_deref())).map_err(failure)?;
         return writes::confirm(config, &receipt, "resolved");
     }
     let prefix = args.prefix.unwrap_or_default();
-    let keys = reads::all_pages(|after| node.ask(node.client().crdt_conflicts(after)))?;
+    let keys = reads::all_pages(|after| ledger.ask(|client| client.crdt_conflicts(after)))?;
     let mut patterns = Vec::new();
     for CrdtKey { key, .. } in keys.keys.into_iter().filter(|listed| listed.key.starts_with(&prefix)) {
         // The conflict may have been resolved since it was listed.
-        let pattern = read(node, &key)?.filter(|pattern| !pattern.conflicts.is_empty());
+        let pattern = read(ledger, &key)?.filter(|pattern| !pattern.conflicts.is_empty());
         patterns.extend(pattern.map(|pattern| KeyedPattern { key, pattern }));
     }
     if patterns.is_empty() {
         notice::info(config, "no conflicts");
     }
-    Ok(output::answer(config.output, &Conflicts { patterns })?)
-}
-
-#[derive(Serialize)]
-struct Conflicts {
-    patterns: Vec<KeyedPattern>,
+    Ok(output::field(
+        config.output,
+        "patterns",
+        &patterns,
+        patterns.iter().map(versions).collect::<String>(),
+    )?)
 }
 
 #[derive(Serialize)]
@@ -173,15 +178,9 @@ struct KeyedPattern {
     pattern: Pattern,
 }
 
-impl fmt::Display for Conflicts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for KeyedPattern { key, pattern: Pattern { winner, conflicts, .. } } in &self.patterns {
-            writeln!(f, "{}", Data::of(key.as_bytes()))?;
-            writeln!(f, "  {}  confidence {}  winner", winner.version, winner.confidence)?;
-            for other in conflicts {
-                writeln!(f, "  {}  confidence {}", other.version, other.confidence)?;
-            }
-        }
-        Ok(())
-    }
+fn versions(KeyedPattern { key, pattern: Pattern { winner, conflicts, .. } }: &KeyedPattern) -> String {
+    let line =
+        |one: &PatternVersion, mark| format!("  {}  confidence {}{mark}\n", one.version, one.confidence);
+    let others: String = conflicts.iter().map(|other| line(other, "")).collect();
+    format!("{}\n{}{others}", Data::of(key.as_bytes()), line(winner, "  winner"))
 }

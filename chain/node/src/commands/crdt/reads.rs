@@ -3,20 +3,19 @@
 use std::fmt::Write;
 
 use serde_json::Value;
-use tensor_client::LedgerError;
-use tensor_client::blocking::Node;
 use tensor_client::text::Data;
 use tensor_client::wire::{CrdtKey, CrdtKeys, CrdtValue, Pattern};
+use tensor_client::{Ledger, LedgerError};
 
 use super::failure;
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
 use crate::output;
 
-pub(super) fn get(config: &Config, node: &Node, key: &str, kind: Option<&str>) -> Result<(), Failure> {
+pub(super) fn get(config: &Config, ledger: &Ledger, key: &str, kind: Option<&str>) -> Result<(), Failure> {
     let value = match kind {
-        None => node.ask(node.client().crdt_get(key)),
-        Some(kind) => node.ask(node.client().crdt_get_as(key, kind)),
+        None => ledger.ask(|client| client.crdt_get(key)),
+        Some(kind) => ledger.ask(|client| client.crdt_get_as(key, kind)),
     };
     let Some(value) = value.map_err(failure)? else {
         let message = format!("{key:?} has no {} in this node's CRDT store", kind.unwrap_or("value"));
@@ -61,8 +60,8 @@ fn describe(Pattern { winner, citations, conflicts }: &Pattern) -> String {
     text
 }
 
-pub(super) fn list(config: &Config, node: &Node, prefix: &str) -> Result<(), Failure> {
-    let keys = all_pages(|after| node.ask(node.client().crdt_list(prefix, after)))?;
+pub(super) fn list(config: &Config, ledger: &Ledger, prefix: &str) -> Result<(), Failure> {
+    let keys = all_pages(|after| ledger.ask(|client| client.crdt_list(prefix, after)))?;
     let line = |CrdtKey { key, kind }: &CrdtKey| format!("{kind:<8}  {}\n", Data::of(key.as_bytes()));
     Ok(output::answer_as(config.output, &keys, &keys.keys.iter().map(line).collect::<String>())?)
 }

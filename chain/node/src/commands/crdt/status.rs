@@ -2,18 +2,18 @@
 
 use std::fmt::Write;
 
-use tensor_client::blocking::Node;
+use tensor_client::Ledger;
 use tensor_client::wire::{CrdtStatus, Healing};
 
 use super::failure;
-use crate::commands::cluster;
+use crate::commands::source;
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::format::{counted, grouped};
 use crate::output;
 
-pub(super) fn status(config: &Config, node: &Node) -> Result<(), Failure> {
-    let status = node.ask(node.client().crdt_status()).map_err(failure)?;
+pub(super) fn status(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
+    let status = ledger.ask(|client| client.crdt_status()).map_err(failure)?;
     Ok(output::answer_as(config.output, &status, &describe(&status))?)
 }
 
@@ -46,8 +46,9 @@ fn healing(Healing { peer, phase, duration_ms, entries_sent, entries_received, b
     )
 }
 
-pub(super) fn checkpoint(config: &Config, node: &Node) -> Result<(), Failure> {
-    let checkpoint = node.ask(cluster::admin(config, node)?.crdt_checkpoint()).map_err(failure)?;
+pub(super) fn checkpoint(config: &Config, ledger: &Ledger) -> Result<(), Failure> {
+    let checkpoint =
+        source::admin(config, ledger)?.administer(|admin| admin.crdt_checkpoint()).map_err(failure)?;
     let text =
         format!("checkpoint {} with root {}\n{}", checkpoint.epoch, checkpoint.root, checkpoint.receipt);
     Ok(output::answer_as(config.output, &checkpoint, &text)?)

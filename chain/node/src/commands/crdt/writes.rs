@@ -2,10 +2,9 @@
 
 use clap::Args;
 use serde_json::Value;
-use tensor_client::LedgerErrorKind;
-use tensor_client::blocking::Node;
 use tensor_client::text::hex;
 use tensor_client::wire::{CrdtReceipt, CrdtWrite};
+use tensor_client::{Ledger, LedgerErrorKind};
 
 use super::{failure, parse_key};
 use crate::config::Config;
@@ -51,15 +50,15 @@ impl CrdtValueArgs {
 
 pub(super) fn write(
     config: &Config,
-    node: &Node,
+    ledger: &Ledger,
     key: &str,
     write: &CrdtWrite,
     retry: RetryArgs,
 ) -> Result<(), Failure> {
     // Without an idempotency key, the client could not retry after a lost response.
     let id = retry.idempotency_key.map_or_else(random_id, Ok)?;
-    let receipt =
-        node.ask(node.client().crdt_write(key, write, Some(&id))).map_err(|error| match error.kind() {
+    let receipt = ledger.ask(|client| client.crdt_write(key, write, Some(&id))).map_err(
+        |error| match error.kind() {
             LedgerErrorKind::Unknown => Failure::new(
                 Exit::Timeout,
                 format!(
@@ -67,7 +66,8 @@ pub(super) fn write(
                 ),
             ),
             _ => failure(error),
-        })?;
+        },
+    )?;
     confirm(config, &receipt, if receipt.applied { "written" } else { "already written" })
 }
 
@@ -78,8 +78,8 @@ fn random_id() -> Result<String, Failure> {
     Ok(hex(&bytes))
 }
 
-pub(super) fn delete(config: &Config, node: &Node, key: &str) -> Result<(), Failure> {
-    let receipt = node.ask(node.client().crdt_delete(key)).map_err(failure)?;
+pub(super) fn delete(config: &Config, ledger: &Ledger, key: &str) -> Result<(), Failure> {
+    let receipt = ledger.ask(|client| client.crdt_delete(key)).map_err(failure)?;
     confirm(config, &receipt, if receipt.applied { "deleted" } else { "nothing to delete" })
 }
 

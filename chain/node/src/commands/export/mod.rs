@@ -21,14 +21,13 @@ use self::rows::Rows;
 use self::writes::{Write, Writes};
 use super::files::Destination;
 use super::shards::is_sharded;
-use super::source;
-use crate::at::At;
-use crate::cli::Freshness;
+use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
 use crate::output;
 use crate::progress::Progress;
+use tensor_client::at::At;
 
 /// Arguments of `export`.
 #[derive(Debug, Args)]

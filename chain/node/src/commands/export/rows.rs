@@ -7,12 +7,12 @@ use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableW
 
 use super::ExportKind;
 use super::writes::{Value, Write};
-use crate::at::rfc3339;
 use crate::commands::files::Destination;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
 use crate::notice;
+use tensor_client::at::rfc3339;
 
 const KEY: Column = Column::new("key", ColumnType::Text);
 const HEIGHT: Column = Column::new("height", ColumnType::Integer);

@@ -5,8 +5,7 @@ use tensor_client::{Ledger, State};
 use tensor_shards::map::tag_of;
 
 use super::table::{Mode, Table};
-use crate::cli::Freshness;
-use crate::commands::source;
+use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{chain_dir, notice};

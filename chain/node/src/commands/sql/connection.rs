@@ -14,6 +14,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::print::Printer;
 use crate::chain_dir;
+use crate::commands::node::runtime;
+use crate::commands::source;
 use crate::config::Config;
 use crate::exit::{Exit, Failure, OutputError};
 
@@ -41,14 +43,9 @@ enum Switch {
 
 impl<'c> Connection<'c> {
     pub(super) fn new(config: &'c Config, is_interactive: bool) -> Result<Self, Failure> {
-        if let Some(ambiguity) = &config.ambiguity {
-            return Err(Failure::new(Exit::BadConfig, ambiguity));
-        }
         // With a thread of its own, it sees a node close an idle connection while the shell waits for input.
-        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime =
-            runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start: {error}")))?;
-        let client = (!config.endpoints.is_empty()).then(|| config.connect(&config.endpoints)).transpose()?;
+        let runtime = runtime(Builder::new_multi_thread().worker_threads(1))?;
+        let client = source::client(config)?;
         let cluster = client.map(|client| Cluster { client, transaction: None });
         Ok(Self { config, runtime, is_interactive, cluster, directory: None })
     }

@@ -6,19 +6,18 @@
 mod script;
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tensor_chain::verdict::Refusal;
 use tensor_chain::{Changeset, CommitError, ConflictCause, Rejection};
-use tensor_client::wire::{Batch, Operation, Problem, Refused, TxCommit, Vector, WriteOperation};
+use tensor_client::wire::{Problem, Refused, TxCommit, Vector, WriteBatch, WriteOperation};
 use tensor_client::{Ledger, LedgerError, State};
 
 use self::script::{Condition, Script};
-use super::json_input::{check_dim, decode_text};
+use super::json_input::{check_dim, decode_text, read_up_to};
 use super::{shards, source};
 use crate::chain_dir;
 use crate::config::Config;
@@ -144,12 +143,8 @@ fn parse(args: TxArgs) -> Result<Script, Failure> {
 }
 
 fn read(file: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    let len = match file == Path::new("-") {
-        true => io::stdin().lock().take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)?,
-        false => File::open(file)?.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)?,
-    };
-    if len as u64 > MAX_INPUT_BYTES {
+    let bytes = read_up_to(file, MAX_INPUT_BYTES + 1)?;
+    if bytes.len() as u64 > MAX_INPUT_BYTES {
         return Err(io::Error::other(format!("too long: at most {MAX_INPUT_BYTES} bytes are read")));
     }
     decode_text(bytes)
@@ -196,10 +191,10 @@ fn explain_conflict(ledger: &Ledger, request: &Changeset, error: &LedgerError) -
     }
     let Problem::DeltaConflict { with, .. } = *error.problem()? else { return None };
     // The node compares only the delta and commits nothing, but a batch must have an operation.
-    let ops = vec![Operation::Delete { key: request.transactions().first()?.key().to_owned() }];
-    let batch =
-        Batch { begin_height: None, reads: Vec::new(), ops, embedding: Some(delta.to_sparse().to_dense()) };
-    Some(ledger.ask(|client| client.explain_conflict(&batch, with)).ok()?.message)
+    let key = request.transactions().first()?.key().to_owned();
+    let mut batch = WriteBatch::new(vec![WriteOperation::Delete { key }]);
+    batch.embedding = Some(Vector::Dense(delta.to_sparse().to_dense()));
+    Some(ledger.ask(|client| client.explain_rejection(&batch, with)).ok()?.message)
 }
 
 /// Whether the transaction could succeed on an empty chain and store something. Only then is a missing chain created.

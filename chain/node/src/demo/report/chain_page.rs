@@ -4,11 +4,11 @@ use tensor_kernels::SparseVec;
 
 use super::plots::{self, Share};
 use super::{escape, page, section};
-use crate::at::rfc3339;
 use crate::classes::{self, Classes};
 use crate::demo::WINDOW;
 use crate::demo::survey::{Shown, Survey};
 use crate::format::{counted, grouped, percent, significant};
+use tensor_client::at::rfc3339;
 
 /// Components of a delta that are drawn.
 const COMPONENTS: usize = 40;
