@@ -14,8 +14,10 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 TARGET = "x86_64-unknown-linux-gnu"
 PROGRAMS = ["tensor-node", "tensor-bench"]
-NAMES = ("kernels", "datasets", "chain", "cluster", "gossip", "shards", "sql", "client", "node", "bench", "tests")
-CRATES = [f"tensor-{name}" for name in NAMES]
+NAMES = "kernels datasets chain cluster gossip shards sql client server node bench tests"
+CRATES = [f"tensor-{name}" for name in NAMES.split()]
+# Only the etcd benchmark needs HTTP/2, and users should not have to compile it.
+NOT_FOR_PROGRAMS = {"hyper", "hyper-util"}
 HEAD = """# Written by unify.py; do not edit.
 
 [package]
@@ -100,6 +102,7 @@ def main() -> None:
     while True:
         write(programs, tests)
         for_programs = differing([resolved("build", "-p", name) for name in PROGRAMS])
+        for_programs = {key: value for key, value in for_programs.items() if key[0] not in NOT_FOR_PROGRAMS}
         for_tests = differing([resolved("test", "--workspace"), *(resolved("test", "-p", name) for name in CRATES)])
         if (programs | for_programs, tests | for_tests) == (programs, tests):
             return
