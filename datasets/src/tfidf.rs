@@ -1,10 +1,14 @@
 //! Turns texts into TF-IDF rows, whose cosine says how alike two texts are.
 
-use std::collections::HashMap;
+use std::io;
 
+use foldhash::HashMap;
 use tensor_kernels::{KernelError, SparseBatch};
 
-/// What is counted in a text. A word is a run of letters and digits, in lower case; all else only separates words.
+use crate::files::{Meter, check_memory};
+use crate::words::{for_each_item, for_each_word, without_accents};
+
+/// What is counted in a text. A word is a run of letters and digits with their marks, case-folded and normalised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Terms {
@@ -13,23 +17,30 @@ pub enum Terms {
     Trigrams,
     /// Whole words, for longer texts.
     Words,
+    /// The items of a list of tags or ids, exactly as they are written. Each weighs 1, so a row is a set.
+    Items,
 }
 
-impl Terms {
-    fn for_each(self, text: &str, mut visit: impl FnMut(&str)) {
-        // Decomposed text has its accents, and the voicing marks of kana, as characters of their own.
-        let is_mark = |c: char| matches!(c, '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}');
-        for word in text.split(|c: char| !c.is_alphanumeric() && !is_mark(c)).filter(|word| !word.is_empty())
-        {
-            let word = word.to_lowercase();
-            if self == Self::Words {
-                visit(&word);
-                continue;
+/// Three characters of 21 bits each, which are found faster than a string.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Trigram(u64);
+
+impl Trigram {
+    fn for_each(word: &str, mut visit: impl FnMut(Self)) {
+        let mut last = u64::from(' ');
+        for (at, c) in word.chars().chain([' ']).enumerate() {
+            last = (last << 21 | u64::from(c)) & (u64::MAX >> 1);
+            if at > 0 {
+                visit(Self(last));
             }
-            let padded = [" ", &word, " "].concat();
-            let bounds = || padded.char_indices().map(|(at, _)| at).chain([padded.len()]);
-            bounds().zip(bounds().skip(3)).for_each(|(start, end)| visit(&padded[start..end]));
         }
+    }
+
+    fn text(self) -> String {
+        [42, 21, 0]
+            .into_iter()
+            .filter_map(|shift| char::from_u32((self.0 >> shift) as u32 & 0x1f_ffff))
+            .collect()
     }
 }
 
@@ -50,46 +61,113 @@ impl Terms {
 /// More rows or values than a [`SparseBatch`] holds.
 pub fn tfidf<T: AsRef<str>>(lists: &[&[T]], terms: Terms) -> Result<Vec<SparseBatch<'static>>, KernelError> {
     let mut vocabulary = Vocabulary::default();
-    let counted: Vec<Counts> = lists.iter().map(|texts| vocabulary.count(texts, terms)).collect();
-    let texts: usize = lists.iter().map(|texts| texts.len()).sum();
-    let idf = |&df: &usize| 1.0 + libm::log((1 + texts) as f64 / (1 + df) as f64);
-    let weights: Vec<f64> = vocabulary.frequencies.iter().map(idf).collect();
-    counted.into_iter().map(|counts| counts.weigh(&weights)).collect()
+    let mut count = |texts: &&[T]| {
+        let mut rows = Counts::default();
+        texts.iter().for_each(|text| vocabulary.count(text.as_ref(), terms, &mut rows));
+        rows
+    };
+    let counted = lists.iter().map(&mut count).collect();
+    vocabulary.weigh(counted, terms)
+}
+
+/// Texts as sparse rows, and what their columns mean.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct TextRows {
+    /// One matrix for each list of texts.
+    pub rows: Vec<SparseBatch<'static>>,
+    /// The term of each column.
+    pub terms: Vec<Box<str>>,
+}
+
+impl TextRows {
+    /// As [`tfidf`], but refuses texts whose rows do not fit in memory. With `fold_accents`, `é` counts as `e`.
+    pub fn new<T: AsRef<str>>(lists: &[&[T]], terms: Terms, fold_accents: bool) -> io::Result<Self> {
+        let (mut vocabulary, mut counted, mut meter) = (Vocabulary::default(), Vec::new(), Meter::default());
+        for texts in lists {
+            let mut rows = Counts::default();
+            check_memory(texts.len() as u64 * 8)?;
+            rows.indptr.reserve_exact(texts.len());
+            for text in texts.iter().map(AsRef::as_ref) {
+                // A byte gives about one term at most, and any term may be new.
+                let (most, known) = (text.len() + 1, vocabulary.columns.len());
+                if rows.indices.len() + most > rows.indices.capacity() {
+                    check_memory(16 * (rows.indices.len() + most) as u64)?;
+                    rows.indices.reserve(most);
+                    rows.values.reserve(most);
+                }
+                if known + most > vocabulary.columns.capacity() {
+                    check_memory(192 * (known + most.min(1 << 20)) as u64)?;
+                    vocabulary.columns.reserve(most.min(1 << 20));
+                }
+                let folded = (fold_accents && !text.is_ascii()).then(|| without_accents(text));
+                vocabulary.count(folded.as_deref().unwrap_or(text), terms, &mut rows);
+                meter.add(48 * (vocabulary.columns.len() - known))?;
+            }
+            counted.push(rows);
+        }
+        check_memory(24 * vocabulary.columns.len() as u64)?;
+        let rows = vocabulary.weigh(counted, terms).map_err(io::Error::other)?;
+        let mut terms = vec![Box::default(); vocabulary.columns.len()];
+        vocabulary.columns.into_iter().for_each(|(term, column)| terms[column as usize] = term);
+        Ok(Self { rows, terms })
+    }
 }
 
 #[derive(Default)]
 struct Vocabulary {
     columns: HashMap<Box<str>, u32>,
+    /// The same columns, for trigrams.
+    trigrams: HashMap<Trigram, u32>,
     /// For each column, the number of texts that have it.
     frequencies: Vec<usize>,
+    /// The columns of the current text.
+    found: Vec<u32>,
 }
 
 impl Vocabulary {
-    fn column(&mut self, term: &str) -> u32 {
-        self.columns.get(term).copied().unwrap_or_else(|| {
-            // Beyond this, `SparseBatch::new` refuses the column.
-            let column = u32::try_from(self.columns.len()).unwrap_or(u32::MAX);
-            self.columns.insert(term.into(), column);
-            self.frequencies.push(0);
-            column
-        })
+    fn count(&mut self, text: &str, terms: Terms, rows: &mut Counts) {
+        let Self { columns, trigrams, frequencies, found } = self;
+        let mut column = |term: &str| {
+            columns.get(term).copied().unwrap_or_else(|| {
+                // Beyond this, `SparseBatch::new` refuses the column.
+                let column = u32::try_from(columns.len()).unwrap_or(u32::MAX);
+                columns.insert(term.into(), column);
+                frequencies.push(0);
+                column
+            })
+        };
+        found.clear();
+        match terms {
+            Terms::Items => for_each_item(text, |item| found.push(column(item))),
+            Terms::Words => for_each_word(text, |word| found.push(column(word))),
+            Terms::Trigrams => for_each_word(text, |word| {
+                Trigram::for_each(word, |key| {
+                    found.push(*trigrams.entry(key).or_insert_with(|| column(&key.text())))
+                });
+            }),
+        }
+        found.sort_unstable();
+        for repeats in found.chunk_by(u32::eq) {
+            frequencies[repeats[0] as usize] += 1;
+            rows.indices.push(repeats[0]);
+            rows.values.push(if terms == Terms::Items { 1.0 } else { repeats.len() as f32 });
+        }
+        rows.indptr.push(rows.indices.len());
     }
 
-    fn count(&mut self, texts: &[impl AsRef<str>], terms: Terms) -> Counts {
-        let mut rows = Counts { indptr: vec![0], indices: Vec::new(), values: Vec::new() };
-        let mut columns = Vec::new();
-        for text in texts {
-            columns.clear();
-            terms.for_each(text.as_ref(), |term| columns.push(self.column(term)));
-            columns.sort_unstable();
-            for repeats in columns.chunk_by(u32::eq) {
-                self.frequencies[repeats[0] as usize] += 1;
-                rows.indices.push(repeats[0]);
-                rows.values.push(repeats.len() as f32);
+    fn weigh(&self, counted: Vec<Counts>, terms: Terms) -> Result<Vec<SparseBatch<'static>>, KernelError> {
+        let texts: usize = counted.iter().map(|rows| rows.indptr.len() - 1).sum();
+        let idf = |&df: &usize| 1.0 + libm::log((1 + texts) as f64 / (1 + df) as f64);
+        let weights: Vec<f64> = self.frequencies.iter().map(idf).collect();
+        let dim = u32::try_from(weights.len().max(1)).unwrap_or(u32::MAX);
+        let batch = |mut rows: Counts| {
+            if terms != Terms::Items {
+                rows.weigh(&weights);
             }
-            rows.indptr.push(rows.indices.len());
-        }
-        rows
+            SparseBatch::new(dim, rows.indptr, rows.indices, rows.values)
+        };
+        counted.into_iter().map(batch).collect()
     }
 }
 
@@ -100,9 +178,15 @@ struct Counts {
     values: Vec<f32>,
 }
 
+impl Default for Counts {
+    fn default() -> Self {
+        Self { indptr: vec![0], indices: Vec::new(), values: Vec::new() }
+    }
+}
+
 impl Counts {
-    fn weigh(self, weights: &[f64]) -> Result<SparseBatch<'static>, KernelError> {
-        let Self { indptr, indices, mut values } = self;
+    fn weigh(&mut self, weights: &[f64]) {
+        let Self { indptr, indices, values } = self;
         let weighted = |count: f32, column: u32| f64::from(count) * weights[column as usize];
         for ends in indptr.windows(2) {
             let (columns, values) = (&indices[ends[0]..ends[1]], &mut values[ends[0]..ends[1]]);
@@ -112,7 +196,6 @@ impl Counts {
                 *value = (weighted(*value, column) / norm) as f32;
             }
         }
-        SparseBatch::new(u32::try_from(weights.len().max(1)).unwrap_or(u32::MAX), indptr, indices, values)
     }
 }
 
@@ -121,16 +204,14 @@ mod tests {
     use super::*;
 
     fn terms_of(text: &str, terms: Terms) -> Vec<String> {
-        let mut found = Vec::new();
-        terms.for_each(text, |term| found.push(term.to_owned()));
-        found
+        TextRows::new(&[&[text]], terms, false).unwrap().terms.into_iter().map(String::from).collect()
     }
 
     #[test]
     fn terms_ignore_case_and_punctuation() {
         assert_eq!(terms_of("Öl-AG, 3", Terms::Words), ["öl", "ag", "3"]);
         assert_eq!(terms_of("Öl-AG, 3", Terms::Trigrams), [" öl", "öl ", " ag", "ag ", " 3 "]);
-        assert_eq!(terms_of("Mu\u{308}ller", Terms::Words), ["mu\u{308}ller"]);
+        assert_eq!(terms_of("Mu\u{308}ller", Terms::Words), ["müller"]);
         assert_eq!(terms_of("東京都", Terms::Trigrams), [" 東京", "東京都", "京都 "]);
     }
 

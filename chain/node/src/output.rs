@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::fs::File;
 use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 
 use serde::Serialize;
 
@@ -66,6 +68,11 @@ pub fn json_line(answer: &impl Serialize) -> Result<(), OutputError> {
 pub fn value(value: &[u8]) -> Result<(), OutputError> {
     bytes(value)?;
     if io::stdout().is_terminal() { bytes(b"\n") } else { Ok(()) }
+}
+
+/// Stdout for a writer of tables, which brings its own buffer.
+pub(crate) fn file() -> io::Result<File> {
+    io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
 /// Writes raw bytes: a value, a completion script, a man page.

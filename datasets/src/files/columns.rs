@@ -1,6 +1,6 @@
 //! Chooses the columns of a table, or the array of an archive, that hold the vectors.
 //!
-//! CSV, JSON Lines and Parquet share these rules. Where they leave more than one reading, the file is refused.
+//! All tables share these rules. Where they leave more than one reading, the file is refused.
 
 use super::Context;
 use super::dense::squeeze;
@@ -29,6 +29,20 @@ pub(super) struct Column {
     pub(super) kind: Kind,
     /// Read only if an option names it: a pandas index, or one field of a struct.
     pub(super) on_request: bool,
+    /// Its vectors might be mere text: Parquet or Arrow strings, or cells in round brackets.
+    pub(super) is_text: bool,
+}
+
+impl Column {
+    pub(super) const fn new(name: String, kind: Kind) -> Self {
+        Self { name, kind, on_request: false, is_text: false }
+    }
+}
+
+/// The columns that pandas' metadata marks as its index.
+pub(super) fn pandas_index(metadata: &serde_json::Value) -> Vec<String> {
+    let names = metadata["index_columns"].as_array().into_iter().flatten();
+    names.filter_map(|name| Some(name.as_str()?.to_owned())).collect()
 }
 
 /// The chosen columns, by position.
@@ -55,18 +69,25 @@ pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
     let id =
         options.id_column.as_deref().map(|name| find(&names, name, "--id-column", "column")).transpose()?;
     let is_vector = |at: usize| matches!(columns[at].kind, Kind::Vector { .. });
-    if let Some(id) = id.filter(|&id| is_vector(id)) {
+    if let Some(id) = id.filter(|&id| is_vector(id) && !columns[id].is_text) {
         return Err(Fault::usage(format!("--id-column: column `{}` holds vectors, not ids", names[id])));
     }
     let value = options.value_column.as_deref().map(|name| find(&names, name, "--value-column", "column"));
     let value = value.transpose()?;
-    if let Some(value) = value.filter(|&value| is_vector(value)) {
+    if let Some(value) = value.filter(|&value| is_vector(value) && !columns[value].is_text) {
         return Err(Fault::usage(format!(
             "--value-column: column `{}` holds vectors, not values",
             names[value]
         )));
     }
-    let components = if let Some(name) = &options.column {
+    let components = if !context.chosen.is_empty() {
+        context
+            .chosen
+            .iter()
+            .enumerate()
+            .map(|(nth, first)| same_column(columns, nth, first))
+            .collect::<Result<_, _>>()?
+    } else if let Some(name) = &options.column {
         vec![find(&names, name, "--column", "column")?]
     } else if options.columns.is_empty() {
         infer(columns, [id, value], &mut context.warnings)?
@@ -98,8 +119,23 @@ pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Ch
     if !is_vector(components[0]) {
         context.columns = components.iter().map(|&at| names[at].to_owned()).collect();
     }
+    context.chosen = components.iter().map(|&at| columns[at].clone()).collect();
     context.id_column = id.map(|id| names[id].to_owned());
     Ok(Choice { is_vector: is_vector(components[0]), components, id, value })
+}
+
+/// The column of a later part that is the first part's `nth` component. Parts may order their columns differently.
+fn same_column(columns: &[Column], nth: usize, first: &Column) -> Result<usize, Fault> {
+    let is_same = |&at: &usize| {
+        columns[at].name == first.name
+            && std::mem::discriminant(&columns[at].kind) == std::mem::discriminant(&first.kind)
+    };
+    (nth..columns.len()).chain(0..nth.min(columns.len())).find(is_same).ok_or_else(|| {
+        Fault::content(format!(
+            "column `{}` is missing or has another type; all parts must have the same columns",
+            first.name
+        ))
+    })
 }
 
 fn infer(
@@ -109,10 +145,28 @@ fn infer(
 ) -> Result<Vec<usize>, Fault> {
     let names = |positions: &[usize]| list(positions.iter().map(|&at| &*columns[at].name));
     let (mut floats, mut integers, mut numbers, mut unused) = (vec![], vec![], vec![], vec![]);
-    for (at, column) in
-        columns.iter().enumerate().filter(|&(at, column)| !taken.contains(&Some(at)) && !column.on_request)
-    {
+    // pandas leaves every level of an index without a name.
+    let index = columns.iter().take_while(|column| column.name.starts_with("Unnamed: ")).count();
+    let is_free = |at: usize| {
+        !taken.contains(&Some(at)) && !columns[at].on_request && (at >= index || index == columns.len())
+    };
+    let is_certain = |at: usize| match columns[at].kind {
+        Kind::Number { integer } => !is_id(&columns[at].name) && !is_metadata(&columns[at].name, integer),
+        Kind::Vector { .. } => !columns[at].is_text,
+        Kind::Other(_) => false,
+    };
+    let has_others = (0..columns.len()).any(|at| is_free(at) && is_certain(at));
+    let has_lists = (0..columns.len())
+        .any(|at| is_free(at) && is_certain(at) && matches!(columns[at].kind, Kind::Vector { .. }));
+    for (at, column) in columns.iter().enumerate().filter(|&(at, _)| is_free(at)) {
         match column.kind {
+            // Such as a point or a phone number in round brackets.
+            Kind::Vector { len, .. }
+                if column.is_text
+                    && (has_lists || (has_others && len <= SHORT_LIST && !is_vector_name(&column.name))) =>
+            {
+                unused.push(format!("{} (text)", column.name));
+            }
             Kind::Vector { integer: false, .. } => floats.push(at),
             Kind::Vector { integer: true, .. } => integers.push(at),
             // Floats are rarely ids: `NO` may be nitric oxide.
@@ -131,8 +185,13 @@ fn infer(
     vectors.extend(floats);
     vectors.sort_unstable();
     // Spark ML stores its vectors in a struct, and the numbers beside it are labels or weights.
-    let is_nested =
-        |column: &&Column| column.on_request && matches!(column.kind, Kind::Vector { integer: false, .. });
+    let is_nested = |column: &&Column| {
+        column.on_request && !column.is_text && matches!(column.kind, Kind::Vector { integer: false, .. })
+    };
+    if vectors.is_empty() {
+        let is_named = |at: &usize| columns[*at].name.rsplit('.').next().is_some_and(is_vector_name);
+        vectors.extend((0..columns.len()).filter(|&at| is_nested(&&columns[at])).filter(is_named));
+    }
     if vectors.is_empty()
         && let Some(nested) = columns.iter().find(is_nested)
     {
@@ -300,22 +359,23 @@ pub(super) fn choose_array(arrays: &[NamedArray], context: &mut Context<'_>) -> 
     Ok(chosen)
 }
 
-/// Reads the arrays that `--id-column` and `--value-column` name. `texts` reads the array at a position.
+/// Reads the arrays that `--id-column` and `--value-column` name. `texts` reads the array at a position, which
+/// has so many elements.
 pub(super) fn read_row_arrays(
     arrays: &[NamedArray],
     rows: usize,
     context: &mut Context<'_>,
-    mut texts: impl FnMut(usize) -> Result<Vec<String>, Fault>,
+    mut texts: impl FnMut(usize, usize) -> Result<Vec<String>, Fault>,
 ) -> Result<(), Fault> {
-    let options = context.options;
+    let (options, rows) = (context.options, rows + context.skipped.len());
     if let Some(name) = &options.id_column {
         let position = row_array(arrays, rows, name, "--id-column")?;
         context.id_column = Some(arrays[position].name.clone());
-        context.ids = Some(texts(position)?);
+        texts(position, rows)?.into_iter().try_for_each(|id| context.push_id(id))?;
     }
     if let Some(name) = &options.value_column {
-        let values = texts(row_array(arrays, rows, name, "--value-column")?)?;
-        context.values = Some(values.into_iter().map(String::into_bytes).collect());
+        let values = texts(row_array(arrays, rows, name, "--value-column")?, rows)?;
+        values.into_iter().try_for_each(|value| context.push_value(value.into_bytes()))?;
     }
     Ok(())
 }

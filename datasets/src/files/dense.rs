@@ -7,6 +7,7 @@ use tensor_kernels::{AlignedBuf, DenseRows, KernelError, MapError, MappedRows};
 
 use super::elements::Element;
 use super::error::Fault;
+use super::matrix::{Labels, Matrix};
 use super::rounding::{Number, Rounding};
 use super::{Context, FileError, Mode, Rows, memory};
 
@@ -91,6 +92,7 @@ impl Array {
             }
             Mode::Map if self.column_major => return Err(FileError::FortranOrder.into()),
             Mode::Map => true,
+            Mode::Load if context.options.needs_all_rows() => false,
             Mode::Load => {
                 let large = || self.bytes() >= MAP_FROM || memory::check(self.bytes()).is_err();
                 native && !self.column_major && offset.is_multiple_of(4) && large()
@@ -119,6 +121,9 @@ impl Array {
     pub(super) fn read(&self, reader: &mut dyn Read, context: &mut Context<'_>) -> Result<Rows, Fault> {
         let Self { element, rows, dim, column_major } = *self;
         context.element_type = element.name();
+        if context.options.needs_all_rows() {
+            return self.read_wide(reader, context);
+        }
         memory::check((rows * dim * size_of::<f32>()) as u64)?;
         let mut buffer = AlignedBuf::<f32>::zeroed(rows * dim);
         let values = &mut buffer[..];
@@ -154,5 +159,18 @@ impl Array {
         let matrix = DenseRows::new(buffer, rows, dim)?;
         context.warnings.extend(rounding.warnings(matrix.view(), |column| column.to_string()));
         Ok(Rows::Dense(matrix))
+    }
+
+    fn read_wide(&self, reader: &mut dyn Read, context: &mut Context<'_>) -> Result<Rows, Fault> {
+        let Self { element, rows, dim, column_major } = *self;
+        let (mut values, mut matrix) = (Vec::new(), Matrix::new(Labels::Positions, context));
+        element.stream(reader, rows * dim, |number| memory::push(&mut values, number.to_f64()))?;
+        for row in (0..rows).take_while(|_| dim > 0) {
+            let position = |column| if column_major { column * rows + row } else { row * dim + column };
+            (0..dim).try_for_each(|column| matrix.push(Number::Double(values[position(column)])))?;
+            matrix.end_row()?;
+        }
+        drop(values);
+        matrix.finish(context)
     }
 }

@@ -144,8 +144,8 @@ impl Element {
 
     /// Reads `count` numbers as ids.
     pub(super) fn texts(self, reader: &mut dyn Read, count: usize) -> Result<Vec<String>, Fault> {
-        let mut texts = Vec::new();
-        self.stream(reader, count, |number| memory::push(&mut texts, number.to_string()))?;
+        let (mut texts, mut meter) = (Vec::new(), memory::Meter::default());
+        self.stream(reader, count, |number| meter.push(&mut texts, 24, number.to_string()))?;
         Ok(texts)
     }
 }

@@ -1,5 +1,6 @@
 //! What can be wrong with a file of vectors. Each variant carries what was got and what was expected.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
@@ -135,10 +136,11 @@ pub enum FileError {
 
 const fn expected_extensions() -> &'static str {
     if cfg!(feature = "parquet") {
-        ".npy, .npz, .parquet, .csv, .tsv, .txt, .jsonl, .safetensors, .fvecs, .bvecs, .ivecs, .fbin, .ibin or .u8bin"
+        ".npy, .npz, .parquet, .csv, .tsv, .txt, .jsonl, .json, .xlsx, .arrow, .vec, .safetensors, .fvecs, .bvecs, \
+         .ivecs, .fbin, .ibin or .u8bin"
     } else {
-        ".npy, .npz, .csv, .tsv, .txt, .jsonl, .safetensors, .fvecs, .bvecs, .ivecs, .fbin, .ibin or .u8bin \
-         (.parquet takes a build with the feature `parquet`)"
+        ".npy, .npz, .csv, .tsv, .txt, .jsonl, .json, .xlsx, .arrow, .vec, .safetensors, .fvecs, .bvecs, .ivecs, \
+         .fbin, .ibin or .u8bin (.parquet takes a build with the feature `parquet`)"
     }
 }
 
@@ -213,6 +215,32 @@ impl Fault {
         self.with_message(message)
     }
 
+    /// Names the part of a folder or pattern, and the number of its first row.
+    pub(super) fn in_part(self, part: &Path, whole: &Path, first_row: Option<usize>) -> Self {
+        let name = part.strip_prefix(whole).unwrap_or(part).display();
+        match first_row {
+            _ if part == whole => self,
+            Some(row) => self.at(format_args!("part {name} (from row {row})")),
+            None => self.at(format_args!("part {name}")),
+        }
+    }
+
+    pub(super) fn is(&self, message: &str) -> bool {
+        self.0.message == message
+    }
+
+    pub(super) fn is_shortage(&self) -> bool {
+        matches!(&self.0.error, FileError::Io(error) if error.kind() == io::ErrorKind::OutOfMemory)
+    }
+
+    /// For work that reads `input` and writes. An error of the system keeps its kind, which shows a full disk.
+    pub(super) fn into_io_error(self, input: &Path) -> io::Error {
+        match self.0.error {
+            FileError::Io(error) if error.raw_os_error().is_some() => error,
+            _ => io::Error::other(LoadError { path: input.to_owned(), fault: self }),
+        }
+    }
+
     /// Puts a remedy after the message.
     pub(super) fn remedy(self, remedy: &str) -> Self {
         let message = format!("{}; {remedy}", self.0.message);
@@ -239,6 +267,12 @@ impl Fault {
 
 /// The remedy for a file that is shorter than it says, or fails a checksum.
 pub(super) const DAMAGED: &str = "the file is truncated or damaged: copy or save it again";
+
+/// Some damaged files make the libraries panic.
+pub(super) fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+    catch_unwind(AssertUnwindSafe(decode))
+        .unwrap_or_else(|_| Err(Fault::content(format!("damaged data; {DAMAGED}"))))
+}
 
 impl<E: Into<FileError>> From<E> for Fault {
     fn from(error: E) -> Self {

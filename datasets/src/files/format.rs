@@ -1,14 +1,21 @@
-//! Picks the decoder for a path, and explains a file that is not what its extension says.
+//! Picks the decoder for each file of a path, and explains a file that is not what its extension says.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use super::elements::Element;
 use super::error::Fault;
-use super::{Context, FileError, Mode, Rows, bin, npy, npz, safetensors, text};
+use super::matrix::Labels;
+use super::rounding::Number;
+use super::source::{Dialect, Source, extension};
+use super::{Context, FileError, Mode, NO_ROWS, Rows, arrow_file, bin, npy, npz, parts, safetensors, text};
 
-type Decoder = fn(&Path, &mut Context<'_>) -> Result<Rows, Fault>;
+#[derive(Clone, Copy)]
+enum Decoder {
+    Array(fn(std::fs::File, &mut Context<'_>) -> Result<Rows, Fault>),
+    /// Adds its rows to those in the context.
+    Table(fn(Source, &mut Context<'_>) -> Result<(), Fault>),
+}
 
 struct Format {
     name: &'static str,
@@ -17,24 +24,26 @@ struct Format {
 
 impl Format {
     fn of(extension: &str) -> Option<Self> {
-        let format = |name, decode: Decoder| Some(Self { name, decode });
-        match extension {
-            "npy" => format("npy", |path, to| npy::read(File::open(path)?, to)),
-            "npz" => format("npz", |path, to| npz::read(File::open(path)?, to)),
-            "safetensors" => format("safetensors", |path, to| safetensors::read(File::open(path)?, to)),
-            "fbin" => format("fbin", |path, to| bin::read(File::open(path)?, Element::F32, to)),
-            "ibin" => format("ibin", |path, to| bin::read(File::open(path)?, Element::I32, to)),
-            "u8bin" => format("u8bin", |path, to| bin::read(File::open(path)?, Element::U8, to)),
-            "fvecs" => format("fvecs", |path, to| bin::read_vecs(File::open(path)?, Element::F32, to)),
-            "ivecs" => format("ivecs", |path, to| bin::read_vecs(File::open(path)?, Element::I32, to)),
-            "bvecs" => format("bvecs", |path, to| bin::read_vecs(File::open(path)?, Element::U8, to)),
-            "csv" | "txt" => format("csv", text::read_csv),
-            "tsv" | "tab" => format("tsv", text::read_tsv),
-            "jsonl" | "ndjson" => format("jsonl", text::read_jsonl),
+        use Decoder::{Array, Table};
+        let (name, decode) = match extension {
+            "npy" => ("npy", Array(npy::read)),
+            "npz" => ("npz", Array(npz::read)),
+            "safetensors" => ("safetensors", Array(safetensors::read)),
+            "fbin" => ("fbin", Array(|file, to| bin::read(file, Element::F32, to))),
+            "ibin" => ("ibin", Array(|file, to| bin::read(file, Element::I32, to))),
+            "u8bin" => ("u8bin", Array(|file, to| bin::read(file, Element::U8, to))),
+            "fvecs" => ("fvecs", Array(|file, to| bin::read_vecs(file, Element::F32, to))),
+            "ivecs" => ("ivecs", Array(|file, to| bin::read_vecs(file, Element::I32, to))),
+            "bvecs" => ("bvecs", Array(|file, to| bin::read_vecs(file, Element::U8, to))),
+            "csv" | "txt" | "vec" => ("csv", Table(text::read_csv)),
+            "tsv" | "tab" => ("tsv", Table(text::read_tsv)),
+            "jsonl" | "ndjson" => ("jsonl", Table(text::read_jsonl)),
             #[cfg(feature = "parquet")]
-            "parquet" | "parq" | "pq" => format("parquet", super::parquet_file::read),
-            _ => None,
-        }
+            "parquet" | "parq" | "pq" => ("parquet", Table(super::parquet_file::read)),
+            "arrow" | "arrows" | "feather" | "ipc" => ("arrow", Table(arrow_file::read)),
+            _ => return None,
+        };
+        Some(Self { name, decode })
     }
 
     fn is_text(&self) -> bool {
@@ -42,58 +51,131 @@ impl Format {
     }
 }
 
+/// Calls `take` with each file of a path, and whether that is a part of a folder or pattern. `take` returns the number
+/// of rows so far. A part may be empty.
+pub(super) fn for_each_part(
+    path: &Path,
+    dialect: &Dialect,
+    warnings: &mut Vec<String>,
+    take: &mut dyn FnMut(Source, bool) -> Result<usize, Fault>,
+) -> Result<(), Fault> {
+    let Some(parts) = parts::list(path, warnings)? else {
+        return take(Source::new(path, dialect, warnings)?, false).map(drop);
+    };
+    let mut rows = 0;
+    for part in parts {
+        let mut read = || {
+            let mut source = Source::new(&part, dialect, warnings)?;
+            if Format::of(&source.extension).is_none() && parts::is_parquet(&part)? {
+                "parquet".clone_into(&mut source.extension);
+            }
+            take(source, true)
+        };
+        match read() {
+            Ok(total) => rows = total,
+            Err(fault) if fault.is(NO_ROWS) || fault.is(EMPTY) => {}
+            Err(fault) => return Err(fault.in_part(&part, path, Some(rows))),
+        }
+    }
+    Ok(())
+}
+
 /// The name of the format, and the rows.
 pub(super) fn decode(path: &Path, context: &mut Context<'_>) -> Result<(&'static str, Rows), Fault> {
-    let metadata = path.metadata()?;
-    let extension = if metadata.is_dir() { "parquet".to_owned() } else { extension(path) };
-    if context.mode == Mode::Map && !matches!(&*extension, "npy" | "fbin" | "safetensors") {
-        return Err(FileError::NotMappable { got: format!(".{extension}") }.into());
+    if context.mode == Mode::Map {
+        let extension = if path.metadata()?.is_dir() { "parquet".to_owned() } else { extension(path) };
+        if !matches!(&*extension, "npy" | "fbin" | "safetensors") {
+            return Err(FileError::NotMappable { got: format!(".{extension}") }.into());
+        }
     }
-    let format = match &*extension {
-        "gz" => Format::of(&self::extension(&path.with_extension(""))).filter(Format::is_text),
-        extension => Format::of(extension),
+    let (mut name, mut whole, mut warnings) = ("", None, Vec::new());
+    for_each_part(path, &context.options.dialect, &mut warnings, &mut |source, is_part| {
+        context.has_parts = is_part;
+        (name, whole) = decode_file(source, context)?;
+        if let Some(rows) = whole.take_if(|_| is_part) {
+            append(&rows, context)?;
+        }
+        Ok(context.matrix.as_ref().map_or(0, |matrix| matrix.position()))
+    })?;
+    let rows = match (whole, context.matrix.take()) {
+        (Some(rows), _) => rows,
+        (None, Some(matrix)) => matrix.finish(context)?,
+        (None, None) => return Err(Fault::content(NO_ROWS)),
     };
-    let Some(format) = format else {
+    // Each part gives the same warnings.
+    for warning in std::mem::take(&mut context.warnings) {
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
+    context.warnings = warnings;
+    Ok((name, rows))
+}
+
+fn decode_file(source: Source, context: &mut Context<'_>) -> Result<(&'static str, Option<Rows>), Fault> {
+    let Some(format) =
+        Format::of(&source.extension).filter(|format| format.is_text() || !source.is_compressed)
+    else {
+        let path = if source.is_compressed { source.path.with_extension("") } else { source.path };
         let got = path.extension().unwrap_or_default().to_string_lossy().into_owned();
-        return Err(Fault::from(FileError::UnknownFormat { got }).remedy("rename or convert the file"));
+        let remedy = if source.is_compressed {
+            "only text formats are read compressed"
+        } else {
+            "rename or convert the file"
+        };
+        return Err(Fault::from(FileError::UnknownFormat { got }).remedy(remedy));
     };
-    if metadata.is_dir() {
-        return Ok((format.name, (format.decode)(path, context)?));
-    }
-    if !metadata.is_file() {
-        return Err(Fault::content("not a regular file; save the data to a file first"));
-    }
     if matches!(format.name, "npy" | "fbin" | "ibin" | "u8bin" | "fvecs" | "ivecs" | "bvecs") {
         context.refuse_options(true)?;
     }
-    let rows = (format.decode)(path, context);
-    let rows = rows.map_err(|fault| match mismatch(path, &format) {
+    let rows = match format.decode {
+        Decoder::Array(_) if context.has_parts && context.options.needs_all_rows() => {
+            return Err(Fault::usage(
+                "--standardize and --skip-missing take one file of arrays; join the parts first",
+            ));
+        }
+        Decoder::Array(read) => read(source.open()?, context).map(Some),
+        Decoder::Table(read) => read(source.clone(), context).map(|()| None),
+    };
+    let rows = rows.map_err(|fault| match mismatch(&source, &format) {
         Ok(Some(message)) => fault.with_message(message),
         _ => fault,
     })?;
-    Ok((format.name, rows))
+    Ok((source.converted_from.unwrap_or(format.name), rows))
 }
 
-pub(super) fn extension(path: &Path) -> String {
-    path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase()
+/// Adds the rows of one file of arrays to those of the parts before it.
+fn append(rows: &Rows, context: &mut Context<'_>) -> Result<(), Fault> {
+    let rows = rows
+        .dense()
+        .ok_or_else(|| Fault::content("a sparse matrix cannot be a part; stack the parts first"))?;
+    let mut matrix = context.take_matrix(Labels::Positions);
+    for row in rows.iter() {
+        row.iter().try_for_each(|&value| matrix.push(Number::Single(value)))?;
+        matrix.end_row()?;
+    }
+    context.matrix = Some(matrix);
+    Ok(())
 }
+
+const EMPTY: &str = "the file is empty";
 
 /// Says what a refused file is, if its first bytes are not those of its format.
-fn mismatch(path: &Path, format: &Format) -> io::Result<Option<String>> {
-    let mut start = Vec::new();
-    File::open(path)?.take(64).read_to_end(&mut start)?;
+fn mismatch(source: &Source, format: &Format) -> io::Result<Option<String>> {
+    let start = source.start()?;
     if start.is_empty() {
-        return Ok(Some("the file is empty".to_owned()));
+        return Ok(Some(EMPTY.to_owned()));
     }
     let title = match format.name {
         "npy" | "npz" => "NumPy".to_owned(),
         "parquet" => "Parquet".to_owned(),
         name => format!(".{name}"),
     };
-    let magics: [(&[u8], &str, &str); 3] = [
+    let magics: [(&[u8], &str, &str); 4] = [
         (b"\x93NUMPY", "npy", "a single NumPy array: rename it to .npy"),
-        (b"PK\x03\x04", "npz", "a zip archive: rename it to .npz, or export a workbook as CSV"),
+        (b"PK\x03\x04", "npz", "a zip archive: rename it to .npz, or to .xlsx if it is a workbook"),
         (b"PAR1", "parquet", "Parquet: rename it to .parquet"),
+        (b"ARROW1", "arrow", "Arrow: rename it to .arrow"),
     ];
     if let Some((_, name, what)) = magics.iter().find(|(magic, ..)| start.starts_with(magic)) {
         return Ok((*name != format.name).then(|| format!("not a .{} file; it is {what}", format.name)));

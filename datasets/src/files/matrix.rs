@@ -4,7 +4,7 @@ use tensor_kernels::{AlignedBuf, DenseRows};
 
 use super::error::Fault;
 use super::rounding::{Number, Rounding};
-use super::{Context, FileError, Rows, memory};
+use super::{Context, FileError, Rows, Scaling, memory};
 
 /// Values in a block. A block this large is a mapping of its own, so dropping it returns its memory at once.
 const BLOCK: usize = 1 << 20;
@@ -41,21 +41,47 @@ pub(super) struct Matrix {
     filled: usize,
     labels: Labels,
     rounding: Rounding,
+    /// All values, where they are rounded only at the end: to standardise them, or to take an incomplete row back.
+    wide: Option<Vec<f64>>,
+    /// The incomplete rows, if they are left out.
+    skipped: Option<Vec<usize>>,
+    has_gap: bool,
 }
 
 impl Matrix {
-    pub(super) const fn new(labels: Labels, context: &Context<'_>) -> Self {
-        let rounding = Rounding::new(context.mode);
-        Self { blocks: Vec::new(), tail: Vec::new(), rows: 0, dim: 0, filled: 0, labels, rounding }
+    pub(super) fn new(labels: Labels, context: &Context<'_>) -> Self {
+        Self {
+            blocks: Vec::new(),
+            tail: Vec::new(),
+            rows: 0,
+            dim: 0,
+            filled: 0,
+            labels,
+            rounding: Rounding::new(context.mode),
+            wide: context.options.needs_all_rows().then(Vec::new),
+            skipped: context.options.skip_missing.then(Vec::new),
+            has_gap: false,
+        }
     }
 
-    /// Finished rows.
-    pub(super) const fn rows(&self) -> usize {
-        self.rows
+    /// The number in the file of the unfinished row.
+    pub(super) fn position(&self) -> usize {
+        self.rows + self.skipped.as_ref().map_or(0, Vec::len)
+    }
+
+    #[inline]
+    pub(super) fn push_or_gap(&mut self, number: Option<Number>) -> Result<(), Fault> {
+        match number {
+            Some(number) => self.push(number),
+            None => self.gap(),
+        }
     }
 
     #[inline]
     pub(super) fn push(&mut self, number: Number) -> Result<(), Fault> {
+        if self.wide.is_some() {
+            return self.push_wide(number);
+        }
         let Some(value) = self.rounding.round(self.filled, number) else {
             return Err(number.refuse(
                 self.rows * self.dim + self.filled,
@@ -66,6 +92,22 @@ impl Matrix {
         self.tail.push(value);
         self.filled += 1;
         if self.tail.len() == BLOCK { self.seal_block() } else { Ok(()) }
+    }
+
+    #[inline(never)]
+    fn push_wide(&mut self, number: Number) -> Result<(), Fault> {
+        match (number.to_f64(), &mut self.wide) {
+            (value, _) if value.is_nan() && self.skipped.is_some() => self.gap(),
+            (value, Some(wide)) if value.is_finite() => {
+                self.filled += 1;
+                memory::push(wide, value)
+            }
+            _ => Err(number.refuse(
+                self.rows * self.dim + self.filled,
+                self.position(),
+                self.labels.of(self.filled),
+            )),
+        }
     }
 
     #[cold]
@@ -80,7 +122,15 @@ impl Matrix {
 
     pub(super) fn end_row(&mut self) -> Result<(), Fault> {
         if self.filled == 0 {
-            return Err(self.missing());
+            self.gap()?;
+        }
+        let position = self.position();
+        if let (true, Some(wide), Some(skipped)) =
+            (std::mem::take(&mut self.has_gap), &mut self.wide, &mut self.skipped)
+        {
+            wide.truncate(self.rows * self.dim);
+            self.filled = 0;
+            return memory::push(skipped, position);
         }
         if self.rows == 0 {
             self.dim = self.filled;
@@ -93,8 +143,7 @@ impl Matrix {
                 String::new()
             };
             let message = format!(
-                "row {}{column}: {got} numbers, but the rows before it have {expected}; drop or pad the row",
-                self.rows
+                "row {position}{column}: {got} numbers, but the rows before it have {expected}; drop or pad the row"
             );
             return Err(Fault::new(FileError::Length { what: "numbers in a row", got, expected }, message));
         }
@@ -105,21 +154,72 @@ impl Matrix {
 
     /// An error about the value that would be pushed next.
     pub(super) fn fault(&self, problem: &str) -> Fault {
-        Fault::content(format!("row {}, column {}: {problem}", self.rows, self.labels.of(self.filled)))
+        Fault::content(format!("row {}, column {}: {problem}", self.position(), self.labels.of(self.filled)))
     }
 
-    /// The error for a null or an empty cell in place of the next value.
-    pub(super) fn missing(&self) -> Fault {
+    /// A null or an empty cell in place of the next value: an error, unless incomplete rows are left out.
+    #[cold]
+    pub(super) fn gap(&mut self) -> Result<(), Fault> {
+        if self.skipped.is_some() {
+            (self.has_gap, self.filled) = (true, self.filled + 1);
+            return Ok(());
+        }
         let got = "with gaps or empty".to_owned();
         let error = FileError::Value { what: "row", position: self.rows, got, expected: "numbers only" };
         let remedy = match self.labels {
             Labels::Columns(_) => "drop the row, fill in the value, or leave the column out with --columns",
             _ => "drop the row or fill in the value",
         };
-        self.fault(&format!("the value is missing; {remedy}")).with_error(error)
+        Err(self.fault(&format!("the value is missing; {remedy}")).with_error(error))
     }
 
-    pub(super) fn finish(self, context: &mut Context<'_>) -> Result<Rows, Fault> {
+    /// Standardises the values if that is asked for, and rounds them.
+    fn narrow(&mut self, wide: &[f64], context: &mut Context<'_>) -> Result<(), Fault> {
+        context.skipped = self.skipped.take().unwrap_or_default();
+        if let Some(first) = context.skipped.first() {
+            let (count, all) = (context.skipped.len(), context.skipped.len() + self.rows);
+            if count == all {
+                return Err(Fault::content(
+                    "every row has a missing value; choose other columns with --columns",
+                ));
+            }
+            context
+                .warnings
+                .push(format!("{count} of {all} rows are incomplete and left out (first: row {first})"));
+        }
+        if wide.is_empty() {
+            return Ok(());
+        }
+        context.scaling = match &context.options.scaling {
+            Some(given) if given.dim() != self.dim => {
+                let (own, other) = (self.dim, given.dim());
+                return Err(Fault::content(format!(
+                    "the rows have {own} components, but those of the other file have {other}"
+                )));
+            }
+            None if context.options.standardize => {
+                let overflow =
+                    || Fault::content("the values are too large to standardise; rescale the columns");
+                Some(Scaling::of(wide, self.dim).ok_or_else(overflow)?)
+            }
+            given => given.clone(),
+        };
+        self.rows = 0;
+        for row in wide.chunks_exact(self.dim) {
+            for (column, &value) in row.iter().enumerate() {
+                self.push(Number::Double(
+                    context.scaling.as_ref().map_or(value, |scaling| scaling.apply(column, value)),
+                ))?;
+            }
+            self.end_row()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(mut self, context: &mut Context<'_>) -> Result<Rows, Fault> {
+        if let Some(wide) = self.wide.take() {
+            self.narrow(&wide, context)?;
+        }
         let count = self.rows * self.dim;
         // Each block is freed once it is copied, so the copy takes address space but hardly any more memory.
         memory::check_address_space((count * size_of::<f32>()) as u64)?;

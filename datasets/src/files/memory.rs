@@ -35,6 +35,10 @@ pub(super) fn check_address_space(bytes: u64) -> Result<(), Fault> {
     if bytes < SMALL {
         return Ok(());
     }
+    if let Some(free) = below_ulimit() {
+        // An allocator can keep a probe's addresses for the next probe, and deny them to small allocations.
+        return if bytes.saturating_add(HEADROOM) <= free { Ok(()) } else { Err(too_large(bytes)) };
+    }
     let mut probe = Vec::<u8>::new();
     let granted =
         usize::try_from(bytes.saturating_add(HEADROOM)).is_ok_and(|n| probe.try_reserve_exact(n).is_ok());
@@ -53,12 +57,47 @@ pub(super) fn push<T>(list: &mut Vec<T>, item: T) -> Result<(), Fault> {
     Ok(())
 }
 
-fn too_large(bytes: u64) -> Fault {
-    let message = format!(
-        "too large for memory: another {} MiB are needed and not available; split the file, or save it as a \
-         float32 .npy in C order, which is memory-mapped",
+/// As [`check`], for code that returns I/O errors.
+pub(crate) fn check_io(bytes: u64) -> io::Result<()> {
+    check(bytes).map_err(|_| io::Error::new(io::ErrorKind::OutOfMemory, shortage(bytes, "split the file")))
+}
+
+/// Checks memory as many small allocations add up, such as the texts of a column.
+#[derive(Debug, Default)]
+pub(crate) struct Meter {
+    since_check: u64,
+}
+
+impl Meter {
+    /// What an allocator adds to a small allocation.
+    const OVERHEAD: u64 = 16;
+
+    pub(crate) fn add(&mut self, bytes: usize) -> io::Result<()> {
+        self.since_check += bytes as u64 + Self::OVERHEAD;
+        if self.since_check < SMALL {
+            return Ok(());
+        }
+        // The next ones may be as large.
+        check_io(std::mem::take(&mut self.since_check))
+    }
+
+    /// Appends an item that owns `bytes`.
+    pub(super) fn push<T>(&mut self, list: &mut Vec<T>, bytes: usize, item: T) -> Result<(), Fault> {
+        self.add(bytes)?;
+        push(list, item)
+    }
+}
+
+fn shortage(bytes: u64, remedy: &str) -> String {
+    format!(
+        "too large for memory: another {} MiB are needed and not available; {remedy}",
         bytes.div_ceil(1 << 20)
-    );
+    )
+}
+
+fn too_large(bytes: u64) -> Fault {
+    let message =
+        shortage(bytes, "split the file, or save it as a float32 .npy in C order, which is memory-mapped");
     Fault::new(io::Error::new(io::ErrorKind::OutOfMemory, message.clone()), message)
 }
 
@@ -75,6 +114,16 @@ fn available() -> Option<u64> {
     Some(v2.chain(v1).flatten().fold(system, u64::min))
 }
 
+/// Bytes that this process may still map under `ulimit -v` and `-d`; `None` without these limits, or without Linux.
+fn below_ulimit() -> Option<u64> {
+    let limits = fs::read_to_string("/proc/self/limits").ok()?;
+    let room = |&(limit, used): &(&str, &str)| {
+        let limit = field(&limits, limit)?;
+        Some(limit.saturating_sub(1_024 * field(&fs::read_to_string("/proc/self/status").ok()?, used)?))
+    };
+    [("Max address space", "VmSize:"), ("Max data size", "VmData:")].iter().filter_map(room).min()
+}
+
 /// A cgroup's limit less its anonymous memory. The page cache does not count, because it is reclaimed.
 fn room(group: &Path, limit: &str, used: &str) -> Option<u64> {
     let limit: u64 = fs::read_to_string(group.join(limit)).ok()?.trim().parse().ok()?;
@@ -82,6 +131,7 @@ fn room(group: &Path, limit: &str, used: &str) -> Option<u64> {
 }
 
 fn field(text: &str, name: &str) -> Option<u64> {
-    text.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.split_whitespace().next()?.parse().ok())
+    text.lines().find_map(|line| {
+        line.strip_prefix(name)?.strip_prefix([' ', '\t'])?.split_whitespace().next()?.parse().ok()
+    })
 }

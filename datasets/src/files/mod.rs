@@ -1,16 +1,18 @@
-//! The user's own vectors: NumPy, SciPy, Parquet, CSV, JSON Lines, safetensors and the binary formats of
-//! nearest-neighbour benchmarks. `docs/datasets.md` describes the formats and how columns are chosen.
+//! The user's own vectors and tables. `docs/datasets.md` describes the formats and how columns are chosen.
 //!
 //! Nothing in a file is trusted. A shape is checked against the size of the file and against available memory
 //! before anything is allocated, and every value is checked. (`npyz` was considered for `.npy`; it allocates
 //! whatever length a header declares.) The exception is the `parquet` library, which trusts the lengths in a
 //! file: a crafted one can exhaust memory or the stack, which ends the process.
 
+mod arrow_file;
 mod bin;
 mod columns;
+mod context;
 mod dense;
 mod elements;
 mod error;
+mod field;
 mod format;
 mod matrix;
 mod memory;
@@ -20,21 +22,33 @@ mod npz;
 mod npz_sparse;
 #[cfg(feature = "parquet")]
 mod parquet_file;
+mod parts;
 mod rounding;
 mod safetensors;
+mod scaling;
+mod source;
+mod table;
 mod text;
 mod texts;
+mod workbook;
 pub mod write;
 
 use std::path::Path;
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
 
+use context::Context;
 use error::Fault;
 pub use error::{FileError, LoadError};
+pub use field::Heading;
 pub use memory::fits_in_memory;
-pub use npy::write_npy;
+pub(crate) use memory::{Meter, check_io as check_memory};
+pub use npy::{copy_npy, write_npy};
 pub use npz::write_npz;
+pub use parts::files_of;
+pub use scaling::Scaling;
+pub use source::Dialect;
+pub use table::{Cells, Table};
 pub use texts::{TextOptions, Texts, load_texts};
 
 /// Rows out of a file.
@@ -93,6 +107,25 @@ pub struct ReadOptions {
     pub id_column: Option<String>,
     /// The column or array that holds a value for each row (`--value-column`).
     pub value_column: Option<String>,
+    /// Leave out rows with a missing value or NaN instead of refusing the file (`--skip-missing`).
+    pub skip_missing: bool,
+    /// Give each column the mean 0 and the standard deviation 1, before rounding (`--standardize`).
+    pub standardize: bool,
+    /// Standardise with the statistics of another file instead, so that the rows of both can be compared.
+    pub scaling: Option<Scaling>,
+    /// What the file does not say about itself.
+    pub dialect: Dialect,
+}
+
+impl ReadOptions {
+    const fn scales(&self) -> bool {
+        self.standardize || self.scaling.is_some()
+    }
+
+    /// Whether the values are kept as f64 until all are read.
+    const fn needs_all_rows(&self) -> bool {
+        self.skip_missing || self.scales()
+    }
 }
 
 /// Rows, and what [`load`] found out while it read them.
@@ -118,6 +151,12 @@ pub struct Loaded {
     pub id_column: Option<String>,
     /// What the user should be told: columns left out, lines skipped, values merged by rounding.
     pub warnings: Vec<String>,
+    /// The numbers in the file of the rows that [`ReadOptions::skip_missing`] left out, ascending.
+    pub skipped: Vec<usize>,
+    /// How the columns were standardised.
+    pub scaling: Option<Scaling>,
+    /// The whole table, with the skipped rows. `None` for a file of arrays.
+    pub table: Option<Table>,
 }
 
 /// The public call that a decoder works for.
@@ -131,52 +170,7 @@ enum Mode {
     Map,
 }
 
-/// What a decoder is asked for, and what it reports beside the rows.
-#[derive(Debug)]
-struct Context<'a> {
-    options: &'a ReadOptions,
-    mode: Mode,
-    element_type: String,
-    source: Option<String>,
-    columns: Vec<String>,
-    ids: Option<Vec<String>>,
-    values: Option<Vec<Vec<u8>>>,
-    id_column: Option<String>,
-    warnings: Vec<String>,
-}
-
-impl<'a> Context<'a> {
-    fn new(options: &'a ReadOptions, mode: Mode) -> Self {
-        let (element_type, warnings) = (String::new(), Vec::new());
-        Self {
-            options,
-            mode,
-            element_type,
-            source: None,
-            columns: Vec::new(),
-            ids: None,
-            values: None,
-            id_column: None,
-            warnings,
-        }
-    }
-
-    /// Refuses options that a file without named columns cannot follow.
-    fn refuse_options(&self, ids_too: bool) -> Result<(), Fault> {
-        let given = [
-            ("--column", self.options.column.is_some()),
-            ("--columns", !self.options.columns.is_empty()),
-            ("--id-column", ids_too && self.options.id_column.is_some()),
-            ("--value-column", ids_too && self.options.value_column.is_some()),
-        ];
-        match given.into_iter().find(|&(_, given)| given) {
-            Some((flag, _)) => Err(Fault::usage(format!("the file has no named columns; leave out {flag}"))),
-            None => Ok(()),
-        }
-    }
-}
-
-/// Reads a file, or a folder of Parquet files, as f32 rows. The extension, in any case, gives the format.
+/// Reads a file, a folder, a pattern or standard input (`-`) as f32 rows. The extension, in any case, gives the format.
 ///
 /// A file that holds little-endian f32 row by row is memory-mapped if it is 256 MiB or larger; see
 /// [`MappedRows`] for what that asks of other processes.
@@ -210,8 +204,45 @@ pub fn load(path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
     if rows.dim() == 0 {
         return Err(refuse(Fault::content("the rows have no columns")));
     }
-    let Context { element_type, source, columns, ids, values, id_column, warnings, .. } = context;
-    Ok(Loaded { rows, ids, values, format, element_type, source, columns, id_column, warnings })
+    if options.scales() && context.scaling.is_none() {
+        return Err(refuse(Fault::usage("--standardize would fill a sparse matrix; scale it yourself")));
+    }
+    let Context {
+        element_type,
+        source,
+        columns,
+        ids,
+        values,
+        id_column,
+        warnings,
+        skipped,
+        scaling,
+        parts,
+        ..
+    } = context;
+    let (ids, values) =
+        (ids.map(|ids| without(ids, &skipped)), values.map(|values| without(values, &skipped)));
+    let table = Table::new(path, parts, rows.rows() + skipped.len());
+    Ok(Loaded {
+        rows,
+        ids,
+        values,
+        format,
+        element_type,
+        source,
+        columns,
+        id_column,
+        warnings,
+        skipped,
+        scaling,
+        table,
+    })
+}
+
+fn without<T>(mut entries: Vec<T>, skipped: &[usize]) -> Vec<T> {
+    let mut rows = 0..;
+    entries.retain(|_| rows.next().is_some_and(|row| skipped.binary_search(&row).is_err()));
+    entries
 }
 
 const NO_ROWS: &str = "the file has no rows";

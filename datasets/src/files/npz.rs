@@ -29,7 +29,7 @@ pub(super) fn read(file: File, context: &mut Context<'_>) -> Result<Rows, Fault>
     };
     if context.options.id_column.is_some() || context.options.value_column.is_some() {
         let arrays = archive.arrays()?;
-        read_row_arrays(&arrays, rows.rows(), context, |position| archive.texts(&arrays[position].name))?;
+        read_row_arrays(&arrays, rows.rows(), context, |position, _| archive.texts(&arrays[position].name))?;
     }
     Ok(rows)
 }

@@ -84,9 +84,9 @@ pub(super) fn read(mut file: File, context: &mut Context<'_>) -> Result<Rows, Fa
         .seek(&file, 8 + length)
         .and_then(|(array, offset)| array.read_or_map(&file, offset, context))
         .map_err(|fault| fault.at(format_args!("array `{}`", arrays[chosen].name)))?;
-    read_row_arrays(&arrays, rows.rows(), context, |position| {
+    read_row_arrays(&arrays, rows.rows(), context, |position, count| {
         tensors[position].seek(&file, 8 + length)?;
-        tensors[position].element()?.texts(&mut file, rows.rows())
+        tensors[position].element()?.texts(&mut file, count)
     })?;
     Ok(rows)
 }

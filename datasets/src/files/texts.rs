@@ -1,42 +1,57 @@
-//! A column of texts from a table, or the lines of a file.
+//! Columns of texts from a table, or the lines of a file.
 
 use std::path::Path;
 
 use super::columns::{find, list};
 use super::error::Fault;
-use super::format::extension;
-use super::{LoadError, NO_ROWS, memory, text};
+use super::format::for_each_part;
+use super::memory::Meter;
+use super::source::{Dialect, Source};
+use super::table::{Encoding, Part, Table};
+use super::{LoadError, NO_ROWS, text};
+
+/// Stands between the cells of a text that has several columns. It is no part of a word.
+const SEPARATOR: &str = " | ";
+
+/// What programs write for a missing value. `NA` is also a name, so it stays.
+const PLACEHOLDERS: [&str; 8] = ["NA", "N/A", "#N/A", "NULL", "null", "NaN", "nan", "None"];
 
 /// Which columns [`load_texts`] reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TextOptions {
-    /// The column of texts (`--text`). Without it, a table must have only one column beside the ids.
+    /// The column of texts (`--text`), or several with commas between them, whose cells are joined. Without it, a
+    /// table must have only one column beside the ids.
     pub column: Option<String>,
     /// The column that holds an id for each row (`--id-column`).
     pub id_column: Option<String>,
+    /// What the file does not say about itself.
+    pub dialect: Dialect,
 }
 
 impl TextOptions {
-    /// Finds the columns among `names`, and records the choice in `found`.
-    pub(super) fn choose(&self, names: &[&str], found: &mut Texts) -> Result<(usize, Option<usize>), Fault> {
+    /// The positions among `names` of the texts and of the ids.
+    pub(super) fn choose(&self, names: &[String]) -> Result<(Vec<usize>, Option<usize>), Fault> {
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let id =
-            self.id_column.as_deref().map(|name| find(names, name, "--id-column", "column")).transpose()?;
+            self.id_column.as_deref().map(|name| find(&names, name, "--id-column", "column")).transpose()?;
         let others: Vec<usize> = (0..names.len()).filter(|&at| Some(at) != id).collect();
-        let text = match (&self.column, &*others) {
-            (Some(name), _) => find(names, name, "--text", "column")?,
-            (None, &[only]) => only,
-            (None, _) => {
-                let names = list(names.iter().copied());
-                return Err(Fault::usage(format!("--text: name the column of texts; the file has {names}")));
+        let column = |name: &str| find(&names, name, "--text", "column");
+        match &self.column {
+            Some(name) => {
+                let several = |_| name.split(',').map(column).collect::<Result<_, _>>();
+                Ok((column(name).map(|only| vec![only]).or_else(several)?, id))
             }
-        };
-        found.column = Some(names[text].to_owned());
-        found.id_column = id.map(|id| names[id].to_owned());
-        if id.is_some() {
-            found.ids.get_or_insert_default();
+            None if others.len() == 1 => Ok((others, id)),
+            None => {
+                let names = list(names.iter().copied());
+                Err(Fault::usage(format!("--text: name the column of texts; the file has {names}")))
+            }
         }
-        Ok((text, id))
+    }
+
+    pub(super) const fn names_a_column(&self) -> bool {
+        self.column.is_some() || self.id_column.is_some()
     }
 }
 
@@ -48,26 +63,19 @@ pub struct Texts {
     pub texts: Vec<String>,
     /// An id for each row, if [`TextOptions::id_column`] asked for them.
     pub ids: Option<Vec<String>>,
-    /// `csv`, `tsv`, `jsonl`, `parquet` or `lines`.
+    /// The format, such as `csv` or `parquet`, or `lines`.
     pub format: &'static str,
-    /// The column that the texts came from; `None` for lines.
+    /// The column that the texts came from, or several with commas; `None` for lines.
     pub column: Option<String>,
     /// The column that the ids came from.
     pub id_column: Option<String>,
     /// What the user should be told, such as rows that were skipped.
     pub warnings: Vec<String>,
+    /// The whole table.
+    pub table: Option<Table>,
 }
 
-impl Texts {
-    pub(super) fn push(&mut self, text: String, id: Option<String>) -> Result<(), Fault> {
-        if let (Some(ids), Some(id)) = (&mut self.ids, id) {
-            memory::push(ids, id)?;
-        }
-        memory::push(&mut self.texts, text)
-    }
-}
-
-/// Reads a column of texts from CSV with a header, JSON Lines, or Parquet, for [`tfidf`](crate::tfidf()).
+/// Reads a column of texts from any table with a header, for [`tfidf`](crate::tfidf()).
 ///
 /// A `.txt` has one text on each line, unless the options name a column: then it is CSV.
 ///
@@ -77,27 +85,78 @@ pub fn load_texts(path: &Path, options: &TextOptions) -> Result<Texts, LoadError
     read(path, options).map_err(|fault| LoadError { path: path.to_owned(), fault })
 }
 
-type Decoder = fn(&Path, &TextOptions) -> Result<Texts, Fault>;
-
 fn read(path: &Path, options: &TextOptions) -> Result<Texts, Fault> {
-    let metadata = path.metadata()?;
-    let extension = match extension(path) {
-        _ if metadata.is_dir() => "parquet".to_owned(),
-        _ if !metadata.is_file() => {
-            return Err(Fault::content("not a regular file; save the data to a file first"));
-        }
-        outer if outer == "gz" => extension(&path.with_extension("")),
-        outer => outer,
-    };
-    let (format, decode): (_, Decoder) = match &*extension {
-        "txt" if *options == TextOptions::default() => ("lines", |path, _| text::read_lines(path)),
-        "csv" | "txt" => ("csv", |path, options| text::read_csv_texts(path, b"|;\t,", options)),
-        "tsv" | "tab" => ("tsv", |path, options| text::read_csv_texts(path, b"\t", options)),
-        "jsonl" | "ndjson" => ("jsonl", text::read_jsonl_texts),
+    let (mut found, mut parts, mut options) = (Texts::default(), Vec::new(), options.clone());
+    let (dialect, mut warnings, mut meter) = (options.dialect.clone(), Vec::new(), Meter::default());
+    for_each_part(path, &dialect, &mut warnings, &mut |source, _| {
+        let (format, part) = open(source, &options, &mut found.warnings)?;
+        found.format = part.source.converted_from.unwrap_or(format);
+        append(&part, &options, &mut meter, &mut found)?;
+        // Every part must have the columns of the first.
+        options.column = found.column.clone().or(options.column.take());
+        parts.push(part);
+        Ok(found.texts.len())
+    })?;
+    if found.texts.is_empty() {
+        return Err(Fault::content(NO_ROWS));
+    }
+    warnings.append(&mut found.warnings);
+    warnings.dedup();
+    let mut placeholders = found.texts.iter().filter(|text| PLACEHOLDERS.contains(&text.as_str()));
+    if let (Some(first), more @ 1..) = (placeholders.next(), placeholders.count()) {
+        let count = more + 1;
+        warnings.push(format!(
+            "{count} cells such as `{first}` are compared as texts; empty them if they mean a missing value"
+        ));
+    }
+    Ok(Texts { table: Table::new(path, parts, found.texts.len()), warnings, ..found })
+}
+
+fn open(
+    mut source: Source,
+    options: &TextOptions,
+    warnings: &mut Vec<String>,
+) -> Result<(&'static str, Part), Fault> {
+    let (format, encoding) = match &*source.extension.clone() {
+        "txt" if !options.names_a_column() => ("lines", Encoding::Lines),
+        "csv" | "txt" => ("csv", Encoding::Csv(text::find_header(&mut source, b"|;\t,", options, warnings)?)),
+        "tsv" | "tab" => ("tsv", Encoding::Csv(text::find_header(&mut source, b"\t", options, warnings)?)),
+        "jsonl" | "ndjson" => ("jsonl", Encoding::JsonLines),
         #[cfg(feature = "parquet")]
-        "parquet" | "parq" | "pq" => ("parquet", super::parquet_file::read_texts),
-        _ => return Err(Fault::usage("--text reads .csv, .tsv, .jsonl, .parquet and .txt files")),
+        "parquet" | "parq" | "pq" => ("parquet", Encoding::Parquet),
+        "arrow" | "arrows" | "feather" | "ipc" => ("arrow", Encoding::Arrow),
+        _ => {
+            return Err(Fault::usage(
+                "--text reads .csv, .tsv, .json, .jsonl, .parquet, .arrow, .xlsx and .txt files",
+            ));
+        }
     };
-    let found = decode(path, options)?;
-    if found.texts.is_empty() { Err(Fault::content(NO_ROWS)) } else { Ok(Texts { format, ..found }) }
+    Ok((format, Part { source, encoding }))
+}
+
+fn append(part: &Part, options: &TextOptions, meter: &mut Meter, found: &mut Texts) -> Result<(), Fault> {
+    let names = part.names(false)?;
+    if names.is_empty() {
+        return Err(Fault::content(NO_ROWS));
+    }
+    let (columns, id) = options.choose(&names)?;
+    let is_plain = matches!(part.encoding, Encoding::Lines | Encoding::Csv(_));
+    if !matches!(part.encoding, Encoding::Lines) {
+        found.column = Some(columns.iter().map(|&at| &*names[at]).collect::<Vec<_>>().join(","));
+    }
+    found.id_column = id.map(|id| names[id].clone());
+    let wanted: Vec<usize> = columns.iter().copied().chain(id).collect();
+    let Texts { texts, ids, warnings, .. } = found;
+    part.scan(&names, &wanted, true, warnings, &mut |fields| {
+        let mut cells = fields.iter_mut().map(|field| match field.text.take().unwrap_or_default() {
+            text if is_plain && text.trim().len() < text.len() => text.trim().to_owned(),
+            text => text,
+        });
+        let filled = cells.by_ref().take(columns.len()).filter(|cell| !cell.is_empty());
+        let text = filled.reduce(|text, cell| text + SEPARATOR + &cell).unwrap_or_default();
+        if let Some(id) = cells.next() {
+            meter.push(ids.get_or_insert_default(), id.len(), id)?;
+        }
+        meter.push(texts, text.len(), text)
+    })
 }

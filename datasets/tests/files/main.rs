@@ -7,6 +7,7 @@ mod binary;
 #[cfg(feature = "parquet")]
 mod parquet;
 mod sparse;
+mod tables;
 mod text;
 mod texts;
 

@@ -47,6 +47,8 @@ pub(super) enum VectorError {
     Dense(serde_json::Error),
     #[error("expected a JSON array of numbers, or an object with dim, indices and values: {0}")]
     Sparse(serde_json::Error),
+    #[error("expected one vector, found {0} rows")]
+    Rows(usize),
     #[error("{0} components: expected 1 to {MAX_EMBEDDING_DIM}")]
     Dimension(usize),
     #[error("expected a JSON string in base64: {0}")]
@@ -66,7 +68,7 @@ struct Sparse {
     values: Vec<f32>,
 }
 
-/// Parses `[1, 0, 0]`, `{"dim": 3, "indices": [0], "values": [1]}` or, in base64, `"AACAPwAAAAAAAAAA"`.
+/// Parses `[1, 0, 0]`, `[[1, 0, 0]]`, `{"dim": 3, "indices": [0], "values": [1]}` or, in base64, `"AACAPwAAAAAAAAAA"`.
 pub(super) fn parse_vector(text: &str) -> Result<SparseVec, VectorError> {
     if text.trim_start().starts_with('{') {
         let Sparse { dim, indices, values } = serde_json::from_str(text).map_err(VectorError::Sparse)?;
@@ -75,7 +77,16 @@ pub(super) fn parse_vector(text: &str) -> Result<SparseVec, VectorError> {
     if text.trim_start().starts_with('"') {
         return Ok(Vector::Base64(serde_json::from_str(text).map_err(VectorError::String)?).into_sparse()?);
     }
-    let dense: Vec<f32> = serde_json::from_str(text).map_err(VectorError::Dense)?;
+    // A model gives a matrix of one row for one text.
+    let is_matrix =
+        text.trim_start().strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with('['));
+    let dense: Vec<f32> = match is_matrix {
+        true => {
+            let rows: Vec<Vec<f32>> = serde_json::from_str(text).map_err(VectorError::Dense)?;
+            <[_; 1]>::try_from(rows).map(|[row]| row).map_err(|rows| VectorError::Rows(rows.len()))?
+        }
+        false => serde_json::from_str(text).map_err(VectorError::Dense)?,
+    };
     Ok(SparseVec::from_dense(&dense)?)
 }
 

@@ -37,7 +37,7 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
 
 /// Exact vector search on data files, and a verifiable key-value ledger replicated with Raft.
 ///
-/// search, pairs, kmeans, quantize and convert work on your files and need no setup. The ledger commands use the chain
+/// search, pairs, dedupe, kmeans, quantize and convert work on your files and need no setup. The ledger commands use the chain
 /// (a signed log of blocks) in --data-dir, or a cluster at --endpoint. A write may carry an embedding, its delta, which
 /// is used to detect conflicts and to find similar changes.
 #[derive(Debug, Parser)]
@@ -80,6 +80,7 @@ impl Program {
 /// Every command of the program.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a program has one")]
 pub enum AnyCommand {
     /// A command on data files.
     #[command(flatten)]

@@ -3,6 +3,7 @@
 
 mod additions;
 mod audit;
+mod cleaning;
 mod cli;
 mod codebook;
 mod contracts;

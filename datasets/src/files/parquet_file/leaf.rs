@@ -1,17 +1,18 @@
 //! Decodes one leaf column of a row group, a batch at a time.
 
-use ::parquet::basic::{ConvertedType, LogicalType, TimeUnit};
+use ::parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type};
 use ::parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use ::parquet::data_type::DataType;
 use ::parquet::errors::ParquetError;
 use ::parquet::file::reader::RowGroupReader;
-use ::parquet::record::Field;
+use ::parquet::record;
 use ::parquet::schema::types::{ColumnDescPtr, ColumnDescriptor};
 use half::f16;
 
-use super::BATCH;
+use super::TEXT_BATCH;
 use super::schema::{Meaning, meaning};
 use crate::files::error::Fault;
+use crate::files::field::{Field, Scalar, hex};
 use crate::files::memory;
 use crate::files::rounding::Number;
 
@@ -29,8 +30,8 @@ pub(super) struct Leaf {
     defined: Vec<i16>,
     /// The repetition levels of the batch; empty if the column holds no lists.
     pub(super) repeated: Vec<i16>,
-    /// The numbers of the batch up to its first null.
-    numbers: Vec<Number>,
+    /// The numbers and nulls of the batch.
+    pub(super) numbers: Vec<Option<Number>>,
 }
 
 impl Leaf {
@@ -47,7 +48,7 @@ impl Leaf {
         let unit = (meaning(&self.column) == Meaning::Decimal)
             .then(|| libm::pow(10.0, self.column.type_scale().into()));
         let levels = self.batch(rows, |raw| {
-            numbers.push(match (raw, unit) {
+            numbers.push(Some(match (raw, unit) {
                 (Raw::Number(number), None) => number,
                 (Raw::Number(number), Some(unit)) => Number::Double(number.to_f64() / unit),
                 (Raw::Bytes(bytes), Some(unit)) => {
@@ -55,36 +56,60 @@ impl Leaf {
                 }
                 (Raw::Bytes(&[low, high]), None) => Number::Single(f16::from_le_bytes([low, high]).to_f32()),
                 (Raw::Bytes(_), None) => Number::Single(f32::NAN),
-            });
+            }));
         })?;
-        // Nulls have a level but no value. A null is an error, so what follows it is never needed.
-        let present = self.column.max_def_level();
-        if numbers.len() < levels {
-            numbers.truncate(self.defined.iter().position(|&level| level != present).unwrap_or(0));
-        }
-        self.numbers = numbers;
+        self.numbers = self.with_nulls(numbers, levels);
         Ok(levels)
     }
 
-    /// The number at a position of the batch; `None` from the first null on.
-    #[inline]
-    pub(super) fn number(&self, position: usize) -> Option<Number> {
-        self.numbers.get(position).copied()
+    /// Nulls have a level but no value. Each becomes the default.
+    fn with_nulls<T: Default>(&self, values: Vec<T>, levels: usize) -> Vec<T> {
+        if values.len() == levels {
+            return values;
+        }
+        let (mut values, present) = (values.into_iter(), self.column.max_def_level());
+        let value = |at| self.defined.get(at).filter(|&&level| level == present).and_then(|_| values.next());
+        (0..levels).map(value).map(Option::unwrap_or_default).collect()
     }
 
-    /// Appends all values as text; a null becomes an empty text.
-    pub(super) fn texts(self, ids: &mut Vec<String>) -> Result<(), Fault> {
-        self.cells("--id-column", "ids", ids, text)
+    /// The cells of the next `rows` rows. `as_ids` gives numbers and times the form that they have as ids.
+    pub(super) fn fields(&mut self, rows: usize, as_ids: bool) -> Result<Vec<Field>, Fault> {
+        let as_id = |raw: Raw<'_>, column: &ColumnDescriptor| Field::new(Scalar::Text, text(raw, column));
+        let fields = match self.column.max_rep_level() {
+            0 => return self.cells(rows, if as_ids { as_id } else { field }),
+            1 => self.cells(rows, field)?,
+            _ => {
+                let remedy = "which can only be copied to another Parquet file";
+                return Err(Fault::content(format!("column `{}` holds lists of lists, {remedy}", self.name)));
+            }
+        };
+        // Below the level of an item, the list is empty, and below that it is null.
+        let (mut fields, item) =
+            (fields.into_iter().zip(&self.defined).peekable(), self.column.repeated_ancestor_def_level());
+        let list = |row: &[i16]| {
+            let is_null = fields.peek().is_some_and(|&(_, &level)| level < item - 1);
+            let items = fields.by_ref().take(row.len()).filter(|&(_, &level)| level >= item);
+            Some(Field::of_list(items.map(|(field, _)| field))).filter(|_| !is_null).unwrap_or_default()
+        };
+        Ok(self.repeated.chunk_by(|_, &next| next != 0).map(list).collect())
     }
 
-    /// As [`texts`](Self::texts), for the column that `--text` names.
-    pub(super) fn texts_to_match(self, texts: &mut Vec<String>) -> Result<(), Fault> {
-        self.cells("--text", "texts", texts, text)
+    /// Calls `take` with each row's value as text, and returns their number. A null is empty.
+    pub(super) fn for_each_id(
+        &mut self,
+        flag: &str,
+        noun: &str,
+        take: impl FnMut(String) -> Result<(), Fault>,
+    ) -> Result<usize, Fault> {
+        self.for_each(flag, noun, text, take)
     }
 
-    /// Appends all values as bytes: text and binary as they are, anything else as text.
-    pub(super) fn values(self, values: &mut Vec<Vec<u8>>) -> Result<(), Fault> {
-        self.cells("--value-column", "values", values, |raw, column| match raw {
+    /// The same with bytes: text and binary as they are, anything else as text.
+    pub(super) fn for_each_value(
+        &mut self,
+        take: impl FnMut(Vec<u8>) -> Result<(), Fault>,
+    ) -> Result<usize, Fault> {
+        let bytes = |raw: Raw<'_>, column: &ColumnDescriptor| match raw {
             Raw::Bytes(bytes)
                 if !matches!(meaning(column), Meaning::Decimal | Meaning::Float)
                     && column.logical_type_ref() != Some(&LogicalType::Uuid) =>
@@ -92,34 +117,48 @@ impl Leaf {
                 bytes.to_vec()
             }
             _ => text(raw, column).into_bytes(),
-        })
+        };
+        self.for_each("--value-column", "values", bytes, take)
     }
 
-    /// Appends one cell for each row, the default for a null.
-    fn cells<T: Default>(
-        mut self,
+    fn for_each<T: Default>(
+        &mut self,
         flag: &str,
         noun: &str,
-        cells: &mut Vec<T>,
-        convert: impl Fn(Raw<'_>, &ColumnDescriptor) -> T,
-    ) -> Result<(), Fault> {
-        let column = self.column.clone();
-        if column.max_rep_level() > 0 {
+        convert: fn(Raw<'_>, &ColumnDescriptor) -> T,
+        mut take: impl FnMut(T) -> Result<(), Fault>,
+    ) -> Result<usize, Fault> {
+        if self.column.max_rep_level() > 0 {
             return Err(Fault::usage(format!("{flag}: column `{}` holds lists, not {noun}", self.name)));
         }
+        let mut rows = 0;
         loop {
-            let mut texts = Vec::new();
-            let levels = self.batch(BATCH, |raw| texts.push(convert(raw, &column)))?;
-            if levels == 0 {
-                return Ok(());
+            let cells = self.cells(TEXT_BATCH, convert)?;
+            if cells.is_empty() {
+                return Ok(rows);
             }
-            let mut texts = texts.into_iter();
-            for position in 0..levels {
-                let is_null =
-                    self.defined.get(position).is_some_and(|&level| level != column.max_def_level());
-                memory::push(cells, if is_null { T::default() } else { texts.next().unwrap_or_default() })?;
-            }
+            rows += cells.len();
+            cells.into_iter().try_for_each(&mut take)?;
         }
+    }
+
+    /// One entry for each level of the next `rows` rows.
+    fn cells<T: Default>(
+        &mut self,
+        rows: usize,
+        convert: fn(Raw<'_>, &ColumnDescriptor) -> T,
+    ) -> Result<Vec<T>, Fault> {
+        let (column, mut cells) = (self.column.clone(), Vec::new());
+        // A dictionary can repeat one long text in every row.
+        let (mut meter, mut fits) = (memory::Meter::default(), Ok(()));
+        let levels = self.batch(rows, |raw| {
+            if fits.is_ok() {
+                fits = meter.add(if let Raw::Bytes(bytes) = raw { bytes.len() + 64 } else { 64 });
+                cells.push(convert(raw, &column));
+            }
+        })?;
+        fits?;
+        Ok(self.with_nulls(cells, levels))
     }
 
     /// Calls `take` with each value of the next `rows` rows, and returns the number of levels.
@@ -180,9 +219,55 @@ fn unscaled(bytes: &[u8]) -> Option<i128> {
     })
 }
 
+/// A value with its type.
+fn field(raw: Raw<'_>, column: &ColumnDescriptor) -> Field {
+    let per_day = |unit: &TimeUnit| match unit {
+        TimeUnit::MILLIS => 86_400_000,
+        TimeUnit::MICROS => 86_400_000_000,
+        TimeUnit::NANOS => 86_400_000_000_000,
+    };
+    if let (Raw::Bytes(bytes), ConvertedType::INTERVAL) = (raw, column.converted_type())
+        && let (&[months, days, millis], _) = bytes.as_chunks()
+    {
+        let [months, days, millis] = [months, days, millis].map(u32::from_le_bytes);
+        return Field::of_duration(months, days, millis.into(), per_day(&TimeUnit::MILLIS));
+    }
+    match (raw, meaning(column)) {
+        (Raw::Number(Number::Int(value)), Meaning::Time) => {
+            match (column.logical_type_ref(), column.converted_type()) {
+                (Some(LogicalType::Timestamp(stamp)), _) => {
+                    let scalar =
+                        if stamp.is_adjusted_to_u_t_c { Scalar::UtcTimestamp } else { Scalar::Timestamp };
+                    Field::of_time(value, per_day(&stamp.unit), scalar)
+                }
+                (Some(LogicalType::Time(time)), _) => Field::of_clock(value, per_day(&time.unit)),
+                (_, ConvertedType::DATE) => Field::of_time(value, 1, Scalar::Date),
+                (_, ConvertedType::TIME_MILLIS) => Field::of_clock(value, per_day(&TimeUnit::MILLIS)),
+                (_, ConvertedType::TIME_MICROS) => Field::of_clock(value, per_day(&TimeUnit::MICROS)),
+                (_, ConvertedType::TIMESTAMP_MILLIS) => {
+                    Field::of_time(value, per_day(&TimeUnit::MILLIS), Scalar::UtcTimestamp)
+                }
+                _ => Field::of_time(value, per_day(&TimeUnit::MICROS), Scalar::UtcTimestamp),
+            }
+        }
+        (Raw::Number(Number::Int(digits)), Meaning::Decimal) => {
+            Field::of_decimal(digits.into(), column.type_scale())
+        }
+        (Raw::Number(Number::Int(value)), _) if column.physical_type() == Type::BOOLEAN => {
+            Field::new(Scalar::Boolean, (value != 0).to_string())
+        }
+        (Raw::Number(number), _) => Field::of_number(number),
+        (Raw::Bytes(&[low, high]), Meaning::Float) => {
+            Field::of_number(Number::Single(f16::from_le_bytes([low, high]).to_f32()))
+        }
+        (Raw::Bytes(bytes), Meaning::Decimal) => unscaled(bytes)
+            .map_or_else(|| Field::of_bytes(bytes), |digits| Field::of_decimal(digits, column.type_scale())),
+        (Raw::Bytes(_), _) => Field::new(Scalar::Text, text(raw, column)),
+    }
+}
+
 /// A value as an id.
 fn text(raw: Raw<'_>, column: &ColumnDescriptor) -> String {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     let decimal = |digits: i128| match column.type_scale() {
         0 => digits.to_string(),
         scale => format!("{digits}e-{scale}"),
@@ -207,11 +292,11 @@ fn text(raw: Raw<'_>, column: &ColumnDescriptor) -> String {
 /// A date or a timestamp in ISO form; `None` where that would lose digits.
 fn time(value: i64, column: &ColumnDescriptor) -> Option<String> {
     let field = match (column.logical_type_ref(), column.converted_type()) {
-        (_, ConvertedType::DATE) => Field::Date(value.try_into().ok()?),
+        (_, ConvertedType::DATE) => record::Field::Date(value.try_into().ok()?),
         (Some(LogicalType::Timestamp(stamp)), _) => match stamp.unit {
-            TimeUnit::MILLIS => Field::TimestampMillis(value),
-            TimeUnit::MICROS => Field::TimestampMicros(value),
-            TimeUnit::NANOS => Field::TimestampMicros((value % 1_000 == 0).then_some(value / 1_000)?),
+            TimeUnit::MILLIS => record::Field::TimestampMillis(value),
+            TimeUnit::MICROS => record::Field::TimestampMicros(value),
+            TimeUnit::NANOS => record::Field::TimestampMicros((value % 1_000 == 0).then_some(value / 1_000)?),
         },
         _ => return None,
     };

@@ -1,227 +1,221 @@
-//! `.parquet`, one file or a folder of parts: a column of lists, or one column for each component.
+//! `.parquet`: a column of lists, or one column for each component.
 //!
 //! Only the chosen columns are decoded, so the library is used without Arrow. It verifies page checksums. It
 //! also trusts the lengths that a file declares, and some damaged files make it panic; a panic becomes an error.
 
+mod copy;
 mod leaf;
-mod parts;
 mod schema;
-mod texts;
 
 use std::fs::File;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::io::{Read, Seek, SeekFrom};
 
-use ::parquet::errors::ParquetError;
 use ::parquet::file::reader::{FileReader, RowGroupReader, SerializedFileReader};
 
+pub(super) use self::copy::copy;
 use self::leaf::Leaf;
-pub(super) use self::texts::read as read_texts;
 use super::columns::{Choice, Column, Kind, choose};
-use super::error::Fault;
+use super::error::{Fault, without_panic};
+use super::field::Field;
 use super::matrix::Matrix;
-use super::{Context, FileError, Mode, Rows};
+use super::source::Source;
+use super::table::{Encoding, Visit};
+use super::{Context, FileError, Mode, NO_ROWS, memory, text};
 
 /// About this many values are decoded at a time.
 const BATCH: usize = 1 << 16;
+/// Rows that are decoded as text at a time. Each may be long.
+const TEXT_BATCH: usize = 64;
+/// The most that the library allocates for the metadata, and to read or write a column beside its pages.
+const BYTES_PER_FOOTER_BYTE: u64 = 16;
+const BYTES_PER_COLUMN: u64 = 8 << 10;
 
 type Reader = SerializedFileReader<File>;
 
-pub(super) fn read(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
-    without_panic(|| read_parts(path, context))
-}
-
-fn without_panic<T>(decode: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
-    let decoded = catch_unwind(AssertUnwindSafe(decode));
-    decoded.unwrap_or_else(|_| Err(ParquetError::General("damaged data".to_owned()).into()))
-}
-
-fn read_parts(path: &Path, context: &mut Context<'_>) -> Result<Rows, Fault> {
-    let parts = if path.is_dir() { parts::list(path, &mut context.warnings)? } else { vec![path.to_owned()] };
-    let mut table: Option<Table> = None;
-    for (number, part) in parts.iter().enumerate() {
-        let first_row = table.as_ref().map_or(0, |table| table.matrix.rows());
-        let mut append = || -> Result<(), Fault> {
-            let file = Reader::new(File::open(part)?)?;
-            // An empty part may have no types to choose by.
-            let is_empty = file.metadata().row_groups().iter().all(|group| group.num_rows() == 0);
-            if is_empty && (table.is_some() || number + 1 < parts.len()) {
-                return Ok(());
-            }
-            match &mut table {
-                Some(table) => table.append(&file),
-                None => table.insert(Table::new(&file, context)?).append(&file),
-            }
-        };
-        append().map_err(|fault| match part.strip_prefix(path) {
-            Ok(name) if part != path => {
-                fault.at(format_args!("part {} (from row {first_row})", name.display()))
-            }
-            _ => fault,
-        })?;
+fn open(source: &Source) -> Result<Reader, Fault> {
+    let (mut file, mut footer) = (source.open()?, [0; 4]);
+    // The library says what is wrong with a file that has no such footer.
+    let end = file.seek(SeekFrom::End(-8)).and_then(|end| file.read_exact(&mut footer).map(|()| end));
+    let footer = u64::from(u32::from_le_bytes(footer));
+    if end.is_ok_and(|end| footer <= end) {
+        memory::check(footer * BYTES_PER_FOOTER_BYTE)?;
     }
-    let Some(Table { matrix, ids, values, choice, .. }) = table else {
-        return Err(Fault::content("the folder holds no Parquet files; name a file instead"));
-    };
-    context.ids = choice.id.map(|_| ids);
-    context.values = choice.value.map(|_| values);
-    matrix.finish(context)
+    Ok(Reader::new(file)?)
 }
 
-/// The columns that were chosen in the first part, and the rows so far.
-struct Table {
-    columns: Vec<Column>,
-    choice: Choice,
-    matrix: Matrix,
-    ids: Vec<String>,
-    values: Vec<Vec<u8>>,
+/// The name of the index that pandas stored as a range of numbers and not as a column, if it has one.
+pub(super) fn range_index(source: &Source) -> Option<String> {
+    let pandas = schema::pandas_metadata(&open(source).ok()?);
+    pandas["index_columns"][0]["name"].as_str().map(str::to_owned)
 }
 
-impl Table {
-    fn new(file: &Reader, context: &mut Context<'_>) -> Result<Self, Fault> {
-        let schema = file.metadata().file_metadata().schema_descr();
-        let mut columns = schema::columns(file);
-        for (position, column) in columns.iter_mut().enumerate() {
-            if let Kind::Vector { len, .. } = &mut column.kind {
-                // Damage in a column that is then chosen is reported when it is read.
-                *len = first_length(file, position).unwrap_or(0);
-            }
+/// A row group whose number of rows is one that memory can hold something for.
+fn row_group(file: &Reader, group: usize) -> Result<Box<dyn RowGroupReader + '_>, Fault> {
+    let group = file.get_row_group(group)?;
+    let columns = group.num_columns() as u64 * BYTES_PER_COLUMN;
+    memory::check(group.metadata().num_rows().cast_unsigned().saturating_add(columns))?;
+    Ok(group)
+}
+
+fn row_groups(file: &Reader) -> impl Iterator<Item = Result<Box<dyn RowGroupReader + '_>, Fault>> {
+    let groups = file.metadata().row_groups().iter().enumerate();
+    groups.filter(|(_, group)| group.num_rows() != 0).map(|(group, _)| row_group(file, group))
+}
+
+pub(super) fn read(source: Source, context: &mut Context<'_>) -> Result<(), Fault> {
+    without_panic(|| {
+        let file = open(&source)?;
+        // An empty part may have no types to choose by.
+        if context.has_parts && row_groups(&file).next().is_none() {
+            return Err(Fault::content(NO_ROWS));
         }
-        let choice = match schema::all_floats(file, &columns) {
-            // `read` cannot warn, so it drops no column of such a file for its name.
-            Some(components) if context.mode == Mode::Read => {
-                Ok(Choice { components, is_vector: false, id: None, value: None })
-            }
-            _ => choose(&columns, context),
-        };
-        let choice = choice.map_err(|fault| {
-            if context.mode == Mode::Load {
-                return fault;
-            }
-            let names =
-                schema.columns().iter().map(|c| format!("{} {}", c.path().string(), c.physical_type()));
-            let expected = "one column of lists of numbers, or one column for each component";
-            fault.with_error(FileError::UnsupportedType {
-                got: names.collect::<Vec<_>>().join(", "),
-                expected,
-            })
-        })?;
-        let mut types: Vec<_> =
-            choice.components.iter().map(|&at| schema::type_name(&schema.column(at))).collect();
-        types.sort_unstable();
-        types.dedup();
-        context.element_type = types.join(", ");
-        let labels = choice.labels(&columns);
-        Ok(Self {
-            matrix: Matrix::new(labels, context),
-            columns,
-            choice,
-            ids: Vec::new(),
-            values: Vec::new(),
-        })
-    }
-
-    fn append(&mut self, file: &Reader) -> Result<(), Fault> {
-        let own = schema::columns(file);
-        // Parts may order their columns differently.
-        let find = |at: usize| {
-            let Column { name, kind, .. } = &self.columns[at];
-            let same = |other: &Column| {
-                other.name == *name && std::mem::discriminant(&other.kind) == std::mem::discriminant(kind)
-            };
-            own.get(at)
-                .filter(|other| same(other))
-                .map(|_| at)
-                .or_else(|| own.iter().position(same))
-                .ok_or_else(|| {
-                    Fault::content(format!(
-                        "column `{name}` is missing or has another type; all parts must have the same columns"
-                    ))
-                })
-        };
-        let components: Vec<usize> =
-            self.choice.components.iter().map(|&at| find(at)).collect::<Result<_, _>>()?;
-        let id = self.choice.id.map(find).transpose()?;
-        let value = self.choice.value.map(find).transpose()?;
-        for group in 0..file.num_row_groups() {
-            let group = file.get_row_group(group)?;
-            if group.metadata().num_rows() == 0 {
-                continue;
-            }
-            let before = self.matrix.rows();
-            let leaves = components.iter().map(|&at| Leaf::new(&*group, at, &own[at].name));
-            let mut leaves: Vec<Leaf> = leaves.collect::<Result<_, _>>()?;
-            if self.choice.is_vector {
-                self.append_lists(&mut leaves[0])?;
+        let (columns, choice) = choose_columns(&file, context)?;
+        let mut matrix = context.take_matrix(choice.labels(&columns));
+        let is_text = columns[choice.components[0]].is_text;
+        for group in row_groups(&file) {
+            let (group, before) = (group?, matrix.position());
+            let leaf = |at: usize| Leaf::new(&*group, at, &columns[at].name);
+            let mut leaves: Vec<Leaf> =
+                choice.components.iter().map(|&at| leaf(at)).collect::<Result<_, _>>()?;
+            if is_text {
+                leaves[0].for_each_id("--column", "vectors", |cell| {
+                    text::push_vector(&mut matrix, cell.trim()).and_then(|()| matrix.end_row())
+                })?;
+            } else if choice.is_vector {
+                append_lists(&mut leaves[0], &mut matrix)?;
             } else {
-                self.append_columns(&mut leaves)?;
+                append_columns(&mut leaves, &mut matrix)?;
             }
-            check_rows(&*group, self.matrix.rows() - before)?;
-            if let Some(id) = id {
-                Leaf::new(&*group, id, &own[id].name)?.texts(&mut self.ids)?;
-                check_rows(&*group, self.ids.len() - before)?;
+            check_rows(&*group, matrix.position() - before)?;
+            if let Some(id) = choice.id {
+                check_rows(&*group, leaf(id)?.for_each_id("--id-column", "ids", |id| context.push_id(id))?)?;
             }
-            if let Some(value) = value {
-                Leaf::new(&*group, value, &own[value].name)?.values(&mut self.values)?;
-                check_rows(&*group, self.values.len() - before)?;
+            if let Some(value) = choice.value {
+                check_rows(&*group, leaf(value)?.for_each_value(|value| context.push_value(value))?)?;
+            }
+        }
+        context.add_part(source.clone(), Encoding::Parquet, matrix);
+        Ok(())
+    })
+}
+
+fn choose_columns(file: &Reader, context: &mut Context<'_>) -> Result<(Vec<Column>, Choice), Fault> {
+    let schema = file.metadata().file_metadata().schema_descr();
+    let mut columns = schema::columns(file);
+    for (position, column) in columns.iter_mut().enumerate() {
+        // Damage in a column that is then chosen is reported when it is read.
+        let first = || Leaf::new(&*row_groups(file).next()?.ok()?, position, "").ok();
+        match &mut column.kind {
+            Kind::Vector { len, .. } => *len = first().and_then(|mut leaf| leaf.read(1).ok()).unwrap_or(0),
+            Kind::Other("text") if schema.column(position).max_rep_level() == 0 => {
+                let cells = first().and_then(|mut leaf| leaf.fields(8, true).ok()).unwrap_or_default();
+                *column = text::with_vectors(column.clone(), cells.into_iter().filter_map(|cell| cell.text));
+            }
+            _ => {}
+        }
+    }
+    let choice = match schema::all_floats(file, &columns) {
+        // `read` cannot warn, so it drops no column of such a file for its name.
+        Some(components) if context.mode == Mode::Read && !context.has_parts => {
+            Ok(Choice { components, is_vector: false, id: None, value: None })
+        }
+        Some(components) if context.mode == Mode::Read && context.chosen.is_empty() => {
+            context.chosen = components.iter().map(|&at| columns[at].clone()).collect();
+            choose(&columns, context)
+        }
+        _ => choose(&columns, context),
+    };
+    let choice = choice.map_err(|fault| {
+        if context.mode == Mode::Load {
+            return fault;
+        }
+        let names = schema.columns().iter().map(|c| format!("{} {}", c.path().string(), c.physical_type()));
+        let expected = "one column of lists of numbers, or one column for each component";
+        fault.with_error(FileError::UnsupportedType { got: names.collect::<Vec<_>>().join(", "), expected })
+    })?;
+    context.set_element_types(
+        choice.components.iter().map(|&at| schema::type_name(&schema.column(at))).collect(),
+    );
+    Ok((columns, choice))
+}
+
+fn append_lists(leaf: &mut Leaf, matrix: &mut Matrix) -> Result<(), Fault> {
+    let mut rows = 1;
+    while leaf.read(rows)? > 0 {
+        let (mut start, mut widest) = (0, 1);
+        // A repetition level of 0 begins a row.
+        for row in leaf.repeated.chunk_by(|_, &next| next != 0) {
+            leaf.numbers[start..start + row.len()]
+                .iter()
+                .try_for_each(|&number| matrix.push_or_gap(number))?;
+            matrix.end_row()?;
+            (start, widest) = (start + row.len(), widest.max(row.len()));
+        }
+        rows = BATCH.div_ceil(widest);
+    }
+    Ok(())
+}
+
+fn append_columns(leaves: &mut [Leaf], matrix: &mut Matrix) -> Result<(), Fault> {
+    let batch = (BATCH / leaves.len()).max(64);
+    loop {
+        let rows = leaves[0].read(batch)?;
+        for leaf in &mut leaves[1..] {
+            check_length(leaf.read(batch)?, rows)?;
+        }
+        if rows == 0 {
+            return Ok(());
+        }
+        for row in 0..rows {
+            leaves.iter().try_for_each(|leaf| matrix.push_or_gap(leaf.numbers[row]))?;
+            matrix.end_row()?;
+        }
+    }
+}
+
+pub(super) fn names(source: &Source) -> Result<Vec<String>, Fault> {
+    without_panic(|| Ok(schema::columns(&open(source)?).into_iter().map(|column| column.name).collect()))
+}
+
+pub(super) fn scan(
+    source: &Source,
+    wanted: &[usize],
+    as_ids: bool,
+    visit: &mut Visit<'_>,
+) -> Result<(), Fault> {
+    without_panic(|| {
+        let file = open(source)?;
+        let columns = schema::columns(&file);
+        for group in row_groups(&file) {
+            let group = group?;
+            let leaves = wanted.iter().map(|&at| Leaf::new(&*group, at, &columns[at].name));
+            let mut leaves: Vec<Leaf> = leaves.collect::<Result<_, _>>()?;
+            let rows = group.metadata().num_rows().cast_unsigned() as usize;
+            for start in (0..rows).step_by(TEXT_BATCH) {
+                let (count, mut batch) = (TEXT_BATCH.min(rows - start), Vec::new());
+                for leaf in &mut leaves {
+                    let fields = leaf.fields(count, as_ids)?;
+                    check_length(fields.len(), count)?;
+                    batch.push(fields.into_iter());
+                }
+                for _ in 0..count {
+                    visit(&mut batch.iter_mut().filter_map(Iterator::next).collect::<Vec<Field>>())?;
+                }
             }
         }
         Ok(())
-    }
-
-    fn append_lists(&mut self, leaf: &mut Leaf) -> Result<(), Fault> {
-        let mut rows = 1;
-        while leaf.read(rows)? > 0 {
-            let (mut start, mut widest) = (0, 1);
-            // A repetition level of 0 begins a row.
-            for row in leaf.repeated.chunk_by(|_, &next| next != 0) {
-                for level in start..start + row.len() {
-                    let number = leaf.number(level).ok_or_else(|| self.matrix.missing())?;
-                    self.matrix.push(number)?;
-                }
-                self.matrix.end_row()?;
-                (start, widest) = (start + row.len(), widest.max(row.len()));
-            }
-            rows = BATCH.div_ceil(widest);
-        }
-        Ok(())
-    }
-
-    fn append_columns(&mut self, leaves: &mut [Leaf]) -> Result<(), Fault> {
-        let batch = (BATCH / leaves.len()).max(64);
-        loop {
-            let rows = leaves[0].read(batch)?;
-            for leaf in &mut leaves[1..] {
-                let (got, expected) = (leaf.read(batch)? as u64, rows as u64);
-                if got != expected {
-                    return Err(FileError::Length { what: "rows of a column", got, expected }.into());
-                }
-            }
-            if rows == 0 {
-                return Ok(());
-            }
-            for row in 0..rows {
-                for leaf in &*leaves {
-                    let number = leaf.number(row).ok_or_else(|| self.matrix.missing())?;
-                    self.matrix.push(number)?;
-                }
-                self.matrix.end_row()?;
-            }
-        }
-    }
+    })
 }
 
 fn check_rows(group: &dyn RowGroupReader, got: usize) -> Result<(), Fault> {
-    let (got, expected) = (got as u64, group.metadata().num_rows().cast_unsigned());
+    check_length(got, group.metadata().num_rows().cast_unsigned() as usize)
+}
+
+fn check_length(got: usize, expected: usize) -> Result<(), Fault> {
+    let (got, expected) = (got as u64, expected as u64);
     if got == expected {
         Ok(())
     } else {
         Err(FileError::Length { what: "rows of a column", got, expected }.into())
     }
-}
-
-/// The length of the first list of a column.
-fn first_length(file: &Reader, position: usize) -> Option<usize> {
-    let group = file.metadata().row_groups().iter().position(|group| group.num_rows() > 0)?;
-    Leaf::new(&*file.get_row_group(group).ok()?, position, "").ok()?.read(1).ok()
 }

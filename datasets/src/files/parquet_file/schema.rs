@@ -6,7 +6,7 @@ use ::parquet::schema::types::ColumnDescriptor;
 use serde_json::Value;
 
 use super::Reader;
-use crate::files::columns::{Column, Kind};
+use crate::files::columns::{Column, Kind, pandas_index};
 
 /// How the physical values of a column are to be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +50,7 @@ pub(super) fn type_name(column: &ColumnDescriptor) -> String {
         Meaning::Float => format!("float{bits}"),
         Meaning::Unsigned => format!("uint{bits}"),
         Meaning::Decimal => "decimal".to_owned(),
+        Meaning::Text => "text".to_owned(),
         _ => format!("int{bits}"),
     }
 }
@@ -67,11 +68,9 @@ pub(super) fn all_floats(file: &Reader, columns: &[Column]) -> Option<Vec<usize>
 pub(super) fn columns(file: &Reader) -> Vec<Column> {
     let metadata = file.metadata().file_metadata();
     let schema = metadata.schema_descr();
-    let pandas = metadata.key_value_metadata().into_iter().flatten().find(|entry| entry.key == "pandas");
-    let pandas: Value =
-        pandas.and_then(|entry| serde_json::from_str(entry.value.as_ref()?).ok()).unwrap_or_default();
+    let pandas = pandas_metadata(file);
     let entries = |key: &str| pandas[key].as_array().into_iter().flatten();
-    let index: Vec<&str> = entries("index_columns").filter_map(Value::as_str).collect();
+    let index = pandas_index(&pandas);
     // Durations and periods are stored as plain integers.
     let is_time = |column: &&Value| {
         column["numpy_type"]
@@ -102,7 +101,13 @@ pub(super) fn columns(file: &Reader) -> Vec<Column> {
             (_, 1) => Kind::Vector { integer, len: 0 },
             _ => Kind::Other("lists of lists"),
         };
-        Column { on_request: in_struct || index.contains(&&*name), name, kind }
+        Column { on_request: in_struct || index.contains(&name), ..Column::new(name, kind) }
     };
     schema.columns().iter().enumerate().map(column).collect()
+}
+
+pub(super) fn pandas_metadata(file: &Reader) -> Value {
+    let entries = file.metadata().file_metadata().key_value_metadata();
+    let pandas = entries.into_iter().flatten().find(|entry| entry.key == "pandas");
+    pandas.and_then(|entry| serde_json::from_str(entry.value.as_ref()?).ok()).unwrap_or_default()
 }

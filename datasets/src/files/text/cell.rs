@@ -1,6 +1,6 @@
 //! Numbers and vectors as people and programs write them in one cell.
 
-use crate::files::columns::Kind;
+use crate::files::columns::{Column, Kind};
 use crate::files::error::Fault;
 use crate::files::matrix::Matrix;
 use crate::files::rounding::Number;
@@ -100,7 +100,7 @@ impl Cell {
             Self::Missing
         } else if Notation::POINT.parse(cell).or_else(|| Notation::COMMA.parse(cell)).is_some() {
             Self::Number { integer: is_integer(cell) }
-        } else if let Some(inside) = cell.strip_prefix(['[', '{']) {
+        } else if let Some(inside) = inside(cell).or_else(|| cell.strip_prefix(['[', '{'])) {
             let (mut items, notation) = items(inside.trim_end_matches([']', '}']));
             match items.next() {
                 None => Self::Missing,
@@ -142,6 +142,28 @@ pub(super) fn kind(cells: impl Iterator<Item = Cell>) -> Kind {
     }
 }
 
+/// A column of strings as one of vectors, if that is what its first `cells` look like.
+pub(in crate::files) fn with_vectors(column: Column, cells: impl Iterator<Item = String>) -> Column {
+    match kind(cells.map(|cell| Cell::of(cell.trim()))) {
+        kind @ Kind::Vector { .. } => Column { kind, is_text: true, ..column },
+        _ => column,
+    }
+}
+
+/// What is between the brackets of `[1, 2]`, `{1,2}`, `(1, 2)`, a matrix of one row, or NumPy's and PyTorch's
+/// `array([1, 2], dtype=float32)` and `tensor([1, 2])`.
+fn inside(cell: &str) -> Option<&str> {
+    if let Some(call) = cell.strip_prefix("array(").or_else(|| cell.strip_prefix("tensor(")) {
+        return inside(call.get(..=call.rfind(']')?).filter(|list| list.starts_with('['))?);
+    }
+    // Accountants write a negative number as `(1,234)`.
+    let round = || cell.strip_prefix('(')?.strip_suffix(')').filter(|items| items.contains(", "));
+    let items =
+        cell.strip_prefix(['[', '{']).and_then(|rest| rest.strip_suffix([']', '}'])).or_else(round)?;
+    let only_row = items.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    Some(only_row.filter(|row| !row.contains('[')).unwrap_or(items))
+}
+
 fn is_missing(cell: &str) -> bool {
     ["nan", "na", "n/a", "#n/a", "<na>", "null", "none", "-", "?"]
         .iter()
@@ -164,39 +186,37 @@ fn without_type(item: &str) -> &str {
     inner.unwrap_or(item)
 }
 
-/// Pushes the number in a trimmed cell.
+/// Pushes the number in a cell.
 #[inline]
 pub(super) fn push_number(matrix: &mut Matrix, cell: &str, notation: Notation) -> Result<(), Fault> {
-    match notation.parse(cell) {
+    let direct = if notation.comma { None } else { plain(cell) };
+    match direct.or_else(|| notation.parse(cell.trim())) {
         Some(number) => matrix.push(number),
-        None => Err(not_a_number(matrix, cell)),
+        None => not_a_number(matrix, cell.trim()),
     }
 }
 
 #[cold]
-fn not_a_number(matrix: &Matrix, cell: &str) -> Fault {
+fn not_a_number(matrix: &mut Matrix, cell: &str) -> Result<(), Fault> {
     let remedy = match Cell::of(cell) {
-        Cell::Empty | Cell::Missing => return matrix.missing(),
+        Cell::Empty | Cell::Missing => return matrix.gap(),
         Cell::Number { .. } => "use one decimal mark in the whole file, and no thousands separators",
         _ if cell == "..." => {
             "NumPy shortened the vector when it was saved: save array.tolist(), or use Parquet"
         }
         _ => "correct it, or choose other columns with --column or --columns",
     };
-    matrix.fault(&format!("{} is not a number; {remedy}", excerpt(cell)))
+    Err(matrix.fault(&format!("{} is not a number; {remedy}", excerpt(cell))))
 }
 
 /// Pushes the numbers of a trimmed cell such as `[1, 2, 3]`.
-pub(super) fn push_vector(matrix: &mut Matrix, cell: &str) -> Result<(), Fault> {
-    let Some(inside) = cell.strip_prefix(['[', '{']).and_then(|rest| rest.strip_suffix([']', '}'])) else {
-        return Err(if cell.is_empty() || is_missing(cell) {
-            matrix.missing()
-        } else {
-            matrix.fault(&format!(
-                "{} is not a vector; write it as \"[1, 2, 3]\", in quotes in CSV",
-                excerpt(cell)
-            ))
-        });
+pub(in crate::files) fn push_vector(matrix: &mut Matrix, cell: &str) -> Result<(), Fault> {
+    let Some(inside) = inside(cell) else {
+        if cell.is_empty() || is_missing(cell) {
+            return matrix.gap();
+        }
+        let remedy = "write it as \"[1, 2, 3]\", in quotes in CSV";
+        return Err(matrix.fault(&format!("{} is not a vector; {remedy}", excerpt(cell))));
     };
     let (mut items, notation) = items(inside);
     items.try_for_each(|item| push_number(matrix, item, notation))

@@ -10,8 +10,8 @@ use crate::files::{Context, NO_ROWS, ReadOptions};
 /// A record of the sample, with trimmed cells.
 #[derive(Debug)]
 pub(super) struct Record {
-    line: u64,
-    texts: Vec<String>,
+    pub(super) line: u64,
+    pub(super) texts: Vec<String>,
     cells: Vec<Cell>,
 }
 
@@ -41,7 +41,7 @@ impl Record {
         self.cells.iter().any(|cell| cell.is_numeric()) || !self.cells.contains(&Cell::Text)
     }
 
-    fn is_remark(&self) -> bool {
+    pub(super) fn is_remark(&self) -> bool {
         self.texts[0].starts_with('#') || self.texts[0].starts_with("sep=")
     }
 }
@@ -74,6 +74,26 @@ pub(super) fn ends_in_vector(sample: &[Record]) -> bool {
     sample.last().is_some_and(|record| matches!(record.cell(0), Cell::Vector { .. }))
 }
 
+/// The number of rows that the first line of a word2vec or fastText file declares, before the number of components.
+pub(super) fn word_count(sample: &[Record]) -> Option<usize> {
+    let [first, rows @ ..] = sample else { return None };
+    let [count, dim] = &*first.texts else { return None };
+    let (count, dim) = (count.parse().ok()?, dim.parse::<usize>().ok()?);
+    let has_words = rows.iter().any(|row| row.cell(0) == Cell::Text);
+    (has_words && rows.first()?.texts.len() - 1 == dim).then_some(count)
+}
+
+/// Whether each row begins with a name of its own that the header has no cell for, as R's `write.table` saves it.
+///
+/// The names must count from 1, or with `are_texts` be no numbers: an unquoted delimiter also adds a cell.
+pub(super) fn has_row_names(header: &Record, rows: &[Record], are_texts: bool) -> bool {
+    let counts = || (1..).zip(rows).all(|(number, row): (usize, _)| row.texts[0] == number.to_string());
+    !rows.is_empty()
+        && rows.iter().all(|row| row.texts.len() == header.texts.len() + 1)
+        && rows.iter().any(|row| row.width() > header.texts.len())
+        && ((rows.len() > 1 && counts()) || (are_texts && rows.iter().all(|row| row.cell(0) == Cell::Text)))
+}
+
 #[derive(Debug)]
 pub(super) struct Layout {
     /// Records before the first row.
@@ -81,8 +101,8 @@ pub(super) struct Layout {
     /// Cells that every row must have.
     pub(super) width: usize,
     pub(super) columns: Vec<Column>,
-    /// Without a header the columns are named by position.
-    pub(super) has_header: bool,
+    /// The names as the file has them. Without a header the columns are named by position.
+    pub(super) header: Option<Vec<String>>,
 }
 
 impl Layout {
@@ -123,6 +143,13 @@ impl Layout {
         let skip = (header.map_or(0, |header| header + 1)..sample.len())
             .find(|&at| is_row(at))
             .unwrap_or(sample.len());
+        let short_header = skip.checked_sub(1).filter(|&last| {
+            header.is_none()
+                && !sample[last].is_remark()
+                && width > 2
+                && has_row_names(&sample[last], &sample[skip..], true)
+        });
+        let header = header.or(short_header);
         if let (None, Some(last)) = (header, sample[..skip].last())
             && last.width() > 1
             && !last.is_remark()
@@ -143,20 +170,27 @@ impl Layout {
                 .warnings
                 .push(format!("skipped above the rows: line {line} ({}){more}", excerpt(&texts.join(" "))));
         }
+        let header: Option<Vec<String>> = header.map(|at| {
+            let names = sample[at].texts[..sample[at].width()].iter();
+            let names = names.map(|name| name.strip_prefix("# ").unwrap_or(name).to_owned());
+            short_header.map(|_| String::new()).into_iter().chain(names).collect()
+        });
         let column = |at: usize| {
-            let name = match header.map(|header| sample[header].texts[at].as_str()) {
+            let given = header.as_ref().map(|names| &*names[at]);
+            let name = match given {
                 None => at.to_string(),
                 // pandas' name for a column without one.
                 Some("") => format!("Unnamed: {at}"),
-                Some(name) => name.strip_prefix("# ").unwrap_or(name).to_owned(),
+                Some(name) => name.to_owned(),
             };
             let kind = kind(sample[skip..].iter().map(|record| record.cell(at)));
-            let is_spacer = kind == Kind::Other("no values")
-                && header.is_none_or(|header| sample[header].texts[at].is_empty());
-            Column { name, kind, on_request: is_spacer }
+            let is_spacer = kind == Kind::Other("no values") && given.is_none_or(str::is_empty);
+            let is_round = |record: &Record| record.texts.get(at).is_some_and(|text| text.starts_with('('));
+            let is_text = matches!(kind, Kind::Vector { .. }) && sample[skip..].iter().any(is_round);
+            Column { name, kind, on_request: is_spacer, is_text }
         };
-        let columns = (0..header.map_or(width, |header| sample[header].width())).map(column).collect();
-        Ok(Self { skip, width, columns, has_header: header.is_some() })
+        let columns = (0..header.as_ref().map_or(width, Vec::len)).map(column).collect();
+        Ok(Self { skip, width, columns, header })
     }
 }
 
@@ -201,11 +235,16 @@ fn is_numeric_header(records: &[Record], warnings: &mut Vec<String>) -> bool {
     let integer = |at: usize| first.texts[at].parse::<u32>().ok().map(u64::from);
     let consecutive =
         numbers.windows(2).all(|pair| integer(pair[0]).is_some_and(|n| integer(pair[1]) == Some(n + 1)));
+    let are_years = numbers.iter().all(|&at| integer(at).is_some_and(|year| (1800..=2200).contains(&year)))
+        && numbers.windows(2).all(|pair| integer(pair[0]) < integer(pair[1]));
     if is_header && !(has_name && counts) {
         warnings.push(format!(
             "line {line} ({text}) is read as the header; if it is a row, put a header above it"
         ));
-    } else if !is_header && numbers.len() > 1 && (consecutive || (over_floats && body.len() >= 5)) {
+    } else if !is_header
+        && numbers.len() > 1
+        && (consecutive || are_years || (over_floats && body.len() >= 5))
+    {
         warnings.push(format!(
             "line {line} ({text}) is read as a row; if it is the header, give the columns names, or name a text cell of it with --id-column"
         ));

@@ -1,37 +1,64 @@
-//! Opens a text file as UTF-8, whether it is gzipped, has a byte order mark, or is UTF-16.
+//! Opens a text file as UTF-8, whether it is compressed, has a byte order mark, or has another encoding.
 
 use std::borrow::Cow;
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
-use std::path::Path;
 
+use encoding_rs::{DecoderResult, Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use flate2::bufread::MultiGzDecoder;
 
 use crate::files::error::Fault;
+use crate::files::source::Source;
 
 const BUFFER: usize = 1 << 16;
 
-pub(super) fn open(path: &Path) -> Result<Box<dyn BufRead>, Fault> {
-    let mut reader: Box<dyn BufRead> = Box::new(BufReader::with_capacity(BUFFER, File::open(path)?));
-    if reader.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
-        reader = Box::new(BufReader::with_capacity(BUFFER, MultiGzDecoder::new(reader)));
+/// The encoding of a label as browsers or Python spell it.
+pub(in crate::files) fn encoding(label: &str) -> Result<&'static Encoding, Fault> {
+    let plain = label.to_ascii_lowercase().replace('_', "-");
+    let alias = match &*plain {
+        "cp932" => "shift_jis",
+        "cp936" => "gbk",
+        "cp949" => "euc-kr",
+        "cp950" => "big5",
+        "latin-1" => "latin1",
+        "mac-roman" => "macintosh",
+        "utf-8-sig" => "utf-8",
+        other => other,
+    };
+    [label, alias].iter().find_map(|label| Encoding::for_label_no_replacement(label.as_bytes())).ok_or_else(
+        || {
+            Fault::usage(format!(
+                "--encoding: {label:?} is unknown; use a name such as windows-1251 or shift_jis"
+            ))
+        },
+    )
+}
+
+pub(super) fn open(source: &Source) -> Result<Box<dyn BufRead>, Fault> {
+    let mut reader = buffered(source.open()?);
+    match *reader.fill_buf()? {
+        [0x1f, 0x8b, ..] => reader = buffered(MultiGzDecoder::new(reader)),
+        // A frame, or one to skip, which `pzstd` writes first.
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+            reader = buffered(zstd::Decoder::with_buffer(reader)?);
+        }
+        _ => {}
     }
-    // The length of the mark, and for UTF-16 whether it is big-endian.
-    let (mark, utf16) = match *reader.fill_buf()? {
+    // The length of the mark, and the encoding unless it is UTF-8.
+    let (mark, encoding) = match *reader.fill_buf()? {
         [0xef, 0xbb, 0xbf, ..] => (3, None),
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             return Err(Fault::content("the file is UTF-32; save it as UTF-8"));
         }
-        [0xff, 0xfe, ..] => (2, Some(false)),
-        [0xfe, 0xff, ..] => (2, Some(true)),
-        [1..=255, 0, 1..=255, 0, ..] => (0, Some(false)),
-        [0, 1..=255, 0, 1..=255, ..] => (0, Some(true)),
-        _ => (0, None),
+        [0xff, 0xfe, ..] => (2, Some(UTF_16LE)),
+        [0xfe, 0xff, ..] => (2, Some(UTF_16BE)),
+        [1..=255, 0, 1..=255, 0, ..] => (0, Some(UTF_16LE)),
+        [0, 1..=255, 0, 1..=255, ..] => (0, Some(UTF_16BE)),
+        _ => (0, source.encoding),
     };
     reader.consume(mark);
-    if let Some(big_endian) = utf16 {
-        let decoder = Utf16 { inner: reader, big_endian, decoded: io::Cursor::default() };
-        reader = Box::new(BufReader::with_capacity(BUFFER, decoder));
+    if let Some(encoding) = encoding {
+        let decoder = Some(encoding.new_decoder_without_bom_handling());
+        reader = buffered(Recoded { inner: reader, decoder, decoded: io::Cursor::default() });
     }
     if reader.fill_buf()?.iter().take(512).any(|&byte| byte == 0) {
         return Err(Fault::content("the file is not text; check its extension"));
@@ -39,46 +66,48 @@ pub(super) fn open(path: &Path) -> Result<Box<dyn BufRead>, Fault> {
     Ok(reader)
 }
 
-struct Utf16 {
+fn buffered(reader: impl Read + 'static) -> Box<dyn BufRead> {
+    Box::new(BufReader::with_capacity(BUFFER, reader))
+}
+
+struct Recoded {
     inner: Box<dyn BufRead>,
-    big_endian: bool,
+    /// `None` after the end of the file.
+    decoder: Option<encoding_rs::Decoder>,
     decoded: io::Cursor<Vec<u8>>,
 }
 
-impl Utf16 {
-    fn refill(&mut self) -> io::Result<()> {
-        let unit = if self.big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
-        let mut bytes = Vec::new();
-        self.inner.by_ref().take(BUFFER as u64).read_to_end(&mut bytes)?;
-        // A surrogate pair must not be split between two pieces.
-        if bytes.last_chunk().is_some_and(|&last| (0xd800..0xdc00).contains(&unit(last))) {
-            self.inner.by_ref().take(2).read_to_end(&mut bytes)?;
-        }
-        let (units, rest) = bytes.as_chunks();
-        let text: Result<String, _> = char::decode_utf16(units.iter().map(|&bytes| unit(bytes))).collect();
-        let text = text.ok().filter(|_| rest.is_empty());
-        let text = text.ok_or_else(|| {
-            io::Error::new(io::ErrorKind::InvalidData, "invalid UTF-16; save the file as UTF-8")
-        })?;
-        self.decoded = io::Cursor::new(text.into_bytes());
-        Ok(())
-    }
-}
-
-impl Read for Utf16 {
+impl Read for Recoded {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.decoded.fill_buf()?.is_empty() {
-            self.refill()?;
+        while self.decoded.fill_buf()?.is_empty() {
+            let Some(decoder) = &mut self.decoder else { break };
+            let (bytes, mut text) = (self.inner.fill_buf()?, vec![0; BUFFER]);
+            let is_last = bytes.is_empty();
+            let (result, read, written) =
+                decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_last);
+            if let DecoderResult::Malformed(..) = result {
+                let name = decoder.encoding().name().trim_end_matches("LE").trim_end_matches("BE");
+                let message =
+                    format!("invalid {name}; save the file as UTF-8, or name its encoding with --encoding");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+            }
+            self.inner.consume(read);
+            text.truncate(written);
+            self.decoded = io::Cursor::new(text);
+            self.decoder.take_if(|_| is_last);
         }
         self.decoded.read(buffer)
     }
 }
 
 /// A cell as text. What is not UTF-8 is taken as Windows-1252, Excel's default, and is returned owned.
+#[inline]
 pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
-    /// The characters of 0x80 to 0x9f; all other bytes are their own code point.
-    const HIGH: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
-    let character =
-        |&byte: &u8| byte.checked_sub(0x80).and_then(|at| HIGH.chars().nth(at.into())).unwrap_or(byte.into());
-    str::from_utf8(bytes).map_or_else(|_| bytes.iter().map(character).collect(), Cow::Borrowed)
+    let recoded = |_| WINDOWS_1252.decode_without_bom_handling(bytes).0;
+    str::from_utf8(bytes).map_or_else(recoded, Cow::Borrowed)
+}
+
+/// The warning for owned results of [`text`].
+pub(super) fn recoded(what: &str, verb: &str) -> String {
+    format!("{what} {verb} not UTF-8 and {verb} read as Windows-1252; --encoding names another encoding")
 }

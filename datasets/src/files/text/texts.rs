@@ -1,73 +1,123 @@
-//! Texts from CSV and from plain lines. No cell shows where the header ends, so it must be the first row.
+//! Texts from CSV and from plain lines. No number shows where the header ends, so the options' names do.
 
 use std::borrow::Cow;
-use std::path::Path;
+use std::fs::File;
+use std::io::{BufWriter, Write};
 
-use super::csv_file::{Records, skipped_rows};
-use super::decode::text;
+use super::cell::excerpt;
+use super::csv_file::sample;
+use super::csv_layout::{Record, has_row_names};
+use super::decode::{recoded, text};
 use super::jsonl::each_raw_line;
+use super::shape::{Shape, detect_quoting};
 use crate::files::error::Fault;
-use crate::files::{NO_ROWS, TextOptions, Texts};
+use crate::files::field::{Field, Scalar};
+use crate::files::source::Source;
+use crate::files::table::{Keep, Visit};
+use crate::files::{NO_ROWS, TextOptions};
 
-const RECODED: &str = "the file is not UTF-8 and is read as Windows-1252";
+const ONE_A_LINE: &str = "put one text on each line";
+/// The header is among the records of these first bytes, and among this many.
+const HEADER_BYTES: usize = 64 << 10;
+const HEADER_RECORDS: usize = 50;
 
-/// Blank lines are rows too, so that row numbers follow line numbers.
-pub(in crate::files) fn read_lines(path: &Path) -> Result<Texts, Fault> {
-    let (mut found, mut recoded) = (Texts::default(), false);
-    each_raw_line(path, "put one text on each line", |line| {
-        found.push(decode(line, &mut recoded), None).map(|()| true)
+/// Blank lines are rows too, so that row numbers follow line numbers. Each row has the text `copies` times.
+pub(in crate::files) fn scan_lines(
+    source: &Source,
+    copies: usize,
+    warnings: &mut Vec<String>,
+    visit: &mut Visit<'_>,
+) -> Result<(), Fault> {
+    let mut is_recoded = false;
+    each_raw_line(source, ONE_A_LINE, |line| {
+        let line = text(line);
+        is_recoded |= matches!(line, Cow::Owned(_));
+        visit(&mut vec![Field::new(Scalar::Text, line.trim_end_matches(['\r', '\n'])); copies]).map(|()| true)
     })?;
-    found.warnings.extend(recoded.then(|| RECODED.to_owned()));
-    Ok(found)
+    warnings.extend(is_recoded.then(|| recoded("the file", "is")));
+    Ok(())
 }
 
-/// Takes the one of `delimiters` that splits the header into the most names; of equals, the last.
-pub(in crate::files) fn read_csv(
-    path: &Path,
+/// Copies lines as UTF-8. In JSON Lines, a blank line is no row.
+pub(in crate::files) fn copy_lines(
+    sources: &[&Source],
+    is_json: bool,
+    keep: &mut Keep<'_>,
+    file: File,
+) -> Result<(), Fault> {
+    let mut file = BufWriter::new(file);
+    for source in sources {
+        each_raw_line(source, ONE_A_LINE, |line| {
+            let line = text(line);
+            if !(is_json && line.trim().is_empty()) && keep() {
+                writeln!(file, "{}", line.trim_end_matches(['\r', '\n']))?;
+            }
+            Ok(true)
+        })?;
+    }
+    Ok(file.flush()?)
+}
+
+/// The header is the first record that has the columns of `options`, or else the first record. Of `delimiters`, takes
+/// the one that gives it the most names; of equals, the last.
+pub(in crate::files) fn find_header(
+    source: &mut Source,
     delimiters: &[u8],
     options: &TextOptions,
-) -> Result<Texts, Fault> {
+    warnings: &mut Vec<String>,
+) -> Result<Shape, Fault> {
     // Under a wrong delimiter a quote may open that never closes, so only the chosen one may fail.
-    let width = |&delimiter: &u8| at_header(path, delimiter).map_or(0, |records| records.record.len());
-    let mut records = at_header(path, delimiters.iter().copied().max_by_key(width).unwrap_or(b','))?;
-    let (mut found, mut recoded) = (Texts::default(), false);
-    let names: Vec<String> = records.record.iter().map(|name| decode(name, &mut recoded)).collect();
-    let (column, id) = options.choose(&names.iter().map(String::as_str).collect::<Vec<_>>(), &mut found)?;
-    records.empty_rows = None;
-    let mut empty_rows = None;
-    while records.advance()? {
-        let record = &records.record;
-        let has_extra = record.iter().skip(names.len()).any(|cell| !cell.trim_ascii().is_empty());
-        if has_extra || record.len() <= column.max(id.unwrap_or(0)) {
-            return Err(Fault::content(format!(
-                "line {}: the row has {} cells, but the header has {}; correct the row, and quote cells that \
-                 contain the delimiter",
-                records.line(),
-                record.len(),
-                names.len()
-            )));
+    let rank = |&delimiter: &u8| {
+        let plain = |_| sample(&Source::without_quotes(source), delimiter, HEADER_BYTES);
+        match sample(source, delimiter, HEADER_BYTES).or_else(plain) {
+            Ok(records) => {
+                header(&records, options).map(|(at, has_names)| (has_names, records[at].texts.len()))
+            }
+            // Only the right delimiter gives that many cells.
+            Err(fault) => fault.is_shortage().then_some((true, usize::MAX)),
         }
-        found.push(decode(&record[column], &mut recoded), id.map(|id| decode(&record[id], &mut recoded)))?;
-        empty_rows = records.empty_rows;
+    };
+    let delimiter =
+        source.delimiter().or_else(|| delimiters.iter().copied().max_by_key(rank)).unwrap_or(b',');
+    detect_quoting(source, delimiter, warnings)?;
+    let records = sample(source, delimiter, HEADER_BYTES)?;
+    let (at, _) = header(&records, options).ok_or_else(|| Fault::content(NO_ROWS))?;
+    if let Some(title) = records[..at].iter().find(|record| !record.is_remark()) {
+        warnings.push(format!(
+            "skipped above the header: line {} ({})",
+            title.line,
+            excerpt(title.texts.join(" ").trim())
+        ));
     }
-    found.warnings.extend(empty_rows.map(skipped_rows));
-    found.warnings.extend(recoded.then(|| RECODED.to_owned()));
-    Ok(found)
+    let mut names = records[at].texts.clone();
+    if has_row_names(&records[at], &records[at + 1..], delimiter == b'\t') {
+        names.insert(0, String::new());
+    }
+    let (columns, id) = options.choose(&names)?;
+    let width = columns.into_iter().chain(id).max().map_or(0, |last| last + 1);
+    Ok(Shape {
+        delimiter,
+        skip: at + 1,
+        names,
+        width,
+        has_header: true,
+        has_comments: false,
+        has_empty_rows: true,
+    })
 }
 
-/// The records of a file, with the header as the current one. Excel may put a line `sep=;` before it.
-fn at_header(path: &Path, delimiter: u8) -> Result<Records, Fault> {
-    let mut records = Records::open(path, delimiter)?;
-    while records.advance()? {
-        if !records.record[0].starts_with(b"sep=") {
-            return Ok(records);
-        }
+/// The position of the header, and whether it has the names that the options ask for.
+fn header(records: &[Record], options: &TextOptions) -> Option<(usize, bool)> {
+    // Excel may put a line `sep=;` first.
+    let first = records.iter().position(|record| !record.texts[0].starts_with("sep="))?;
+    let candidates = || first..records.len().min(HEADER_RECORDS);
+    if let Some(at) =
+        candidates().find(|&at| options.names_a_column() && options.choose(&records[at].texts).is_ok())
+    {
+        return Some((at, true));
     }
-    Err(Fault::content(NO_ROWS))
-}
-
-fn decode(cell: &[u8], recoded: &mut bool) -> String {
-    let cell = text(cell);
-    *recoded |= matches!(cell, Cow::Owned(_));
-    cell.trim().to_owned()
+    // The error is to list the columns, and not a title.
+    let filled = |at: usize| records[at].texts.iter().filter(|text| !text.is_empty()).count();
+    let is_table = |&at: &usize| at + 1 < records.len() && filled(at) > 1 && filled(at + 1) > 1;
+    Some((candidates().find(is_table).filter(|_| options.names_a_column()).unwrap_or(first), false))
 }

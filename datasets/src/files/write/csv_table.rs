@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io;
 
 use super::record::{Cell, Column, ColumnType};
+use crate::files::Heading;
 
 pub(super) struct CsvTable {
     writer: csv::Writer<File>,
@@ -13,7 +14,12 @@ pub(super) struct CsvTable {
 }
 
 impl CsvTable {
-    pub(super) fn new(file: File, delimiter: u8, columns: &[Column]) -> io::Result<Self> {
+    pub(super) fn new(
+        file: File,
+        delimiter: u8,
+        columns: &[Column],
+        headings: &[Heading],
+    ) -> io::Result<Self> {
         let writer = csv::WriterBuilder::new().delimiter(delimiter).from_writer(file);
         let mut table = Self { writer, field: String::new() };
         for Column { name, kind } in columns {
@@ -24,11 +30,12 @@ impl CsvTable {
                 _ => table.text(name)?,
             }
         }
+        headings.iter().try_for_each(|heading| table.text(&heading.name))?;
         table.end_row()?;
         Ok(table)
     }
 
-    pub(super) fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
+    pub(super) fn row(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
         for cell in cells {
             // Unlike `Display`, `Debug` writes very large and very small floats with an exponent.
             match *cell {
@@ -38,6 +45,7 @@ impl CsvTable {
                 Cell::Vector(values) => values.iter().try_for_each(|x| self.field(format_args!("{x:?}")))?,
             }
         }
+        fields.iter().try_for_each(|field| self.text(field.unwrap_or_default()))?;
         self.end_row()
     }
 

@@ -18,6 +18,10 @@ pub enum FileFormat {
     Npy,
     /// An archive of NumPy arrays. For matrices only.
     Npz,
+    /// One text on each line. For copies of such a file only.
+    Lines,
+    /// Arrow IPC. For copies of such a file only.
+    Arrow,
 }
 
 impl FileFormat {
@@ -44,6 +48,8 @@ impl FileFormat {
             Self::Parquet => "parquet",
             Self::Npy => "npy",
             Self::Npz => "npz",
+            Self::Lines => "txt",
+            Self::Arrow => "arrow",
         }
     }
 }

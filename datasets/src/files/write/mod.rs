@@ -19,6 +19,8 @@ mod csv_table;
 mod format;
 mod matrix;
 #[cfg(feature = "parquet")]
+mod parquet_fields;
+#[cfg(feature = "parquet")]
 mod parquet_table;
 mod record;
 mod table;
@@ -26,5 +28,7 @@ mod table;
 pub use csv_table::looks_like_formula;
 pub use format::FileFormat;
 pub use matrix::{write_int8, write_matrix};
+#[cfg(feature = "parquet")]
+pub(super) use parquet_table::io_error as parquet_io_error;
 pub use record::{Cell, Column, ColumnType, Record};
 pub use table::TableWriter;

@@ -10,9 +10,15 @@ use ::parquet::errors::ParquetError;
 use ::parquet::file::properties::WriterProperties;
 use ::parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use ::parquet::schema::parser::parse_message_type;
+use ::parquet::schema::types::Type as Schema;
 
+use super::parquet_fields;
 use super::record::{Cell, Column, ColumnType};
+use crate::files::check_memory;
+use crate::files::field::{Heading, Type};
 
+/// The most that the library allocates to write a column, beside its pages.
+const BYTES_PER_COLUMN: u64 = 4 << 10;
 /// A row group is written once this many bytes are buffered.
 const ROW_GROUP_BYTES: usize = 16 << 20;
 
@@ -28,22 +34,35 @@ enum Buffer {
     Float(Vec<f64>),
     Text(Vec<ByteArray>),
     Vector { values: Vec<f32>, dim: usize },
+    Fields(Type, Vec<Option<String>>),
 }
 
 impl ParquetTable {
-    pub(super) fn new(file: File, columns: &[Column]) -> io::Result<Self> {
+    pub(super) fn new(file: File, columns: &[Column], headings: &[Heading]) -> io::Result<Self> {
+        check_memory(headings.len() as u64 * BYTES_PER_COLUMN + ROW_GROUP_BYTES as u64)?;
         let fields: String = columns.iter().map(schema_field).collect();
         let schema = parse_message_type(&format!("message schema {{ {fields} }}")).map_err(io_error)?;
+        let all =
+            schema.get_fields().iter().cloned().map(Ok).chain(headings.iter().map(parquet_fields::schema));
+        let all = all.collect::<Result<_, _>>().map_err(io_error)?;
+        let schema = Schema::group_type_builder("schema").with_fields(all).build().map_err(io_error)?;
         let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
         let writer =
             SerializedFileWriter::new(file, Arc::new(schema), Arc::new(properties)).map_err(io_error)?;
-        let buffers = columns.iter().map(|column| Buffer::new(column.kind)).collect();
+        let others = headings.iter().map(|heading| Buffer::Fields(heading.kind, Vec::new()));
+        let buffers = columns.iter().map(|column| Buffer::new(column.kind)).chain(others).collect();
         Ok(Self { writer, buffers, buffered_bytes: 0 })
     }
 
-    pub(super) fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
+    pub(super) fn row(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
         for (buffer, cell) in self.buffers.iter_mut().zip(cells) {
             self.buffered_bytes += buffer.push(*cell);
+        }
+        for (buffer, field) in self.buffers[cells.len()..].iter_mut().zip(fields) {
+            if let Buffer::Fields(_, values) = buffer {
+                self.buffered_bytes += size_of::<String>() + field.map_or(0, str::len);
+                values.push(field.map(str::to_owned));
+            }
         }
         if self.buffered_bytes >= ROW_GROUP_BYTES {
             self.write_row_group().map_err(io_error)?;
@@ -104,6 +123,7 @@ impl Buffer {
             Self::Integer(values) => column.typed::<Int64Type>().write_batch(&take(values), None, None),
             Self::Float(values) => column.typed::<DoubleType>().write_batch(&take(values), None, None),
             Self::Text(values) => column.typed::<ByteArrayType>().write_batch(&take(values), None, None),
+            Self::Fields(kind, cells) => parquet_fields::write(*kind, &take(cells), column),
             Self::Vector { values, dim } => {
                 // Definition level 1 means that the element exists. Repetition level 0 starts a new list.
                 let definition = vec![1; values.len()];
@@ -127,7 +147,7 @@ fn schema_field(Column { name, kind }: &Column) -> String {
 }
 
 /// Unwraps an I/O error, by whose kind callers recognise a full disk.
-fn io_error(error: ParquetError) -> io::Error {
+pub(in crate::files) fn io_error(error: ParquetError) -> io::Error {
     match error {
         ParquetError::External(cause) => cause.downcast().map_or_else(io::Error::other, |cause| *cause),
         other => io::Error::other(other),

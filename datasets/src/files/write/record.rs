@@ -1,6 +1,9 @@
 //! The columns and cells of a table.
 
+use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
+
+use crate::files::field::{Heading, Typed};
 
 /// The type of the cells in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,18 +68,33 @@ impl Cell<'_> {
 pub struct Record<'a> {
     columns: &'a [Column],
     cells: &'a [Cell<'a>],
+    headings: &'a [Heading],
+    fields: &'a [Option<&'a str>],
 }
 
 impl<'a> Record<'a> {
     /// Pairs each column with its cell.
     #[must_use]
     pub const fn new(columns: &'a [Column], cells: &'a [Cell<'a>]) -> Self {
-        Self { columns, cells }
+        Self { columns, cells, headings: &[], fields: &[] }
+    }
+
+    /// Adds cells of an input table.
+    #[must_use]
+    pub const fn with(self, headings: &'a [Heading], fields: &'a [Option<&'a str>]) -> Self {
+        Self { headings, fields, ..self }
     }
 }
 
 impl Serialize for Record<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.columns.iter().map(|column| column.name).zip(self.cells))
+        let mut object = serializer.serialize_map(Some(self.cells.len() + self.fields.len()))?;
+        for (column, cell) in self.columns.iter().zip(self.cells) {
+            object.serialize_entry(column.name, cell)?;
+        }
+        for (heading, &field) in self.headings.iter().zip(self.fields) {
+            object.serialize_entry(&heading.name, &Typed(heading.kind, field))?;
+        }
+        object.end()
     }
 }

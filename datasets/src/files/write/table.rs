@@ -9,10 +9,12 @@ use super::format::FileFormat;
 #[cfg(feature = "parquet")]
 use super::parquet_table::ParquetTable;
 use super::record::{Cell, Column, Record};
+use crate::files::Heading;
 
 /// A streaming table writer. The file is complete only after [`finish`](Self::finish).
 pub struct TableWriter {
     columns: Vec<Column>,
+    headings: Vec<Heading>,
     encoder: Encoder,
 }
 
@@ -29,18 +31,28 @@ impl TableWriter {
     /// # Errors
     /// An I/O error, or a format that is not in [`FileFormat::TABLES`].
     pub fn new(file: File, format: FileFormat, columns: &[Column]) -> io::Result<Self> {
+        Self::with_headings(file, format, columns, &[])
+    }
+
+    /// Like [`new`](Self::new), with columns of an input table after the others.
+    pub fn with_headings(
+        file: File,
+        format: FileFormat,
+        columns: &[Column],
+        headings: &[Heading],
+    ) -> io::Result<Self> {
         let encoder = match format {
-            FileFormat::Csv => Encoder::Csv(Box::new(CsvTable::new(file, b',', columns)?)),
-            FileFormat::Tsv => Encoder::Csv(Box::new(CsvTable::new(file, b'\t', columns)?)),
+            FileFormat::Csv => Encoder::Csv(Box::new(CsvTable::new(file, b',', columns, headings)?)),
+            FileFormat::Tsv => Encoder::Csv(Box::new(CsvTable::new(file, b'\t', columns, headings)?)),
             FileFormat::JsonLines => Encoder::JsonLines(BufWriter::new(file)),
             #[cfg(feature = "parquet")]
-            FileFormat::Parquet => Encoder::Parquet(Box::new(ParquetTable::new(file, columns)?)),
+            FileFormat::Parquet => Encoder::Parquet(Box::new(ParquetTable::new(file, columns, headings)?)),
             other => {
                 let message = format!("cannot write a table as .{}", other.extension());
                 return Err(io::Error::new(ErrorKind::Unsupported, message));
             }
         };
-        Ok(Self { columns: columns.to_vec(), encoder })
+        Ok(Self { columns: columns.to_vec(), headings: headings.to_vec(), encoder })
     }
 
     /// Appends one row.
@@ -48,17 +60,27 @@ impl TableWriter {
     /// # Errors
     /// An I/O error, or cells that do not match the columns.
     pub fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
-        if !cells.iter().map(Cell::kind).eq(self.columns.iter().map(|column| column.kind)) {
+        self.row_with(cells, &[])
+    }
+
+    /// Like [`row`](Self::row), with a cell for each heading, as [`Cells::row`](crate::files::Cells::row) gives them.
+    pub fn row_with(&mut self, cells: &[Cell<'_>], fields: &[Option<&str>]) -> io::Result<()> {
+        if fields.len() != self.headings.len()
+            || !cells.iter().map(Cell::kind).eq(self.columns.iter().map(|column| column.kind))
+        {
             return Err(io::Error::new(ErrorKind::InvalidInput, "the cells do not match the columns"));
         }
         match &mut self.encoder {
-            Encoder::Csv(table) => table.row(cells),
+            Encoder::Csv(table) => table.row(cells, fields),
             Encoder::JsonLines(file) => {
-                serde_json::to_writer(&mut *file, &Record::new(&self.columns, cells))?;
+                serde_json::to_writer(
+                    &mut *file,
+                    &Record::new(&self.columns, cells).with(&self.headings, fields),
+                )?;
                 file.write_all(b"\n")
             }
             #[cfg(feature = "parquet")]
-            Encoder::Parquet(table) => table.row(cells),
+            Encoder::Parquet(table) => table.row(cells, fields),
         }
     }
 

@@ -7,7 +7,8 @@ use tensor_chain::{ChainError, GlobalCodebook, codebooks};
 use tensor_client::wire::{self, MetricName};
 
 use super::scope::CodebookMetric;
-use crate::commands::files::input::{ColumnArgs, Input};
+use crate::commands::files::flags::ColumnArgs;
+use crate::commands::files::input::Input;
 use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
@@ -26,7 +27,7 @@ pub struct InstallArgs {
 }
 
 pub(super) fn run(config: &Config, args: &InstallArgs) -> Result<(), Failure> {
-    let input = Input::load(config, &args.file, &args.columns)?;
+    let input = Input::load(config, &args.file, &args.columns.options())?;
     // Before the rows are copied: a data file given by mistake may be huge.
     let (got, dim) = (input.rows(), input.dim());
     let limit = codebooks::max_entries(dim);

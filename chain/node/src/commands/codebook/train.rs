@@ -12,7 +12,8 @@ use tensor_kernels::DenseView;
 use super::install::install;
 use super::scope::{CodebookMetric, KIND_HELP, RangeArgs, kind_parser};
 use crate::commands::files::Destination;
-use crate::commands::files::input::{ColumnArgs, Input};
+use crate::commands::files::flags::ColumnArgs;
+use crate::commands::files::input::Input;
 use crate::commands::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::Failure;
@@ -21,7 +22,9 @@ use crate::{device, notice, output};
 
 /// Arguments of `codebook train`.
 #[derive(Debug, Args)]
-#[command(mut_group("ColumnArgs", |group| group.requires("file")))]
+#[command(mut_group("ColumnArgs", |group| {
+    group.args(["column", "columns", "id_column", "encoding", "no_quotes", "sheet"]).requires("file")
+}))]
 pub struct TrainArgs {
     /// Train on the rows of this data file instead of the history.
     #[arg(conflicts_with_all = ["from", "to", "prefix", "kind"])]
@@ -92,7 +95,7 @@ fn on_file(
     query: &TrainQuery,
 ) -> Result<wire::Trained, Failure> {
     let kernels = device::open(config)?;
-    let input = Input::load(config, file, columns)?;
+    let input = Input::load(config, file, &columns.options())?;
     let _progress = Progress::spinner(config, "training");
     input.with_dense(|rows| match codebooks::train(rows, &query.options(), &kernels) {
         Ok(trained) => Ok((&trained).into()),

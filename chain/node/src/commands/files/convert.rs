@@ -10,7 +10,8 @@ use tensor_datasets::files::write::{FileFormat, write_matrix};
 use tensor_datasets::files::{FileError, write_npz};
 
 use super::destination::Destination;
-use super::input::{ColumnArgs, Description, Input};
+use super::flags::VectorArgs;
+use super::input::{Description, Input};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::format::{counted, grouped};
@@ -20,14 +21,14 @@ use crate::progress::Progress;
 /// Arguments of `convert`.
 #[derive(Debug, Args)]
 pub struct ConvertArgs {
-    /// The vectors: .npy, .npz, .parquet, .csv, .tsv, .jsonl, .safetensors, .fvecs and others.
+    /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
     file: PathBuf,
-    /// Write the vectors as float32 to this .npy, .npz, .csv, .tsv, .parquet or .jsonl file. A sparse matrix stays
-    /// sparse in .npz only.
+    /// Write the vectors as float32 to this .npy, .npz, .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
+    /// A sparse matrix stays sparse in .npz only.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
-    columns: ColumnArgs,
+    vectors: VectorArgs,
 }
 
 #[derive(Serialize)]
@@ -53,19 +54,26 @@ impl fmt::Display for Report {
 }
 
 pub(super) fn run(config: &Config, args: &ConvertArgs) -> Result<(), Failure> {
-    let open = |out| Destination::open("--out", out, FileFormat::MATRICES, &[&args.file]);
+    let open = |out| Destination::out(config, out, FileFormat::MATRICES, &[&args.file]);
     let out = args.out.as_deref().map(open).transpose()?;
-    let input = Input::load(config, &args.file, &args.columns)?;
-    let out = out.map(|out| write(config, &input, out)).transpose()?;
+    let input = Input::load(config, &args.file, &args.vectors.options())?;
+    if let Some(out) = &out {
+        let _progress = Progress::spinner(config, "writing");
+        write_rows(config, &input, out)?;
+        if out.is_stdout() {
+            return Ok(());
+        }
+    }
+    let out = out.map(Destination::commit).transpose()?;
     Ok(output::answer(config.output, &Report { inputs: [input.describe()], out })?)
 }
 
-fn write(config: &Config, input: &Input, out: Destination) -> Result<String, Failure> {
+/// Writes the rows as float32, with their ids.
+pub(super) fn write_rows(config: &Config, input: &Input, out: &Destination) -> Result<(), Failure> {
     let sparse = input.sparse_rows().filter(|_| out.format() == FileFormat::Npz);
     if input.ids().is_some() && (sparse.is_some() || out.format() == FileFormat::Npy) {
         input.warn(config, "the output format has no place for ids; use .parquet to keep them");
     }
-    let _progress = Progress::spinner(config, "writing");
     match sparse {
         Some(rows) => out.write(|file| {
             let mut file = BufWriter::new(file);
@@ -74,10 +82,9 @@ fn write(config: &Config, input: &Input, out: Destination) -> Result<String, Fai
                 other => io::Error::other(other),
             })?;
             file.flush()
-        })?,
+        }),
         None => {
-            input.with_dense(|rows| out.write(|file| write_matrix(file, out.format(), rows, input.ids())))?
+            input.with_dense(|rows| out.write(|file| write_matrix(file, out.format(), rows, input.ids())))
         }
     }
-    out.commit()
 }

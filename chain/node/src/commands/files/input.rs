@@ -1,12 +1,15 @@
-//! Loads the input files, reports what was read, and converts between dense and sparse rows.
+//! A loaded file: its rows, their numbers and labels, and what was read.
 
-use std::borrow::Cow;
 use std::fmt;
+use std::io;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use serde::Serialize;
-use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, Texts, fits_in_memory, load};
+use tensor_datasets::Terms;
+use tensor_datasets::files::{
+    LoadError, Loaded, ReadOptions, Rows, Scaling, Table, Texts, fits_in_memory, load,
+};
+use tensor_datasets::matching::RowsView;
 use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
 
 use crate::config::Config;
@@ -17,59 +20,25 @@ use crate::progress::Progress;
 
 /// The most values that sparse input is expanded to: 2 GiB of f32. A small sparse file can have any shape.
 const MAX_EXPANDED_VALUES: usize = 1 << 29;
-/// Extensions of files that hold arrays, not tables with named columns.
-const ARRAY_FILES: [&str; 9] =
-    ["npy", "npz", "safetensors", "fvecs", "ivecs", "bvecs", "fbin", "ibin", "u8bin"];
-
-/// Flags that select the data within a file.
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Input options")]
-pub(in crate::commands) struct ColumnArgs {
-    /// The column or array that holds the vectors, if the file has several.
-    #[arg(long, value_name = "NAME", conflicts_with = "columns")]
-    column: Option<String>,
-    /// The numeric columns that form the vectors, separated by commas.
-    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-    columns: Vec<String>,
-    /// A column of ids to add to the result.
-    #[arg(long, value_name = "NAME")]
-    pub(super) id_column: Option<String>,
-}
-
-/// The same flags for the second file of `search` and `pairs`.
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Input options")]
-pub(super) struct SecondColumnArgs {
-    /// --column for the second file, if it differs.
-    #[arg(long, value_name = "NAME", conflicts_with = "query_columns", requires = "second")]
-    query_column: Option<String>,
-    /// --columns for the second file, if they differ.
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "second")]
-    query_columns: Vec<String>,
-    /// --id-column for the second file, if it differs.
-    #[arg(long, value_name = "NAME", requires = "second")]
-    pub(super) query_id_column: Option<String>,
-}
-
-impl ColumnArgs {
-    fn options(&self) -> ReadOptions {
-        let mut options = ReadOptions::default();
-        options.column.clone_from(&self.column);
-        options.columns.clone_from(&self.columns);
-        options.id_column.clone_from(&self.id_column);
-        options
-    }
-}
+/// Characters of a row's label in a report.
+const LABEL_CHARS: usize = 300;
+/// Components of a row in a report.
+const LABEL_VALUES: usize = 6;
 
 /// A loaded file.
 pub(in crate::commands) struct Input {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     rows: Rows,
     ids: Option<Vec<String>>,
     /// What the rows were made from, with `--text`.
     texts: Option<Vec<String>>,
-    /// The column of each component, if they have names.
-    columns: Vec<String>,
+    /// The column of each component, if they have names; with `--text`, its term.
+    pub(super) columns: Vec<String>,
+    /// For each row that `--skip-missing` left out, the number of rows before it that were not.
+    gaps: Vec<usize>,
+    pub(super) scaling: Option<Scaling>,
+    /// All columns of all rows, if the file is a table.
+    pub(super) table: Option<Table>,
     description: Description,
 }
 
@@ -85,6 +54,9 @@ pub(super) struct Description {
     pub(super) element_type: String,
     pub(super) source: Option<String>,
     pub(super) id_column: Option<String>,
+    /// Incomplete rows, with `--skip-missing`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<usize>,
     warnings: Vec<String>,
 }
 
@@ -121,112 +93,49 @@ impl Input {
     pub(in crate::commands) fn load(
         config: &Config,
         path: &Path,
-        columns: &ColumnArgs,
+        options: &ReadOptions,
     ) -> Result<Self, Failure> {
-        Ok(Self::from_vectors(config, path, read(config, path, &columns.options())?))
+        Ok(Self::from_vectors(config, path, read(config, path, options)?))
     }
 
-    /// Loads the second file of a command, which must have the dimension of this one.
-    ///
-    /// The flags of the first file apply to it too, unless it has its own or is another kind of file: the queries for a
-    /// Parquet corpus often come as a `.npy`, which has no columns.
-    pub(super) fn load_second(
-        &self,
-        config: &Config,
-        path: &Path,
-        first: &ColumnArgs,
-        own: &SecondColumnArgs,
-    ) -> Result<Self, Failure> {
-        let same_kind = array_kind(path) == array_kind(&self.path);
-        let mut options = if same_kind { first.options() } else { ReadOptions::default() };
-        let has_own_columns = own.query_column.is_some() || !own.query_columns.is_empty();
-        if has_own_columns {
-            options.column.clone_from(&own.query_column);
-            options.columns.clone_from(&own.query_columns);
-        }
-        let inherits_ids = options.id_column.is_some() && own.query_id_column.is_none();
-        if !inherits_ids {
-            options.id_column.clone_from(&own.query_id_column);
-        }
-        let read_second = |mut options: ReadOptions| match read(config, path, &options) {
-            // Queries often have no ids. If something else was wrong, the second attempt fails too.
-            Err(error) if inherits_ids && error.is_usage() => {
-                let column = options.id_column.take().unwrap_or_default();
-                let mut loaded = read(config, path, &options)?;
-                loaded.warnings.push(format!("no id column `{column}`; --query-id-column names another"));
-                Ok::<Loaded, LoadError>(loaded)
-            }
-            loaded => loaded,
-        };
-        let loaded = match has_own_columns {
-            true => read_second(options)?,
-            false => self.read_same_columns(options, read_second)?,
-        };
-        let second = Self::from_vectors(config, path, loaded);
-        if second.dim() != self.dim() {
-            let message = format!(
-                "the dimensions differ: {} has vectors of {}, but {} has vectors of {}",
-                self.path.display(),
-                counted(self.dim() as u64, "component"),
-                path.display(),
-                grouped(second.dim() as u64),
-            );
-            return Err(Failure::new(Exit::Failed, message));
-        }
-        Ok(second)
-    }
-
-    /// Reads a second file by the names of this one's columns, in their order, or else as it is, with a warning if
-    /// its columns have other names.
-    fn read_same_columns(
-        &self,
-        options: ReadOptions,
-        read_second: impl Fn(ReadOptions) -> Result<Loaded, LoadError>,
-    ) -> Result<Loaded, LoadError> {
-        let names = &self.columns;
-        if names.is_empty() || options.column.is_some() || !options.columns.is_empty() {
-            return read_second(options);
-        }
-        let mut by_name = options.clone();
-        by_name.columns.clone_from(names);
-        match read_second(by_name) {
-            Ok(loaded) if !loaded.columns.is_empty() => return Ok(loaded),
-            Err(error) if !error.is_usage() => return Err(error),
-            _ => {}
-        }
-        let mut loaded = read_second(options)?;
-        if loaded.columns.len() == names.len() && loaded.columns != *names {
-            loaded.warnings.push(format!(
-                "the columns have other names than those of {} and are matched by position; --query-columns \
-                 sets their order",
-                self.path.display()
-            ));
-        }
-        Ok(loaded)
-    }
-
-    fn from_vectors(config: &Config, path: &Path, loaded: Loaded) -> Self {
+    pub(super) fn from_vectors(config: &Config, path: &Path, loaded: Loaded) -> Self {
         let Loaded { rows, ids, format, element_type, source, columns, id_column, warnings, .. } = loaded;
-        let description =
-            Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
-        Self { path: path.to_owned(), rows, ids, texts: None, columns, description }.announce(config)
+        let gaps: Vec<usize> =
+            loaded.skipped.iter().enumerate().map(|(earlier, row)| row - earlier).collect();
+        let skipped = Some(gaps.len()).filter(|&count| count > 0);
+        let description = Description {
+            format,
+            element_type,
+            source,
+            id_column,
+            skipped,
+            warnings,
+            ..Description::of(path, &rows)
+        };
+        let (path, scaling, table) = (path.to_owned(), loaded.scaling, loaded.table);
+        Self { path, rows, ids, texts: None, columns, gaps, scaling, table, description }.announce(config)
     }
 
-    /// Texts with their TF-IDF `rows`, which count `terms`.
+    /// Texts with their `rows`, which count `terms`.
     pub(super) fn from_texts(
         config: &Config,
         path: &Path,
         found: Texts,
         rows: SparseBatch<'static>,
-        terms: &str,
+        terms: Terms,
     ) -> Self {
-        let Texts { texts, ids, format, column, id_column, warnings, .. } = found;
-        let (rows, element_type) = (Rows::Sparse(rows), format!("TF-IDF of {terms}"));
+        let Texts { texts, ids, format, column, id_column, warnings, table, .. } = found;
+        let element_type = match terms {
+            Terms::Items => "sets",
+            Terms::Words => "TF-IDF of words",
+            _ => "TF-IDF of trigrams",
+        };
+        let (rows, element_type) = (Rows::Sparse(rows), element_type.to_owned());
         let source = column.map(|column| format!("column `{column}`"));
         let description =
             Description { format, element_type, source, id_column, warnings, ..Description::of(path, &rows) };
-        Self { path: path.to_owned(), rows, ids, texts: Some(texts), columns: Vec::new(), description }
-            .announce(config)
+        let (path, texts, columns, gaps) = (path.to_owned(), Some(texts), Vec::new(), Vec::new());
+        Self { path, rows, ids, texts, columns, gaps, scaling: None, table, description }.announce(config)
     }
 
     fn announce(self, config: &Config) -> Self {
@@ -242,12 +151,9 @@ impl Input {
 
     /// Warns of zero vectors, which have no direction and so no meaningful cosine.
     pub(super) fn warn_of_zero_rows(&self, config: &Config) {
-        let is_zero = |row: &usize| match (self.sparse_rows(), self.rows.dense()) {
-            (Some(rows), _) => rows.row(*row).0.is_empty(),
-            (None, rows) => rows.is_some_and(|rows| rows.row(*row).iter().all(|&value| value == 0.0)),
-        };
-        let mut zero_rows = (0..self.rows()).filter(is_zero);
-        if let Some(first) = zero_rows.next() {
+        let mut zero_rows =
+            (0..self.rows()).filter(|&row| self.view().entries(row).all(|(_, value)| value == 0.0));
+        if let Some(first) = zero_rows.next().map(|row| self.number(row)) {
             let (noun, effect) = match self.texts {
                 Some(_) => ("empty text", "a text without letters or digits matches nothing"),
                 None => ("zero vector", "a zero vector has cosine 0"),
@@ -269,6 +175,63 @@ impl Input {
         self.rows.dim()
     }
 
+    pub(super) fn view(&self) -> RowsView<'_> {
+        RowsView::from(&self.rows)
+    }
+
+    /// The number that a row has in the file, where skipped rows count too.
+    pub(super) fn number(&self, row: usize) -> usize {
+        row + self.gaps.partition_point(|&gap| gap <= row)
+    }
+
+    /// Rows in the file, with the skipped ones.
+    pub(super) fn rows_in_file(&self) -> usize {
+        self.rows() + self.gaps.len()
+    }
+
+    /// Some rows with their ids, to be written; `None` if they are all.
+    pub(super) fn subset(&self, rows: &[u32]) -> Result<Option<Self>, Failure> {
+        let Some(selected) = self.view().select(rows).map_err(self.too_large())? else { return Ok(None) };
+        self.check_memory(self.ids().into_iter().flatten().map(|id| id.len() as u64 + 48).sum(), "the ids")?;
+        let ids = self.ids().map(|ids| rows.iter().map(|&row| ids[row as usize].clone()).collect());
+        let (path, columns, gaps, description) = (self.path.clone(), Vec::new(), Vec::new(), self.describe());
+        Ok(Some(Self {
+            path,
+            rows: selected,
+            ids,
+            texts: None,
+            columns,
+            gaps,
+            scaling: None,
+            table: None,
+            description,
+        }))
+    }
+
+    /// A row as a report shows it: its number or id, and its text or its first values.
+    pub(super) fn label(&self, row: usize) -> String {
+        let name = self.ids().map_or_else(|| format!("row {}", self.number(row)), |ids| ids[row].clone());
+        let content = self.texts().map_or_else(|| self.values_of(row), |texts| texts[row].clone());
+        let label = if content.is_empty() { name } else { format!("{name}: {content}") };
+        let cut = label.char_indices().nth(LABEL_CHARS).map(|(end, _)| format!("{}…", &label[..end]));
+        cut.unwrap_or(label)
+    }
+
+    /// Named columns in the file's units. The components of an embedding tell a reader nothing.
+    fn values_of(&self, row: usize) -> String {
+        let named = |((at, value), name): ((usize, f32), &String)| match &self.scaling {
+            Some(scaling) => format!("{name} {}", crate::format::significant(scaling.restore(at, value))),
+            None => format!("{name} {value}"),
+        };
+        self.view()
+            .entries(row)
+            .zip(&self.columns)
+            .take(LABEL_VALUES)
+            .map(named)
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
     pub(super) fn ids(&self) -> Option<&[String]> {
         self.ids.as_deref()
     }
@@ -288,29 +251,6 @@ impl Input {
             Rows::Sparse(rows) => Some(rows),
             _ => None,
         }
-    }
-
-    /// The rows in sparse form. Dense rows are copied without their zeros.
-    pub(super) fn to_sparse(&self) -> Result<Cow<'_, SparseBatch<'static>>, Failure> {
-        if let Some(rows) = self.sparse_rows() {
-            return Ok(Cow::Borrowed(rows));
-        }
-        let rows = || self.dense_rows().into_iter().flat_map(|rows| rows.iter());
-        let non_zeros = rows().flatten().filter(|&&value| value != 0.0).count();
-        self.check_memory((non_zeros as u64 + self.rows() as u64) * 8, "a sparse copy")?;
-        let (mut indptr, mut indices, mut values) = (vec![0], Vec::new(), Vec::new());
-        indices.try_reserve_exact(non_zeros).and_then(|()| values.try_reserve_exact(non_zeros)).map_err(
-            |_| self.failure(format_args!("not enough memory for a sparse copy of {non_zeros} values")),
-        )?;
-        for row in rows() {
-            for (index, &value) in (0..).zip(row).filter(|(_, value)| **value != 0.0) {
-                indices.push(index);
-                values.push(value);
-            }
-            indptr.push(indices.len());
-        }
-        // A dense view has at most `u32::MAX` components.
-        Ok(Cow::Owned(SparseBatch::new(self.dim() as u32, indptr, indices, values)?))
     }
 
     /// Calls `work` with the rows in dense form. Sparse rows are expanded, up to [`MAX_EXPANDED_VALUES`].
@@ -356,19 +296,18 @@ impl Input {
         Err(self.failure(format_args!("not enough memory for {purpose} ({size} MiB); split the file")))
     }
 
+    /// An error of a copy or a list that did not fit in memory.
+    pub(super) fn too_large(&self) -> impl Fn(io::Error) -> Failure {
+        |error| self.failure(error)
+    }
+
     /// A failure that is caused by this file.
     pub(in crate::commands) fn failure(&self, reason: impl fmt::Display) -> Failure {
         Failure::new(Exit::Failed, format!("{}: {reason}", self.path.display()))
     }
 }
 
-fn read(config: &Config, path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
+pub(super) fn read(config: &Config, path: &Path, options: &ReadOptions) -> Result<Loaded, LoadError> {
     let _progress = Progress::spinner(config, "reading");
     load(path, options)
-}
-
-/// Which of [`ARRAY_FILES`] a file is; `None` for a table.
-fn array_kind(path: &Path) -> Option<&'static str> {
-    let extension = path.extension()?;
-    ARRAY_FILES.into_iter().find(|kind| extension.eq_ignore_ascii_case(kind))
 }

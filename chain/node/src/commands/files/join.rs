@@ -1,16 +1,13 @@
-//! The join behind `pairs`: picks the dense or the sparse join kernel, or a search where neither applies.
+//! The join behind `pairs` and `dedupe`: picks the dense or the sparse join kernel, or a search where neither applies.
 
 use std::ops::ControlFlow;
-use std::time::Instant;
 
 use tensor_datasets::files::fits_in_memory;
-use tensor_kernels::{
-    Control, DensePairs, Kernels, Pairs, ScoredPair, Similarity, SparseJoinOptions, Threshold,
-};
+use tensor_datasets::matching::{Block, Duplicates, RowsView};
+use tensor_kernels::{Control, DensePairs, Pairs, ScoredPair, Similarity, SparseJoinOptions, Threshold};
 
+use super::comparison::{Comparison, MetricArg};
 use super::input::Input;
-use super::neighbors::{MetricArg, Search, Summary};
-use crate::config::Config;
 use crate::exit::Failure;
 use crate::notice;
 use crate::progress::Progress;
@@ -18,31 +15,22 @@ use crate::progress::Progress;
 /// The lowest threshold that the sparse join takes.
 const LEAST_SPARSE_THRESHOLD: f64 = 1e-4;
 
-/// All pairs of a row of `left` and a row of `right` within a threshold.
-pub(super) struct Join<'a> {
-    pub(super) left: &'a Input,
-    /// `None` pairs the rows of `left` with each other.
-    pub(super) right: Option<&'a Input>,
-    pub(super) metric: MetricArg,
-    pub(super) threshold: Threshold,
-}
-
-impl Join<'_> {
-    /// Calls `visit(left, right, score)` for each pair, in ascending order. Within one file, `left < right`.
-    pub(super) fn run(
-        &self,
-        config: &Config,
-        kernels: &Kernels,
-        mut visit: impl FnMut(usize, usize, f64) -> Result<(), Failure>,
-    ) -> Result<Summary, Failure> {
-        let Self { left, right, metric, threshold } = *self;
-        let corpus = right.unwrap_or(left);
-        let search =
-            Search { corpus, queries: right.map(|_| left), metric, k: None, threshold: Some(threshold) };
-        let (began, control) = (Instant::now(), Control::new());
+impl Comparison<'_> {
+    /// Calls `visit(left, right, score)` for each pair within the threshold, in ascending order. Without `right`, the
+    /// rows of `left` are paired with each other, the lower one first.
+    pub(super) fn join(
+        &mut self,
+        left: RowsView<'_>,
+        right: Option<RowsView<'_>>,
+        threshold: Threshold,
+        visit: &mut (dyn FnMut(usize, usize, f64) -> Result<(), Failure> + '_),
+    ) -> Result<(), Failure> {
+        let (config, kernels, control) = (self.config, self.kernels, Control::new());
         let start = || {
-            search.warn_of_zero_rows(config);
-            (kernels.with_control(&control), Progress::of_kernel(config, "joining", &control))
+            (
+                kernels.with_control(&control),
+                self.progress(|| Progress::of_kernel(config, "joining", &control)),
+            )
         };
         let mut failure = None;
         let mut sink = |pairs: &[ScoredPair]| {
@@ -51,23 +39,26 @@ impl Join<'_> {
             failure = visited.err();
             if failure.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        let dense = left.dense_rows().zip(corpus.dense_rows()).zip(metric.dense());
-        let info = match (dense, self.similarity()) {
-            (Some(((rows, others), metric)), _) if self.dense_join_fits() => {
+        let dense = match (left, right.unwrap_or(left), self.metric.dense()) {
+            (RowsView::Dense(rows), RowsView::Dense(others), Some(metric)) => Some((rows, others, metric)),
+            _ => None,
+        };
+        let info = match (dense, similarity(self.metric, threshold)) {
+            (Some((rows, others, metric)), _) if dense_join_fits(left, right) => {
                 let pairs =
                     if right.is_some() { DensePairs::between(rows, others)? } else { DensePairs::of(rows) };
-                if kernels.dense_join_uses_tree(pairs, metric) {
+                if self.shows_details() && kernels.dense_join_uses_tree(pairs, metric) {
                     notice::detail(config, format_args!("join method: k-d tree"));
                 }
                 let (kernels, _progress) = start();
                 kernels.dense_join_into(pairs, metric, threshold, &mut sink)?.info
             }
             (None, Some(similarity)) => {
-                let (rows, others) = (left.to_sparse()?, right.map(Input::to_sparse).transpose()?);
+                let (rows, others) = (self.sparse(left)?, right.map(|rows| self.sparse(rows)).transpose()?);
                 let pairs =
                     others.as_deref().map_or(Ok(Pairs::of(&rows)), |others| Pairs::between(&rows, others))?;
                 let options = SparseJoinOptions::new(similarity, threshold).skip_empty_rows(true);
-                if config.verbosity > 0
+                if self.shows_details()
                     && let Some(reason) = kernels.explain_sparse_join(&pairs, &options)?
                 {
                     notice::detail(config, format_args!("join method: {reason}"));
@@ -76,31 +67,53 @@ impl Join<'_> {
                 kernels.sparse_join_into(&pairs, &options, &mut sink)?.info
             }
             _ => {
-                return search.run(config, kernels, |row, mut neighbors| {
-                    neighbors.retain(|neighbor| right.is_some() || neighbor.row as usize > row);
-                    neighbors.sort_unstable_by_key(|neighbor| neighbor.row);
-                    neighbors
-                        .iter()
-                        .try_for_each(|neighbor| visit(row, neighbor.row as usize, neighbor.score))
-                });
+                return self.search(
+                    right.unwrap_or(left),
+                    right.map(|_| left),
+                    None,
+                    &mut |row, mut neighbors| {
+                        neighbors.retain(|neighbor| right.is_some() || neighbor.row as usize > row);
+                        neighbors.sort_unstable_by_key(|neighbor| neighbor.row);
+                        neighbors
+                            .iter()
+                            .try_for_each(|neighbor| visit(row, neighbor.row as usize, neighbor.score))
+                    },
+                );
             }
         };
-        failure.map_or_else(|| Ok(search.conclude(config, kernels, &[info.backend].into(), began)), Err)
+        self.backends.insert(info.backend);
+        failure.map_or(Ok(()), Err)
     }
 
-    /// The measure of the sparse join, if that takes this metric and threshold.
-    fn similarity(&self) -> Option<Similarity> {
-        match self.metric {
-            _ if self.threshold.to_f64() <= LEAST_SPARSE_THRESHOLD => None,
-            MetricArg::Cosine => Some(Similarity::Cosine),
-            MetricArg::Jaccard => Some(Similarity::Jaccard),
-            MetricArg::Dot | MetricArg::L2 => None,
-        }
+    /// Which rows of each block are duplicates of which.
+    pub(super) fn duplicates(
+        &mut self,
+        input: &Input,
+        blocks: Vec<Block>,
+        threshold: Threshold,
+        chains: bool,
+    ) -> Result<Duplicates, Failure> {
+        Duplicates::find(input.view(), blocks, chains, input.too_large(), |rows, pair| {
+            self.join(rows, None, threshold, &mut |left, right, score| {
+                pair(left, right, score);
+                Ok(())
+            })
+        })
     }
+}
 
-    /// Whether there is memory for the copies that the dense join makes. A search can do without.
-    fn dense_join_fits(&self) -> bool {
-        let rows = self.left.rows() + self.right.map_or(0, Input::rows);
-        fits_in_memory((rows as u64).saturating_mul(2 * self.left.dim() as u64 + 100))
+/// The measure of the sparse join, if that takes this metric and threshold.
+fn similarity(metric: MetricArg, threshold: Threshold) -> Option<Similarity> {
+    match metric {
+        _ if threshold.to_f64() <= LEAST_SPARSE_THRESHOLD => None,
+        MetricArg::Cosine => Some(Similarity::Cosine),
+        MetricArg::Jaccard => Some(Similarity::Jaccard),
+        MetricArg::Dot | MetricArg::L2 => None,
     }
+}
+
+/// Whether there is memory for the copies that the dense join makes. A search can do without.
+fn dense_join_fits(left: RowsView<'_>, right: Option<RowsView<'_>>) -> bool {
+    let rows = left.rows() + right.map_or(0, RowsView::rows);
+    fits_in_memory((rows as u64).saturating_mul(2 * left.dim() as u64 + 100))
 }

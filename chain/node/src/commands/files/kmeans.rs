@@ -6,41 +6,50 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
-use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, write_matrix};
-use tensor_datasets::files::{ReadOptions, load};
+use tensor_datasets::Terms;
+use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_datasets::matching::RowsView;
 use tensor_kernels::{
     Codebook, Control, KMeans, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansRows, Kernels, Metric,
 };
 
+use super::centroids;
+use super::cluster_report::Clusters;
 use super::destination::Destination;
-use super::input::{ColumnArgs, Input};
-use super::results::{IdColumn, Results, integer};
+use super::flags::InputArgs;
+use super::input::Input;
+use super::loading::Loading;
+use super::results::{Results, Side, integer};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, significant};
 use crate::progress::Progress;
 use crate::{device, notice};
 
-const COLUMNS: [Column; 3] = [
+/// The last is for texts only.
+const COLUMNS: [Column; 4] = [
     Column::new("row", ColumnType::Integer),
     Column::new("cluster", ColumnType::Integer),
     Column::new("distance", ColumnType::Float),
+    Column::new("cluster_name", ColumnType::Text),
 ];
 
 /// Copies of the centroids that training holds at once, at most.
 const CENTROID_COPIES: u64 = 4;
+/// The most that training and the result take for each row, beside its values.
+const ROW_BYTES: u64 = 128;
 
 /// Arguments of `kmeans`.
 #[derive(Debug, Args)]
 pub struct KMeansArgs {
-    /// The vectors: .npy, .npz, .parquet, .csv, .tsv, .jsonl, .safetensors, .fvecs and others.
+    /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
     file: PathBuf,
     /// Number of clusters.
     #[arg(short, value_parser = crate::format::positive, required_unless_present = "given")]
     k: Option<NonZeroUsize>,
-    /// How to compare vectors.
-    #[arg(long, default_value = "l2")]
-    metric: KMeansMetric,
+    /// How to compare rows [default: l2, or cosine with --text and --sets].
+    #[arg(long)]
+    metric: Option<KMeansMetric>,
     /// Seed of the k-means++ initialisation.
     #[arg(long, value_name = "N", default_value_t = KMeansOptions::default().seed)]
     seed: u64,
@@ -58,22 +67,28 @@ pub struct KMeansArgs {
     #[arg(long, value_name = "METHOD", default_value = "k-means++", conflicts_with = "given")]
     init: Init,
     /// Start from the centroids in this file.
-    #[arg(long, value_name = "FILE", group = "given")]
+    #[arg(long, value_name = "FILE", group = "given", conflicts_with = "words")]
     start: Option<PathBuf>,
     /// Assign the rows to the centroids in this file, without training.
-    #[arg(long, value_name = "FILE", group = "given", conflicts_with_all = ["max_rounds", "tolerance"])]
+    #[arg(long, value_name = "FILE", group = "given", conflicts_with_all = ["max_rounds", "tolerance", "words", "standardize"])]
     predict: Option<PathBuf>,
     /// A file with one weight for each row.
     #[arg(long, value_name = "FILE")]
     weights: Option<PathBuf>,
-    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file.
+    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Write the centroids to this .npy, .npz, .csv, .tsv, .parquet or .jsonl file.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with = "words")]
     centroids: Option<PathBuf>,
+    /// Write a page with the sizes of the clusters, a projection and typical rows to this .html file.
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    /// Add these columns of the input to the result, separated by commas, or `all`.
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    keep: Vec<String>,
     #[command(flatten)]
-    columns: ColumnArgs,
+    input: InputArgs,
 }
 
 fn tolerance(text: &str) -> Result<f64, &'static str> {
@@ -95,6 +110,7 @@ enum Init {
 #[serde(rename_all = "lowercase")]
 enum KMeansMetric {
     /// Ordinary k-means; `distance` is the Euclidean distance.
+    #[value(alias = "euclidean")]
     L2,
     /// Spherical k-means; `distance` is 1 - cosine.
     Cosine,
@@ -149,6 +165,9 @@ struct Summary {
     clusters: usize,
     /// Rows in each cluster.
     sizes: Vec<u64>,
+    /// The leading terms of each cluster of texts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    names: Vec<String>,
     inertia: f64,
     rounds: usize,
     converged: bool,
@@ -181,37 +200,61 @@ pub(super) fn run(config: &Config, args: &KMeansArgs) -> Result<(), Failure> {
     let given = args.start.as_deref().or(args.predict.as_deref());
     let inputs: Vec<&Path> =
         [Some(&*args.file), given, args.weights.as_deref()].into_iter().flatten().collect();
-    let open = |flag, path: &Option<PathBuf>, formats| {
-        path.as_deref().map(|path| Destination::open(flag, path, formats, &inputs)).transpose()
+    let out = args
+        .out
+        .as_deref()
+        .map(|out| Destination::out(config, out, FileFormat::TABLES, &inputs))
+        .transpose()?;
+    let open = |path| Destination::open("--centroids", path, FileFormat::MATRICES, &inputs);
+    let centroids = args.centroids.as_deref().map(open).transpose()?;
+    Destination::check_distinct(out.as_ref(), centroids.as_ref())?;
+    let report = args.report.as_deref().map(|path| Destination::report(path, &inputs)).transpose()?;
+    let (input, _) =
+        Loading { terms: Terms::Words, ..Loading::new(&args.input, &args.file, &[]) }.load(config)?;
+    let has_names = input.texts().is_some();
+    let metric = args.metric.unwrap_or(if has_names { KMeansMetric::Cosine } else { KMeansMetric::L2 });
+    let (columns, side) =
+        (3 + usize::from(has_names), Side { column: 0, names: ["id", "text"], input: &input });
+    let mut results = Results::new(config, out, &COLUMNS[..columns], &[side], &args.keep)?;
+
+    let rows: KMeansRows<'_> = match input.view() {
+        RowsView::Dense(rows) => rows.into(),
+        RowsView::Sparse(rows) => rows.into(),
     };
-    let out = open("--out", &args.out, FileFormat::TABLES)?;
-    let centroids = open("--centroids", &args.centroids, FileFormat::MATRICES)?;
-    if out.as_ref().zip(centroids.as_ref()).is_some_and(|(out, centroids)| out.is_same_file(centroids)) {
-        return Err(Failure::new(Exit::Usage, "--out and --centroids name the same file"));
-    }
-    let input = Input::load(config, &args.file, &args.columns)?;
-    let rows: KMeansRows<'_> = (input.dense_rows().map(Into::into))
-        .or_else(|| input.sparse_rows().map(Into::into))
-        .ok_or_else(|| input.failure("the rows are neither dense nor sparse"))?;
-    let trained = train(config, &kernels, args, &input, rows)?;
+    let trained = train(config, &kernels, args, metric, &input, rows)?;
     let distances = distances(&kernels, rows, &input, &trained)?;
     let KMeans { codebook, assignments, iterations: rounds, inertia, converged } = trained;
-    let ids = [IdColumn { name: "id", row_column: 0, input: &input }];
-    let mut results = Results::new(config, out, &COLUMNS, &ids)?;
+    let mut sizes = vec![0; codebook.len()];
+    assignments.iter().for_each(|&cluster| sizes[cluster as usize] += 1);
+    let names =
+        if has_names { centroids::names(codebook.view(), &sizes, &input.columns) } else { Vec::new() };
     if let Some(out) = centroids {
-        out.write(|file| write_matrix(file, out.format(), codebook.view(), None))?;
+        centroids::write(&out, codebook.view(), &input)?;
         results.commit_last(out)?;
     }
-    let mut sizes = vec![0; codebook.len()];
+    if let Some(report) = report {
+        let (metric, names) = (codebook.metric(), &names);
+        let clusters = Clusters {
+            input: &input,
+            metric,
+            assignments: &assignments,
+            distances: &distances,
+            sizes: &sizes,
+            names,
+        };
+        report.write_text(&clusters.to_html())?;
+        results.commit_last(report)?;
+    }
     for (row, cluster) in assignments.iter().map(|&cluster| cluster as usize).enumerate() {
-        sizes[cluster] += 1;
-        results.push(&[integer(row), integer(cluster), Cell::Float(distances[row])])?;
+        let name = Cell::Text(names.get(cluster).map_or("", String::as_str));
+        results.push(&[integer(row), integer(cluster), Cell::Float(distances[row]), name][..columns])?;
     }
     let summary = Summary {
-        metric: args.metric,
+        metric,
         seed: args.seed,
         clusters: codebook.len(),
         sizes,
+        names: names.clone(),
         inertia,
         rounds,
         converged,
@@ -225,10 +268,11 @@ fn train(
     config: &Config,
     kernels: &Kernels,
     args: &KMeansArgs,
+    metric: KMeansMetric,
     input: &Input,
     rows: KMeansRows<'_>,
 ) -> Result<KMeans, Failure> {
-    let metric = match args.metric {
+    let metric = match metric {
         KMeansMetric::L2 => Metric::L2,
         KMeansMetric::Cosine => {
             input.warn_of_zero_rows(config);
@@ -236,17 +280,21 @@ fn train(
         }
     };
     let given = args.start.as_deref().or(args.predict.as_deref());
-    let given = given.map(|path| read_centroids(config, path, input, metric)).transpose()?;
-    let weights = args.weights.as_deref().map(|path| read_weights(config, path, input)).transpose()?;
+    let given = given.map(|path| centroids::read(config, path, input, metric)).transpose()?;
+    let weights =
+        args.weights.as_deref().map(|path| centroids::read_weights(config, path, input)).transpose()?;
     let k = args.k.map(NonZeroUsize::get).or(given.as_ref().map(Codebook::len)).unwrap_or_default();
     if given.is_none() && k > input.rows() {
         let rows = counted(input.rows() as u64, "row");
         return Err(Failure::new(Exit::Usage, format!("-k {k}: {} has only {rows}", args.file.display())));
     }
+    let centroid_bytes =
+        (k as u64).saturating_mul(input.dim() as u64 * size_of::<f32>() as u64 * CENTROID_COPIES);
     if input.sparse_rows().is_some() {
-        let bytes = (k as u64).saturating_mul(input.dim() as u64 * size_of::<f32>() as u64 * CENTROID_COPIES);
-        input.check_memory(bytes, "the centroids, which are dense")?;
+        input.check_memory(centroid_bytes, "the centroids, which are dense")?;
     }
+    let stored = input.sparse_rows().map_or(0, |rows| 16 * rows.nnz() as u64);
+    input.check_memory(centroid_bytes.saturating_add(input.rows() as u64 * ROW_BYTES + stored), "k-means")?;
     let mut options = KMeansFitOptions::new(k);
     options.metric = metric;
     options.max_iterations = if args.predict.is_some() { 0 } else { args.max_rounds };
@@ -273,35 +321,4 @@ fn train(
         input.warn(config, format_args!("too few distinct vectors for -k {k}; found {found}"));
     }
     Ok(run.value)
-}
-
-fn read_centroids(config: &Config, path: &Path, input: &Input, metric: Metric) -> Result<Codebook, Failure> {
-    let (values, rows, dim) = read_matrix(config, path)?;
-    if dim != input.dim() {
-        let (path, expected) = (path.display(), counted(input.dim() as u64, "component"));
-        return Err(
-            input.failure(format_args!("the vectors have {expected}, but those of {path} have {dim}"))
-        );
-    }
-    Ok(Codebook::new(metric, rows, dim, values)?)
-}
-
-fn read_weights(config: &Config, path: &Path, input: &Input) -> Result<Vec<f32>, Failure> {
-    let (values, rows, dim) = read_matrix(config, path)?;
-    if values.len() != input.rows() || rows.min(dim) > 1 {
-        let (path, expected) = (path.display(), counted(input.rows() as u64, "weight"));
-        return Err(input.failure(format_args!("needs a column of {expected}, but {path} is {rows} x {dim}")));
-    }
-    Ok(values)
-}
-
-/// The values of a small dense file, its rows and its columns.
-fn read_matrix(config: &Config, path: &Path) -> Result<(Vec<f32>, usize, usize), Failure> {
-    let loaded = load(path, &ReadOptions::default())?;
-    for warning in &loaded.warnings {
-        notice::warning(config, format_args!("{}: {warning}", path.display()));
-    }
-    let sparse = || Failure::new(Exit::Failed, format!("{}: is sparse; convert it to .npy", path.display()));
-    let rows = loaded.rows.dense().ok_or_else(sparse)?;
-    Ok((rows.iter().flatten().copied().collect(), rows.rows(), rows.dim()))
 }

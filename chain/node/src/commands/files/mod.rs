@@ -1,21 +1,27 @@
-//! The commands on data files: `search`, `pairs`, `kmeans`, `quantize` and `convert`. They use no chain.
+//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize` and `convert`. They use no chain.
 //!
-//! Each command checks its options, opens its `destination`, loads its `input`, computes, and streams the rows into
-//! `results`. `search` runs its queries through `neighbors` in `batches`, and `pairs` runs a `join`. Both can read `text`.
+//! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
+//! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a
+//! `join`.
 
 mod batches;
+mod blocks;
+mod centroids;
+mod cluster_report;
+mod comparison;
 mod convert;
+mod dedupe;
 mod destination;
-mod groups;
+pub(super) mod flags;
 pub(super) mod input;
 mod join;
 mod kmeans;
+mod loading;
 mod neighbors;
 mod pairs;
 mod quantize;
 pub(super) mod results;
 mod search;
-mod text;
 
 use clap::Subcommand;
 
@@ -45,11 +51,21 @@ pub enum FileCommand {
   tensorchain pairs tfidf.npz --metric jaccard --threshold 0.8 --groups
   tensorchain pairs customers.csv suppliers.csv --text name --threshold 0.7")]
     Pairs(pairs::PairsArgs),
+    /// Write a file without its near-duplicates.
+    ///
+    /// A row is dropped if it is within the threshold of an earlier row that is kept. The other rows keep their order
+    /// and all their columns. The dropped rows are listed with the columns row, kept and score.
+    #[command(after_help = "Examples:
+  tensorchain dedupe docs.parquet --threshold 0.95 --out unique.parquet --removed dropped.csv
+  tensorchain dedupe companies.xlsx --text name --block country --fold-accents --threshold 0.8 \\
+      --out clean.csv --report report.html")]
+    Dedupe(dedupe::DedupeArgs),
     /// Cluster the vectors in a file with k-means.
     ///
     /// The result has the columns row, cluster and distance. The same seed gives the same clusters on every machine.
-    #[command(after_help = "Example:
-  tensorchain kmeans embeddings.npy -k 50 --out clusters.csv --centroids centroids.npy")]
+    #[command(after_help = "Examples:
+  tensorchain kmeans embeddings.npy -k 50 --out clusters.csv --centroids centroids.npy
+  tensorchain kmeans tickets.csv --text subject -k 20 --keep all --out topics.csv --report topics.html")]
     Kmeans(kmeans::KMeansArgs),
     /// Quantize the vectors in a file to int8, with one scale per row.
     ///
@@ -63,6 +79,7 @@ pub(super) fn run(command: FileCommand, config: &Config) -> Result<(), Failure> 
     match command {
         FileCommand::Search(args) => search::run(config, &args),
         FileCommand::Pairs(args) => pairs::run(config, &args),
+        FileCommand::Dedupe(args) => dedupe::run(config, &args),
         FileCommand::Kmeans(args) => kmeans::run(config, &args),
         FileCommand::Quantize(args) => quantize::run(config, &args),
         FileCommand::Convert(args) => convert::run(config, &args),

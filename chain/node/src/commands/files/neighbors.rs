@@ -1,138 +1,47 @@
 //! The search behind `search` and `pairs`: picks the dense or the sparse kernel and runs all queries through it.
 
-use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::Range;
-use std::time::Instant;
 
-use clap::ValueEnum;
-use serde::Serialize;
 use tensor_datasets::files::fits_in_memory;
-use tensor_kernels::{
-    BackendKind, Corpus, DenseView, Kernels, Metric, Neighbor, Run, SearchStats, SparseMetric, Threshold,
-};
+use tensor_datasets::matching::RowsView;
+use tensor_kernels::{Corpus, DenseView, Neighbor, Run, SearchStats};
 
 use super::batches;
-use super::input::Input;
-use crate::config::{Config, Device};
-use crate::exit::{Exit, Failure};
-use crate::format::{counted, grouped};
+use super::comparison::Comparison;
+use crate::exit::Failure;
+use crate::format::counted;
 use crate::notice;
 use crate::progress::Progress;
 
 /// For fewer queries than this, preparing the corpus costs more than it saves.
 const PREPARE_FROM_QUERIES: usize = 8;
 
-/// How vectors are compared.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum MetricArg {
-    /// Cosine similarity; higher is nearer.
-    Cosine,
-    /// Inner product; higher is nearer.
-    Dot,
-    /// Euclidean distance, not squared; lower is nearer.
-    L2,
-    /// Jaccard index of the non-zero positions; higher is nearer.
-    Jaccard,
-}
-
-impl MetricArg {
-    pub(super) const fn dense(self) -> Option<Metric> {
-        match self {
-            Self::Cosine => Some(Metric::Cosine),
-            Self::Dot => Some(Metric::Dot),
-            Self::L2 => Some(Metric::L2),
-            Self::Jaccard => None,
-        }
-    }
-
-    const fn sparse(self) -> SparseMetric {
-        match self {
-            Self::Cosine => SparseMetric::Cosine,
-            Self::Dot => SparseMetric::Dot,
-            Self::L2 => SparseMetric::L2,
-            Self::Jaccard => SparseMetric::Jaccard,
-        }
-    }
-
-    /// Refuses a threshold outside the range of the metric, such as a cosine of 95 meant as a percentage.
-    pub(super) fn check(self, threshold: Threshold) -> Result<(), Failure> {
-        let (range, expected) = match self {
-            Self::Cosine => (-1.0..=1.0, "a cosine lies between -1 and 1"),
-            Self::Jaccard => (0.0..=1.0, "a Jaccard index lies between 0 and 1"),
-            Self::L2 => (0.0..=f64::INFINITY, "a distance cannot be negative"),
-            Self::Dot => return Ok(()),
-        };
-        match range.contains(&threshold.to_f64()) {
-            true => Ok(()),
-            false => Err(Failure::new(Exit::Usage, format!("--threshold {threshold}: {expected}"))),
-        }
-    }
-}
-
-impl fmt::Display for MetricArg {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_possible_value().map_or(Ok(()), |value| f.write_str(value.get_name()))
-    }
-}
-
-/// A search of every row of `queries` in `corpus`. At least one of `k` and `threshold` is set.
-pub(super) struct Search<'a> {
-    pub(super) corpus: &'a Input,
-    /// `None` searches the corpus for its own rows.
-    pub(super) queries: Option<&'a Input>,
-    pub(super) metric: MetricArg,
-    pub(super) k: Option<usize>,
-    pub(super) threshold: Option<Threshold>,
-}
-
-/// What was searched, on which device, and how long it took.
-#[derive(Serialize)]
-pub(super) struct Summary {
-    metric: MetricArg,
-    threshold: Option<f64>,
-    queries: usize,
-    corpus_rows: usize,
-    device: String,
-    /// Includes preparing the corpus and writing the results, but not reading the input.
-    seconds: f64,
-}
-
-impl fmt::Display for Summary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { metric, queries, corpus_rows, device, seconds, .. } = self;
-        let (queries, rows) = (grouped(*queries as u64), counted(*corpus_rows as u64, "row"));
-        write!(f, "compared {queries} x {rows} by {metric} in {seconds:.2} s on {device}")
-    }
-}
-
-impl Search<'_> {
-    /// Calls `visit` with each query's neighbours, nearest first, in query order.
-    pub(super) fn run(
-        &self,
-        config: &Config,
-        kernels: &Kernels,
-        mut visit: impl FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
-    ) -> Result<Summary, Failure> {
-        self.warn_of_zero_rows(config);
-        let (corpus, queries) = (self.corpus, self.queries.unwrap_or(self.corpus));
-        let began = Instant::now();
-        let progress = Progress::new(config, "searching", queries.rows());
-        let mut backends = BTreeSet::new();
+impl Comparison<'_> {
+    /// Calls `visit` with each query's neighbours, nearest first, in query order. Without `queries`, the corpus is
+    /// searched for its own rows. Without `k`, there must be a threshold.
+    pub(super) fn search(
+        &mut self,
+        corpus: RowsView<'_>,
+        queries: Option<RowsView<'_>>,
+        k: Option<usize>,
+        visit: &mut dyn FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let (kernels, threshold, asked) = (self.kernels, self.threshold, queries.unwrap_or(corpus));
+        let progress = self.progress(|| Progress::new(self.config, "searching", asked.rows()));
+        let mut backends = std::mem::take(&mut self.backends);
         let mut run_batches = |kernel: &mut Kernel<'_>| {
             let search = |batch, k| {
                 let run = kernel(batch, k)?;
                 backends.insert(run.info.backend);
                 Ok(run.value)
             };
-            batches::for_each_query(queries.rows(), corpus.rows(), self.k, search, |query, neighbors| {
-                progress.step();
+            batches::for_each_query(asked.rows(), corpus.rows(), k, search, |query, neighbors| {
+                progress.iter().for_each(Progress::step);
                 visit(query, neighbors)
             })
         };
-        let stages = match (corpus.dense_rows(), queries.dense_rows(), self.metric.dense()) {
-            (Some(rows), Some(queries), Some(metric)) => {
+        let stages = match (corpus, asked, self.metric.dense()) {
+            (RowsView::Dense(rows), RowsView::Dense(queries), Some(metric)) => {
                 let prepared =
                     match queries.rows() < PREPARE_FROM_QUERIES || !can_pack(rows.rows(), rows.dim()) {
                         true => Corpus::unpacked(rows),
@@ -143,60 +52,29 @@ impl Search<'_> {
                     let mut values = Vec::with_capacity(batch.len() * queries.dim());
                     batch.clone().for_each(|query| values.extend_from_slice(queries.row(query)));
                     let batch = DenseView::new(&values, batch.len(), queries.dim())?;
-                    let (run, stats) =
-                        kernels.search_with_stats(&prepared, batch, metric, k, self.threshold)?;
+                    let (run, stats) = kernels.search_with_stats(&prepared, batch, metric, k, threshold)?;
                     total += stats;
                     Ok(run)
                 })?;
                 total.to_string()
             }
             _ => {
-                let rows = corpus.to_sparse()?;
-                let queries = self.queries.map(Input::to_sparse).transpose()?;
-                let queries = queries.as_ref().unwrap_or(&rows);
-                let prepared = kernels.sparse_corpus(&rows)?.value;
-                let metric = self.metric.sparse();
+                let (rows, queries) =
+                    (self.sparse(corpus)?, queries.map(|rows| self.sparse(rows)).transpose()?);
+                let queries = queries.as_deref().unwrap_or(&rows);
+                let (prepared, metric) = (kernels.sparse_corpus(&rows)?.value, self.metric.sparse());
                 run_batches(&mut |batch, k| {
-                    Ok(kernels.search_sparse(&prepared, queries, batch, metric, k, self.threshold)?)
+                    Ok(kernels.search_sparse(&prepared, queries, batch, metric, k, threshold)?)
                 })?;
                 format!("inverted index of {}", counted(rows.nnz() as u64, "non-zero"))
             }
         };
         drop(progress);
-        notice::detail(config, format_args!("search stages: {stages}"));
-        Ok(self.conclude(config, kernels, &backends, began))
-    }
-
-    pub(super) fn warn_of_zero_rows(&self, config: &Config) {
-        if self.metric == MetricArg::Cosine {
-            std::iter::once(self.corpus).chain(self.queries).for_each(|file| file.warn_of_zero_rows(config));
+        self.backends = backends;
+        if self.shows_details() {
+            notice::detail(self.config, format_args!("search stages: {stages}"));
         }
-    }
-
-    /// Summarises the work that `backends` have done, and warns if a GPU was asked for in vain.
-    pub(super) fn conclude(
-        &self,
-        config: &Config,
-        kernels: &Kernels,
-        backends: &BTreeSet<BackendKind>,
-        began: Instant,
-    ) -> Summary {
-        if matches!(config.device, Device::Gpu(_)) && !backends.contains(&BackendKind::Gpu) {
-            notice::warning(
-                config,
-                "the GPU could not run this search, so it ran on the CPU; the result is the same",
-            );
-        }
-        let backends: Vec<_> = backends.iter().map(ToString::to_string).collect();
-        let threads = counted(kernels.threads() as u64, "thread");
-        Summary {
-            metric: self.metric,
-            threshold: self.threshold.map(|threshold| threshold.to_f64()),
-            queries: self.queries.unwrap_or(self.corpus).rows(),
-            corpus_rows: self.corpus.rows(),
-            device: format!("{} ({}, {threads})", backends.join(" and "), kernels.level()),
-            seconds: began.elapsed().as_secs_f64(),
-        }
+        Ok(())
     }
 }
 

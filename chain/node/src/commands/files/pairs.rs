@@ -6,18 +6,21 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
-use tensor_kernels::{Kernels, Threshold};
+use tensor_datasets::matching::page::{facts, page};
+use tensor_datasets::matching::{Duplicates, Histogram};
+use tensor_kernels::Threshold;
 
+use super::blocks::{BlockArgs, Subset};
+use super::comparison::{Comparison, MetricArg, Summary};
 use super::destination::Destination;
-use super::groups::Groups;
-use super::join::Join;
-use super::neighbors::{MetricArg, Summary};
-use super::results::{IdColumn, Results, integer};
-use super::text::InputArgs;
+use super::flags::{InputArgs, SecondArgs};
+use super::input::Input;
+use super::loading::Loading;
+use super::results::{Results, Side, integer};
 use crate::config::Config;
 use crate::device;
 use crate::exit::Failure;
-use crate::format::counted;
+use crate::format::{counted, grouped};
 
 const PAIR_COLUMNS: [Column; 3] = [
     Column::new("left", ColumnType::Integer),
@@ -30,7 +33,7 @@ const GROUP_COLUMNS: [Column; 2] =
 /// Arguments of `pairs`.
 #[derive(Debug, Args)]
 pub struct PairsArgs {
-    /// The vectors: .npy, .npz, .parquet, .csv, .tsv, .jsonl, .safetensors, .fvecs and others.
+    /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
     file: PathBuf,
     /// A second file: pairs then have `left` in FILE and `right` in OTHER.
     #[arg(id = "second", value_name = "OTHER")]
@@ -38,40 +41,105 @@ pub struct PairsArgs {
     /// Return the pairs with a score of at least T, or for l2 a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
     threshold: Threshold,
-    /// How to compare vectors.
-    #[arg(long, default_value = "cosine")]
-    metric: MetricArg,
+    /// How to compare rows [default: cosine, or jaccard with --sets].
+    #[arg(long)]
+    metric: Option<MetricArg>,
     /// Return the connected components instead, as the columns row and group. A group is named by its lowest row. Rows
     /// that are in no pair are left out.
     #[arg(long, conflicts_with = "second")]
     groups: bool,
-    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file.
+    /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    /// Write a page with a histogram of the scores and example pairs to this .html file.
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    /// Add these columns of the input to the result, separated by commas, or `all`.
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    keep: Vec<String>,
+    #[command(flatten)]
+    block: BlockArgs,
     #[command(flatten)]
     input: InputArgs,
+    #[command(flatten)]
+    differences: SecondArgs,
 }
 
 pub(super) fn run(config: &Config, args: &PairsArgs) -> Result<(), Failure> {
-    args.metric.check(args.threshold)?;
+    let (metric, threshold) = (MetricArg::or_default(args.metric, &args.input), args.threshold);
+    metric.check(threshold)?;
     let kernels = device::open(config)?;
-    let paths: Vec<_> = std::iter::once(args.file.as_path()).chain(args.other.as_deref()).collect();
-    let open = |out| Destination::open("--out", out, FileFormat::TABLES, &paths);
-    let out = args.out.as_deref().map(open).transpose()?;
-    let (left, right) = args.input.load(config, &args.file, args.other.as_deref())?;
-    let join = Join { left: &left, right: right.as_ref(), metric: args.metric, threshold: args.threshold };
+    let second = args.other.as_deref().map(|path| (path, &args.differences));
+    let loading = Loading { second, ..Loading::new(&args.input, &args.file, &args.block.block) };
+    let paths = loading.paths();
+    let out = args
+        .out
+        .as_deref()
+        .map(|out| Destination::out(config, out, FileFormat::TABLES, &paths))
+        .transpose()?;
+    let report = args.report.as_deref().map(|path| Destination::report(path, &paths)).transpose()?;
+    let (left, right) = loading.load(config)?;
+    let (left, right) = (&left, right.as_ref());
+    let blocks = args.block.of(config, left, right.map(|input| (input, &*args.differences.query_block)))?;
+    let files = (right.unwrap_or(left), right.map(|_| left));
+    let start = |blocks| Comparison::new(config, &kernels, (metric, Some(threshold)), files, blocks);
     if args.groups {
-        return list_groups(config, &kernels, &join, out);
+        let side = Side { column: 0, names: ["id", "text"], input: left };
+        let mut results = Results::new(config, out, &GROUP_COLUMNS, &[side], &args.keep)?;
+        let mut comparison = start(blocks.len());
+        let found = comparison.duplicates(left, blocks, threshold, true)?;
+        let search = comparison.conclude();
+        if let Some(report) = report {
+            super::dedupe::write_report(&report, left, &found, metric, threshold)?;
+            results.commit_last(report)?;
+        }
+        let groups = list_groups(left, &found, &mut results)?;
+        return results.finish(config, &[left], GroupSummary { search, pairs: found.pairs(), groups });
     }
-    let ids = [
-        IdColumn { name: "left_id", row_column: 0, input: &left },
-        IdColumn { name: "right_id", row_column: 1, input: right.as_ref().unwrap_or(&left) },
+
+    let sides = [
+        Side { column: 0, names: ["left_id", "left_text"], input: left },
+        Side { column: 1, names: ["right_id", "right_text"], input: files.0 },
     ];
-    let mut results = Results::with_texts(config, out, &PAIR_COLUMNS, &ids, &["left_text", "right_text"])?;
-    let summary = join.run(config, &kernels, |left, right, score| {
-        results.push(&[integer(left), integer(right), Cell::Float(score)])
-    })?;
-    let inputs: Vec<_> = std::iter::once(&left).chain(&right).collect();
+    let mut results = Results::new(config, out, &PAIR_COLUMNS, &sides, &args.keep)?;
+    let mut histogram = report.as_ref().map(|_| Histogram::new(metric.sparse(), threshold.to_f64()));
+    let (mut comparison, mut pairs) = (start(blocks.len()), 0);
+    for block in blocks
+        .iter()
+        .filter(|block| if right.is_some() { !block.second.is_empty() } else { block.first.len() > 1 })
+    {
+        let (own, other) = (
+            Subset::new(left, &block.first)?,
+            right.map(|right| Subset::new(right, &block.second)).transpose()?,
+        );
+        comparison.join(
+            own.view(),
+            other.as_ref().map(Subset::view),
+            threshold,
+            &mut |left, right, score| {
+                let (left, right) = (own.row(left), other.as_ref().unwrap_or(&own).row(right));
+                histogram.iter_mut().for_each(|histogram| histogram.add(left, right, score));
+                pairs += 1;
+                results.push(&[integer(left), integer(right), Cell::Float(score)])
+            },
+        )?;
+    }
+    let summary = comparison.conclude();
+    let inputs: Vec<_> = std::iter::once(left).chain(right).collect();
+    if let Some((report, histogram)) = report.zip(histogram) {
+        let of_each =
+            |text: fn(&Input) -> String| inputs.iter().copied().map(text).collect::<Vec<_>>().join(" and ");
+        let facts = facts(&[
+            ("Rows", of_each(|input| grouped(input.rows() as u64))),
+            ("Pairs", grouped(pairs)),
+            ("Metric", metric.to_string()),
+            ("Threshold", threshold.to_string()),
+        ]);
+        let scores = histogram.to_html("pairs", ["left", "right"], &|side, row| sides[side].input.label(row));
+        let title = format!("Pairs in {}", of_each(|input| input.path.display().to_string()));
+        report.write_text(&page(&title, &(facts + &scores)))?;
+        results.commit_last(report)?;
+    }
     results.finish(config, &inputs, summary)
 }
 
@@ -89,25 +157,19 @@ impl fmt::Display for GroupSummary {
     }
 }
 
-fn list_groups(
-    config: &Config,
-    kernels: &Kernels,
-    join: &Join<'_>,
-    out: Option<Destination>,
-) -> Result<(), Failure> {
-    let input = join.left;
-    let ids = [IdColumn { name: "id", row_column: 0, input }];
-    let mut results = Results::with_texts(config, out, &GROUP_COLUMNS, &ids, &["text"])?;
-    let (mut components, mut pairs) = (Groups::new(input.rows()), 0);
-    let search = join.run(config, kernels, |left, right, _| {
-        components.join(left, right);
-        pairs += 1;
-        Ok(())
-    })?;
+/// Lists the rows of each group of two or more, by group and then by row. Returns the number of groups.
+fn list_groups(input: &Input, found: &Duplicates, results: &mut Results<'_>) -> Result<u64, Failure> {
+    input.check_memory(16 * found.removed().count() as u64, "the groups")?;
+    let mut members: Vec<(u32, u32)> =
+        found.removed().map(|(row, group)| (group as u32, row as u32)).collect();
+    members.sort_unstable();
     let mut groups = 0;
-    for (group, row) in components.into_members() {
-        groups += u64::from(row == group);
-        results.push(&[integer(row), integer(group)])?;
+    for members in members.chunk_by(|a, b| a.0 == b.0) {
+        let group = members[0].0 as usize;
+        for row in std::iter::once(group).chain(members.iter().map(|&(_, row)| row as usize)) {
+            results.push(&[integer(row), integer(input.number(group))])?;
+        }
+        groups += 1;
     }
-    results.finish(config, &[input], GroupSummary { search, pairs, groups })
+    Ok(groups)
 }

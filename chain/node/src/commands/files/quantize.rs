@@ -9,7 +9,8 @@ use tensor_datasets::files::write::{FileFormat, write_int8};
 use tensor_kernels::{DenseView, Int8Mode, Int8Rows};
 
 use super::destination::Destination;
-use super::input::{ColumnArgs, Description, Input};
+use super::flags::VectorArgs;
+use super::input::{Description, Input};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::format::{grouped, significant};
@@ -19,13 +20,13 @@ use crate::{device, notice, output};
 /// Arguments of `quantize`.
 #[derive(Debug, Args)]
 pub struct QuantizeArgs {
-    /// The vectors: .npy, .npz, .parquet, .csv, .tsv, .jsonl, .safetensors, .fvecs and others.
+    /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
     file: PathBuf,
     /// The .npz file to write.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
-    columns: ColumnArgs,
+    vectors: VectorArgs,
 }
 
 #[derive(Serialize)]
@@ -54,7 +55,7 @@ impl fmt::Display for Report {
 pub(super) fn run(config: &Config, args: &QuantizeArgs) -> Result<(), Failure> {
     let kernels = device::open(config)?;
     let out = Destination::open("--out", &args.out, &[FileFormat::Npz], &[&args.file])?;
-    let input = Input::load(config, &args.file, &args.columns)?;
+    let input = Input::load(config, &args.file, &args.vectors.options())?;
     let progress = Progress::spinner(config, "quantizing");
     let (run, (max_error, max_error_row)) = input.with_dense(|rows| {
         // A byte for each value, and two f32 for each row.

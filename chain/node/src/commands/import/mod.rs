@@ -25,6 +25,7 @@ use self::marker::Marker;
 use self::spread::Spread;
 use self::table::Table;
 pub(super) use self::table::VALUE_PREFIX;
+use super::files::flags::DialectArgs;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::{counted, grouped};
@@ -78,6 +79,8 @@ pub struct ImportArgs {
     /// Import the rows even if this chain has imported them before.
     #[arg(long)]
     pub again: bool,
+    #[command(flatten)]
+    dialect: DialectArgs,
 }
 
 /// What the vectors of a file become.

@@ -12,6 +12,7 @@ use tensor_chain::{
 };
 use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Rule, Subject};
 use tensor_datasets::files::{LoadError, Loaded, ReadOptions, Rows, load};
+use tensor_datasets::fixed_point_warnings;
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -58,6 +59,7 @@ impl<'a> Table<'a> {
         let mut options = ReadOptions::default();
         options.column.clone_from(&args.column);
         options.columns.clone_from(&args.columns);
+        options.dialect = args.dialect.dialect();
         if args.texts.is_none() {
             options.id_column.clone_from(&args.key_column);
             options.value_column.clone_from(&args.value_column);
@@ -77,7 +79,6 @@ impl<'a> Table<'a> {
         let source = loaded.source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
         let shape = format!("{} x {} {}", grouped(rows as u64), grouped(dim as u64), loaded.element_type);
         notice::info(config, format_args!("read {file}: {shape}{source}"));
-        loaded.warnings.iter().for_each(|warning| notice::warning(config, format_args!("{file}: {warning}")));
 
         let supported = u32::try_from(dim).ok().filter(|&dim| dim <= MAX_EMBEDDING_DIM);
         let dim = supported.and_then(NonZeroU32::new).ok_or_else(|| {
@@ -85,6 +86,10 @@ impl<'a> Table<'a> {
                 format!("{file}: the rows have {dim} components; a chain has at most {MAX_EMBEDDING_DIM}");
             Failure::new(Exit::Failed, message)
         })?;
+        let coarse = fixed_point_warnings((&loaded.rows).into(), &loaded.columns);
+        for warning in loaded.warnings.iter().chain(&coarse) {
+            notice::warning(config, format_args!("{file}: {warning}"));
+        }
         let prefix = args.prefix.as_deref().unwrap_or_default();
         let columns = loaded.columns.iter().filter(|_| args.series);
         let column_keys = columns.map(|name| format!("{prefix}{name}")).collect();

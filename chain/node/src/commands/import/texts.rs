@@ -18,7 +18,7 @@ pub(super) fn add(config: &Config, args: &ImportArgs, loaded: &mut Loaded) -> Re
     }
     let (file, rows) = (args.texts.as_deref().unwrap_or(&args.file), loaded.rows.rows());
     let read = |column: Option<&String>| {
-        let texts = load(file, column, args.texts.as_ref().and(args.key_column.as_ref()))?;
+        let texts = load(args, file, column)?;
         if texts.texts.len() == rows {
             return Ok(texts);
         }
@@ -50,9 +50,10 @@ pub(super) fn add(config: &Config, args: &ImportArgs, loaded: &mut Loaded) -> Re
     Ok(())
 }
 
-fn load(file: &Path, column: Option<&String>, key_column: Option<&String>) -> Result<Texts, Failure> {
+fn load(args: &ImportArgs, file: &Path, column: Option<&String>) -> Result<Texts, Failure> {
     let mut options = TextOptions::default();
-    (options.column, options.id_column) = (column.cloned(), key_column.cloned());
+    (options.column, options.id_column) = (column.cloned(), args.texts.as_ref().and(args.key_column.clone()));
+    options.dialect = args.dialect.dialect();
     load_texts(file, &options).map_err(|error| {
         // The reader names the flags of `search`.
         let failure = Failure::from(error);

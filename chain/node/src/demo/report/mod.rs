@@ -4,6 +4,7 @@ pub(crate) mod chain_page;
 mod plots;
 
 use tensor_datasets::Date;
+use tensor_datasets::matching::page::{escape, page, section};
 
 use crate::classes::Classes;
 use crate::demo::{Demo, Similar};
@@ -48,29 +49,6 @@ log returns above {threshold}.</p>
         version = env!("CARGO_PKG_VERSION"),
     );
     page(TITLE, &body)
-}
-
-fn page(title: &str, body: &str) -> String {
-    format!(
-        r#"<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{title}</title>
-<style>
-{style}</style>
-</head>
-<body>
-<main>
-<h1>{title}</h1>
-{body}</main>
-</body>
-</html>
-"#,
-        title = escape(title),
-        style = include_str!("style.css"),
-    )
 }
 
 const TITLE: &str = "Tensor Chain: 27 years of exchange rates";
@@ -173,15 +151,6 @@ fn timing(demo: &Demo) -> String {
         .collect();
     let head = "<tr><th>stage</th><th>ms</th></tr>";
     format!("<section><h2>Time per stage</h2>\n<table>{head}\n{stages}</table>\n</section>\n")
-}
-
-fn section(title: &str, note: &str, svg: &str) -> String {
-    format!("<section><h2>{}</h2>\n<p>{}</p>\n{svg}\n</section>\n", escape(title), escape(note))
-}
-
-/// Text as HTML shows it.
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

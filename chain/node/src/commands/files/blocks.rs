@@ -1,0 +1,87 @@
+//! `--block`: the sets of rows that are compared with each other.
+
+use clap::Args;
+use tensor_datasets::files::Rows;
+use tensor_datasets::matching::{Block, RowsView, blocks};
+
+use super::input::Input;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::counted;
+
+#[derive(Debug, Args)]
+pub(super) struct BlockArgs {
+    /// Compare only rows that have the same values in these columns, separated by commas.
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    pub(super) block: Vec<String>,
+}
+
+impl BlockArgs {
+    /// The blocks of one file, or of two. The second comes with its own columns, if they differ.
+    pub(super) fn of(
+        &self,
+        config: &Config,
+        first: &Input,
+        second: Option<(&Input, &[String])>,
+    ) -> Result<Vec<Block>, Failure> {
+        if self.block.is_empty() {
+            let whole = Block::whole(first.rows(), second.map_or(0, |(input, _)| input.rows()));
+            return Ok(vec![whole.map_err(first.too_large())?]);
+        }
+        let own = keys(first, "--block", &self.block)?;
+        let others = match second {
+            Some((input, [])) => keys(input, "--block", &self.block)?,
+            Some((input, columns)) if columns.len() == self.block.len() => {
+                keys(input, "--query-block", columns)?
+            }
+            Some(_) => {
+                return Err(Failure::new(Exit::Usage, "--query-block needs as many columns as --block"));
+            }
+            None => Vec::new(),
+        };
+        let blocks = blocks(&own, &others).map_err(first.too_large())?;
+        let unmatched = others.len() - blocks.iter().map(|block| block.second.len()).sum::<usize>();
+        if let Some((input, _)) = second.filter(|_| unmatched > 0) {
+            let (rows, first) = (counted(unmatched as u64, "row"), first.path.display());
+            input.warn(
+                config,
+                format_args!("{rows} with a value of --block that {first} lacks, and so without a match"),
+            );
+        }
+        Ok(blocks)
+    }
+}
+
+/// The key of each row. Spaces around a cell do not count, and a null equals an empty cell.
+fn keys(input: &Input, flag: &str, columns: &[String]) -> Result<Vec<String>, Failure> {
+    let no_table =
+        || Failure::new(Exit::Usage, format!("{flag}: {} has no named columns", input.path.display()));
+    let cells = input.table.as_ref().ok_or_else(no_table)?.read(flag, columns)?;
+    let texts =
+        |row| cells.row(input.number(row)).iter().map(|cell| cell.as_deref().unwrap_or_default().trim());
+    let bytes: usize = (0..input.rows()).flat_map(texts).map(|text| text.len() + 48).sum();
+    input.check_memory(bytes as u64, "the blocks")?;
+    Ok((0..input.rows()).map(|row| texts(row).collect::<Vec<_>>().join("\0")).collect())
+}
+
+/// Some rows of a file, in ascending order.
+pub(super) struct Subset<'a> {
+    input: &'a Input,
+    pub(super) rows: &'a [u32],
+    copy: Option<Rows>,
+}
+
+impl<'a> Subset<'a> {
+    pub(super) fn new(input: &'a Input, rows: &'a [u32]) -> Result<Self, Failure> {
+        Ok(Self { input, rows, copy: input.view().select(rows).map_err(input.too_large())? })
+    }
+
+    pub(super) fn view(&self) -> RowsView<'_> {
+        self.copy.as_ref().map_or(self.input.view(), Into::into)
+    }
+
+    /// The row of the file that a row of the view is.
+    pub(super) const fn row(&self, at: usize) -> usize {
+        self.rows[at] as usize
+    }
+}

@@ -1,0 +1,227 @@
+//! Loads the one or two files of a comparison, as vectors or as texts, so that their rows have the same columns.
+
+use std::path::Path;
+
+use tensor_datasets::files::{
+    Dialect, LoadError, Loaded, ReadOptions, TextOptions, Texts, files_of, load_texts,
+};
+use tensor_datasets::{Terms, TextRows};
+
+use super::flags::{InputArgs, SecondArgs};
+use super::input::{Input, read};
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::format::{counted, grouped};
+use crate::progress::Progress;
+
+/// Extensions of files that hold arrays, not tables with named columns.
+const ARRAY_FILES: [&str; 9] =
+    ["npy", "npz", "safetensors", "fvecs", "ivecs", "bvecs", "fbin", "ibin", "u8bin"];
+
+/// What a command reads.
+pub(super) struct Loading<'a> {
+    pub(super) args: &'a InputArgs,
+    pub(super) first: &'a Path,
+    pub(super) second: Option<(&'a Path, &'a SecondArgs)>,
+    /// The columns of `--block`, which are no components.
+    pub(super) block: &'a [String],
+    /// The default of `--terms`.
+    pub(super) terms: Terms,
+}
+
+impl<'a> Loading<'a> {
+    pub(super) const fn new(args: &'a InputArgs, first: &'a Path, block: &'a [String]) -> Self {
+        Self { args, first, second: None, block, terms: Terms::Trigrams }
+    }
+
+    /// The files that no output may replace.
+    pub(super) fn paths(&self) -> Vec<&'a Path> {
+        std::iter::once(self.first).chain(self.second.map(|(path, _)| path)).collect()
+    }
+
+    pub(super) fn load(&self, config: &Config) -> Result<(Input, Option<Input>), Failure> {
+        if self.first == Path::new("-") && self.second.is_some_and(|(path, _)| path == self.first) {
+            return Err(Failure::new(Exit::Usage, "only one of the two files can be standard input"));
+        }
+        if let Some((column, terms)) = self.args.texts(self.terms) {
+            return self.load_texts(config, column, terms);
+        }
+        let mut options = self.args.vectors.options();
+        let mut loaded = read(config, self.first, &options)?;
+        let is_block = |name: &String| self.block.contains(name);
+        if options.columns.is_empty()
+            && loaded.columns.iter().any(is_block)
+            && !loaded.columns.iter().all(is_block)
+        {
+            options.columns = loaded.columns.iter().filter(|name| !is_block(name)).cloned().collect();
+            drop(loaded);
+            loaded = read(config, self.first, &options)?;
+        }
+        let first = Input::from_vectors(config, self.first, loaded);
+        let second =
+            self.second.map(|(path, own)| self.second_vectors(config, &first, path, own)).transpose()?;
+        Ok((first, second))
+    }
+
+    /// The flags of the first file apply to the second too, unless it has its own or is another kind of file: the
+    /// queries for a Parquet corpus often come as a `.npy`, which has no columns.
+    fn second_vectors(
+        &self,
+        config: &Config,
+        first: &Input,
+        path: &Path,
+        own: &SecondArgs,
+    ) -> Result<Input, Failure> {
+        let mut options = self.args.vectors.options();
+        let array_kind = |path| Some(extension(path)).filter(|kind| ARRAY_FILES.contains(&kind.as_str()));
+        if array_kind(path) != array_kind(self.first) {
+            (options.column, options.columns, options.id_column) = (None, Vec::new(), None);
+        }
+        options.scaling.clone_from(&first.scaling);
+        options.dialect = second_dialect(options.dialect, path, own);
+        let has_own_columns = own.query_column.is_some() || !own.query_columns.is_empty();
+        if has_own_columns {
+            options.column.clone_from(&own.query_column);
+            options.columns.clone_from(&own.query_columns);
+        }
+        let inherits_ids = options.id_column.is_some() && own.query_id_column.is_none();
+        if !inherits_ids {
+            options.id_column.clone_from(&own.query_id_column);
+        }
+        let read_second = |mut options: ReadOptions| match read(config, path, &options) {
+            // Queries often have no ids. If something else was wrong, the second attempt fails too.
+            Err(error) if inherits_ids && error.is_usage() => {
+                let column = options.id_column.take().unwrap_or_default();
+                let mut loaded = read(config, path, &options)?;
+                loaded.warnings.push(format!("no id column `{column}`; --query-id-column names another"));
+                Ok::<Loaded, LoadError>(loaded)
+            }
+            loaded => loaded,
+        };
+        let loaded = match has_own_columns {
+            true => read_second(options)?,
+            false => read_same_columns(first, options, "--query-columns sets their order", read_second)?,
+        };
+        let second = Input::from_vectors(config, path, loaded);
+        if second.dim() != first.dim() {
+            let message = format!(
+                "the dimensions differ: {} has vectors of {}, but {} has vectors of {}",
+                first.path.display(),
+                counted(first.dim() as u64, "component"),
+                path.display(),
+                grouped(second.dim() as u64),
+            );
+            return Err(Failure::new(Exit::Failed, message));
+        }
+        Ok(second)
+    }
+
+    fn load_texts(
+        &self,
+        config: &Config,
+        column: Option<String>,
+        terms: Terms,
+    ) -> Result<(Input, Option<Input>), Failure> {
+        let progress = Progress::spinner(config, "reading");
+        let ReadOptions { id_column, dialect, .. } = self.args.vectors.options();
+        let mut options = TextOptions::default();
+        (options.column, options.id_column, options.dialect) = (column, id_column, dialect);
+        let named = |error: LoadError| match Failure::from(error) {
+            // The reader knows only one flag.
+            failure if terms == Terms::Items => Failure::new(
+                failure.exit(),
+                failure
+                    .message()
+                    .unwrap_or_default()
+                    .replace("--text", "--sets")
+                    .replace("of texts", "of lists"),
+            ),
+            failure => failure,
+        };
+        let mut files = vec![(self.first, load_texts(self.first, &options).map_err(named)?)];
+        if let Some((path, own)) = self.second {
+            files.push((path, self.second_texts(path, own, options)?));
+        }
+        let lists: Vec<&[String]> = files.iter().map(|(_, found)| found.texts.as_slice()).collect();
+        let TextRows { rows, terms: names, .. } = TextRows::new(&lists, terms, self.args.fold_accents)
+            .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", self.first.display())))?;
+        drop(progress);
+        let input = |((path, found), rows)| Input::from_texts(config, path, found, rows, terms);
+        let mut inputs: Vec<Input> = files.into_iter().zip(rows).map(input).collect();
+        inputs[0].columns = names.into_iter().map(String::from).collect();
+        Ok((inputs.remove(0), inputs.pop()))
+    }
+
+    /// The `options` of the first file apply to the second, unless it has its own or is a list of lines.
+    fn second_texts(
+        &self,
+        path: &Path,
+        own: &SecondArgs,
+        mut options: TextOptions,
+    ) -> Result<Texts, Failure> {
+        if extension(path) == "txt" && extension(self.first) != "txt" {
+            (options.column, options.id_column) = (None, None);
+        }
+        options.dialect = second_dialect(options.dialect, path, own);
+        options.column = own.query_text.clone().unwrap_or(options.column);
+        let inherited_ids = options.id_column.clone().filter(|_| own.query_id_column.is_none());
+        options.id_column = own.query_id_column.clone().or(options.id_column);
+        let found = match (load_texts(path, &options), inherited_ids) {
+            // Queries often have no ids. If something else was wrong, the second attempt fails too.
+            (Err(error), Some(column)) if error.is_usage() => {
+                options.id_column = None;
+                load_texts(path, &options).map(|mut found| {
+                    found.warnings.push(format!("no id column `{column}`; --query-id-column names another"));
+                    found
+                })
+            }
+            (found, _) => found,
+        };
+        found.map_err(|error| match error.is_usage() && own.query_text.is_none() {
+            true => Failure::new(Exit::Usage, format!("{error}; --query-text names this file's column")),
+            false => error.into(),
+        })
+    }
+}
+
+/// Reads another file by the names of the columns of `first`, in their order, or else as it is, with a warning if its
+/// columns have other names.
+pub(super) fn read_same_columns(
+    first: &Input,
+    options: ReadOptions,
+    remedy: &str,
+    read_second: impl Fn(ReadOptions) -> Result<Loaded, LoadError>,
+) -> Result<Loaded, LoadError> {
+    let names = &first.columns;
+    if names.is_empty() || options.column.is_some() || !options.columns.is_empty() {
+        return read_second(options);
+    }
+    let mut by_name = options.clone();
+    by_name.columns.clone_from(names);
+    match read_second(by_name) {
+        Ok(loaded) if !loaded.columns.is_empty() => return Ok(loaded),
+        Err(error) if !error.is_usage() => return Err(error),
+        _ => {}
+    }
+    let mut loaded = read_second(options)?;
+    if loaded.columns.len() == names.len() && loaded.columns != *names {
+        let first = first.path.display();
+        loaded.warnings.push(format!(
+            "the columns have other names than those of {first} and are matched by position; {remedy}"
+        ));
+    }
+    Ok(loaded)
+}
+
+fn second_dialect(mut dialect: Dialect, path: &Path, own: &SecondArgs) -> Dialect {
+    let inherited = dialect.sheet.filter(|_| extension(path).starts_with("xls"));
+    dialect.sheet = own.query_sheet.clone().or(inherited);
+    dialect.encoding = own.query_encoding.clone().or(dialect.encoding);
+    dialect
+}
+
+/// The extension of a file or of its first part, in lower case and without that of a compression.
+fn extension(path: &Path) -> String {
+    let name = files_of(path).first().map_or(path, |part| part).to_string_lossy().to_ascii_lowercase();
+    name.rsplit('.').find(|part| !matches!(*part, "gz" | "zst" | "zstd")).unwrap_or_default().to_owned()
+}

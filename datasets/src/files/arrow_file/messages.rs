@@ -1,0 +1,95 @@
+//! Checks the lengths that an Arrow file declares, because the library allocates them as they are.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+
+use crate::files::error::{DAMAGED, Fault};
+use crate::files::memory;
+use crate::files::source::Source;
+
+const MAGIC: &[u8] = b"ARROW1";
+
+/// Returns whether it is a file with a footer, and not a stream.
+pub(super) fn check(source: &Source) -> Result<bool, Fault> {
+    let start = source.start()?;
+    if start.starts_with(b"FEA1") {
+        return Err(Fault::content("Feather version 1 is not read; save the table with version 2"));
+    }
+    let file = source.open()?;
+    let mut file = Bounded { len: file.metadata()?.len(), file };
+    if !start.starts_with(MAGIC) {
+        let mut next = Some(0);
+        while let Some(offset) = next.filter(|&offset| offset < file.len) {
+            next = file.message(offset)?;
+        }
+        return Ok(false);
+    }
+    let end = file.len.saturating_sub(MAGIC.len() as u64 + 4);
+    let footer_len = file.length(end)?;
+    let footer = file.bytes(end.checked_sub(footer_len).ok_or_else(damaged)?, footer_len)?;
+    let footer = arrow_ipc::root_as_footer(&footer).map_err(|_| damaged())?;
+    for block in [footer.dictionaries(), footer.recordBatches()].into_iter().flatten().flatten() {
+        let [offset, header, body] = [block.offset(), block.metaDataLength().into(), block.bodyLength()];
+        file.check_range(
+            offset.cast_unsigned(),
+            header.cast_unsigned().saturating_add(body.cast_unsigned()),
+        )?;
+        file.message(offset.cast_unsigned())?;
+    }
+    Ok(true)
+}
+
+fn damaged() -> Fault {
+    Fault::content(format!("not an Arrow file, or {DAMAGED}"))
+}
+
+struct Bounded {
+    file: File,
+    len: u64,
+}
+
+impl Bounded {
+    fn check_range(&self, offset: u64, len: u64) -> Result<(), Fault> {
+        if offset.saturating_add(len) <= self.len { memory::check(len) } else { Err(damaged()) }
+    }
+
+    fn bytes(&mut self, offset: u64, len: u64) -> Result<Vec<u8>, Fault> {
+        self.check_range(offset, len)?;
+        let mut bytes = vec![0; len as usize];
+        self.file.seek(SeekFrom::Start(offset))?;
+        self.file.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn length(&mut self, offset: u64) -> Result<u64, Fault> {
+        Ok(u32::from_le_bytes(self.bytes(offset, 4)?.try_into().unwrap_or_default()).into())
+    }
+
+    /// Checks one message, and returns where the next begins; `None` at the mark that ends a stream.
+    fn message(&mut self, mut offset: u64) -> Result<Option<u64>, Fault> {
+        if self.length(offset)? == u64::from(u32::MAX) {
+            offset += 4;
+        }
+        let header_len = self.length(offset)?;
+        if header_len == 0 {
+            return Ok(None);
+        }
+        let header = self.bytes(offset + 4, header_len)?;
+        let message = arrow_ipc::root_as_message(&header).map_err(|_| damaged())?;
+        let (body, body_len) = (offset + 4 + header_len, message.bodyLength().cast_unsigned());
+        self.check_range(body, body_len)?;
+        let batch = message.header_as_record_batch().or_else(|| message.header_as_dictionary_batch()?.data());
+        if let Some(batch) = batch.filter(|batch| batch.compression().is_some()) {
+            let mut total = body_len;
+            for buffer in batch.buffers().into_iter().flatten().filter(|buffer| buffer.length() >= 8) {
+                // A buffer begins with its size after decompression, or with -1 if it is stored as it is.
+                let size = self.bytes(body.saturating_add(buffer.offset().cast_unsigned()), 8)?;
+                total = total.saturating_add(
+                    i64::from_le_bytes(size.try_into().unwrap_or_default()).max(0).cast_unsigned(),
+                );
+            }
+            memory::check(total)?;
+        }
+        Ok(Some(body + body_len))
+    }
+}

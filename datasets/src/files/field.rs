@@ -1,0 +1,282 @@
+//! The cells of any table as text, each with the type that it had, so that another format can restore it.
+
+use std::collections::HashSet;
+
+use chrono::{NaiveDate, NaiveDateTime};
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+
+use super::rounding::Number;
+
+/// Ends a timestamp in UTC.
+const UTC: &str = "+00:00";
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Scalar {
+    #[default]
+    Null,
+    Boolean,
+    Integer,
+    Single,
+    Double,
+    Date,
+    Timestamp,
+    UtcTimestamp,
+    Json,
+    Text,
+}
+
+/// A list is written as JSON.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Type {
+    pub(super) scalar: Scalar,
+    pub(super) is_list: bool,
+}
+
+impl From<Scalar> for Type {
+    fn from(scalar: Scalar) -> Self {
+        Self { scalar, is_list: false }
+    }
+}
+
+impl Type {
+    /// The narrowest type that holds the values of both.
+    pub(super) fn join(self, other: Self) -> Self {
+        use Scalar::{Date, Double, Integer, Json, Null, Single, Text, Timestamp};
+        if self == Self::default() || other == Self::default() {
+            return if self == Self::default() { other } else { self };
+        }
+        let scalar = match (self.scalar.min(other.scalar), self.scalar.max(other.scalar)) {
+            (low, high) if low == high || low == Null => Some(high),
+            (Integer | Single, Single | Double) => Some(Double),
+            (Date, Timestamp) => Some(Timestamp),
+            _ => None,
+        };
+        match scalar.filter(|_| self.is_list == other.is_list) {
+            Some(scalar) => Self { scalar, is_list: self.is_list },
+            None if self.is_json() && other.is_json() => Json.into(),
+            None => Text.into(),
+        }
+    }
+
+    /// Whether the text of a value is its JSON.
+    pub(super) fn is_json(self) -> bool {
+        self.is_list
+            || matches!(self.scalar, Scalar::Integer | Scalar::Single | Scalar::Double | Scalar::Json)
+    }
+}
+
+/// One cell. The default is a null.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Field {
+    pub(super) kind: Type,
+    pub(super) text: Option<String>,
+}
+
+impl Field {
+    pub(super) fn new(scalar: Scalar, text: impl Into<String>) -> Self {
+        Self { kind: scalar.into(), text: Some(text.into()) }
+    }
+
+    /// A cell of CSV. It is a number only if writing that number gives its value back: `007` and `+47` are text.
+    pub(super) fn of_csv(text: String) -> Self {
+        let scalar = match &*text {
+            "" => return Self::default(),
+            // R's missing value, which is text only among other texts.
+            "NA" => Scalar::Null,
+            "true" | "false" | "True" | "False" | "TRUE" | "FALSE" => Scalar::Boolean,
+            text => number_type(text).or_else(|| Some(parse_time(text)?.0)).unwrap_or(Scalar::Text),
+        };
+        Self::new(scalar, text)
+    }
+
+    pub(super) fn of_json(json: &str) -> Self {
+        match json.as_bytes() {
+            b"" | b"null" => Self::default(),
+            b"true" | b"false" => Self::new(Scalar::Boolean, json),
+            [b'"', ..] => {
+                Self::new(Scalar::Text, serde_json::from_str(json).unwrap_or_else(|_| json.to_owned()))
+            }
+            [b'[', ..] => {
+                let of_item = |item: &str| match item.starts_with('[') {
+                    true => Scalar::Json.into(),
+                    false => Self::of_json(item).kind,
+                };
+                let mut items = items(json).into_iter().map(of_item);
+                // Numbers beside texts would become texts.
+                let same = |all: Type, item: Type| {
+                    let both = all.join(item);
+                    (both.scalar != Scalar::Text
+                        || [all, item].iter().all(|one| *one == both || *one == Type::default()))
+                    .then_some(both)
+                };
+                let kind = items.try_fold(Type::default(), same).map(|item| Type { is_list: true, ..item });
+                Self { kind: kind.unwrap_or(Scalar::Json.into()), text: Some(json.to_owned()) }
+            }
+            _ => Self::new(number_type(json).unwrap_or(Scalar::Json), json),
+        }
+    }
+
+    pub(super) fn of_number(number: Number) -> Self {
+        match number {
+            Number::Single(value) => Self::new(Scalar::Single, format!("{value:?}")),
+            Number::Double(value) => Self::new(Scalar::Double, format!("{value:?}")),
+            Number::UInt(value) if i64::try_from(value).is_err() => {
+                Self::new(Scalar::Json, value.to_string())
+            }
+            integer => Self::new(Scalar::Integer, integer.to_string()),
+        }
+    }
+
+    /// A decimal keeps all its digits, so it is a number in JSON and text in Parquet.
+    pub(super) fn of_decimal(digits: i128, scale: i32) -> Self {
+        let (sign, scale) = (if digits < 0 { "-" } else { "" }, scale.clamp(-99, 99));
+        let text = match usize::try_from(scale) {
+            Ok(0) => digits.to_string(),
+            Ok(scale) => {
+                let padded = format!("{:01$}", digits.unsigned_abs(), scale + 1);
+                let (whole, fraction) = padded.split_at(padded.len() - scale);
+                format!("{sign}{whole}.{fraction}")
+            }
+            Err(_) => format!("{digits}e{}", -scale),
+        };
+        Self::new(Scalar::Json, text)
+    }
+
+    /// A time in units of which a day has `per_day`, since 1970. Beyond the calendar it stays a number.
+    pub(super) fn of_time(value: i64, per_day: i64, scalar: Scalar) -> Self {
+        let nanos = i128::from(value) * 86_400_000_000_000 / i128::from(per_day);
+        let (seconds, nanos) =
+            (i64::try_from(nanos.div_euclid(1_000_000_000)), nanos.rem_euclid(1_000_000_000));
+        let time = seconds.ok().and_then(|seconds| chrono::DateTime::from_timestamp(seconds, nanos as u32));
+        match (time.map(|time| time.naive_utc()), scalar) {
+            (None, _) => Self::of_number(Number::Int(value)),
+            (Some(time), Scalar::Date) => Self::new(scalar, time.date().to_string()),
+            // A timestamp is written in microseconds.
+            (Some(time), _) => Self::new(
+                if nanos % 1_000 == 0 { scalar } else { Scalar::Text },
+                format!("{time}{}", if scalar == Scalar::UtcTimestamp { UTC } else { "" }),
+            ),
+        }
+    }
+
+    /// A time of day.
+    pub(super) fn of_clock(value: i64, per_day: i64) -> Self {
+        let text = Self::of_time(value, per_day, Scalar::Timestamp).text.unwrap_or_default();
+        Self::new(Scalar::Text, text.trim_start_matches("1970-01-01 "))
+    }
+
+    /// A length of time in the form of ISO 8601, such as `P14M3DT1.5S`.
+    pub(super) fn of_duration(months: u32, days: u32, value: i64, per_day: i64) -> Self {
+        let seconds = Self::of_decimal(value.into(), (per_day / 86_400).ilog10().cast_signed())
+            .text
+            .unwrap_or_default();
+        let seconds = if seconds.contains('.') {
+            seconds.trim_end_matches('0').trim_end_matches('.')
+        } else {
+            &seconds
+        };
+        let long = if (months, days) == (0, 0) { String::new() } else { format!("{months}M{days}D") };
+        Self::new(Scalar::Text, format!("P{long}T{seconds}S"))
+    }
+
+    /// Bytes that are not UTF-8 are written in hexadecimal.
+    pub(super) fn of_bytes(bytes: &[u8]) -> Self {
+        Self::new(Scalar::Text, str::from_utf8(bytes).map_or_else(|_| hex(bytes), str::to_owned))
+    }
+
+    pub(super) fn of_list(items: impl Iterator<Item = Self>) -> Self {
+        let (mut kind, mut text) = (Type::default(), "[".to_owned());
+        for (at, item) in items.enumerate() {
+            kind = kind.join(if item.kind.is_list { Scalar::Json.into() } else { item.kind });
+            text.push_str(if at > 0 { "," } else { "" });
+            text.push_str(&item.to_json());
+        }
+        Self { kind: Type { is_list: true, ..kind }, text: Some(text + "]") }
+    }
+
+    pub(super) fn to_json(&self) -> String {
+        serde_json::to_string(&Typed(self.kind, self.text.as_deref())).unwrap_or_default()
+    }
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    bytes
+        .iter()
+        .flat_map(|byte| [byte >> 4, byte & 15])
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
+}
+
+fn number_type(text: &str) -> Option<Scalar> {
+    let is_number = text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
+        && text.ends_with(|c: char| c.is_ascii_digit())
+        && serde_json::from_str::<f64>(text).is_ok();
+    // A code such as `12E3` has neither a point nor a signed exponent.
+    let is_float = || text.contains('.') || text[1..].contains(['-', '+']);
+    match text.parse::<i64>() {
+        Ok(_) => is_number.then_some(Scalar::Integer),
+        Err(_) => (is_number && is_float()).then_some(Scalar::Double),
+    }
+}
+
+/// A date or a timestamp as [`Field::of_time`] writes it.
+pub(super) fn parse_time(text: &str) -> Option<(Scalar, NaiveDateTime)> {
+    if text.as_bytes().get(4) != Some(&b'-') || text.len() < 10 {
+        return None;
+    }
+    if text.len() == 10 {
+        return Some((Scalar::Date, text.parse::<NaiveDate>().ok()?.into()));
+    }
+    let (scalar, local) =
+        text.strip_suffix(UTC).map_or((Scalar::Timestamp, text), |local| (Scalar::UtcTimestamp, local));
+    Some((scalar, local.replacen(' ', "T", 1).parse().ok()?))
+}
+
+/// The JSON of each item of a list.
+pub(super) fn items(list: &str) -> Vec<&str> {
+    serde_json::from_str::<Vec<&RawValue>>(list).unwrap_or_default().into_iter().map(RawValue::get).collect()
+}
+
+/// Serializes a cell as the type of its column. What is no value of that type, such as `NaN`, is null.
+pub(super) struct Typed<'a>(pub(super) Type, pub(super) Option<&'a str>);
+
+impl Serialize for Typed<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match *self {
+            Self(kind, Some(text)) if kind.is_json() => {
+                serde_json::from_str::<&RawValue>(text).ok().serialize(serializer)
+            }
+            Self(Type { scalar: Scalar::Boolean, .. }, Some(text)) => {
+                text.to_ascii_lowercase().parse::<bool>().ok().serialize(serializer)
+            }
+            Self(_, text) => text.serialize(serializer),
+        }
+    }
+}
+
+/// A column of an input table: its name, and the type that fits all its values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Heading {
+    /// The name in the header.
+    pub name: String,
+    pub(super) kind: Type,
+}
+
+impl Heading {
+    /// Appends `_` to each name that an earlier heading has, or that is `taken`.
+    pub fn make_distinct(headings: &mut [Self], taken: &[&str]) {
+        let mut taken: HashSet<String> = taken.iter().copied().map(str::to_owned).collect();
+        for Self { name, .. } in headings {
+            while !taken.insert(name.clone()) {
+                name.push('_');
+            }
+        }
+    }
+
+    /// A column of f32.
+    #[must_use]
+    pub fn of_f32(name: &str) -> Self {
+        Self { name: name.to_owned(), kind: Scalar::Single.into() }
+    }
+}

@@ -1,0 +1,140 @@
+//! Where the rows of a CSV file are. Vectors, texts and copies all find them here, so they number them alike.
+
+use std::borrow::Cow;
+
+use csv::ByteRecord;
+
+use super::cell::Cell;
+use super::decode::{recoded, text};
+use super::records::{Records, stray_quote};
+use crate::files::error::Fault;
+use crate::files::field::{Field, Scalar};
+use crate::files::source::Source;
+use crate::files::table::Visit;
+
+#[derive(Debug, Clone)]
+pub(in crate::files) struct Shape {
+    pub(in crate::files) delimiter: u8,
+    /// Records before the first row.
+    pub(super) skip: usize,
+    pub(in crate::files) names: Vec<String>,
+    /// Cells that every row must have. Some programs leave out the last ones if they are empty.
+    pub(super) width: usize,
+    pub(in crate::files) has_header: bool,
+    /// Among numbers, a line such as `# text` is no row.
+    pub(super) has_comments: bool,
+    /// A row of empty cells between others counts as a row.
+    pub(super) has_empty_rows: bool,
+}
+
+/// Turns quoting off for a file of tabs or spaces in which a quote is an ordinary character, as it often is.
+pub(super) fn detect_quoting(
+    source: &mut Source,
+    delimiter: u8,
+    warnings: &mut Vec<String>,
+) -> Result<(), Fault> {
+    if matches!(delimiter, b'\t' | b' ')
+        && !source.no_quotes
+        && let Some(line) = stray_quote(source, delimiter)?
+    {
+        source.no_quotes = true;
+        if delimiter == b'\t' {
+            warnings.push(format!("line {line}: a cell begins with a quote that does not enclose it, so all quotes are read as text"));
+        }
+    }
+    Ok(())
+}
+
+impl Shape {
+    /// Calls `take` with each row and its line; a row of empty cells has no record.
+    pub(super) fn for_each_row(
+        &self,
+        source: &Source,
+        warnings: &mut Vec<String>,
+        mut take: impl FnMut(Option<&ByteRecord>, u64) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let mut records = Records::open(source, self.delimiter)?;
+        for _ in 0..self.skip {
+            records.advance()?;
+        }
+        let (mut skipped, mut is_first) = (None, true);
+        while records.advance()? {
+            match records.empty_rows {
+                (0, _) => {}
+                // Without a header, nothing says that the table has begun.
+                _ if is_first && !self.has_header => {}
+                (count, line) if self.has_empty_rows => (0..count).try_for_each(|_| take(None, line))?,
+                (count, line) => skipped.get_or_insert((0, line)).0 += count,
+            }
+            is_first = false;
+            let record = &records.record;
+            let is_numeric = |cell: &[u8]| Cell::of(text(cell).trim()).is_numeric();
+            if !(self.has_comments && record[0].starts_with(b"# ") && !record.iter().any(is_numeric)) {
+                take(Some(record), records.line())?;
+            }
+        }
+        if let Some((count, line)) = skipped {
+            warnings.push(format!(
+                "rows of empty cells are skipped ({count} in all, the first on line {line}); row numbers do not \
+                 count them, unless you give --skip-missing"
+            ));
+        }
+        if records.has_long_cells
+            && source.converted_from.is_none()
+            && let Some(line) = stray_quote(source, self.delimiter)?
+        {
+            warnings.push(format!(
+                "line {line}: a quote at the start of a cell may have joined several rows; if it is an ordinary \
+                 character, use --no-quotes"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether a record has a cell beyond the last column.
+    pub(super) fn is_too_wide(&self, record: &ByteRecord) -> bool {
+        record.len() > self.names.len()
+            && record.iter().skip(self.names.len()).any(|cell| !cell.trim_ascii().is_empty())
+    }
+
+    pub(in crate::files) fn scan(
+        &self,
+        source: &Source,
+        wanted: &[usize],
+        warnings: &mut Vec<String>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), Fault> {
+        let (mut is_recoded, mut fields) = (false, Vec::new());
+        self.for_each_row(source, warnings, |record, line| {
+            if let Some(record) = record.filter(|record| self.is_too_wide(record) || record.len() < self.width) {
+                return Err(Fault::content(format!(
+                    "line {line}: the row has {} cells, but the header has {}; correct the row, and quote cells that \
+                     contain the delimiter",
+                    record.len(),
+                    self.names.len()
+                )));
+            }
+            fields.clear();
+            for &at in wanted {
+                let cell = text(record.and_then(|record| record.get(at)).unwrap_or_default());
+                is_recoded |= matches!(cell, Cow::Owned(_));
+                let is_text = match cell.split_once('.') {
+                    // A number of a sheet has no trailing zero, so this was a text such as the version `1.10`.
+                    Some((_, fraction)) if source.converted_from.is_some() => {
+                        fraction.ends_with('0') && cell.parse::<f64>().is_ok()
+                    }
+                    // Where semicolons are usual, `1.234` is a thousand times more.
+                    Some((whole, fraction)) if self.delimiter == b';' => {
+                        let whole = whole.trim_start_matches('-');
+                        fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with('0')
+                    }
+                    _ => false,
+                };
+                fields.push(if is_text { Field::new(Scalar::Text, cell) } else { Field::of_csv(cell.into_owned()) });
+            }
+            visit(&mut fields)
+        })?;
+        warnings.extend(is_recoded.then(|| recoded("the file", "is")));
+        Ok(())
+    }
+}

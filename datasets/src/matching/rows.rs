@@ -1,0 +1,164 @@
+//! Subsets of rows: those that agree on a column, and those that are left when copies are set aside.
+
+use std::hash::BuildHasher;
+use std::io;
+
+use tensor_kernels::{AlignedBuf, DenseRows, DenseView, SparseBatch};
+
+use crate::files::{Rows, check_memory};
+
+/// Dense or sparse rows.
+#[derive(Debug, Clone, Copy)]
+pub enum RowsView<'a> {
+    /// Dense rows.
+    Dense(DenseView<'a>),
+    /// Sparse rows.
+    Sparse(&'a SparseBatch<'a>),
+}
+
+impl<'a> From<&'a Rows> for RowsView<'a> {
+    fn from(rows: &'a Rows) -> Self {
+        match rows {
+            Rows::Dense(rows) => Self::Dense(rows.view()),
+            Rows::Mapped(rows) => Self::Dense(rows.view()),
+            Rows::Sparse(rows) => Self::Sparse(rows),
+        }
+    }
+}
+
+impl<'a> RowsView<'a> {
+    /// Number of rows.
+    #[must_use]
+    pub fn rows(self) -> usize {
+        match self {
+            Self::Dense(rows) => rows.rows(),
+            Self::Sparse(rows) => rows.rows(),
+        }
+    }
+
+    /// Components of each row.
+    #[must_use]
+    pub const fn dim(self) -> usize {
+        match self {
+            Self::Dense(rows) => rows.dim(),
+            Self::Sparse(rows) => rows.dim() as usize,
+        }
+    }
+
+    /// The columns and the values of a row. A dense row has no columns.
+    fn stored(self, row: usize) -> (&'a [u32], &'a [f32]) {
+        match self {
+            Self::Dense(rows) => (&[], rows.row(row)),
+            Self::Sparse(rows) => rows.row(row),
+        }
+    }
+
+    /// The column and the value of each stored component of a row, ascending.
+    pub fn entries(self, row: usize) -> impl Iterator<Item = (usize, f32)> + use<'a> {
+        let (columns, values) = self.stored(row);
+        values
+            .iter()
+            .enumerate()
+            .map(move |(at, &value)| (columns.get(at).map_or(at, |&column| column as usize), value))
+    }
+
+    /// A copy of some rows, given in ascending order; `None` if they are all.
+    pub fn select(self, rows: &[u32]) -> io::Result<Option<Rows>> {
+        if rows.len() == self.rows() {
+            return Ok(None);
+        }
+        let stored = || rows.iter().map(|&row| self.stored(row as usize));
+        let count: usize = stored().map(|(_, values)| values.len()).sum();
+        let selected = match self {
+            Self::Dense(all) => {
+                check_memory(4 * count as u64)?;
+                let mut values = AlignedBuf::zeroed(count);
+                values
+                    .chunks_exact_mut(all.dim())
+                    .zip(stored())
+                    .for_each(|(to, (_, row))| to.copy_from_slice(row));
+                DenseRows::new(values, rows.len(), all.dim()).map(Rows::Dense)
+            }
+            Self::Sparse(all) => {
+                check_memory(8 * (count + rows.len()) as u64)?;
+                let mut indptr = Vec::with_capacity(rows.len() + 1);
+                let (mut indices, mut values) = (Vec::with_capacity(count), Vec::with_capacity(count));
+                indptr.push(0);
+                for (columns, row) in stored() {
+                    indices.extend_from_slice(columns);
+                    values.extend_from_slice(row);
+                    indptr.push(indices.len());
+                }
+                SparseBatch::new(all.dim(), indptr, indices, values).map(Rows::Sparse)
+            }
+        };
+        selected.map(Some).map_err(io::Error::other)
+    }
+
+    /// Removes from ascending `rows` all but the first `keep` of each set of equal ones, since comparing those with each
+    /// other takes quadratic time. Returns each removed row with the last equal row that stays.
+    pub fn set_copies_aside(self, rows: &mut Vec<u32>, keep: usize) -> io::Result<Vec<(u32, u32)>> {
+        check_memory(40 * rows.len() as u64)?;
+        let (state, mut bits) = (foldhash::fast::RandomState::default(), Vec::new());
+        let mut hash = |row: u32| {
+            let (columns, values) = self.stored(row as usize);
+            bits.clear();
+            bits.extend(values.iter().map(|value| value.to_bits()));
+            state.hash_one((columns, &bits))
+        };
+        let mut hashed: Vec<(u64, u32)> = rows.iter().map(|&row| (hash(row), row)).collect();
+        hashed.sort_unstable();
+        let mut copies = Vec::new();
+        for run in hashed.chunk_by(|a, b| a.0 == b.0).filter(|run| run.len() > keep) {
+            // A row that only shares the hash stays.
+            let first = self.stored(run[0].1 as usize);
+            let mut equal = run.iter().map(|&(_, row)| row).filter(|&row| self.stored(row as usize) == first);
+            if let Some(last) = equal.nth(keep - 1) {
+                copies.extend(equal.map(|row| (row, last)));
+            }
+        }
+        copies.sort_unstable();
+        let mut removed = copies.iter().peekable();
+        rows.retain(|row| removed.next_if(|(copy, _)| copy == row).is_none());
+        Ok(copies)
+    }
+}
+
+/// The rows of one or two tables that have the same key, ascending.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Block {
+    /// Rows of the first table.
+    pub first: Vec<u32>,
+    /// Rows of the second.
+    pub second: Vec<u32>,
+}
+
+impl Block {
+    /// One block of all rows.
+    pub fn whole(first: usize, second: usize) -> io::Result<Self> {
+        check_memory(4 * (first + second) as u64)?;
+        let all = |rows: usize| u32::try_from(rows).map(|rows| (0..rows).collect()).map_err(io::Error::other);
+        Ok(Self { first: all(first)?, second: all(second)? })
+    }
+}
+
+/// The blocks of two tables with a key for each row, in the order of their first rows. Rows of the second table whose
+/// key the first lacks are in none.
+pub fn blocks<K: AsRef<str>>(first: &[K], second: &[K]) -> io::Result<Vec<Block>> {
+    check_memory(160 * first.len() as u64 + 8 * second.len() as u64)?;
+    let (mut numbers, mut blocks) = (foldhash::HashMap::<&str, usize>::default(), Vec::<Block>::new());
+    for (row, key) in (0..).zip(first) {
+        let number = *numbers.entry(key.as_ref()).or_insert(blocks.len());
+        if number == blocks.len() {
+            blocks.push(Block::default());
+        }
+        blocks[number].first.push(row);
+    }
+    for (row, key) in (0..).zip(second) {
+        if let Some(&number) = numbers.get(key.as_ref()) {
+            blocks[number].second.push(row);
+        }
+    }
+    Ok(blocks)
+}
