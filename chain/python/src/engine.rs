@@ -46,9 +46,20 @@ impl Engine {
         work: usize,
         call: impl FnOnce(&Kernels) -> Result<Run<T>> + Send,
     ) -> Result<T> {
-        let run = py.detach(|| if work < SHORT { call(&self.kernels) } else { self.interruptible(call) })?;
-        LAST_RUN.set(Some(run.info));
-        Ok(run.value)
+        self.run_any(py, work, |kernels| call(kernels).map(|run| (run.value, Some(run.info))))
+    }
+
+    /// As [`run`](Self::run), for a call that may need no kernel.
+    pub(crate) fn run_any<T: Send>(
+        &self,
+        py: Python<'_>,
+        work: usize,
+        call: impl FnOnce(&Kernels) -> Result<(T, Option<RunInfo>)> + Send,
+    ) -> Result<T> {
+        let (value, info) =
+            py.detach(|| if work < SHORT { call(&self.kernels) } else { self.interruptible(call) })?;
+        LAST_RUN.set(info.or(LAST_RUN.get()));
+        Ok(value)
     }
 
     /// Python runs signal handlers only on its main thread, so the call moves to another and the caller polls.

@@ -12,6 +12,7 @@ mod int8;
 mod join;
 mod kmeans;
 mod ledger;
+mod matching;
 mod memory;
 mod read;
 mod rows;
@@ -33,7 +34,11 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(join::join, module)?)?;
     module.add_function(wrap_pyfunction!(join::score_matrix, module)?)?;
     module.add_function(wrap_pyfunction!(kmeans::kmeans, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::duplicates, module)?)?;
+    module.add_function(wrap_pyfunction!(matching::tfidf, module)?)?;
     module.add_function(wrap_pyfunction!(read::read, module)?)?;
+    module.add_function(wrap_pyfunction!(read::read_texts, module)?)?;
+    module.add_function(wrap_pyfunction!(rows::fixed_point_warnings, module)?)?;
     module.add_function(wrap_pyfunction!(search::search, module)?)?;
     module.add_function(wrap_pyfunction!(memory::check_results, module)?)?;
     Ok(())

@@ -4,32 +4,35 @@ use std::path::PathBuf;
 
 use numpy::PyArray1;
 use pyo3::prelude::*;
-use tensor_datasets::files::{FileError, ReadOptions, Rows, load};
+use tensor_datasets::files::{
+    Dialect, FileError, LoadError, ReadOptions, Rows, TextOptions, load, load_texts,
+};
 
 use crate::engine::abandonable;
 use crate::error::{Error, Result};
 
 /// Row pointers and column indices.
 type Structure<'py> = (Bound<'py, PyArray1<usize>>, Bound<'py, PyArray1<u32>>);
-/// Shape, values, the structure if the rows are sparse, ids and warnings.
+/// Shape, values, the structure if the rows are sparse, ids, skipped rows and warnings.
 type Contents<'py> =
-    ((usize, usize), Bound<'py, PyAny>, Option<Structure<'py>>, Option<Vec<String>>, Vec<String>);
+    ((usize, usize), Bound<'py, PyAny>, Option<Structure<'py>>, Option<Vec<String>>, Vec<usize>, Vec<String>);
+/// Texts, ids and warnings.
+type Texts = (Vec<String>, Option<Vec<String>>, Vec<String>);
+/// The encoding, whether there are no quotes, and the sheet.
+type PyDialect = (Option<String>, bool, Option<String>);
 
 /// Reads any format that `tensor-datasets` knows.
 #[pyfunction]
 pub(crate) fn read(
     py: Python<'_>,
     path: PathBuf,
-    column: Option<String>,
-    columns: Vec<String>,
-    id_column: Option<String>,
+    wanted: (Option<String>, Vec<String>, Option<String>, bool, bool),
+    dialect: PyDialect,
 ) -> Result<Contents<'_>> {
     let mut options = ReadOptions::default();
-    (options.column, options.columns, options.id_column) = (column, columns, id_column);
-    let loaded = abandonable(py, move || load(&path, &options))?.map_err(|error| match error.kind() {
-        FileError::Io(cause) if cause.raw_os_error().is_some() => Error::os(cause, &error),
-        _ => Error::value(as_arguments(&error.to_string())),
-    })?;
+    (options.column, options.columns, options.id_column, options.skip_missing, options.standardize) = wanted;
+    options.dialect = as_dialect(dialect);
+    let loaded = abandonable(py, move || load(&path, &options))?.map_err(unreadable)?;
     let shape = (loaded.rows.rows(), loaded.rows.dim());
     let (values, structure) = match &loaded.rows {
         Rows::Sparse(rows) => {
@@ -55,14 +58,44 @@ pub(crate) fn read(
         values,
         structure,
         loaded.ids,
+        loaded.skipped,
         loaded.warnings.iter().map(|text| as_arguments(text)).collect(),
     ))
 }
 
+/// Reads a column of texts.
+#[pyfunction]
+pub(crate) fn read_texts(
+    py: Python<'_>,
+    path: PathBuf,
+    column: Option<String>,
+    id_column: Option<String>,
+    dialect: PyDialect,
+) -> Result<Texts> {
+    let mut options = TextOptions::default();
+    (options.column, options.id_column, options.dialect) = (column, id_column, as_dialect(dialect));
+    let found = abandonable(py, move || load_texts(&path, &options))?.map_err(unreadable)?;
+    Ok((found.texts, found.ids, found.warnings.iter().map(|text| as_arguments(text)).collect()))
+}
+
+fn as_dialect(given: PyDialect) -> Dialect {
+    let mut dialect = Dialect::default();
+    (dialect.encoding, dialect.no_quotes, dialect.sheet) = given;
+    dialect
+}
+
+fn unreadable(error: LoadError) -> Error {
+    match error.kind() {
+        FileError::Io(cause) if cause.raw_os_error().is_some() => Error::os(cause, &error),
+        _ => Error::value(as_arguments(&error.to_string())),
+    }
+}
+
 /// The readers' messages name the command line's flags.
 fn as_arguments(message: &str) -> String {
-    message
-        .replace("--id-column", "id_column=")
-        .replace("--columns", "columns=")
-        .replace("--column", "column=")
+    let flags =
+        ["id-column", "columns", "column", "text", "skip-missing", "standardize", "encoding", "sheet"];
+    flags.iter().fold(message.replace("--no-quotes", "quotes=False"), |message, flag| {
+        message.replace(&format!("--{flag}"), &format!("{}=", flag.replace('-', "_")))
+    })
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use numpy::{PyReadonlyArray1, PyReadonlyArray2};
 use pyo3::prelude::*;
+use tensor_datasets::matching::RowsView;
 use tensor_kernels::{ByteView, DenseView, FloatSlice, HalfView, KernelError, SearchRows, SparseBatch, f16};
 
 use crate::error::{Error, Result};
@@ -32,6 +33,12 @@ impl PyRows<'_> {
         };
         Ok(Rows { name: &self.0, count: self.1, dim: self.2, values })
     }
+}
+
+/// The columns of dense rows that a ledger would store coarsely.
+#[pyfunction]
+pub(crate) fn fixed_point_warnings(rows: PyRows<'_>, names: Vec<String>) -> Result<Vec<String>> {
+    Ok(tensor_datasets::fixed_point_warnings(RowsView::Dense(rows.borrow()?.dense()?), &names))
 }
 
 /// Rows that are not validated yet.

@@ -16,6 +16,7 @@ from ._index import Index
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
 from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
+from ._matching import Deduplicated, Matches, dedupe, match
 from ._native import ConflictError, UnknownOutcomeError, __version__
 from ._pairs import distances, pairs
 from ._read import read
@@ -30,10 +31,12 @@ __all__ = [
     "ConflictError",
     "Conflicts",
     "CrdtStore",
+    "Deduplicated",
     "Index",
     "Int8Rows",
     "KMeansResult",
     "Ledger",
+    "Matches",
     "NearKey",
     "Pattern",
     "Proven",
@@ -48,10 +51,12 @@ __all__ = [
     "__version__",
     "conflicts",
     "connect",
+    "dedupe",
     "dequantize_int8",
     "distances",
     "kmeans",
     "last_run",
+    "match",
     "pairs",
     "quantize_int8",
     "range_search",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numbers
 import os
+from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, TypeAlias
 
@@ -20,9 +21,11 @@ from ._inputs import (
     as_ids,
     as_rows,
     check_metric,
-    decimal_text,
+    column_names,
+    in_order_of,
     integer,
     scipy_sparse,
+    threshold_text,
 )
 from ._search import Lists, Neighbors, padded
 
@@ -33,7 +36,8 @@ class Index:
     """An exact index that owns a float32 copy of its rows, each under an id from 0 to 2**63 - 1.
 
     Repeated searches are faster than with `search`, because the rows are checked and packed once. A change succeeds
-    completely or not at all. Threads can share an index, and it can be pickled.
+    completely or not at all. Threads can share an index, and it can be pickled. Tables are matched by name with the
+    first table that was added, but a file or a pickle does not hold these names.
 
     Args:
         dim: Columns of each row.
@@ -50,6 +54,8 @@ class Index:
     >>> index.remove([20, 99]), len(index), 20 in index
     (1, 2, False)
     """
+
+    _columns: Sequence[str] = ()
 
     def __init__(self, dim: int, *, sparse: bool = False) -> None:
         self._index = _native.Index(integer("dim", dim, 1), bool(sparse), 0)
@@ -95,11 +101,11 @@ class Index:
         By default they count on from the highest so far. A file does not record the ids of removed rows, so after
         `open` they count on from the highest that it holds.
         """
-        return self._add(rows, None if ids is None else as_ids("ids", ids), replace=False)
+        return self._add(rows, None if ids is None else _ordered(ids), replace=False)
 
     def upsert(self, rows: Matrix, ids: Ids) -> None:
         """Adds the rows whose ids are new, and replaces the others."""
-        self._add(rows, as_ids("ids", ids), replace=True)
+        self._add(rows, _ordered(ids), replace=True)
 
     def remove(self, ids: Ids) -> int:
         """Removes rows, and returns how many of the ids were present."""
@@ -119,7 +125,7 @@ class Index:
 
         `only` restricts the search to these ids before ranking, so it finds `k` rows whenever that many are allowed.
         """
-        k, rows = integer("k", k, 1), self._rows("queries", queries)
+        k, metric, rows = integer("k", k, 1), check_metric(metric), self._rows("queries", queries)
         _native.check_results(rows.rows * k)
         return padded(self._search(engine(threads, device), rows, (metric, k, None), only), k, metric)
 
@@ -138,7 +144,8 @@ class Index:
         A dense index is fastest with a threshold of at most four decimal places, below 200,000. Any other searches a
         temporary copy of the rows.
         """
-        wanted = (metric, None, decimal_text("threshold", threshold))
+        metric = check_metric(metric)
+        wanted = (metric, None, threshold_text(threshold, metric))
         return self._search(engine(threads, device), self._rows("queries", queries), wanted, only)
 
     def __len__(self) -> int:
@@ -160,6 +167,7 @@ class Index:
         self._index.add(rows, state["ids"], False)
 
     def _rows(self, name: str, data: Matrix) -> Rows:
+        data = in_order_of(list(self._columns), name, data)
         rows = as_rows(name, data, vector=True).to_sparse() if self.sparse else as_dense(name, data, vector=True)
         if rows.dim != self.dim:
             raise ValueError(f"{name}: got {rows.dim} columns, expected {self.dim} as in the index")
@@ -173,12 +181,19 @@ class Index:
         rows = self._rows("rows", data)
         if ids is not None and len(ids) != rows.rows:
             raise ValueError(f"ids: got {len(ids)}, expected {rows.rows}, one for each row")
-        return self._index.add(rows, ids, replace).view(np.int64)
+        added = self._index.add(rows, ids, replace).view(np.int64)
+        self._columns = self._columns or column_names(data)
+        return added
 
     def _search(
         self, pool: _native.Engine, queries: Rows, wanted: tuple[str, int | None, str | None], only: Ids | None
     ) -> Lists:
-        check_metric(wanted[0])
         if wanted[0] == "jaccard" and not self.sparse:
             raise ValueError("metric: got 'jaccard', which needs an index created with sparse=True")
         return self._index.search(pool, queries, wanted, None if only is None else as_ids("only", only))
+
+
+def _ordered(ids: Ids) -> NDArray[np.uint64]:
+    if isinstance(ids, (set, frozenset)) and len(ids) > 1:
+        raise TypeError("ids: got a set, which has no order, expected a sequence with the id of each row")
+    return as_ids("ids", ids)

@@ -6,7 +6,9 @@ import decimal
 import math
 import numbers
 import operator
+import os
 import sys
+import warnings
 from collections.abc import Set as AbstractSet
 from typing import Any, NamedTuple, TypeAlias
 
@@ -14,7 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 Matrix: TypeAlias = Any
-"""Rows of real numbers: an array, nested lists, a pandas or Polars frame or list column, or a SciPy sparse matrix."""
+"""Rows of real numbers: an array, nested lists, a pandas, Polars or Arrow table or list column, or a SciPy matrix."""
 Csr: TypeAlias = tuple[NDArray[np.uintp], NDArray[np.uint32], NDArray[np.float32]]
 
 MAX_SIZE = 2**32 - 1
@@ -70,8 +72,48 @@ def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
     return value
 
 
-def check_metric(metric: str) -> None:
-    choice("metric", metric, _METRICS)
+def check_metric(metric: str, allowed: tuple[str, ...] = _METRICS) -> str:
+    """The metric by its own name."""
+    return "l2" if isinstance(metric, str) and metric == "euclidean" else choice("metric", metric, allowed)
+
+
+def threshold_text(threshold: Any, metric: str) -> str:
+    """Refuses a threshold that no pair can meet, such as a cosine of 80 that was meant as a percentage."""
+    text = decimal_text("threshold", threshold)
+    if metric in ("cosine", "jaccard") and threshold > 1:
+        raise ValueError(f"threshold: got {text}, expected at most 1, the highest score of the metric {metric!r}")
+    if metric == "l2" and threshold < 0:
+        raise ValueError(f"threshold: got {text}, expected a distance of at least 0")
+    return text
+
+
+def warn(message: str) -> None:
+    """Warns at the line that called this package."""
+    level, frame = 1, sys._getframe()
+    while frame.f_back is not None and frame.f_code.co_filename.startswith(os.path.dirname(__file__)):
+        level, frame = level + 1, frame.f_back
+    warnings.warn(message, stacklevel=level)
+
+
+def column_names(data: Any) -> list[str]:
+    """The names of a table's columns, if they are distinct strings."""
+    if type(data) is np.ndarray:
+        return []
+    names = list(getattr(data, "column_names" if hasattr(type(data), "column_names") else "columns", ()))
+    return names if all(isinstance(name, str) for name in names) and len(set(names)) == len(names) else []
+
+
+def in_order_of(names: list[str], name: str, data: Matrix) -> Matrix:
+    """A table, or one row of a pandas frame, with the columns `names` in their order."""
+    if len(names) < 2:
+        return data
+    is_row = hasattr(type(data), "iloc") and data.ndim == 1
+    own = list(data.index) if is_row else column_names(data)
+    if own != names and set(own) >= set(names):
+        return data.select(names) if hasattr(type(data), "column_names") else data[names]
+    if own != names and len(own) == len(names) and not is_row:
+        warn(f"{name}: the columns {own!s:.200} have other names than {names!s:.200} and are matched by position")
+    return data
 
 
 def as_ids(name: str, ids: Any) -> NDArray[np.uint64]:
@@ -105,9 +147,15 @@ def as_dense(name: str, data: Matrix, *, vector: bool = False) -> Rows:
     return rows
 
 
-def comparable(left: Rows, right: Rows, metric: str) -> tuple[Rows, Rows]:
-    """Both in one layout: sparse if either is, or if the metric needs it."""
-    check_metric(metric)
+def comparable(
+    first: tuple[str, Matrix], second: tuple[str, Matrix] | None, metric: str, *, vector: bool = False
+) -> tuple[Rows, Rows]:
+    """Two named arguments, or one twice, in one layout: sparse if either is, or if the metric needs it."""
+    left = as_rows(*first, narrow=True)
+    if second is None:
+        left = left.to_sparse() if metric == "jaccard" else left
+        return left, left
+    right = as_rows(second[0], in_order_of(column_names(first[1]), *second), narrow=True, vector=vector)
     if left.dim != right.dim:
         raise ValueError(f"{right.name}: got {right.dim} columns, expected {left.dim} as in {left.name}")
     if metric == "jaccard" or left.is_sparse or right.is_sparse:
@@ -130,10 +178,32 @@ def as_array(name: str, data: Matrix, *, narrow: bool = False, vector: bool = Fa
         return array if flags.c_contiguous and flags.aligned else array.copy(order="C")
     try:
         with np.errstate(over="raise", under="ignore"):
-            return array.astype(np.float32, order="C")
+            rounded = array.astype(np.float32, order="C")
     except FloatingPointError:
         row, column = np.argwhere(np.abs(array) > np.finfo(np.float32).max)[0]
         raise _out_of_range(name, row, column, array[row, column]) from None
+    if array.dtype.itemsize >= 4 and len(array) > 1:
+        _warn_of_rounding(name, data, array, rounded)
+    return rounded
+
+
+def _warn_of_rounding(name: str, data: Matrix, array: NDArray[Any], rounded: NDArray[np.float32]) -> None:
+    """Names the first column whose rounding is coarse and makes different values equal, as the file readers do."""
+    with np.errstate(all="ignore"):
+        # Only a column far from 0 can be coarse, and a few rows show that without a pass over all.
+        sample = rounded[:: len(rounded) // 64 + 1]
+        low, high = sample.min(axis=0), sample.max(axis=0)
+        size = np.maximum(-low, high)
+        for column in np.flatnonzero((size > 15 * (high - low)) | (size >= 2**24)).tolist():
+            given, stored = array[:, column], rounded[:, column]
+            error, spread = np.abs(given - stored.astype(np.float64)).max(), float(given.max()) - float(given.min())
+            if spread > 0 and error >= min(1, spread / 2**20) and len(np.unique(stored)) < len(np.unique(given)):
+                names = column_names(data)
+                warn(
+                    f"{name}: column {repr(names[column]) if len(names) == array.shape[1] else column}: rounding to "
+                    f"float32 merges close values (largest error {error:.2g}); subtract an offset from the column"
+                )
+                return
 
 
 def unmasked(data: Any) -> NDArray[Any]:
@@ -165,9 +235,14 @@ def _out_of_range(name: str, row: int, column: int, value: Any) -> ValueError:
 
 
 def _to_numpy(name: str, data: Matrix) -> NDArray[Any]:
+    if type(data).__module__.startswith("polars") and hasattr(data, "columns"):
+        # Beside numbers, Polars would convert a date to a count of days.
+        for column_name, dtype in data.schema.items():
+            if dtype.is_temporal():
+                raise TypeError(f"{name}: column {column_name!r}: got dtype {dtype}, expected real numbers")
     if hasattr(data, "columns") and len(data.columns) == 1:
-        # A frame whose only column holds the vectors.
-        column = np.asarray(data[data.columns[0]])
+        # A table whose only column holds the vectors.
+        column = np.asarray(data[(column_names(data) or data.columns)[0]])
         if column.ndim == 2 or (column.dtype.kind == "O" and any(map(_is_sequence, column))):
             return column
     try:

@@ -9,7 +9,19 @@ from numpy.typing import ArrayLike, NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, as_array, as_dense, as_rows, choice, decimal_text, integer, unmasked
+from ._inputs import (
+    Matrix,
+    as_array,
+    as_dense,
+    as_rows,
+    check_metric,
+    choice,
+    column_names,
+    decimal_text,
+    in_order_of,
+    integer,
+    unmasked,
+)
 
 
 class KMeansResult(NamedTuple):
@@ -63,12 +75,12 @@ def kmeans(
         raise ValueError(f"k: got {k}, expected at most the {rows.rows} rows of X")
     if (tolerance := float(decimal_text("tol", tol))) < 0:
         raise ValueError(f"tol: got {tol}, expected at least 0")
-    centers = None if isinstance(init, str) else as_dense("init", init)
+    centers = None if isinstance(init, str) else as_dense("init", in_order_of(column_names(X), "init", init))
     if centers is not None and (centers.rows, centers.dim) != (k, rows.dim):
         raise ValueError(f"init: got shape {(centers.rows, centers.dim)}, expected {(k, rows.dim)}")
     options = {
         "k": k,
-        "metric": choice("metric", metric, ("l2", "cosine")),
+        "metric": check_metric(metric, ("l2", "cosine")),
         "init": choice("init", init, ("k-means++", "random", "sampled")) if centers is None else "",
         "centers": centers,
         "weights": None if weights is None else _weights(weights, rows.rows),

@@ -12,7 +12,7 @@ import numpy as np
 from . import _native
 from ._crdt import CrdtStore
 from ._engine import engine
-from ._inputs import Matrix, as_dense, choice, integer
+from ._inputs import Matrix, as_dense, choice, column_names, integer, warn
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation, receipt, request
 from ._transaction import Receipt, Transaction, as_key, as_value, as_vector
 
@@ -134,7 +134,8 @@ class Ledger:
 
     def put_vectors(self, keys: Iterable[str], vectors: Matrix) -> list[Receipt]:
         """Writes one row of `vectors` to each key, in as many blocks as it takes. Only each block is atomic."""
-        names, rows = list(keys), as_dense("vectors", vectors).values
+        names, matrix = list(keys), as_dense("vectors", vectors)
+        rows = matrix.values
         if isinstance(keys, str):
             raise TypeError(f"keys: got {keys!r}, expected a list of strings")
         if len(rows) != len(names):
@@ -145,6 +146,9 @@ class Ledger:
                 writes.append((as_key(key), as_vector(rows[row], self.dim)))
             except (TypeError, ValueError) as error:
                 raise type(error)(f"row {row}: {error}") from None
+        columns = column_names(vectors)
+        for note in _native.fixed_point_warnings(matrix, columns if len(columns) == matrix.dim else []):
+            warn(f"vectors: {note}")
         row_bytes = COMPONENT_BYTES * self.dim + max((len(key.encode()) for key in names), default=0) + 64
         step = min(BLOCK_OPERATIONS, max(1, BLOCK_BYTES // row_bytes - 1))
         return [self._write(writes[start : start + step]) for start in range(0, len(writes), step)]
@@ -187,7 +191,7 @@ class Ledger:
         vector: ArrayLike,
         k: int = 10,
         *,
-        metric: Literal["cosine", "dot", "l2"] = "cosine",
+        metric: Literal["cosine", "dot", "l2", "euclidean"] = "cosine",
         prefix: str = "",
         at: int | None = None,
     ) -> list[NearKey]:
@@ -198,7 +202,9 @@ class Ledger:
         >>> ledger.nearest([0, 3], k=1)
         [NearKey(key='north', score=1.0, height=1, shard=None)]
         """
-        found = self._store.nearest(as_vector(vector, self.dim), _count(k), metric, prefix, _height(at))
+        found = self._store.nearest(
+            as_vector(vector, self.dim), _count(k), "l2" if metric == "euclidean" else metric, prefix, _height(at)
+        )
         return [NearKey(*near) for near in found]
 
     def similar(self, delta: ArrayLike, k: int = 10, *, prefix: str = "") -> list[SimilarTransaction]:

@@ -105,11 +105,22 @@ def dequantize_int8(
     out: NDArray[np.float32],
 ) -> None: ...
 def read(
-    path: str, column: str | None, columns: list[str], id_column: str | None
+    path: str,
+    wanted: tuple[str | None, list[str], str | None, bool, bool],
+    dialect: tuple[str | None, bool, str | None],
 ) -> tuple[
     tuple[int, int],
     NDArray[np.float32],
     tuple[NDArray[np.uintp], NDArray[np.uint32]] | None,
     list[str] | None,
+    list[int],
     list[str],
 ]: ...
+def read_texts(
+    path: str, column: str | None, id_column: str | None, dialect: tuple[str | None, bool, str | None]
+) -> tuple[list[str], list[str] | None, list[str]]: ...
+def tfidf(lists: list[list[str]], terms: str, fold_accents: bool) -> tuple[int, list[Csr]]: ...
+def duplicates(
+    engine: Engine, rows: Rows, wanted: tuple[str, str, bool], keys: list[str] | None, labels: list[str] | None
+) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float64], str]: ...
+def fixed_point_warnings(rows: Rows, names: list[str]) -> list[str]: ...

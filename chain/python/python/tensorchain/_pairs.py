@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, Rows, as_rows, check_metric, comparable, decimal_text, scipy_sparse
+from ._inputs import Matrix, check_metric, comparable, scipy_sparse, threshold_text
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
@@ -39,8 +39,9 @@ def pairs(
     >>> list(zip(found.row.tolist(), found.col.tolist(), found.data.tolist()))
     [(0, 2, 0.96), (1, 2, 0.8)]
     """
-    sparse, limit, pool = scipy_sparse("pairs"), decimal_text("threshold", threshold), engine(threads, device)
-    left, right = _operands(X, Y, metric)
+    metric = check_metric(metric)
+    sparse, limit, pool = scipy_sparse("pairs"), threshold_text(threshold, metric), engine(threads, device)
+    left, right = comparable(("X", X), None if Y is None else ("Y", Y), metric)
     shape = (left.rows, right.rows)
     if not left.is_sparse or (metric in ("cosine", "jaccard") and Decimal("0.0001") <= Decimal(limit) <= 1):
         offsets, ids, scores = _native.join(pool, left, None if Y is None else right, metric, limit)
@@ -68,7 +69,8 @@ def distances(
     >>> tc.distances([[0, 0], [3, 4]]).tolist()
     [[0.0, 5.0], [5.0, 0.0]]
     """
-    left, right = _operands(X, Y, metric)
+    metric = check_metric(metric)
+    left, right = comparable(("X", X), None if Y is None else ("Y", Y), metric)
     shape, pool = (left.rows, right.rows), engine(threads, device)
     if not left.is_sparse:
         return _native.score_matrix(pool, left, right, metric).reshape(shape)
@@ -77,13 +79,3 @@ def distances(
     result = np.empty(shape)
     np.put_along_axis(result, ids.reshape(shape), scores.reshape(shape), axis=1)
     return result
-
-
-def _operands(X: Matrix, Y: Matrix | None, metric: str) -> tuple[Rows, Rows]:
-    left = as_rows("X", X, narrow=True)
-    if Y is not None:
-        return comparable(left, as_rows("Y", Y, narrow=True), metric)
-    check_metric(metric)
-    if metric == "jaccard":
-        left = left.to_sparse()
-    return left, left

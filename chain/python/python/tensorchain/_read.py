@@ -7,6 +7,8 @@ import warnings
 from collections.abc import Sequence
 from typing import Any
 
+import numpy as np
+
 from . import _native
 from ._inputs import scipy_sparse
 
@@ -17,18 +19,31 @@ def read(
     column: str | None = None,
     columns: Sequence[str] = (),
     id_column: str | None = None,
+    text: str | Sequence[str] | bool = False,
+    skip_missing: bool = False,
+    standardize: bool = False,
+    encoding: str | None = None,
+    quotes: bool = True,
+    sheet: str | None = None,
 ) -> Any:
-    """Reads the vectors of a NumPy, SciPy, Parquet, CSV, JSON Lines, safetensors, fvecs or fbin file.
+    """Reads the vectors or the texts of a file in any format that the command line reads.
 
     Args:
-        path: A file, or a folder of Parquet files. The extension gives the format.
+        path: A file, a folder or a pattern such as ``part-*.csv``. The extension gives the format.
         column: The column or array that holds the vectors. By default the only one that can.
         columns: Numeric columns instead, one for each component.
         id_column: A column that holds an id for each row.
+        text: Read the texts of one or several columns instead of vectors. True takes the only column.
+        skip_missing: Leave out rows with a missing value.
+        standardize: Give each column the mean 0 and the standard deviation 1, before rounding to float32.
+        encoding: The encoding of a text file, such as ``windows-1251``.
+        quotes: False makes ``"`` an ordinary character in CSV and TSV.
+        sheet: The sheet of an Excel file.
 
     Returns:
-        A float32 array, or a SciPy CSR array if the file is sparse. With `id_column`, ``(rows, ids)``, where the ids
-        are a list of strings. Columns that were left out are reported as warnings.
+        A float32 array, a SciPy CSR array if the file is sparse, or a list of texts. With `id_column`,
+        ``(rows, ids)``, where the ids are a list of strings. `skip_missing` appends the rows' numbers in the file:
+        ``(rows, numbers)`` or ``(rows, ids, numbers)``. Columns and rows that were left out are reported as warnings.
 
     >>> import pathlib, tempfile, tensorchain as tc
     >>> with tempfile.TemporaryDirectory() as folder:
@@ -40,12 +55,24 @@ def read(
     """
     if isinstance(columns, str):
         raise TypeError(f"columns: got {columns!r}, expected a list of names; for a column of vectors use column=")
-    shape, values, structure, ids, notes = _native.read(os.fspath(path), column, list(columns), id_column)
-    for note in notes:
-        warnings.warn(f"{os.fspath(path)}: {note}", stacklevel=2)
-    if structure is None:
-        rows = values.reshape(shape)
+    path, dialect = os.fspath(path), (encoding, not quotes, sheet)
+    rows: Any
+    if text is not False:
+        if column is not None or columns or skip_missing or standardize:
+            raise ValueError("text: cannot be combined with column, columns, skip_missing or standardize")
+        names = None if text is True else text if isinstance(text, str) else ",".join(text)
+        rows, ids, notes = _native.read_texts(path, names, id_column, dialect)
     else:
-        indptr, indices = structure
-        rows = scipy_sparse("read").csr_array((values, indices, indptr), shape=shape)
-    return rows if id_column is None else (rows, ids)
+        wanted = (column, list(columns), id_column, bool(skip_missing), bool(standardize))
+        shape, values, structure, ids, skipped, notes = _native.read(path, wanted, dialect)
+        if structure is None:
+            rows = values.reshape(shape)
+        else:
+            indptr, indices = structure
+            rows = scipy_sparse("read").csr_array((values, indices, indptr), shape=shape)
+    for note in notes:
+        warnings.warn(f"{path}: {note}", stacklevel=2)
+    result = (rows,) if id_column is None else (rows, ids)
+    if skip_missing:
+        return (*result, np.delete(np.arange(shape[0] + len(skipped)), skipped))
+    return rows if id_column is None else result

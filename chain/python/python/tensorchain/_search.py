@@ -9,7 +9,7 @@ from numpy.typing import NDArray
 
 from . import _native
 from ._engine import engine
-from ._inputs import Matrix, as_rows, comparable, decimal_text, integer, scipy_sparse
+from ._inputs import Matrix, check_metric, comparable, integer, scipy_sparse, threshold_text
 
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
@@ -20,7 +20,7 @@ Lists: TypeAlias = tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.float6
 
 def search(
     corpus: Matrix,
-    queries: Matrix,
+    queries: Matrix = None,
     k: int = 10,
     metric: str = "cosine",
     *,
@@ -31,10 +31,11 @@ def search(
 
     Args:
         corpus: Dense or sparse rows. Values are rounded to float32, and results are exact for the rounded values.
-        queries: Rows with as many columns, or a single vector.
+        queries: Rows with as many columns, or a single vector. The columns of two tables are matched by name.
+            Without queries, each row of `corpus` gets its nearest other rows.
         k: Neighbours for each query.
-        metric: ``cosine``, ``dot``, ``l2`` (the Euclidean distance, not its square) or ``jaccard`` (of the
-            columns that are not zero).
+        metric: ``cosine``, ``dot``, ``l2`` or ``euclidean`` (the distance, not its square), or ``jaccard`` (of
+            the columns that are not zero).
         threads: All cores by default. Results never depend on it.
         device: ``cpu``, ``scalar`` (the reference code), ``gpu`` or ``gpu:N``. Results never depend on it.
 
@@ -47,12 +48,11 @@ def search(
     >>> ids.tolist(), scores.tolist()
     ([[1, 2]], [[1.0, 0.8]])
     """
-    k = integer("k", k, 1)
-    left, right = comparable(
-        as_rows("corpus", corpus, narrow=True), as_rows("queries", queries, narrow=True, vector=True), metric
-    )
+    k, metric = integer("k", k, 1), check_metric(metric)
+    left, right = comparable(("corpus", corpus), None if queries is None else ("queries", queries), metric, vector=True)
     _native.check_results(right.rows * k)
-    return padded(_native.search(engine(threads, device), left, right, metric, k, None), k, metric)
+    found = _native.search(engine(threads, device), left, right, metric, k + (queries is None), None)
+    return padded(without_self(found, k) if queries is None else found, k, metric)
 
 
 def range_search(
@@ -77,10 +77,9 @@ def range_search(
     >>> offsets.tolist(), ids.tolist(), scores.tolist()
     ([0, 2, 3], [1, 2, 0], [1.0, 0.8, 1.0])
     """
-    limit = decimal_text("threshold", threshold)
-    left, right = comparable(
-        as_rows("corpus", corpus, narrow=True), as_rows("queries", queries, narrow=True, vector=True), metric
-    )
+    metric = check_metric(metric)
+    limit = threshold_text(threshold, metric)
+    left, right = comparable(("corpus", corpus), ("queries", queries), metric, vector=True)
     return _native.search(engine(threads, device), left, right, metric, None, limit)
 
 
@@ -107,14 +106,24 @@ def top_n(
     >>> tc.top_n([[0, 2], [5, 0]], [[1, 0], [0, 1], [3, 4]], 2).toarray().tolist()
     [[0.0, 1.0, 0.8], [1.0, 0.0, 0.6]]
     """
-    sparse, n = scipy_sparse("top_n"), integer("n", n, 1)
-    limit = None if threshold is None else decimal_text("threshold", threshold)
-    left, right = comparable(as_rows("A", A, narrow=True), as_rows("B", B, narrow=True), metric)
+    sparse, n, metric = scipy_sparse("top_n"), integer("n", n, 1), check_metric(metric)
+    limit = None if threshold is None else threshold_text(threshold, metric)
+    left, right = comparable(("A", A), ("B", B), metric)
     offsets, ids, scores = _native.search(engine(threads, device), right, left, metric, n, limit)
     result = sparse.csr_array((scores, ids, offsets), shape=(left.rows, right.rows))
     if metric != "l2":
         result.eliminate_zeros()
     return result
+
+
+def without_self(lists: Lists, k: int) -> Lists:
+    """The first `k` other rows in the list of each row. A row with many earlier duplicates is not in its own."""
+    offsets, ids, scores = lists
+    rows = np.repeat(np.arange(len(offsets) - 1), np.diff(offsets))
+    others = ids != rows
+    earlier = np.append(0, others.cumsum())
+    kept = others & (earlier[:-1] - earlier[offsets[rows]] < k)
+    return np.append(0, kept.cumsum())[offsets], ids[kept], scores[kept]
 
 
 def padded(lists: Lists, k: int, metric: str) -> Neighbors:

@@ -46,6 +46,8 @@ def as_vector(vector: ArrayLike, dim: int) -> NDArray[np.float32]:
     array = unmasked(vector)
     if array.dtype.kind not in "biuf":
         raise TypeError(f"vector: got dtype {array.dtype}, expected real numbers")
+    # A model gives a matrix of one row for one text.
+    array = array[0] if array.shape == (1, dim) else array
     if array.shape != (dim,):
         raise ValueError(f"vector: got shape {array.shape}, expected ({dim},), the ledger's dimension")
     with np.errstate(over="ignore"):

@@ -69,6 +69,7 @@ def search(
     ([[1, 2]], [[1.0, 0.8]])
     """
     _inputs.check_metric(metric)
+    queries = _inputs.in_order_of(_inputs.column_names(corpus), "queries", queries)
     options = {"k": _inputs.integer("k", k, 1), "metric": metric, "threads": threads, "device": device}
     partitions, blocks = _partitions("corpus", corpus), _partitions("queries", queries, vector=True)
     step = max(1, _NEIGHBORS_PER_TASK // k)
@@ -104,7 +105,7 @@ def pairs(
     [[0.0, 0.0, 0.0], [0.0, 0.0, 0.8], [0.0, 0.0, 0.0]]
     """
     left = _partitions("X", X)
-    right = left if Y is None else _partitions("Y", Y)
+    right = left if Y is None else _partitions("Y", _inputs.in_order_of(_inputs.column_names(X), "Y", Y))
     join = delayed(_pairs.pairs)
     options = {"threshold": threshold, "metric": metric, "threads": threads, "device": device}
     corners, tasks = [], []
@@ -129,20 +130,30 @@ def _partitions(name: str, data: _inputs.Matrix, *, vector: bool = False) -> lis
     if not isinstance(data, dask.array.Array):
         block = _convert(name, data, vector)
         return [_Partition(0, block.shape[0], delayed(block))]
-    if data.ndim == 1 and vector:
+    if data.dtype.kind == "O" and data.ndim == 2 and data.shape[1] == 1:
+        data = data[:, 0] if _holds_lists(data[:, 0]) else data
+    is_list_column = data.ndim == 1 and _holds_lists(data)
+    if data.ndim == 1 and vector and not is_list_column:
         data = data[None]
-    if data.ndim != 2:
+    if data.ndim != 2 and not is_list_column:
         raise ValueError(f"{name}: got shape {data.shape}, expected two dimensions (rows, columns)")
     if np.isnan(data.shape).any():
         raise ValueError(f"{name}: got chunks of unknown size; call .compute_chunk_sizes() first")
-    if len(data.chunks[1]) > 1:
+    if data.ndim == 2 and len(data.chunks[1]) > 1:
         data = data.rechunk({1: -1})
     sizes = data.chunks[0]
     starts = itertools.accumulate(sizes, initial=0)
     return [
         _Partition(start, rows, delayed(_convert)(f"{name}[{start}:{start + rows}]", block, False))
         for start, rows, block in zip(starts, sizes, data.to_delayed().ravel(), strict=False)
+        # An empty list column has no dimension.
+        if rows or not is_list_column
     ]
+
+
+def _holds_lists(column: Any) -> bool:
+    """Whether a Dask array of one dimension has a vector in each element, as a list column of Parquet does."""
+    return column.dtype.kind == "O" and column.shape[0] > 0 and np.ndim(column[:1].compute()[0]) == 1
 
 
 def _convert(name: str, block: _inputs.Matrix, vector: bool) -> _inputs.Matrix:

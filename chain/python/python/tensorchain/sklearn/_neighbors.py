@@ -6,11 +6,11 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from scipy.sparse import csr_matrix
+from scipy.sparse import csr_matrix, issparse
 from sklearn.base import BaseEstimator, ClassNamePrefixFeaturesOutMixin, TransformerMixin
 from sklearn.utils.validation import check_is_fitted, validate_data
 
-from .._inputs import Matrix, choice, decimal_text, integer
+from .._inputs import Matrix, as_array, choice, decimal_text, integer
 from .._search import range_search, search
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ class _KNeighbors(BaseEstimator):
         """Keeps the rows to search, without a copy if they are C-ordered float32. `y` is ignored."""
         integer("n_neighbors", self.n_neighbors, 1)
         self._metric = _METRICS[choice("metric", self.metric, tuple(_METRICS))]
-        self._rows = validate_data(self, X, accept_sparse="csr", dtype=np.float32, order="C")
+        self._rows = self._validated(X, reset=True)
         self.n_samples_fit_: int = self._rows.shape[0]
         return self
 
@@ -45,12 +45,9 @@ class _KNeighbors(BaseEstimator):
                 f"Expected n_neighbors {'<' if own else '<='} n_samples_fit, "
                 f"but n_neighbors = {k}, n_samples_fit = {self.n_samples_fit_}"
             )
-        ids, scores = search(self._rows, queries, k + own, self._metric, threads=self.threads, device=self.device)
-        if own:
-            others = ids != np.arange(len(ids))[:, None]
-            # A row with more than k earlier duplicates is not in its own list.
-            others[others.all(axis=1), -1] = False
-            ids, scores = ids[others].reshape(-1, k), scores[others].reshape(-1, k)
+        ids, scores = search(
+            self._rows, None if own else queries, k, self._metric, threads=self.threads, device=self.device
+        )
         return (self._distances(scores), ids) if return_distance else ids
 
     def kneighbors_graph(self, X: Matrix = None, n_neighbors: int | None = None, mode: str = "connectivity") -> Any:
@@ -63,7 +60,12 @@ class _KNeighbors(BaseEstimator):
         check_is_fitted(self)
         if X is None:
             return self._rows
-        return validate_data(self, X, accept_sparse="csr", dtype=np.float32, order="C", reset=False)
+        return self._validated(X, reset=False)
+
+    def _validated(self, X: Matrix, reset: bool) -> Matrix:
+        """The rows are rounded here and not by scikit-learn, which would not warn."""
+        rows = validate_data(self, X, accept_sparse="csr", dtype=(np.float64, np.float32), reset=reset)
+        return rows.astype(np.float32, copy=False) if issparse(rows) else as_array("X", rows)
 
     def _distances(self, scores: NDArray[np.float64]) -> NDArray[np.float64]:
         return scores if self._metric == "l2" else np.maximum(1 - scores, 0)

@@ -1,0 +1,195 @@
+"""Matching records: similar texts, and the duplicates among texts or vectors."""
+
+from __future__ import annotations
+
+import os
+import pathlib
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from . import _native
+from ._engine import engine
+from ._inputs import Matrix, Rows, as_rows, check_metric, column_names, in_order_of, integer, threshold_text
+from ._search import without_self
+from ._texts import Column, as_keys, as_texts, holds_texts, tfidf
+
+_LEAST_THRESHOLD = Decimal("0.0001")
+
+
+class Matches(NamedTuple):
+    """Pairs of texts, one for each element. ``pandas.DataFrame(matches._asdict())`` makes a table of them."""
+
+    left: NDArray[np.int64]
+    right: NDArray[np.int64]
+    score: NDArray[np.float64]
+    left_text: list[str]
+    right_text: list[str]
+
+
+class Deduplicated(NamedTuple):
+    """Which rows stay, and why the others do not."""
+
+    keep: NDArray[np.bool_]
+    """For each row, whether it stays."""
+    removed: NDArray[np.int64]
+    """The other rows, ascending."""
+    kept: NDArray[np.int64]
+    """For each removed row, the row that stays in its place."""
+    score: NDArray[np.float64]
+    """For each removed row, its score with that row."""
+
+
+def match(
+    left: Column,
+    right: Column = None,
+    *,
+    threshold: float = 0.8,
+    k: int | None = None,
+    terms: str = "trigrams",
+    fold_accents: bool = False,
+    block: Column = None,
+    right_block: Column = None,
+    threads: int | None = None,
+) -> Matches:
+    """The pairs of texts whose TF-IDF rows have a cosine of at least `threshold`. Case and punctuation are ignored.
+
+    Args:
+        left: Texts, or a table whose cells are joined row by row. A missing or empty text matches nothing.
+        right: Texts to match them with. By default `left` is matched with itself.
+        threshold: From 0.0001 to 1.
+        k: Only the best `k` matches of each left text, best first. By default all pairs, in ascending order, and
+            within one list each pair once.
+        terms: ``trigrams`` for names, ``words`` for longer texts, or ``sets`` for lists of tags or ids, which are
+            compared by their Jaccard index.
+        fold_accents: Makes ``Müller`` equal to ``Muller``.
+        block: A column or table with a key for each left text. Only texts with the same key are compared.
+        right_block: The keys of the right texts.
+        threads: All cores by default. Results never depend on it.
+
+    Returns:
+        The positions of the texts, counted from 0 whatever the index of a pandas column, their scores and the texts.
+
+    >>> import tensorchain as tc
+    >>> found = tc.match(["Acme, Inc.", "Globex", "ACME INC"])
+    >>> found.left.tolist(), found.right.tolist(), found.right_text
+    ([0], [2], ['ACME INC'])
+    """
+    metric = "jaccard" if terms == "sets" else "cosine"
+    limit, pool = _sparse_threshold(threshold, metric), engine(threads, "cpu")
+    if (right_block is not None) != (right is not None and block is not None):
+        raise ValueError("right_block: is needed with both right and block, and only then")
+    lists = {"left": as_texts("left", left, terms)}
+    if right is not None:
+        lists["right"] = as_texts("right", right, terms)
+    sides = tfidf(lists, terms, fold_accents)
+    if block is not None:
+        right_block = right_block if right is None else in_order_of(column_names(block), "right_block", right_block)
+        named = zip(("block", "right_block"), (block, right_block), sides, strict=False)
+        sides = _in_blocks(sides, [as_keys(name, keys, rows.rows) for name, keys, rows in named])
+    filled = [_without_empty(rows) for rows in sides]
+    (own, own_numbers), (other, other_numbers) = filled[0], filled[-1]
+    if k is None:
+        offsets, ids, scores = _native.join(pool, own, None if right is None else other, metric, limit)
+    else:
+        k = integer("k", k, 1)
+        found = _native.search(pool, other, own, metric, k + (right is None), limit)
+        offsets, ids, scores = without_self(found, k) if right is None else found
+    lefts, rights = np.repeat(own_numbers, np.diff(offsets)), other_numbers[ids]
+    own_texts, other_texts = lists["left"], lists.get("right", lists["left"])
+    return Matches(
+        lefts, rights, scores, [own_texts[at] for at in lefts.tolist()], [other_texts[at] for at in rights.tolist()]
+    )
+
+
+def dedupe(
+    data: Column | Matrix,
+    threshold: float,
+    *,
+    metric: str | None = None,
+    chains: bool = False,
+    terms: str | None = None,
+    fold_accents: bool = False,
+    block: Column = None,
+    labels: Column = None,
+    report: str | os.PathLike[str] | None = None,
+    threads: int | None = None,
+    device: str = "cpu",
+) -> Deduplicated:
+    """Drops each row that is within `threshold` of an earlier row that is kept.
+
+    Args:
+        data: Texts as for `match`, or rows as for `search`.
+        threshold: The least score of duplicates, or their largest ``l2`` distance.
+        metric: By default ``cosine``, or ``jaccard`` for sets. Texts and sparse rows take only these two.
+        chains: Keeps one row of each chain of neighbours, however far apart its ends are.
+        terms: As for `match`, and so are `fold_accents` and `block`.
+        labels: What the report shows of each row. By default its text.
+        report: Writes an HTML page here, with a histogram of the scores and examples, to choose a threshold by.
+
+    >>> import tensorchain as tc
+    >>> found = tc.dedupe(["Müller AG", "Globex", "MULLER AG"], 0.8, fold_accents=True)
+    >>> found.keep.tolist(), found.removed.tolist(), found.kept.tolist()
+    ([True, True, False], [2], [0])
+    """
+    metric = check_metric(("jaccard" if terms == "sets" else "cosine") if metric is None else metric)
+    texts = None
+    if terms is not None or holds_texts(data):
+        terms = "trigrams" if terms is None else terms
+        texts = as_texts("data", data, terms)
+        [rows] = tfidf({"data": texts}, terms, fold_accents)
+    elif fold_accents:
+        raise ValueError("fold_accents: got True, but data holds no texts")
+    else:
+        rows = as_rows("data", data)
+        rows = rows.to_sparse() if metric == "jaccard" else rows
+    limit = _sparse_threshold(threshold, metric) if rows.is_sparse else threshold_text(threshold, metric)
+    keys = None if block is None else as_keys("block", block, rows.rows)
+    if labels is not None:
+        texts = as_texts("labels", labels, "words")
+        if len(texts) != rows.rows:
+            raise ValueError(f"labels: got {len(texts)}, expected {rows.rows}, one for each row")
+    shown = None if report is None else texts or []
+    removed, kept, scores, page = _native.duplicates(
+        engine(threads, device), rows, (metric, limit, bool(chains)), keys, shown
+    )
+    if report is not None:
+        pathlib.Path(report).write_text(page, encoding="utf-8")
+    keep = np.ones(rows.rows, bool)
+    keep[removed] = False
+    return Deduplicated(keep, removed, kept, scores)
+
+
+def _sparse_threshold(threshold: Any, metric: str) -> str:
+    if metric not in ("cosine", "jaccard"):
+        raise ValueError(f"metric: got {metric!r}, expected 'cosine' or 'jaccard' for texts and sparse rows")
+    limit = threshold_text(threshold, metric)
+    if Decimal(limit) < _LEAST_THRESHOLD:
+        raise ValueError(f"threshold: got {limit}, expected at least {_LEAST_THRESHOLD}")
+    return limit
+
+
+def _in_blocks(sides: list[Rows], keys: list[list[str]]) -> list[Rows]:
+    """Gives each block columns of its own, in the same order, so that only rows of one block share any."""
+    numbers: dict[str, int] = {}
+    wide = []
+    for rows, own in zip(sides, keys, strict=True):
+        indptr, indices, _ = rows.values
+        blocks = np.array([numbers.setdefault(key, len(numbers)) for key in own], np.int64)
+        wide.append(np.repeat(blocks, np.diff(indptr).astype(np.int64)) * rows.dim + indices)
+    used = np.unique(np.concatenate(wide))
+    return [
+        rows._replace(
+            dim=max(len(used), 1), values=(rows.values[0], used.searchsorted(own).astype(np.uint32), rows.values[2])
+        )
+        for rows, own in zip(sides, wide, strict=True)
+    ]
+
+
+def _without_empty(rows: Rows) -> tuple[Rows, NDArray[np.int64]]:
+    """The rows that have a term, and their numbers. Two empty sets would have a Jaccard index of 1."""
+    indptr, indices, values = rows.values
+    numbers = np.flatnonzero(np.diff(indptr))
+    return rows._replace(rows=len(numbers), values=(np.append(indptr[numbers], indptr[-1:]), indices, values)), numbers

@@ -1,0 +1,135 @@
+"""Texts, duplicates, and tables as analysts hold them."""
+
+import datetime
+import warnings
+from pathlib import Path
+
+import dask.dataframe as dd
+import numpy as np
+import pandas as pd
+import polars as pl
+import pyarrow.parquet as pq
+import pytest
+
+import tensorchain as tc
+import tensorchain.dask
+from tensorchain.sklearn import NearestNeighbors
+
+FIXTURES = Path(__file__).parents[3] / "datasets/tests/fixtures"
+
+
+def found_pairs(found):
+    return list(zip(found.left.tolist(), found.right.tolist(), strict=True))
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda: pd.read_excel(FIXTURES / "firms.xlsx", header=2),
+        lambda: pl.read_parquet(FIXTURES / "firms.parquet"),
+        lambda: pq.read_table(FIXTURES / "firms.parquet"),
+    ],
+)
+def test_a_table_of_names_is_deduplicated_by_country(read, tmp_path):
+    table = read()
+    found = tc.dedupe(table["name"], 0.8, block=table["country"], fold_accents=True, report=tmp_path / "report.html")
+    assert (found.keep.tolist(), found.kept.tolist(), found.score.tolist()) == ([1, 1, 1, 0, 1], [0], [1.0])
+    assert "row 3: MULLER AG" in (tmp_path / "report.html").read_text(encoding="utf-8")
+    assert found_pairs(tc.match(table["name"], block=table["country"], fold_accents=True)) == [(0, 3)]
+
+
+def test_blocks_change_no_score():
+    generator = np.random.default_rng(1)
+    left, right = (["".join(generator.choice(list("abc "), 8)) for _ in range(60)] for _ in range(2))
+    keys, right_keys = generator.integers(3, size=(2, 60))
+    whole = tc.match(left, right, threshold=0.3)
+    blocked = tc.match(left, right, threshold=0.3, block=keys, right_block=right_keys.astype(float))
+    same = keys[whole.left] == right_keys[whole.right]
+    assert 0 < same.sum() < len(same)
+    assert [part[same].tolist() for part in whole[:3]] == [part.tolist() for part in blocked[:3]]
+
+
+def test_tables_of_keys_are_matched_by_name():
+    keys = pd.DataFrame({"land": ["DE"], "town": ["Ulm"]})
+    assert found_pairs(tc.match(["ab"], ["ab"], block=keys, right_block=keys[["town", "land"]])) == [(0, 0)]
+
+
+def test_the_best_matches_leave_out_the_text_itself():
+    found = tc.match(["Ann Lee", None, "Lee, Ann", "Ann Leeds", "Bob"], threshold=0.2, k=1)
+    assert (found_pairs(found), found.right_text[0]) == ([(0, 2), (2, 0), (3, 0)], "Lee, Ann")
+    assert found_pairs(tc.match([])) == found_pairs(tc.match([None, ""])) == []
+
+
+def test_sets_have_their_jaccard_index():
+    found = tc.match([[1, 2, 3], [], {2, 3, 4}, []], threshold=0.5, terms="sets")
+    assert (found_pairs(found), found.score.tolist()) == ([(0, 2)], [0.5])
+
+
+def test_vectors_are_dropped_by_kept_rows_or_by_chains():
+    line = [[0], [1], [2], [9]]
+    assert tc.dedupe(line, 1, metric="euclidean").removed.tolist() == [1]
+    assert tc.dedupe(line, 1, metric="l2", chains=True).score.tolist() == [1, 2]
+    with pytest.raises(TypeError, match="expected a real number"):
+        tc.dedupe(pd.DataFrame({"id": ["a", "b"], "x": [0.5, 0.25]}), 0.9)
+
+
+def test_search_without_queries_finds_other_rows():
+    assert tc.search([[1], [1], [1], [5]], k=1, metric="l2")[0].tolist() == [[1], [0], [0], [0]]
+    assert tc.search([[1], [2]], k=2, metric="l2")[0].tolist() == [[1, -1], [0, -1]]
+
+
+@pytest.mark.parametrize("frame", [pd.DataFrame, pl.DataFrame])
+def test_frames_are_matched_by_name(frame):
+    first, second = frame({"lat": [60, -30], "lon": [10, 150]}), frame({"lon": [10, 150], "lat": [60, -30]})
+    index = tc.Index(2)
+    index.add(first)
+    for search in (tc.search, tc.dask.search, lambda _, *arguments: index.search(*arguments)):
+        assert search(first, second, 1, "l2")[1].tolist() == [[0], [0]]
+    assert tc.distances(first, second).diagonal().tolist() == [0, 0]
+    with pytest.warns(UserWarning, match="matched by position"):
+        tc.search(first, frame({"x": [1], "y": [2]}))
+
+
+def test_coarse_rounding_is_reported_at_the_callers_line():
+    times = pd.DataFrame({"at": [1_700_000_001, 1_700_000_002], "x": [0.1, 0.2]})
+    for call in (lambda: tc.search(times, k=1), lambda: NearestNeighbors().fit(times)):
+        with pytest.warns(UserWarning, match="merges close values") as caught:
+            call()
+        assert caught[0].filename == __file__
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        tc.search(np.random.default_rng(0).normal(size=(20_000, 2)), [1, 1])
+
+
+def test_inputs_without_a_meaning_are_refused():
+    with pytest.raises(TypeError, match="no order"):
+        tc.Index(1).add([[3], [1]], ids={30, 10})
+    with pytest.raises(TypeError, match="'day'"):
+        tc.distances(pl.DataFrame({"x": [0.5], "day": [datetime.date(2020, 1, 1)]}))
+    with pytest.raises(ValueError, match="at most 1"):
+        tc.pairs([[1], [2]], threshold=80)
+
+
+def test_a_list_column_of_arrow_or_dask_holds_the_rows():
+    path = FIXTURES / "firms.parquet"
+    assert tc.search(pq.read_table(path, columns=["vector"]), [0, 1], 1)[0].tolist() == [[1]]
+    table = dd.read_parquet(path).repartition(npartitions=2)
+    for column in (table["vector"], table[["vector"]]):
+        assert tc.dask.search(column, [-1, 0], 1)[0].tolist() == [[2]]
+
+
+def test_read_takes_the_options_of_the_command_line(tmp_path):
+    with pytest.warns(UserWarning, match="above the header"):
+        assert tc.read(FIXTURES / "firms.xlsx", text="name", sheet="Sheet")[:2] == ["Müller A.G.", "Globex"]
+    (tmp_path / "a.csv").write_text("x,y\n1,5\n,6\n3,7\n")
+    with pytest.warns(UserWarning, match="1 of 3 rows"):
+        rows, numbers = tc.read(tmp_path / "a.csv", skip_missing=True, standardize=True)
+    assert (rows.tolist(), numbers.tolist()) == ([[-1, -1], [1, 1]], [0, 2])
+
+
+def test_a_ledger_warns_of_a_column_that_it_cannot_store():
+    with tc.Ledger(None, dim=2) as ledger:
+        with pytest.warns(UserWarning, match="column `rate`"):
+            ledger.put_vectors(["a", "b"], pd.DataFrame({"rate": [0.05, 3.5], "volume": [2e6, 2.1e6]}))
+        ledger.put_vector("c", [[1, 2]])
+        assert ledger.get_vector("c").tolist() == [1, 2]
