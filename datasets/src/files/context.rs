@@ -1,11 +1,12 @@
 //! What the decoders share while they read the files of one path.
 
 use super::columns::Column;
+use super::encoding::Encoding;
 use super::error::Fault;
 use super::matrix::{Labels, Matrix};
 use super::memory::Meter;
 use super::source::Source;
-use super::table::{Encoding, Part};
+use super::table::Part;
 use super::{Mode, ReadOptions, Scaling};
 
 /// What a decoder is asked for, and what it reports beside the rows.

@@ -11,6 +11,7 @@ mod columns;
 mod context;
 mod dense;
 mod elements;
+mod encoding;
 mod error;
 mod field;
 mod format;

@@ -7,27 +7,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::columns::find;
+use super::encoding::{Encoding, Keep, Visit};
 use super::error::Fault;
 use super::field::{Field, Heading};
 use super::memory::Meter;
 use super::source::Source;
 use super::write::{FileFormat, TableWriter};
 use super::{LoadError, arrow_file, text};
-
-/// Gets the chosen cells of each row, and may take them.
-pub(super) type Visit<'a> = dyn FnMut(&mut [Field]) -> Result<(), Fault> + 'a;
-/// Says of each row in turn whether it is copied.
-pub(super) type Keep<'a> = dyn FnMut() -> bool + 'a;
-
-#[derive(Debug, Clone)]
-pub(super) enum Encoding {
-    Csv(text::Shape),
-    Lines,
-    JsonLines,
-    #[cfg(feature = "parquet")]
-    Parquet,
-    Arrow,
-}
 
 /// One file of a table.
 #[derive(Debug, Clone)]

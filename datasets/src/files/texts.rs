@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use super::columns::{find, list};
+use super::encoding::Encoding;
 use super::error::Fault;
 use super::format::for_each_part;
 use super::memory::Meter;
 use super::source::{Dialect, Source};
-use super::table::{Encoding, Part, Table};
+use super::table::{Part, Table};
 use super::{LoadError, NO_ROWS, text};
 
 /// Stands between the cells of a text that has several columns. It is no part of a word.

@@ -14,9 +14,9 @@ use arrow_select::filter::filter_record_batch;
 
 use self::values::{Leaf, leaves};
 use super::columns::{Column, Kind, choose, pandas_index};
+use super::encoding::{Encoding, Keep, Visit};
 use super::error::{DAMAGED, Fault, without_panic};
 use super::source::Source;
-use super::table::{Encoding, Keep, Visit};
 use super::{Context, NO_ROWS, text};
 
 /// Rows whose numeric columns are converted at a time.

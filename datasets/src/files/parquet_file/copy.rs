@@ -15,9 +15,9 @@ use ::parquet::file::reader::FileReader;
 use ::parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 
 use super::{BATCH, open, row_group};
+use crate::files::encoding::Keep;
 use crate::files::error::{Fault, without_panic};
 use crate::files::source::Source;
-use crate::files::table::Keep;
 use crate::files::write::parquet_io_error;
 
 pub(in crate::files) fn copy(sources: &[&Source], keep: &mut Keep<'_>, file: File) -> Result<(), Fault> {

@@ -15,11 +15,11 @@ use ::parquet::file::reader::{FileReader, RowGroupReader, SerializedFileReader};
 pub(super) use self::copy::copy;
 use self::leaf::Leaf;
 use super::columns::{Choice, Column, Kind, choose};
+use super::encoding::{Encoding, Visit};
 use super::error::{Fault, without_panic};
 use super::field::Field;
 use super::matrix::Matrix;
 use super::source::Source;
-use super::table::{Encoding, Visit};
 use super::{Context, FileError, Mode, NO_ROWS, memory, text};
 
 /// About this many values are decoded at a time.

@@ -11,10 +11,10 @@ use super::records::Records;
 use super::shape::{Shape, detect_quoting};
 use super::{SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Choice, choose};
+use crate::files::encoding::Encoding;
 use crate::files::error::Fault;
 use crate::files::matrix::Matrix;
 use crate::files::source::Source;
-use crate::files::table::Encoding;
 use crate::files::{Context, memory};
 
 pub(in crate::files) fn read(source: Source, context: &mut Context<'_>) -> Result<(), Fault> {

@@ -13,11 +13,11 @@ use super::cell::{Cell, Notation, kind, push_number, push_vector};
 use super::decode::open;
 use super::{MAX_ROW_BYTES, NOT_UTF_8, SAMPLE_BYTES, SAMPLE_ROWS};
 use crate::files::columns::{Column, choose};
+use crate::files::encoding::{Encoding, Visit};
 use crate::files::error::Fault;
 use crate::files::field::Field;
 use crate::files::matrix::Labels;
 use crate::files::source::Source;
-use crate::files::table::{Encoding, Visit};
 use crate::files::{Context, NO_ROWS, ReadOptions, memory};
 
 /// The name of the only column of a file of arrays.

@@ -7,10 +7,10 @@ use csv::ByteRecord;
 use super::cell::Cell;
 use super::decode::{recoded, text};
 use super::records::{Records, stray_quote};
+use crate::files::encoding::Visit;
 use crate::files::error::Fault;
 use crate::files::field::{Field, Scalar};
 use crate::files::source::Source;
-use crate::files::table::Visit;
 
 #[derive(Debug, Clone)]
 pub(in crate::files) struct Shape {

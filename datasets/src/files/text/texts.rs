@@ -10,10 +10,10 @@ use super::csv_layout::{Record, has_row_names};
 use super::decode::{recoded, text};
 use super::jsonl::each_raw_line;
 use super::shape::{Shape, detect_quoting};
+use crate::files::encoding::{Keep, Visit};
 use crate::files::error::Fault;
 use crate::files::field::{Field, Scalar};
 use crate::files::source::Source;
-use crate::files::table::{Keep, Visit};
 use crate::files::{NO_ROWS, TextOptions};
 
 const ONE_A_LINE: &str = "put one text on each line";

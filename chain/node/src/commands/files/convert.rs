@@ -60,7 +60,7 @@ pub(super) fn run(config: &Config, args: &ConvertArgs) -> Result<(), Failure> {
     if let Some(out) = &out {
         let _progress = Progress::spinner(config, "writing");
         write_rows(config, &input, out)?;
-        if out.is_stdout() {
+        if out.is_piped() {
             return Ok(());
         }
     }

@@ -110,8 +110,8 @@ pub(super) fn run(config: &Config, args: &DedupeArgs) -> Result<(), Failure> {
     if let Some(report) = &report {
         write_report(report, &input, &found, metric, threshold)?;
     }
-    if out.is_stdout() {
-        results.leave_stdout();
+    if out.is_piped() {
+        results.leave_the_pipe();
     }
     let (rows, name) = (input.rows_in_file(), out.name());
     let written = write_kept(config, args, &input, &found, &out);

@@ -116,7 +116,7 @@ impl Destination {
         }
     }
 
-    pub(super) const fn is_stdout(&self) -> bool {
+    pub(super) const fn is_piped(&self) -> bool {
         self.file.is_none()
     }
 
@@ -151,7 +151,7 @@ impl Destination {
     /// A write error, with the name of the file and the exit code for its cause.
     pub(in crate::commands) fn failure(&self, error: io::Error) -> Failure {
         match error.kind() {
-            io::ErrorKind::BrokenPipe if self.is_stdout() => OutputError::ReaderGone.into(),
+            io::ErrorKind::BrokenPipe if self.is_piped() => OutputError::ReaderGone.into(),
             _ => Failure::of_file(&self.path, &error.into()),
         }
     }

@@ -135,7 +135,7 @@ impl<'a> Results<'a> {
             }
         }
         let kept = Kept::read(keep, sides, &columns)?;
-        let is_stdout_taken = out.as_ref().is_some_and(Destination::is_stdout);
+        let is_stdout_taken = out.as_ref().is_some_and(Destination::is_piped);
         let sink = match (out, config.output) {
             (Some(out), _) => {
                 let table = out
@@ -185,14 +185,14 @@ impl<'a> Results<'a> {
     /// If the rows go to stdout it is committed at once: a reader that closes stdout ends the command with success.
     pub(super) fn commit_last(&mut self, file: Destination) -> Result<(), Failure> {
         match &self.sink {
-            Sink::File(out, _) if !out.is_stdout() => self.companions.push(file),
+            Sink::File(out, _) if !out.is_piped() => self.companions.push(file),
             _ => drop(file.commit()?),
         }
         Ok(())
     }
 
     /// Writes nothing to stdout, which another output needs.
-    pub(super) fn leave_stdout(&mut self) {
+    pub(super) fn leave_the_pipe(&mut self) {
         self.is_stdout_taken = true;
         if matches!(self.sink, Sink::Json(_)) {
             self.sink = Sink::Discard;

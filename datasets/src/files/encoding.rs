@@ -1,0 +1,20 @@
+//! What a reader tells a table about its file, and the callbacks through which it serves that table later.
+
+use super::error::Fault;
+use super::field::Field;
+use super::text;
+
+/// Gets the chosen cells of each row, and may take them.
+pub(super) type Visit<'a> = dyn FnMut(&mut [Field]) -> Result<(), Fault> + 'a;
+/// Says of each row in turn whether it is copied.
+pub(super) type Keep<'a> = dyn FnMut() -> bool + 'a;
+
+#[derive(Debug, Clone)]
+pub(super) enum Encoding {
+    Csv(text::Shape),
+    Lines,
+    JsonLines,
+    #[cfg(feature = "parquet")]
+    Parquet,
+    Arrow,
+}
