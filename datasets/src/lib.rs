@@ -3,7 +3,7 @@
 //! [`EcbFx`] is 27 years of real exchange rates, embedded. [`open`] takes a file of the user's or one of
 //! the larger data sets of [`Source`], which [`fetch`](fetch::fetch) has put into a [`Cache`]. [`generate`] holds
 //! one small generator per shape of data that a kernel or the chain has to be good at: same seed, same
-//! bytes, on every machine. [`tfidf()`] turns texts into sparse rows, and [`matching`] finds their duplicates.
+//! bytes, on every machine. [`tfidf()`] turns texts into sparse rows.
 #![forbid(unsafe_code)]
 
 mod cache;
@@ -13,6 +13,8 @@ pub mod fetch;
 pub mod files;
 mod fixed_point;
 pub mod generate;
+// For the program and the Python module only; no part of the stable API.
+#[doc(hidden)]
 pub mod matching;
 mod open;
 mod sha256;
@@ -23,6 +25,7 @@ mod words;
 pub use cache::{CACHE_ENV, Cache, CacheError, State};
 pub use date::{BadDate, Date};
 pub use ecb_fx::{ECB_FX_ZIP, EcbFx, EcbFxError, Rate};
+#[doc(hidden)]
 pub use fixed_point::fixed_point_warnings;
 pub use open::{Dataset, OpenError, Provenance, open, open_mapped};
 pub use sha256::{BadSha256, Sha256};
