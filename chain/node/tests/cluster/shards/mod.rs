@@ -116,6 +116,11 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
 #[test]
 fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
     let mut cluster = sharded(false);
+    // The leader that promoted the last voter is about to hand over, and only the leader that saw an acknowledgement
+    // can miss it. A restart ends that intention.
+    let first = leader_of(&cluster, 2);
+    cluster.terminate(first);
+    cluster.start(first);
     // The key is in shard 2.
     cluster.run(&["put", "alice", "100"]);
     let leader = leader_of(&cluster, 2);
