@@ -20,6 +20,7 @@ use crate::types::{
 mod engine;
 mod joins;
 mod operations;
+pub(crate) mod prepared;
 
 pub(crate) use engine::Engine;
 

@@ -54,7 +54,9 @@ pub use catalog::{Agreement, OPERATIONS, Operation};
 pub use corpus::Corpus;
 pub use exact::ConflictInput;
 pub use half::{bf16, f16};
-pub use index::{Hit, Index, IndexError, SparseIndex};
+pub use index::{
+    Approximate, Hit, Index, IndexError, MappedIndex, Probing, SparseIndex, TrainOptions, Training,
+};
 pub use kmeans::{
     KMeans, KMeansCodes, KMeansCodesOptions, KMeansFitOptions, KMeansInit, KMeansOptions, KMeansPrediction,
     KMeansRows,

@@ -7,11 +7,15 @@ use std::path::Path;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use tensor_datasets::generate::clustered_dense;
-use tensor_kernels::{DenseView, Index, IndexError, KernelError, Kernels, Metric, Wanted};
+use tensor_kernels::{
+    DenseView, Index, IndexError, KernelError, Kernels, MappedIndex, Metric, TrainOptions, Wanted,
+};
 use tensor_tests::every_backend;
 
 /// Format version 1 with the rows of [`fixture_rows`]. Never regenerate it: it shows that old files still open.
 const FIXTURE: &[u8] = include_bytes!("fixtures/v1.index");
+/// Format version 2: the same rows, trained for distance with two lists, and an attachment. Never regenerate it either.
+const TRAINED_FIXTURE: &[u8] = include_bytes!("fixtures/v2.index");
 
 type Model = BTreeMap<u64, Vec<f32>>;
 
@@ -189,13 +193,50 @@ fn the_version_1_file_opens_and_is_what_save_writes() {
 }
 
 #[test]
+fn the_version_2_file_opens_and_is_what_save_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let opened = open(dir.path(), TRAINED_FIXTURE).unwrap();
+    let training = opened.training().unwrap();
+    assert_eq!((content(&opened), opened.attachment()), (fixture_rows(), &b"names"[..]));
+    assert_eq!(
+        (training.metric(), training.lists(), training.queries(), training.max_k()),
+        (Metric::L2, 2, 3, 2)
+    );
+
+    let (mut index, mut options) = (open(dir.path(), FIXTURE).unwrap(), TrainOptions::new(Metric::L2));
+    options.lists = Some(2);
+    index.train(kernels(), &options).unwrap();
+    index.attach(b"names");
+    index.save(dir.path().join("index")).unwrap();
+    assert_eq!(fs::read(dir.path().join("index")).unwrap(), TRAINED_FIXTURE);
+}
+
+#[test]
+fn both_versions_are_searched_where_they_lie() {
+    let dir = tempfile::tempdir().unwrap();
+    let search = |bytes: &[u8]| {
+        fs::write(dir.path().join("index"), bytes).unwrap();
+        let index = MappedIndex::open(dir.path().join("index")).unwrap();
+        let found = index.search_among(kernels(), view(&[0.1, 0.2, 0.2], 3), Metric::L2, Some(2), None, None);
+        found.map(|run| run.value[0].iter().map(|hit| hit.id).collect::<Vec<_>>())
+    };
+    for fixture in [FIXTURE, TRAINED_FIXTURE] {
+        assert_eq!(search(fixture).unwrap(), [7, u64::MAX]);
+        let damaged = [&fixture[..70], &[0x55], &fixture[71..]].concat();
+        assert!(matches!(search(&damaged), Err(IndexError::Damaged { .. })));
+    }
+}
+
+#[test]
 fn every_flipped_bit_and_every_truncation_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    for at in 0..FIXTURE.len() {
-        let error = open(dir.path(), &FIXTURE[..at]).unwrap_err();
+    for (fixture, at) in
+        [FIXTURE, TRAINED_FIXTURE].into_iter().flat_map(|file| (0..file.len()).map(move |at| (file, at)))
+    {
+        let error = open(dir.path(), &fixture[..at]).unwrap_err();
         assert!(matches!(error, IndexError::Truncated { got, .. } if got == at as u64), "{error}");
         for bit in 0..8 {
-            let mut bytes = FIXTURE.to_vec();
+            let mut bytes = fixture.to_vec();
             bytes[at] ^= 1 << bit;
             let error = open(dir.path(), &bytes).unwrap_err().to_string();
             assert!(
@@ -211,7 +252,7 @@ fn every_flipped_bit_and_every_truncation_is_reported() {
 fn wrong_content_under_valid_checksums_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let cases: [(usize, &[u8], &str); 5] = [
-        (8, &[2], "format version 2, but this release reads version 1"),
+        (8, &[3], "format version 3, but this release reads version 2"),
         (12, &[0], "its dimension is 0"),
         (12, &[0xff; 8], "is truncated"),
         (64, &f32::NAN.to_le_bytes(), "not finite"),

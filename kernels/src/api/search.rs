@@ -153,7 +153,7 @@ impl Kernels {
         Ok(run)
     }
 
-    fn may_accelerate(&self) -> bool {
+    pub(crate) fn may_accelerate(&self) -> bool {
         self.accelerated.as_ref().is_some_and(|accelerated| accelerated.may_be_asked())
     }
 

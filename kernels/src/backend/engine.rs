@@ -42,7 +42,7 @@ impl Engine {
     }
 
     /// The level of the built-in code, if it is above the portable one.
-    pub(super) fn simd(&self) -> Option<Level> {
+    pub(crate) fn simd(&self) -> Option<Level> {
         match self {
             Self::Scalar | Self::Portable => None,
             Self::Simd(level) => Some(*level),
@@ -61,8 +61,20 @@ impl Engine {
         }
     }
 
-    /// A scan for any goal, with the row counts of each stage.
+    /// A search for any goal, with the row counts of each stage. Enough queries repay preparing the rows for one call.
     pub(crate) fn search_to_spec(
+        &self,
+        corpus: &Corpus<'_>,
+        queries: SearchRows<'_>,
+        spec: SearchSpec<'_>,
+        watch: &Watch,
+    ) -> (Vec<Vec<Neighbor>>, SearchStats) {
+        self.prepare_and_search(corpus, queries, spec, watch)
+            .unwrap_or_else(|| self.scan(corpus, queries, spec, watch))
+    }
+
+    /// The same by reading all columns.
+    pub(crate) fn scan(
         &self,
         corpus: &Corpus<'_>,
         queries: SearchRows<'_>,

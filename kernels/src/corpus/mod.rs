@@ -22,13 +22,16 @@ use crate::types::{SearchRows, Watch};
 /// A packed row takes its dimension rounded up to a multiple of 64 bytes, plus 12, plus 14 for each metric that it is
 /// searched by. If the rows have a common mean or a few large columns, up to 8 such directions are kept in f32: 4 more
 /// bytes each, for each metric. The first search by a metric then reads all rows once more. In up to four
-/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes a row.
+/// dimensions, many searches by distance add a k-d tree of about 4 · dim + 9 bytes a row. One call with
+/// tens of thousands of queries may [prepare](crate::Index::prepare) the rows for itself, and frees that memory again.
 #[derive(Debug)]
 pub struct Corpus<'a> {
     rows: SearchRows<'a>,
     packed: Option<CodedPanels>,
     batcher: SearchBatcher,
     tree: KeptTree,
+    /// Whether a search with very many queries may prepare the rows for itself.
+    pub(crate) may_be_prepared: bool,
     #[cfg(feature = "gpu")]
     plain: Residence,
     #[cfg(feature = "gpu")]
@@ -56,11 +59,17 @@ impl<'a> Corpus<'a> {
             packed,
             batcher: SearchBatcher::new(),
             tree: KeptTree::new(),
+            may_be_prepared: true,
             #[cfg(feature = "gpu")]
             plain: Residence::new(),
             #[cfg(feature = "gpu")]
             normalised: Residence::new(),
         }
+    }
+
+    /// For an owner that decides itself when to prepare.
+    pub(crate) fn never_prepared(self) -> Self {
+        Self { may_be_prepared: false, ..self }
     }
 
     /// The original rows.

@@ -3,9 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::types::KernelError;
+use crate::types::{KernelError, Metric};
 
-/// Why an index was not created, changed, saved or opened.
+/// Why an index was not created, changed, trained, searched, saved or opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum IndexError {
@@ -28,6 +28,12 @@ pub enum IndexError {
     #[error("id {id} is given more than once")]
     RepeatedId {
         /// The lowest such id.
+        id: u64,
+    },
+    /// `from_mapped` was given ids that are not strictly ascending.
+    #[error("id {id} is not greater than the one before it")]
+    UnorderedId {
+        /// The first such id.
         id: u64,
     },
     /// The file cannot be read or written.
@@ -84,5 +90,34 @@ pub enum IndexError {
         path: PathBuf,
         /// Which check failed.
         reason: &'static str,
+    },
+    /// The file of codes beside an index does not match its checksums. The index itself does not need it.
+    #[error("{} is damaged; delete it, or build or save the index again", path.display())]
+    DamagedCodes {
+        /// The file of codes.
+        path: PathBuf,
+    },
+    /// The rows or the options do not allow training.
+    #[error("cannot train the index: {reason}")]
+    Untrainable {
+        /// Which condition does not hold.
+        reason: &'static str,
+    },
+    /// An approximate search was asked of an index without lists.
+    #[error("a search with a recall needs a trained index")]
+    NotTrained,
+    /// An approximate search was asked for another metric than that of the lists.
+    #[error("the index was trained for the metric {trained}, not for {got}")]
+    OtherMetric {
+        /// The metric of the search.
+        got: Metric,
+        /// The metric of the lists.
+        trained: Metric,
+    },
+    /// The recall is out of range, or no number.
+    #[error("the recall must be above 0 and at most 1, got {got}")]
+    InvalidRecall {
+        /// What was asked for.
+        got: f64,
     },
 }

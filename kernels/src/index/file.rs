@@ -5,17 +5,26 @@ use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytemuck::{Pod, Zeroable};
+use bytemuck::{Pod, Zeroable, cast_slice};
 use crc32c::{crc32c, crc32c_append};
 
+use super::checks::Checks;
 use super::dense_rows::Dense;
 use super::segment::Segment;
-use super::{Index, IndexError};
-use crate::types::{MapError, MappedRows};
+use super::training::{MAX_RANKS, Training};
+use super::{Index, IndexError, codes_file};
+use crate::api::Kernels;
+use crate::backend::prepared::Centroids;
+use crate::simd::search::bands::scan::Guard;
+use crate::types::{Bytes, Codebook, MapError, MappedRows, Metric};
 
 const MAGIC: [u8; 8] = *b"TCINDEX\0";
 pub(super) const SPARSE_MAGIC: [u8; 8] = *b"TCSPARSE";
 pub(super) const VERSION: u32 = 1;
+/// Of a dense index with lists or an attachment. Any other is written as before, so that earlier releases open it.
+const TRAINED_VERSION: u32 = 2;
+/// The metrics of lists, by their numbers in the header.
+const METRICS: [Metric; 2] = [Metric::Cosine, Metric::L2];
 pub(super) const HEADER_BYTES: u64 = size_of::<Header>() as u64;
 
 /// Every version keeps `magic`, `version` and `header_crc` in place, so a newer file can be told from a damaged one.
@@ -30,8 +39,14 @@ pub(super) struct Header {
     pub(super) ids_crc: u32,
     /// Stored values of sparse rows; 0 for dense rows.
     pub(super) nnz: u32,
-    /// Zeros, so that the values start on a cache line.
-    pub(super) padding: [u8; 28],
+    /// These are 0 in version 1.
+    pub(super) attachment_bytes: u64,
+    pub(super) metric: u32,
+    pub(super) lists: u32,
+    pub(super) queries: u32,
+    pub(super) max_k: u32,
+    /// Of the centroids, the ranks and the attachment.
+    pub(super) training_crc: u32,
     pub(super) header_crc: u32,
 }
 
@@ -46,7 +61,7 @@ impl Index {
     /// Writes the index to `path` atomically: after a crash the file has its old or its new content.
     ///
     /// The whole index is written to a temporary file beside `path`, synced and renamed. `path` may be the file that
-    /// this index was opened from. Indexes with the same ids and rows give the same bytes.
+    /// this index was opened from. Indexes with the same ids, rows, training and attachment give the same bytes.
     ///
     /// ```
     /// use tensor_kernels::{DenseView, Index};
@@ -62,10 +77,45 @@ impl Index {
     /// # Errors
     /// [`IndexError::Io`]. The file keeps its old content, unless only the final sync of its directory failed.
     pub fn save(&self, path: impl AsRef<Path>) -> Result<(), IndexError> {
-        save(path.as_ref(), &|file| self.write(file))
+        save(path.as_ref(), &|file| self.write(file)).map(drop)
     }
 
-    /// Opens a saved index. The rows are memory-mapped and read to verify them; the ids are loaded.
+    /// [`save`](Self::save), and for a trained index its lists and codes in a second file, whose name ends in `.codes`.
+    ///
+    /// The index is then fast from the first search after [`open`](Self::open), and [`MappedIndex`](crate::MappedIndex) can
+    /// search it without loading it. The codes are written piece by piece, so they need not fit in memory. They belong to
+    /// this content only, and are ignored once `path` has another.
+    ///
+    /// # Errors
+    /// As [`save`](Self::save), and [`KernelError::Cancelled`](crate::KernelError::Cancelled). The index may then be saved without its codes.
+    pub fn save_prepared(&self, kernels: &Kernels, path: impl AsRef<Path>) -> Result<(), IndexError> {
+        let path = path.as_ref();
+        let Some(training) = self.training() else { return self.save(path) };
+        // The handle keeps this content, whoever replaces the file next.
+        let (file, header) = save(path, &|file| Ok((file.try_clone()?, self.write(file)?)))?;
+        let saved;
+        let rows = match &self.segments.list[..] {
+            [] => return Ok(()),
+            [only] if only.live().is_none() => &only.rows,
+            _ => {
+                saved = Dense::mapped(map_rows(&file, path, &header)?);
+                &saved
+            }
+        };
+        rows.sort(kernels, &training.centroids)?;
+        let Some(prepared) = rows.prepared(training.metric()) else { return Ok(()) };
+        let content = (bytemuck::cast(header), rows.view().into());
+        kernels
+            .run_watched(|engine, watch| {
+                save(&codes_file::path_of(path), &|file| {
+                    codes_file::write(file, content, prepared, (engine, watch))
+                })
+            })?
+            .value
+    }
+
+    /// Opens a saved index. The rows are memory-mapped and read to verify them; the ids are loaded. So are the codes of
+    /// [`save_prepared`](Self::save_prepared), if they belong to this file.
     ///
     /// Changes stay in memory until [`save`](Self::save). While the index is open, the file may be replaced by a
     /// rename, as `save` does, but must not be modified in place or truncated: see [`MappedRows`].
@@ -73,65 +123,160 @@ impl Index {
     /// # Errors
     /// The file cannot be read, is not an index, has a newer format, is truncated or is damaged.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
-        Self::read(path.as_ref())
+        Self::read(path.as_ref(), true)
     }
 
-    fn write(&self, file: &File) -> io::Result<()> {
-        let entries = self.segments.sorted();
-        let ids: Vec<u64> = entries.iter().map(|entry| entry.0).collect();
+    fn write(&self, file: &File) -> io::Result<Header> {
+        let is_plain = self.training.is_none() && self.attachment().is_empty();
+        let version = if is_plain { VERSION } else { TRAINED_VERSION };
+        // Both are at most `LIMIT`.
         let mut header = Header {
             magic: MAGIC,
-            version: VERSION,
-            // Both are at most `LIMIT`.
+            version,
             dim: self.dim() as u32,
-            rows: ids.len() as u32,
-            ids_crc: crc32c(bytemuck::cast_slice(&ids)),
+            rows: self.len() as u32,
             ..Header::zeroed()
         };
         let mut out = BufWriter::with_capacity(1 << 20, file);
         out.seek(SeekFrom::Start(HEADER_BYTES))?;
-        for (_, row) in entries {
-            header.values_crc = crc32c_append(header.values_crc, bytemuck::cast_slice(row));
-            out.write_all(bytemuck::cast_slice(row))?;
+        let (mut ids, mut row_crcs) = (Vec::with_capacity(self.len()), Vec::new());
+        for (id, row) in self.segments.ascending() {
+            match is_plain {
+                true => header.values_crc = crc32c_append(header.values_crc, cast_slice(row)),
+                false => row_crcs.push(crc32c(cast_slice(row))),
+            }
+            out.write_all(cast_slice(row))?;
+            ids.push(id);
         }
-        out.write_all(bytemuck::cast_slice(&ids))?;
+        header.ids_crc = crc32c(cast_slice(&ids));
+        out.write_all(cast_slice(&ids))?;
+        if !is_plain {
+            (header.values_crc, header.attachment_bytes) =
+                (crc32c(cast_slice(&row_crcs)), self.attachment().len() as u64);
+            out.write_all(cast_slice(&row_crcs))?;
+            let mut parts = vec![self.attachment()];
+            if let Some(training) = self.training() {
+                header.metric = u32::from(training.metric() == METRICS[1]);
+                [header.lists, header.queries, header.max_k] =
+                    [training.lists(), training.queries(), training.max_k()].map(|count| count as u32);
+                parts.splice(
+                    ..0,
+                    [cast_slice(training.centroids.book.centroids()), cast_slice(&training.ranks)],
+                );
+            }
+            for part in parts {
+                header.training_crc = crc32c_append(header.training_crc, part);
+                out.write_all(part)?;
+            }
+        }
         header.header_crc = header.checksum();
         out.rewind()?;
         out.write_all(bytemuck::bytes_of(&header))?;
-        out.flush()
+        out.flush().map(|()| header)
     }
 
-    fn read(path: &Path) -> Result<Self, IndexError> {
+    /// Unless `verifies_all`, rows and codes are left to their [`Checks`].
+    pub(super) fn read(path: &Path, verifies_all: bool) -> Result<Self, IndexError> {
         let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
-        let damaged = |reason| IndexError::Damaged { path: path.to_owned(), reason };
         require_little_endian().map_err(failed)?;
         let mut file = File::open(path).map_err(failed)?;
         let header = read_header(&file, path, MAGIC)?;
-        let (rows, dim) = (header.rows as usize, header.dim as usize);
-        let mut index = Self::new(dim).map_err(|_| damaged("its dimension is 0"))?;
+        let mut index = Self::new(header.dim as usize).map_err(|_| damaged(path, "its dimension is 0"))?;
 
         // The size is checked first, so that nothing is allocated for rows that the file does not have.
-        let ids_bytes = u64::from(header.rows) * 8;
-        let values_bytes = (u64::from(header.rows) * u64::from(header.dim)).saturating_mul(4);
-        let expected = values_bytes.saturating_add(HEADER_BYTES + ids_bytes);
-        check_len(&file, path, expected)?;
-        file.seek(SeekFrom::Start(expected - ids_bytes)).map_err(failed)?;
+        let [rows, dim, lists, queries, max_k] =
+            [header.rows, header.dim, header.lists, header.queries, header.max_k].map(u64::from);
+        let ids_at = (rows * dim).saturating_mul(4).saturating_add(HEADER_BYTES);
+        let crcs_at = ids_at.saturating_add(8 * rows);
+        let training = [
+            4 * rows,
+            (lists * dim).saturating_mul(4),
+            (queries * max_k).saturating_mul(4),
+            header.attachment_bytes,
+        ];
+        let is_plain = header.version == VERSION;
+        check_len(
+            &file,
+            path,
+            if is_plain { crcs_at } else { training.into_iter().fold(crcs_at, u64::saturating_add) },
+        )?;
+        file.seek(SeekFrom::Start(ids_at)).map_err(failed)?;
         let ids = read_ids(&file, path, &header)?;
+        let row_crcs =
+            (!is_plain).then(|| Bytes::map(&file, crcs_at, 4 * rows)).transpose().map_err(failed)?;
+        if !is_plain {
+            file.seek(SeekFrom::Start(crcs_at + 4 * rows)).map_err(failed)?;
+            index.read_training(&file, path, &header)?;
+        }
 
-        let mapped = MappedRows::new(&file, HEADER_BYTES, rows, dim).map_err(|error| match error {
-            MapError::Rows(_) => damaged("a row has a value that is not finite"),
-            MapError::Io(error) => failed(error),
-            other => failed(io::Error::other(other)),
-        })?;
-        let values = mapped.view().contiguous().unwrap_or_default();
-        if crc32c(bytemuck::cast_slice(values)) != header.values_crc {
-            return Err(damaged("the checksum of the rows does not match"));
+        let content = (bytemuck::cast(header), ids.len());
+        let codes = index.training().map(|training| codes_file::read(path, content, &training.centroids));
+        let (prepared, block_crcs) = codes.transpose()?.flatten().unzip();
+        let block_crcs = block_crcs.unwrap_or_default();
+        let checks =
+            Checks::new(path, map_rows(&file, path, &header)?, (row_crcs, header.values_crc), &block_crcs);
+        let mut rows = if verifies_all {
+            let codes = prepared.as_ref().and_then(|prepared| prepared.codes.get()?.as_ref());
+            let _ = checks.are_all_rows_sound()
+                && codes.is_none_or(|(codes, _)| {
+                    (0..block_crcs.len()).all(|block| checks.is_sound_block(codes, block))
+                });
+            checks.result()?;
+            Dense::mapped(checks.rows)
+        } else {
+            index.prepares_by_itself = false;
+            Dense::unchecked(checks)
+        };
+        if let Some(prepared) = prepared {
+            rows.set_prepared(prepared.centroids.book.metric(), Some(prepared));
         }
-        if rows > 0 {
-            index.segments.list.push(Segment::new(ids, Dense::mapped(mapped)));
-        }
+        index.segments.list.extend((!ids.is_empty()).then(|| Segment::new(ids, rows)));
         Ok(index)
     }
+
+    /// Reads the centroids, the ranks and the attachment at the file's position.
+    fn read_training(&mut self, mut file: &File, path: &Path, header: &Header) -> Result<(), IndexError> {
+        let failed = |error| IndexError::Io { action: "open", path: path.to_owned(), error };
+        let [lists, queries, max_k] =
+            [header.lists, header.queries, header.max_k].map(|count| count as usize);
+        let centroids: Vec<f32> = read_array(file, lists * self.dim()).map_err(failed)?;
+        let ranks: Vec<u32> = read_array(file, queries * max_k).map_err(failed)?;
+        let attachment = file
+            .stream_position()
+            .and_then(|at| Bytes::map(file, at, header.attachment_bytes))
+            .map_err(failed)?;
+        if [cast_slice(&centroids), cast_slice(&ranks), &attachment[..]].into_iter().fold(0, crc32c_append)
+            != header.training_crc
+        {
+            return Err(damaged(path, "the checksum of the lists does not match"));
+        }
+        self.attachment = Some(attachment);
+        if lists > 0 {
+            let are_ranks = ranks.len() <= MAX_RANKS
+                && ranks.is_empty() == (max_k == 0)
+                && ranks.iter().all(|&rank| rank < header.lists);
+            let metric = METRICS.get(header.metric as usize).filter(|_| are_ranks);
+            let book = metric.and_then(|&metric| Codebook::new(metric, lists, self.dim(), centroids).ok());
+            self.training = Some(Training::new(
+                book.map(Centroids::new).ok_or_else(|| damaged(path, "its lists are not valid"))?,
+                ranks,
+                max_k,
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn damaged(path: &Path, reason: &'static str) -> IndexError {
+    IndexError::Damaged { path: path.to_owned(), reason }
+}
+
+/// The rows of a dense file that is long enough, unchecked.
+fn map_rows(file: &File, path: &Path, header: &Header) -> Result<MappedRows, IndexError> {
+    MappedRows::unchecked(file, HEADER_BYTES, header.rows as usize, header.dim as usize).map_err(|error| {
+        let error = if let MapError::Io(error) = error { error } else { io::Error::other(error) };
+        IndexError::Io { action: "open", path: path.to_owned(), error }
+    })
 }
 
 pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<Header, IndexError> {
@@ -153,8 +298,9 @@ pub(super) fn read_header(file: &File, path: &Path, magic: [u8; 8]) -> Result<He
     if header.checksum() != header.header_crc {
         return Err(IndexError::Damaged { path, reason: "the checksum of the header does not match" });
     }
-    if header.version != VERSION {
-        return Err(IndexError::UnsupportedVersion { path, got: header.version, supported: VERSION });
+    let supported = if magic == MAGIC { TRAINED_VERSION } else { VERSION };
+    if !(VERSION..=supported).contains(&header.version) {
+        return Err(IndexError::UnsupportedVersion { path, got: header.version, supported });
     }
     Ok(header)
 }
@@ -174,12 +320,12 @@ pub(super) fn check_len(file: &File, path: &Path, expected: u64) -> Result<(), I
 /// Reads the ids at the file's position, and verifies them.
 pub(super) fn read_ids(file: &File, path: &Path, header: &Header) -> Result<Vec<u64>, IndexError> {
     let damaged = |reason| Err(IndexError::Damaged { path: path.to_owned(), reason });
-    let ids: Vec<u64> = read_array(file, header.rows).map_err(|error| IndexError::Io {
+    let ids: Vec<u64> = read_array(file, header.rows as usize).map_err(|error| IndexError::Io {
         action: "open",
         path: path.to_owned(),
         error,
     })?;
-    if crc32c(bytemuck::cast_slice(&ids)) != header.ids_crc {
+    if crc32c(cast_slice(&ids)) != header.ids_crc {
         return damaged("the checksum of the ids does not match");
     }
     if !ids.is_sorted_by(|a, b| a < b) {
@@ -189,10 +335,10 @@ pub(super) fn read_ids(file: &File, path: &Path, header: &Header) -> Result<Vec<
 }
 
 /// Reads `len` numbers at the file's position. The caller has checked that the file is long enough.
-pub(super) fn read_array<T: Pod>(mut file: &File, len: u32) -> io::Result<Vec<T>> {
+pub(super) fn read_array<T: Pod>(mut file: &File, len: usize) -> io::Result<Vec<T>> {
     let mut array = Vec::new();
-    array.try_reserve_exact(len as usize)?;
-    array.resize(len as usize, T::zeroed());
+    array.try_reserve_exact(len)?;
+    array.resize(len, T::zeroed());
     file.read_exact(bytemuck::cast_slice_mut(&mut array))?;
     Ok(array)
 }
@@ -205,7 +351,7 @@ pub(super) fn require_little_endian() -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "index files need a little-endian processor"))
 }
 
-pub(super) fn save(path: &Path, write: &dyn Fn(&File) -> io::Result<()>) -> Result<(), IndexError> {
+pub(super) fn save<T>(path: &Path, write: &dyn Fn(&File) -> io::Result<T>) -> Result<T, IndexError> {
     require_little_endian().and_then(|()| replace_file(path, write)).map_err(|error| IndexError::Io {
         action: "save",
         path: path.to_owned(),
@@ -214,20 +360,23 @@ pub(super) fn save(path: &Path, write: &dyn Fn(&File) -> io::Result<()>) -> Resu
 }
 
 /// Atomically creates or replaces the file at `path`, keeping its permissions.
-fn replace_file(path: &Path, write: &dyn Fn(&File) -> io::Result<()>) -> io::Result<()> {
+fn replace_file<T>(path: &Path, write: &dyn Fn(&File) -> io::Result<T>) -> io::Result<T> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let (file, temporary) = create_temporary(dir)?;
     let commit = || {
         if let Ok(old) = fs::metadata(path) {
             file.set_permissions(old.permissions())?;
         }
-        write(&file)?;
+        let written = write(&file)?;
         file.sync_all()?;
-        fs::rename(&temporary, path)
+        fs::rename(&temporary, path).map(|()| written)
     };
-    commit().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    let written = commit().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     // Makes the rename durable. Other systems cannot open a directory as a file.
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+    if cfg!(unix) {
+        File::open(dir)?.sync_all()?;
+    }
+    Ok(written)
 }
 
 fn create_temporary(dir: &Path) -> io::Result<(File, PathBuf)> {

@@ -1,20 +1,32 @@
 //! [`Index`] and [`SparseIndex`]: mutable sets of rows, keyed by id, with exact search and a file format.
+//! A dense index can also be trained for approximate search, and [`MappedIndex`] searches its files in place.
 
+mod approximate;
+mod checks;
+mod codes_file;
 mod dense_rows;
 mod error;
 mod file;
+mod mapped;
 mod merge;
 mod search;
 mod segment;
 mod segments;
 mod sparse;
+#[cfg(test)]
+mod tests;
+mod training;
 
+pub use self::approximate::Approximate;
 use self::dense_rows::Dense;
 pub use self::error::IndexError;
+pub use self::mapped::MappedIndex;
 pub use self::search::Hit;
+use self::segment::Segment;
 use self::segments::Segments;
 pub use self::sparse::SparseIndex;
-use crate::types::DenseView;
+pub use self::training::{Probing, TrainOptions, Training};
+use crate::types::{Bytes, DenseView, KernelError, MappedRows};
 
 /// An exact nearest-neighbour index that owns its f32 rows, each under a `u64` id.
 ///
@@ -38,10 +50,13 @@ use crate::types::DenseView;
 /// # Cost
 /// Adding n rows copies them once, and each is copied O(log [`len`](Self::len)) more times by later merges. One call
 /// may therefore trigger a large merge, which needs memory for a second copy of the merged rows. A segment is packed
-/// as a [`Corpus`](crate::Corpus) once, by the first search that reads it.
+/// as a [`Corpus`](crate::Corpus) once, by the first search that reads it, and [prepared](Self::prepare) once that pays.
 #[derive(Debug)]
 pub struct Index {
     segments: Segments<Dense>,
+    training: Option<Training>,
+    attachment: Option<Bytes>,
+    prepares_by_itself: bool,
 }
 
 impl Index {
@@ -50,7 +65,34 @@ impl Index {
     /// # Errors
     /// `dim` is 0 or above `u32::MAX`.
     pub fn new(dim: usize) -> Result<Self, IndexError> {
-        Ok(Self { segments: Segments::new(dim)? })
+        Ok(Self { segments: Segments::new(dim)?, training: None, attachment: None, prepares_by_itself: true })
+    }
+
+    /// An index that uses the rows of a file in place, row `i` under `ids[i]`. They may be larger than memory.
+    ///
+    /// # Errors
+    /// The numbers of ids and rows differ, or the ids are not strictly ascending.
+    pub fn from_mapped(ids: Vec<u64>, rows: MappedRows) -> Result<Self, IndexError> {
+        let (mut index, got, expected) = (Self::new(rows.view().dim())?, ids.len(), rows.view().rows());
+        if got != expected {
+            return Err(KernelError::LengthMismatch { what: "ids", got, expected }.into());
+        }
+        if let Some(pair) = ids.windows(2).find(|pair| pair[0] >= pair[1]) {
+            return Err(IndexError::UnorderedId { id: pair[1] });
+        }
+        index.segments.list.extend((got > 0).then(|| Segment::new(ids, Dense::mapped(rows))));
+        Ok(index)
+    }
+
+    /// Bytes of the caller's that are saved with the index, such as the names of its rows. Empty at first.
+    #[must_use]
+    pub fn attachment(&self) -> &[u8] {
+        self.attachment.as_deref().unwrap_or_default()
+    }
+
+    /// Replaces the [`attachment`](Self::attachment).
+    pub fn attach(&mut self, bytes: &[u8]) {
+        self.attachment = Some(Bytes::copy(bytes));
     }
 
     /// Components of each row.

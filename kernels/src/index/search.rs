@@ -6,13 +6,15 @@ use std::time::Instant;
 use rayon::prelude::*;
 
 use super::Index;
-use super::dense_rows::Dense;
+use super::dense_rows::{Dense, Found, Setting};
 use super::merge::Merge;
-use super::segment::Segment;
 use crate::api::Kernels;
+use crate::backend::prepared::Prepared;
+use crate::corpus::Corpus;
 use crate::run::{Run, RunInfo};
 use crate::types::{
-    KernelError, Metric, Neighbor, RowMask, SearchOptions, SearchRows, SearchSpec, Threshold, Wanted,
+    DenseView, KernelError, Metric, Neighbor, RowMask, SearchOptions, SearchRows, SearchSpec, Threshold,
+    Wanted,
 };
 
 /// One row found in an [`Index`]. Results are ordered nearest first, ties by the lower id.
@@ -41,7 +43,7 @@ impl Index {
         wanted: Wanted,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
-        self.search_masked(kernels, queries.into(), spec, Segment::live)
+        self.search_masked(kernels, queries.into(), spec, &self.masks(None))
     }
 
     /// [`search`](Self::search) among the rows whose ids pass `filter`, which is called once for each row.
@@ -69,9 +71,8 @@ impl Index {
         mut filter: impl FnMut(u64) -> bool,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let spec = SearchSpec::from(&SearchOptions::new(metric, wanted));
-        self.search_masked(kernels, queries.into(), spec, |segment| {
-            Some(Cow::Owned(segment.passing(&mut filter)))
-        })
+        let masks = self.segments.list.iter().map(|segment| Some(Cow::Owned(segment.passing(&mut filter))));
+        self.search_masked(kernels, queries.into(), spec, &masks.collect::<Vec<_>>())
     }
 
     /// For each query the `k` nearest rows within `threshold`, among those with the ids `only`. Each limit may be absent.
@@ -99,21 +100,90 @@ impl Index {
         threshold: Option<Threshold>,
         only: Option<&[u64]>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
-        self.search_masked(kernels, queries.into(), SearchSpec::new(metric, k, threshold), |segment| {
-            match only {
-                Some(ids) => Some(Cow::Owned(segment.mask_of(ids))),
-                None => segment.live(),
-            }
-        })
+        self.search_masked(kernels, queries.into(), SearchSpec::new(metric, k, threshold), &self.masks(only))
     }
 
-    /// Searches the largest segment first. Each further one is asked only for rows that can join the results so far.
-    fn search_masked<'s>(
-        &'s self,
+    /// Makes later searches by this metric faster, and changes none of their results.
+    ///
+    /// The rows are sorted into k-means lists and coded along their principal directions, so that a search reads only as
+    /// many columns as it needs. That takes about 2.2 bytes a component, instead of the one of packed rows, and as long as
+    /// several thousand queries. An index does it by itself once its searches would have repaid it.
+    ///
+    /// Nothing is kept for the dot product, for a flat spectrum, for fewer than 4,096 rows, or outside 112 to 4,096
+    /// components, unless the index is [trained](Self::train) for the metric.
+    ///
+    /// # Errors
+    /// [`KernelError::Cancelled`].
+    pub fn prepare(&self, kernels: &Kernels, metric: Metric) -> Result<(), KernelError> {
+        let mut segments = self.segments.list.iter();
+        segments.try_for_each(|segment| segment.rows.prepare(kernels, metric, &self.setting(metric, false)))
+    }
+
+    /// Whether searches [prepare](Self::prepare) the index once that is repaid, as they do at first. One of them then takes
+    /// as long as thousands, which a server may not want.
+    pub const fn set_prepares_by_itself(&mut self, prepares: bool) {
+        self.prepares_by_itself = prepares;
+    }
+
+    /// Bytes that packing and preparing have added to the rows, in memory or mapped.
+    #[must_use]
+    pub fn prepared_bytes(&self) -> usize {
+        self.segments.list.iter().map(|segment| segment.rows.derived_bytes()).sum()
+    }
+
+    fn setting(&self, metric: Metric, prepares_by_itself: bool) -> Setting {
+        let training = self.training().filter(|training| training.metric() == metric);
+        let like = self
+            .segments
+            .list
+            .first()
+            .and_then(|segment| segment.rows.prepared(metric))
+            .and_then(Prepared::fitted);
+        Setting { centroids: training.map(|training| training.centroids.clone()), like, prepares_by_itself }
+    }
+
+    /// By segment, the live rows that have one of the ids `only`; `None` for all its rows.
+    pub(super) fn masks(&self, only: Option<&[u64]>) -> Vec<Option<Cow<'_, RowMask>>> {
+        let segments = self.segments.list.iter();
+        segments
+            .map(|segment| only.map_or_else(|| segment.live(), |ids| Some(Cow::Owned(segment.mask_of(ids)))))
+            .collect()
+    }
+
+    /// An exact search that leaves nothing in memory.
+    pub(super) fn search_once(
+        &self,
+        kernels: &Kernels,
+        queries: DenseView<'_>,
+        spec: SearchSpec<'_>,
+    ) -> Result<Vec<Vec<Hit>>, KernelError> {
+        let search = |rows: &Dense, queries: SearchRows<'_>, spec: SearchSpec<'_>| {
+            kernels.search_to_spec(&Corpus::unpacked(rows.view()).never_prepared(), queries, spec)
+        };
+        Ok(self.search_segments(kernels, queries.into(), spec, &self.masks(None), &search)?.value)
+    }
+
+    pub(super) fn search_masked(
+        &self,
         kernels: &Kernels,
         queries: SearchRows<'_>,
         spec: SearchSpec<'_>,
-        mut mask: impl FnMut(&'s Segment<Dense>) -> Option<Cow<'s, RowMask>>,
+        masks: &[Option<Cow<'_, RowMask>>],
+    ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
+        let search = |rows: &Dense, queries: SearchRows<'_>, spec: SearchSpec<'_>| {
+            rows.search(kernels, queries, spec, &self.setting(spec.metric, self.prepares_by_itself))
+        };
+        self.search_segments(kernels, queries, spec, masks, &search)
+    }
+
+    /// Searches the largest segment first. Each further one is asked only for rows that can join the results so far.
+    pub(super) fn search_segments(
+        &self,
+        kernels: &Kernels,
+        queries: SearchRows<'_>,
+        spec: SearchSpec<'_>,
+        masks: &[Option<Cow<'_, RowMask>>],
+        search: &dyn Fn(&Dense, SearchRows<'_>, SearchSpec<'_>) -> Result<Found, KernelError>,
     ) -> Result<Run<Vec<Vec<Hit>>>, KernelError> {
         let start = Instant::now();
         if queries.rows() > 0 {
@@ -126,15 +196,10 @@ impl Index {
         let merges: Vec<_> =
             values.chunks_exact(self.dim()).map(|query| Merge::new(self, query, spec)).collect();
         let (mut known, mut info) = (vec![Vec::new(); queries.rows()], None);
-        for segment in &self.segments.list {
+        for (segment, only) in self.segments.list.iter().zip(masks) {
             let limits: Vec<_> = merges.iter().zip(&known).map(|(merge, hits)| merge.limit(hits)).collect();
             let limits = if limits.iter().any(Option::is_some) { &limits[..] } else { &[] };
-            let only = mask(segment);
-            let run = segment.rows.search(
-                kernels,
-                queries,
-                SearchSpec { only: only.as_deref(), limits, ..spec },
-            )?;
+            let run = search(&segment.rows, queries, SearchSpec { only: only.as_deref(), limits, ..spec })?;
             info = info.or(Some(run.info));
             let add = |(query, (known, found)): (usize, (&mut Vec<Hit>, Vec<Neighbor>))| {
                 let hit = |near: Neighbor| Hit { id: segment.id(near.row as usize), score: near.score };

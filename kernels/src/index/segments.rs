@@ -44,10 +44,12 @@ impl<R: Rows> Segments<R> {
     }
 
     /// All rows in ascending order of id.
-    pub(super) fn sorted(&self) -> Vec<(u64, R::Row<'_>)> {
-        let mut entries: Vec<_> = self.iter().collect();
-        entries.sort_by_key(|entry| entry.0);
-        entries
+    pub(super) fn ascending(&self) -> impl Iterator<Item = (u64, R::Row<'_>)> {
+        let mut runs: Vec<_> = self.list.iter().map(|segment| segment.entries().peekable()).collect();
+        std::iter::from_fn(move || {
+            let heads = runs.iter_mut().filter_map(|run| Some((run.peek()?.0, run)));
+            heads.min_by_key(|head| head.0)?.1.next()
+        })
     }
 
     pub(super) fn require_new(&self, ids: &[u64]) -> Result<(), IndexError> {

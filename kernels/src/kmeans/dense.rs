@@ -82,6 +82,21 @@ impl<'a> DensePoints<'a> {
         Ok(points)
     }
 
+    /// As [`new`](Self::new) for `Cosine` or `L2`, but normalises finite `values` in place instead of copying them.
+    pub(crate) fn in_place(values: &'a mut [f32], dim: usize, metric: Metric) -> Self {
+        if metric == Metric::Cosine {
+            let mut wide = Vec::with_capacity(dim);
+            for row in values.chunks_exact_mut(dim) {
+                wide.clear();
+                wide.extend(row.iter().map(|&x| f64::from(x)));
+                normalize(&wide, row);
+            }
+        }
+        let (view, factors) =
+            (DenseView::from_checked(values, values.len() / dim, dim), factors_for(values.iter()));
+        Self { view, normalized: None, metric, weights: None, factors }
+    }
+
     /// Gives each row a positive weight in means.
     pub(crate) fn weighted(self, weights: Option<&'a [f32]>) -> Self {
         Self { weights, ..self }
@@ -106,7 +121,6 @@ impl<'a> DensePoints<'a> {
     }
 
     /// All rows, as [`row`](Self::row) gives them.
-    #[cfg(feature = "gpu")]
     pub(crate) fn view(&self) -> DenseView<'_> {
         let normalized = self.normalized.as_ref();
         normalized.map_or(self.view, |rows| DenseView::from_checked(rows, self.rows(), self.dim()))

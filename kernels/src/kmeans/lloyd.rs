@@ -97,6 +97,11 @@ impl Clusters {
         Self { offsets, rows }
     }
 
+    /// Where each cluster starts and the last one ends, and the rows.
+    pub(crate) fn into_parts(self) -> (Vec<usize>, Vec<u32>) {
+        (self.offsets, self.rows)
+    }
+
     /// Number of clusters, empty ones included.
     fn len(&self) -> usize {
         self.offsets.len() - 1

@@ -40,6 +40,14 @@ impl<T: Pod> AlignedBuf<T> {
         Self { store: store.unwrap_or_else(lines), len, element: PhantomData }
     }
 
+    /// `len` zeros; `None` where the system refuses a large buffer.
+    pub(crate) fn try_zeroed(len: usize) -> Option<Self> {
+        match len.checked_mul(size_of::<T>())? {
+            ..LARGE => Some(Self::zeroed(len)),
+            bytes => Some(Self { store: Self::map(bytes)?, len, element: PhantomData }),
+        }
+    }
+
     /// A mapping of its own; `None` where the system refuses one, and the heap serves instead.
     fn map(bytes: usize) -> Option<Store> {
         let map = MmapMut::map_anon(bytes).ok()?;

@@ -4,18 +4,23 @@
 //! of them one possible centroid (`assign`). What bytes cannot tell is left to f32 distances (`float`) and
 //! to the exact comparison, so the answer is that of the scalar loop. Seeding asks bytes which rows a
 //! candidate may come nearer to, and computes only their distances (`seeds`). Late rounds skip the centroids
-//! that have not moved (`reassign`).
+//! that have not moved (`reassign`), and the others read only the leading principal columns of most centroids, if there
+//! are many (`banded`).
 
 mod assign;
+mod banded;
 mod float;
 pub(crate) mod portable;
 mod reassign;
 mod seeds;
 
+use std::sync::OnceLock;
+
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
 use self::assign::Assign;
+use self::banded::Banded;
 use self::seeds::Seeds;
 use super::nearest::{BytePoints, Frame};
 use super::stream::prefetch_lines;
@@ -39,6 +44,8 @@ pub(crate) struct Rows<'a> {
     frame: Frame,
     /// The rows of each task as bytes; none where a dot product of bytes might not fit 32 bits.
     bytes: Vec<BytePoints>,
+    /// Made by the first round that may gain from it.
+    banded: OnceLock<Option<Banded>>,
     watch: Watch,
 }
 
@@ -54,7 +61,7 @@ impl<'a> Rows<'a> {
             BytePoints::round(level, &frame, rows, |row| points.row(row))
         });
         let bytes = bytes.collect();
-        Self { level, points, frame, bytes, watch }
+        Self { level, points, frame, bytes, banded: OnceLock::new(), watch }
     }
 
     #[cfg(feature = "gpu")]
@@ -111,7 +118,14 @@ impl Points for Rows<'_> {
     }
 
     fn reassign(&self, centroids: &[f32], moved: &[bool], old: &[u32]) -> Vec<u32> {
-        reassign::reassign(self, centroids, moved, old).unwrap_or_else(|| self.assign(centroids))
+        let by_bands = || {
+            let make = || self.banded.get_or_init(|| Banded::new(self, centroids, old)).as_ref();
+            let banded = Banded::may_pay(self.rows(), self.points.dim(), moved.len()).then(make)??;
+            Some(banded.reassign(self, centroids, old))
+        };
+        reassign::reassign(self, centroids, moved, old)
+            .or_else(by_bands)
+            .unwrap_or_else(|| self.assign(centroids))
     }
 
     fn update(&self, clusters: &Clusters, changed: &[bool], centroids: &mut [f32]) {

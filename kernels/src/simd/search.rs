@@ -5,8 +5,9 @@
 //! 2. [`refine`] takes a floor from the most promising rows, reads the others in f64, and drops more.
 //! 3. [`score`] computes the scores of the rest, sixteen rows side by side, and `exact::Refiner` orders them.
 //!
-//! A batch of queries among few rows, or one that wants a good part of them, skips the filters ([`direct`]). Shortlists may differ between instruction sets and thread counts; the result cannot.
+//! Prepared rows have a first step of their own ([`bands`]). A batch of queries among few rows, or one that wants a good part of them, skips the filters ([`direct`]). Shortlists may differ between instruction sets and thread counts; the result cannot.
 
+pub(crate) mod bands;
 mod bounds;
 pub(crate) mod coded;
 mod direct;
@@ -17,6 +18,7 @@ mod frame;
 pub(crate) mod join;
 pub(crate) mod picks;
 pub(crate) mod portable;
+mod principal;
 mod queries;
 mod refine;
 mod scan;
@@ -90,14 +92,8 @@ pub(crate) fn search(
             answers.extend(search.answer(&search.queries(queries, range, &mut room)));
         }
     }
-    let Counts { candidates, scored, exact, f32_queries } = search.counts;
-    let stats = SearchStats {
-        candidates: candidates.into_inner(),
-        scored: scored.into_inner(),
-        exact: exact.into_inner(),
-        f32_queries: f32_queries.into_inner(),
-        ..SearchStats::of(corpus.rows.rows(), &answers)
-    };
+    let mut stats = SearchStats::of(corpus.rows.rows(), &answers);
+    stats += search.counts.into_stats();
     (answers, stats)
 }
 
@@ -168,6 +164,18 @@ struct Counts {
     scored: AtomicU64,
     exact: AtomicU64,
     f32_queries: AtomicU64,
+}
+
+impl Counts {
+    fn into_stats(self) -> SearchStats {
+        SearchStats {
+            candidates: self.candidates.into_inner(),
+            scored: self.scored.into_inner(),
+            exact: self.exact.into_inner(),
+            f32_queries: self.f32_queries.into_inner(),
+            ..SearchStats::default()
+        }
+    }
 }
 
 impl<'a> Search<'a> {

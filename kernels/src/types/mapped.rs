@@ -9,6 +9,7 @@ use std::io;
 use memmap2::{Mmap, MmapOptions};
 
 use super::KernelError;
+use crate::platform::aligned::AlignedBuf;
 use crate::types::{DenseView, check_dense};
 
 /// Why a file cannot be used as rows.
@@ -68,6 +69,13 @@ impl MappedRows {
     /// A file that is too short or cannot be mapped, an offset that is not a multiple of 4, and any error of
     /// [`DenseView::new`].
     pub fn new(file: &File, offset: u64, rows: usize, dim: usize) -> Result<Self, MapError> {
+        let mapped = Self::unchecked(file, offset, rows, dim)?;
+        check_dense(bytemuck::cast_slice(&mapped.map), rows, dim)?;
+        Ok(mapped)
+    }
+
+    /// Reads no value. The caller must check each row before a kernel reads it.
+    pub(crate) fn unchecked(file: &File, offset: u64, rows: usize, dim: usize) -> Result<Self, MapError> {
         let too_large =
             || KernelError::TooLarge { what: "rows × dimension", got: rows, limit: usize::MAX / 4 };
         let bytes =
@@ -77,8 +85,7 @@ impl MappedRows {
             return Err(MapError::TooShort { got, expected });
         }
         let map = map(file, offset, bytes)?;
-        let values = bytemuck::try_cast_slice(&map).map_err(|_| MapError::Misaligned { offset })?;
-        check_dense(values, rows, dim)?;
+        bytemuck::try_cast_slice::<_, f32>(&map).map_err(|_| MapError::Misaligned { offset })?;
         Ok(Self { map, rows, dim })
     }
 
@@ -86,6 +93,38 @@ impl MappedRows {
     #[must_use]
     pub fn view(&self) -> DenseView<'_> {
         DenseView::from_checked(bytemuck::cast_slice(&self.map), self.rows, self.dim)
+    }
+}
+
+/// Bytes in memory, or a part of a file under the conditions of [`MappedRows`].
+#[derive(Debug)]
+pub(crate) enum Bytes {
+    Memory(AlignedBuf<u8>),
+    Mapped(Mmap),
+}
+
+impl Bytes {
+    pub(crate) fn copy(bytes: &[u8]) -> Self {
+        let mut copy = AlignedBuf::zeroed(bytes.len());
+        copy.copy_from_slice(bytes);
+        Self::Memory(copy)
+    }
+
+    /// Maps `len` bytes from `offset` on, which the file has.
+    pub(crate) fn map(file: &File, offset: u64, len: u64) -> io::Result<Self> {
+        map(file, offset, len.try_into().map_err(io::Error::other)?).map(Self::Mapped)
+    }
+}
+
+impl std::ops::Deref for Bytes {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Memory(bytes) => bytes,
+            Self::Mapped(map) => map,
+        }
     }
 }
 

@@ -72,6 +72,7 @@ pub use int8_rows::{Int8Mode, Int8Rows, Int8Scale};
 pub(crate) use int8_rows::{Mapping, scale_of};
 pub use key_sets::KeySets;
 pub(crate) use key_sets::{KeyRelation, relation};
+pub(crate) use mapped::Bytes;
 pub use mapped::{MapError, MappedRows};
 pub use measure::Measure;
 pub use neighbor::{Metric, Neighbor, Wanted};

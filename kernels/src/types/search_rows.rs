@@ -75,6 +75,19 @@ impl<'a> SearchRows<'a> {
         }
     }
 
+    /// Whether both are the very same floats in memory.
+    pub(crate) fn is_same(self, other: SearchRows<'_>) -> bool {
+        let is_alike = match (self, other) {
+            (Self::F32(_), SearchRows::F32(_)) => true,
+            (Self::Half(own), SearchRows::Half(other)) => own.kind() == other.kind(),
+            _ => false,
+        };
+        // Two rows give the start, the dimension and the stride.
+        is_alike
+            && self.rows() == other.rows()
+            && (0..self.rows().min(2)).all(|row| std::ptr::eq(self.stored(row), other.stored(row)))
+    }
+
     /// Whether these are signed bytes without scales.
     pub(crate) const fn are_integers(&self) -> bool {
         matches!(self, Self::Bytes(rows) if !rows.has_scales())

@@ -24,6 +24,8 @@ pub struct SearchStats {
     pub f32_queries: u64,
     /// Queries that a k-d tree answered instead of a scan. Their `candidates` are the rows of the leaves that were read.
     pub tree_queries: u64,
+    /// Queries that were answered from prepared rows, of which only some principal columns are read.
+    pub prepared_queries: u64,
 }
 
 impl SearchStats {
@@ -43,12 +45,14 @@ impl AddAssign for SearchStats {
         self.returned += other.returned;
         self.f32_queries += other.f32_queries;
         self.tree_queries += other.tree_queries;
+        self.prepared_queries += other.prepared_queries;
     }
 }
 
 impl fmt::Display for SearchStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { pairs, candidates, scored, exact, returned, f32_queries, tree_queries } = self;
+        let Self { pairs, candidates, scored, exact, returned, f32_queries, tree_queries, prepared_queries } =
+            self;
         write!(
             f,
             "{pairs} pairs, {candidates} left by the scan, {scored} scored, {exact} compared with big integers, \
@@ -56,6 +60,9 @@ impl fmt::Display for SearchStats {
         )?;
         if *tree_queries > 0 {
             write!(f, ", {tree_queries} answered by a k-d tree")?;
+        }
+        if *prepared_queries > 0 {
+            write!(f, ", {prepared_queries} answered from prepared rows")?;
         }
         Ok(())
     }

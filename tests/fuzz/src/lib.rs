@@ -24,7 +24,7 @@ use tensor_gossip::crdt::{Entry, Frontier};
 use tensor_gossip::merkle::Position;
 use tensor_gossip::repair::{Config, Replicator};
 use tensor_gossip::store::{Checkpoint, Store, check_export};
-use tensor_kernels::{DeltaSum, DeltaVector, Index, SparseIndex, wire};
+use tensor_kernels::{DeltaSum, DeltaVector, Index, MappedIndex, SparseIndex, wire};
 
 pub use members::members;
 pub use two_phase::two_phase;
@@ -40,6 +40,7 @@ pub fn arrays(bytes: &[u8]) -> bool {
 /// Saved indexes, dense and sparse.
 pub fn indexes(bytes: &[u8]) -> bool {
     let (_folder, path) = file("rows.index", bytes);
+    let _ = MappedIndex::open(&path).map(|index| index.entry(0).is_ok());
     Index::open(&path).is_ok() || SparseIndex::open(&path).is_ok()
 }
 

@@ -78,10 +78,12 @@ impl Part {
     pub(super) fn new(
         span: Span,
         labels: Vec<Label>,
-        dense: Index,
+        mut dense: Index,
         sparse: Vec<(u32, SparseVec)>,
         ends: Vec<End>,
     ) -> Self {
+        // Preparing would stall one read for as long as thousands take, and double the memory of the codes.
+        dense.set_prepares_by_itself(false);
         let mut by_key = Vec::with_capacity(labels.len());
         for (row, label) in (0_u32..).zip(&labels) {
             by_key.extend((0..label.keys().len() as u32).map(|nth| (row, nth)));

@@ -35,7 +35,7 @@ impl SparseIndex {
     }
 
     fn write(&self, file: &File) -> io::Result<()> {
-        let (ids, rows): (Vec<u64>, Vec<_>) = self.segments.sorted().into_iter().unzip();
+        let (ids, rows): (Vec<u64>, Vec<_>) = Vec::from_iter(self.segments.ascending()).into_iter().unzip();
         // An index has at most `u32::MAX` rows and values.
         let lens: Vec<u32> = rows.iter().map(|row| row.0.len() as u32).collect();
         let mut header = Header {
@@ -72,9 +72,9 @@ impl SparseIndex {
 
         // The size is checked first, so that nothing is allocated for rows that the file does not have.
         check_len(&file, path, HEADER_BYTES + 12 * u64::from(header.rows) + 8 * u64::from(header.nnz))?;
-        let lens: Vec<u32> = read_array(&file, header.rows).map_err(failed)?;
-        let columns: Vec<u32> = read_array(&file, header.nnz).map_err(failed)?;
-        let values: Vec<f32> = read_array(&file, header.nnz).map_err(failed)?;
+        let lens: Vec<u32> = read_array(&file, header.rows as usize).map_err(failed)?;
+        let columns: Vec<u32> = read_array(&file, header.nnz as usize).map_err(failed)?;
+        let values: Vec<f32> = read_array(&file, header.nnz as usize).map_err(failed)?;
         let ids = read_ids(&file, path, &header)?;
         let parts = [cast_slice(&lens), cast_slice(&columns), cast_slice(&values)];
         if parts.into_iter().fold(0, crc32c_append) != header.values_crc {

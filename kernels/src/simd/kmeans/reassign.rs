@@ -16,7 +16,7 @@ const ROWS_PER_MOVED: usize = 3;
 
 /// [`Points::reassign`](crate::kmeans::Points::reassign), or `None` if comparing all rows with all centroids is faster.
 pub(super) fn reassign(rows: &Rows<'_>, centroids: &[f32], moved: &[bool], old: &[u32]) -> Option<Vec<u32>> {
-    let Rows { level, ref points, ref frame, ref bytes, ref watch } = *rows;
+    let Rows { level, ref points, ref frame, ref bytes, ref watch, .. } = *rows;
     let displaced = old.iter().filter(|&&id| moved[id as usize]).count();
     if bytes.is_empty() || moved.len() <= SIDE || displaced * ROWS_PER_MOVED > old.len() {
         return None;

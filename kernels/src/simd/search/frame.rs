@@ -16,7 +16,7 @@
 
 use pulp::{Simd, WithSimd};
 
-use super::picks::Picks;
+use super::picks::{Picks, median};
 use super::{fetch, wide};
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
@@ -221,10 +221,4 @@ fn dominant<S: Simd>(simd: S, frame: &Frame, sample: &[f64], direction: &mut [f6
     // The upper edge of the Marchenko–Pastur distribution.
     let of_noise = (count.sqrt().recip() + (frame.dim as f64).sqrt().recip()).powi(2);
     held >= (LEAST_SHARE + of_noise) * energy
-}
-
-/// The median of at least one value.
-fn median(mut values: Vec<f64>) -> f64 {
-    let middle = values.len() / 2;
-    *values.select_nth_unstable_by(middle, f64::total_cmp).1
 }

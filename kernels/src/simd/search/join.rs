@@ -1,20 +1,20 @@
 //! Joins dense rows: an int8 filter over a few coordinates rules out most pairs, and the rest are scored as in a search.
 //!
 //! 1. [`space`] centres the rows, and turns the threshold into a least dot product of each pair.
-//! 2. [`principal`] finds the directions in which a sample varies most.
+//! 2. [`principal`](super::principal) finds the directions in which a sample varies most.
 //! 3. [`filter`] codes each row's leading coordinates and bounds the rest by its length. A trial on a sample decides how
 //!    many coordinates that takes; with a loose threshold it is all of them, unrotated.
 //!
 //! Centre, directions and their number affect speed only.
 
 mod filter;
-mod principal;
 mod space;
 
 use std::ops::Range;
 
 use self::filter::{Basis, Coded};
-use self::space::{Space, sample};
+use self::space::Space;
+use super::picks::sample;
 use super::{CorpusView, Search, fetch, wide};
 use crate::exact::Refiner;
 use crate::platform::isa::Level;
@@ -23,7 +23,7 @@ use crate::types::{DensePairs, Metric, ScoredPair, SearchSpec, Threshold, Watch}
 
 /// The numbers of principal directions that are tried.
 const DEPTHS: [usize; 7] = [32, 48, 64, 96, 128, 192, 256];
-/// Longer rows are not rotated: the error bound of [`principal`] assumes it, and the sample would be too large.
+/// Longer rows are not rotated: the error bound of [`principal`](super::principal) assumes it, and the sample would be too large.
 const MAX_ROTATED_DIM: usize = 8_192;
 /// Rotating a row costs about as much as it saves on this many pairs.
 const PAIRS_PER_ROTATION: u64 = 2_048;
@@ -64,7 +64,7 @@ impl<'a> Join<'a> {
         let rotations = (pairs.left.rows() + pairs.right.rows() + 8_192) as u64;
         let is_worthwhile = dim <= MAX_ROTATED_DIM && pairs.count() >= PAIRS_PER_ROTATION * rotations;
         let most = depths.clone().max().filter(|_| is_worthwhile);
-        let directions = most.map(|most| principal::directions(&space, pairs.right, most));
+        let directions = most.map(|most| space.directions(pairs.right, most));
         let basis = match &directions {
             Some(directions) => cheapest_basis(&space, pairs, directions, depths),
             None => Basis::axes(dim),
@@ -177,7 +177,7 @@ mod tests {
             assert!(!expected.is_empty(), "{metric}");
             for level in Level::all() {
                 let space = Space::new(level, pairs.right, metric, threshold, &watch);
-                let directions = principal::directions(&space, pairs.right, 12);
+                let directions = space.directions(pairs.right, 12);
                 let join = Join::with_basis(&space, pairs, Basis::Directions(12, &directions));
                 assert_eq!(join.pairs_of(0..ROWS), expected, "{metric}, {}", level.cpu_level());
                 let candidates = join.candidates(0..ROWS).concat().len();
@@ -192,7 +192,7 @@ mod tests {
         let pairs = DensePairs::of(DenseView::new(&values, ROWS, DIM).unwrap());
         for level in Level::all() {
             let space = Space::new(level, pairs.right, Metric::Cosine, "0.99".parse().unwrap(), &watch);
-            let directions = principal::directions(&space, pairs.right, 32);
+            let directions = space.directions(pairs.right, 32);
             assert_eq!(cheapest_basis(&space, pairs, &directions, [1, 20, 32].into_iter()).depth(), 20);
         }
     }

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::types::SearchRows;
+
 /// Some rows of a corpus, in ascending order. A scan counts them by *position*, from 0.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Picks<'a> {
@@ -55,6 +57,18 @@ pub(super) fn spread(len: usize, run: usize) -> impl Iterator<Item = usize> {
     let step = (golden..runs).find(|&step| greatest_common_divisor(step, runs) == 1).unwrap_or(1);
     let starts = std::iter::successors(Some(0), move |&at| Some((at + step) % runs.max(1))).take(runs);
     starts.flat_map(move |at| at * run..((at + 1) * run).min(len))
+}
+
+/// The row with this index in an endless sample. Steps of the golden ratio do not fall in with a period of the data.
+pub(super) fn sample(rows: SearchRows<'_>, index: usize) -> usize {
+    let fraction = u64::from((index as u32).wrapping_mul(0x9e37_79b9));
+    ((fraction * rows.rows() as u64) >> 32) as usize
+}
+
+/// The median of at least one value.
+pub(super) fn median(mut values: Vec<f64>) -> f64 {
+    let middle = values.len() / 2;
+    *values.select_nth_unstable_by(middle, f64::total_cmp).1
 }
 
 const fn greatest_common_divisor(a: usize, b: usize) -> usize {

@@ -121,7 +121,7 @@ impl<'a> Scan<'a> {
 }
 
 /// Joins the shortlists of two workers; an empty vector stands for no worker.
-fn merge(mut left: Shortlists, right: Shortlists) -> Shortlists {
+pub(super) fn merge(mut left: Shortlists, right: Shortlists) -> Shortlists {
     if left.is_empty() {
         return right;
     }

@@ -69,6 +69,10 @@ impl Shortlist {
         self.entries.len()
     }
 
+    pub(super) fn rows(&self) -> impl Iterator<Item = u32> {
+        self.entries.iter().map(|entry| entry.row)
+    }
+
     pub(super) const fn is_crowded(&self) -> bool {
         self.entries.len() > self.crowded
     }
@@ -150,6 +154,12 @@ impl Shortlist {
         self.entries.extend(doubtful.into_iter().filter(|entry| kept.binary_search(&entry.row).is_ok()));
         self.compact();
         self.crowded = first_crowded(self.k).max(2 * self.entries.len());
+    }
+
+    /// The floor that its rows give.
+    pub(super) fn into_floor(mut self) -> f32 {
+        self.compact();
+        self.floor
     }
 
     /// The rows that are left, in no particular order.

@@ -9,7 +9,7 @@
 #[cfg(target_arch = "x86_64")]
 mod amx;
 #[cfg(target_arch = "aarch64")]
-mod dot;
+pub(super) mod dot;
 #[cfg(target_arch = "x86_64")]
 pub(super) mod madd;
 #[cfg(target_arch = "x86_64")]

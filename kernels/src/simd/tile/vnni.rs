@@ -158,7 +158,7 @@ impl<S: Dpbusd, const R: usize, const V: usize> pulp::NullaryFnOnce for Rows<'_,
 /// `vpdpbusd` on `N` lanes in plain loops, so that the tiles of both widths are tested on any machine.
 #[cfg(test)]
 #[derive(Clone, Copy)]
-pub(super) struct Model<const N: usize>;
+pub(in crate::simd) struct Model<const N: usize>;
 
 #[cfg(test)]
 impl<const N: usize> Dpbusd for Model<N> {

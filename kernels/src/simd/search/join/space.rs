@@ -8,12 +8,18 @@ use pulp::{Simd, WithSimd};
 
 use crate::platform::aligned::AlignedBuf;
 use crate::platform::isa::Level;
-use crate::simd::search::{fetch, wide};
+use crate::simd::search::picks::{median, sample};
+use crate::simd::search::{fetch, principal, wide};
 use crate::types::{Metric, SearchRows, Threshold, Watch};
 
 /// The most rows, and the most components, from which the centre is taken.
 const SAMPLE_ROWS: usize = 255;
 const SAMPLE_VALUES: usize = 1 << 20;
+/// The same for the principal directions.
+const DIRECTION_ROWS: usize = 4_096;
+const DIRECTION_VALUES: usize = 1 << 22;
+/// Rough directions filter almost as well as converged ones.
+const ITERATIONS: usize = 5;
 
 /// What both sides of a join share.
 pub(super) struct Space<'a> {
@@ -53,8 +59,15 @@ impl<'a> Space<'a> {
         Self { unit: if typical > 1e-50 { typical } else { 1.0 }, ..space }
     }
 
+    /// The leading principal directions of centred rows.
+    pub(super) fn directions(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
+        let most = DIRECTION_ROWS.min(DIRECTION_VALUES / wide::padded(rows.dim()));
+        let sample = self.sample(rows, (rows.rows() / 16).max(2 * count).min(most));
+        principal::directions(self.level, &sample, (rows.dim(), count), ITERATIONS, self.watch)
+    }
+
     /// Some centred rows, one padded vector after the other.
-    pub(super) fn sample(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
+    fn sample(&self, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
         self.level.dispatch(Sample { space: self, rows, count })
     }
 
@@ -86,12 +99,6 @@ impl<'a> Space<'a> {
     }
 }
 
-/// The row with this index in an endless sample. Steps of the golden ratio do not fall in with a period of the data.
-pub(super) fn sample(rows: SearchRows<'_>, index: usize) -> usize {
-    let fraction = u64::from((index as u32).wrapping_mul(0x9e37_79b9));
-    ((fraction * rows.rows() as u64) >> 32) as usize
-}
-
 struct Sample<'a> {
     space: &'a Space<'a>,
     rows: SearchRows<'a>,
@@ -111,10 +118,4 @@ impl WithSimd for Sample<'_> {
         }
         vectors
     }
-}
-
-/// The median of at least one value.
-fn median(mut values: Vec<f64>) -> f64 {
-    let middle = values.len() / 2;
-    *values.select_nth_unstable_by(middle, f64::total_cmp).1
 }

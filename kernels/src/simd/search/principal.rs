@@ -2,40 +2,39 @@
 //!
 //! # Error bound
 //! A direction is kept only if its computed products with itself and those before it are within γ of an orthonormal
-//! set's; otherwise it is zero, and selects nothing. With at most 256 directions of at most 8,192 components,
-//! ‖PPᵀ − I‖ ≤ 512γ < 10⁻⁹ over those kept. So the computed coordinates of a vector a are within 2 · 10⁻⁹‖a‖ of those in
-//! an exactly orthonormal set.
+//! set's; otherwise it is zero, and selects nothing. With n directions, ‖PPᵀ − I‖ ≤ 2nγ over those kept. For at most 256
+//! of at most 8,192 components that is below 10⁻⁹, and the computed coordinates of a vector a are within 2 · 10⁻⁹‖a‖ of
+//! those in an exactly orthonormal set. For 1,024 of 4,096 both figures are twice that.
 
 use pulp::{Simd, WithSimd};
 use rayon::prelude::*;
 
-use super::space::Space;
+use super::wide;
 use crate::platform::aligned::AlignedBuf;
-use crate::simd::search::wide;
-use crate::types::SearchRows;
+use crate::platform::isa::Level;
+use crate::types::Watch;
 
-/// The most rows, and the most components, of the sample.
-const SAMPLE_ROWS: usize = 4_096;
-const SAMPLE_VALUES: usize = 1 << 22;
-/// Rough directions filter almost as well as converged ones.
-const ITERATIONS: usize = 5;
 /// Directions that share one pass over the sample.
 const GROUP: usize = 8;
 
-/// `count` padded vectors, roughly by falling variance of the rows along them.
-pub(super) fn directions(space: &Space<'_>, rows: SearchRows<'_>, count: usize) -> AlignedBuf<f64> {
-    let (dim, stride) = (rows.dim(), wide::padded(rows.dim()));
-    let size = (rows.rows() / 16).max(2 * count).min(SAMPLE_ROWS).min(SAMPLE_VALUES / stride);
-    let sample = space.sample(rows, size);
+/// `count` padded vectors, roughly by falling variance along them of a sample of at least as many padded vectors.
+pub(super) fn directions(
+    level: Level,
+    sample: &[f64],
+    (dim, count): (usize, usize),
+    iterations: usize,
+    watch: &Watch,
+) -> AlignedBuf<f64> {
+    let stride = wide::padded(dim);
     let mut directions = AlignedBuf::<f64>::zeroed(count * stride);
     directions.copy_from_slice(&sample[..count * stride]);
-    for _ in 0..ITERATIONS {
-        directions.par_chunks_mut(GROUP * stride).filter(|_| !space.watch.is_cancelled()).for_each(|group| {
-            space.level.dispatch(Multiply { sample: &sample, stride, group });
+    for _ in 0..iterations {
+        directions.par_chunks_mut(GROUP * stride).filter(|_| !watch.is_cancelled()).for_each(|group| {
+            level.dispatch(Multiply { sample, stride, group });
         });
-        for index in (0..count).take_while(|_| !space.watch.is_cancelled()) {
+        for index in (0..count).take_while(|_| !watch.is_cancelled()) {
             let (before, rest) = directions.split_at_mut(index * stride);
-            space.level.dispatch(Orthonormalise { before, direction: &mut rest[..stride], dim });
+            level.dispatch(Orthonormalise { before, direction: &mut rest[..stride], dim });
         }
     }
     directions

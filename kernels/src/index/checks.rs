@@ -1,0 +1,102 @@
+//! Verifies the rows and the codes of mapped files as searches reach them.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use bytemuck::cast_slice;
+use crc32c::crc32c;
+
+use super::IndexError;
+use crate::simd::search::bands::codes::Codes;
+use crate::simd::search::bands::scan::Guard;
+use crate::types::{Bytes, MappedRows, check_dense};
+
+/// Rows that have not been read, with what verifies them. The first damage that is found is kept.
+pub(super) struct Checks {
+    pub(super) rows: MappedRows,
+    /// A checksum of each row; a file of version 1 has none.
+    row_crcs: Option<Bytes>,
+    /// Of those checksums, or else of the values.
+    crc: u32,
+    path: PathBuf,
+    /// The checksum of each block of codes, and whether it has been verified.
+    blocks: Vec<(u32, AtomicBool)>,
+    all_rows: OnceLock<bool>,
+    damage: OnceLock<Damage>,
+}
+
+#[derive(Clone, Copy)]
+enum Damage {
+    Rows(&'static str),
+    Codes,
+}
+
+const NOT_FINITE: Damage = Damage::Rows("a row has a value that is not finite");
+const MISMATCH: Damage = Damage::Rows("the checksum of the rows does not match");
+
+impl Checks {
+    pub(super) fn new(
+        path: &Path,
+        rows: MappedRows,
+        (row_crcs, crc): (Option<Bytes>, u32),
+        blocks: &[u32],
+    ) -> Self {
+        let blocks = blocks.iter().map(|&crc| (crc, AtomicBool::new(false))).collect();
+        let (all_rows, damage) = Default::default();
+        Self { rows, row_crcs, crc, path: path.to_owned(), blocks, all_rows, damage }
+    }
+
+    /// Reads all rows, the first time.
+    pub(super) fn are_all_rows_sound(&self) -> bool {
+        let check = || {
+            let (view, values) = (self.rows.view(), self.rows.view().contiguous().unwrap_or_default());
+            match &self.row_crcs {
+                Some(crcs) => {
+                    self.holds(crc32c(crcs) == self.crc, MISMATCH)
+                        && (0..view.rows()).all(|row| self.is_sound_row(row))
+                }
+                None => {
+                    self.holds(check_dense(values, view.rows(), view.dim()).is_ok(), NOT_FINITE)
+                        && self.holds(crc32c(cast_slice(values)) == self.crc, MISMATCH)
+                }
+            }
+        };
+        self.damage.get().is_none() && *self.all_rows.get_or_init(check)
+    }
+
+    fn holds(&self, holds: bool, otherwise: Damage) -> bool {
+        if !holds {
+            self.damage.get_or_init(|| otherwise);
+        }
+        holds
+    }
+
+    /// The damage that has been found so far.
+    pub(super) fn result(&self) -> Result<(), IndexError> {
+        match self.damage.get() {
+            None => Ok(()),
+            Some(&Damage::Rows(reason)) => Err(IndexError::Damaged { path: self.path.clone(), reason }),
+            Some(Damage::Codes) => {
+                Err(IndexError::DamagedCodes { path: super::codes_file::path_of(&self.path) })
+            }
+        }
+    }
+}
+
+impl Guard for Checks {
+    fn is_sound_block(&self, codes: &Codes, block: usize) -> bool {
+        let (crc, is_verified) = &self.blocks[block];
+        if !is_verified.load(Relaxed) && self.holds(crc32c(codes.stored(block)) == *crc, Damage::Codes) {
+            is_verified.store(true, Relaxed);
+        }
+        is_verified.load(Relaxed)
+    }
+
+    fn is_sound_row(&self, row: usize) -> bool {
+        let Some(crcs) = &self.row_crcs else { return self.are_all_rows_sound() };
+        let values = self.rows.view().row(row);
+        self.holds(check_dense(values, 1, values.len()).is_ok(), NOT_FINITE)
+            && self.holds(crc32c(cast_slice(values)).to_le_bytes() == crcs[4 * row..][..4], MISMATCH)
+    }
+}

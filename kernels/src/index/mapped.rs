@@ -1,0 +1,126 @@
+//! [`MappedIndex`]: a saved index that is searched where it lies.
+
+use std::path::{Path, PathBuf};
+
+use super::{Approximate, Hit, Index, IndexError, Training, codes_file};
+use crate::api::Kernels;
+use crate::run::Run;
+use crate::simd::search::bands::scan::Guard;
+use crate::types::{Metric, SearchRows, Threshold};
+
+/// A saved [`Index`], read-only, that may be larger than memory.
+///
+/// Opening loads 12 bytes a row, and maps the rest. Each row and each block of codes is verified when a search reaches it.
+/// Damage is an error of that search and of all later ones, and never a wrong answer. The files must not be modified in
+/// place: see [`MappedRows`](crate::MappedRows).
+#[derive(Debug)]
+pub struct MappedIndex(Index);
+
+impl MappedIndex {
+    /// Opens the file, and the codes beside it if [`Index::save_prepared`] has written them.
+    ///
+    /// # Errors
+    /// As [`Index::open`], but for damage in rows and blocks.
+    pub fn open(path: impl AsRef<Path>) -> Result<Self, IndexError> {
+        Index::read(path.as_ref(), false).map(Self)
+    }
+
+    /// Where the codes of an index file are: its path with `.codes` added.
+    #[must_use]
+    pub fn codes_path(path: impl AsRef<Path>) -> PathBuf {
+        codes_file::path_of(path.as_ref())
+    }
+
+    /// Components of each row.
+    #[must_use]
+    pub const fn dim(&self) -> usize {
+        self.0.dim()
+    }
+
+    /// Number of rows.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether the index has no rows.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// As [`Index::training`].
+    #[must_use]
+    pub const fn training(&self) -> Option<&Training> {
+        self.0.training()
+    }
+
+    /// As [`Index::attachment`].
+    #[must_use]
+    pub fn attachment(&self) -> &[u8] {
+        self.0.attachment()
+    }
+
+    /// As [`Index::prepared_bytes`]. It is 0 after opening if the codes file is missing or belongs to another index. Searches
+    /// then give the same answers, but read all rows.
+    #[must_use]
+    pub fn prepared_bytes(&self) -> usize {
+        self.0.prepared_bytes()
+    }
+
+    /// The id and the row at a position, in ascending order of id.
+    ///
+    /// # Errors
+    /// The row is damaged.
+    pub fn entry(&self, position: usize) -> Result<Option<(u64, &[f32])>, IndexError> {
+        let Some(segment) = self.0.segments.list.first().filter(|_| position < self.len()) else {
+            return Ok(None);
+        };
+        segment.rows.checks().map(|checks| checks.is_sound_row(position));
+        self.unless_damaged(Ok(Some((segment.id(position), segment.rows.view().row(position)))))
+    }
+
+    /// The exact search, as [`Index::search_among`].
+    ///
+    /// # Errors
+    /// The queries have another dimension than the index, or a file is damaged.
+    pub fn search_among<'a>(
+        &self,
+        kernels: &Kernels,
+        queries: impl Into<SearchRows<'a>>,
+        metric: Metric,
+        k: Option<usize>,
+        threshold: Option<Threshold>,
+        only: Option<&[u64]>,
+    ) -> Result<Run<Vec<Vec<Hit>>>, IndexError> {
+        self.unless_damaged(
+            self.0.search_among(kernels, queries, metric, k, threshold, only).map_err(Into::into),
+        )
+    }
+
+    /// As [`Index::search_approximate`].
+    ///
+    /// # Errors
+    /// As there, or a file is damaged.
+    pub fn search_approximate<'a>(
+        &self,
+        kernels: &Kernels,
+        queries: impl Into<SearchRows<'a>>,
+        metric: Metric,
+        k: usize,
+        recall: f64,
+        only: Option<&[u64]>,
+    ) -> Result<Run<Approximate>, IndexError> {
+        self.unless_damaged(self.0.search_approximate(kernels, queries, metric, k, recall, only))
+    }
+
+    fn unless_damaged<T>(&self, result: Result<T, IndexError>) -> Result<T, IndexError> {
+        self.0
+            .segments
+            .list
+            .iter()
+            .filter_map(|segment| segment.rows.checks())
+            .try_for_each(|checks| checks.result())?;
+        result
+    }
+}

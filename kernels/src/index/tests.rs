@@ -1,0 +1,348 @@
+//! Prepared and trained indexes: the answers of their definitions on every level, and files that cannot lie.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use super::{Approximate, Hit, Index, IndexError, MappedIndex, TrainOptions};
+use crate::api::Kernels;
+use crate::corpus::Corpus;
+use crate::kmeans::draws::Draws;
+use crate::platform::cpu_level::CpuLevel;
+use crate::run::Threads;
+use crate::types::{Control, DenseView, KernelError, Metric, Wanted};
+
+const DIM: usize = 128;
+
+/// The portable level with one thread first, and the best one with two last.
+static KERNELS: LazyLock<Vec<Kernels>> = LazyLock::new(|| {
+    let levels = CpuLevel::available().into_iter().filter(|&level| level != CpuLevel::Scalar);
+    let threads = |level| Threads::from_count(if level == CpuLevel::best() { 2 } else { 1 });
+    levels.map(|level| Kernels::at_level(level, threads(level)).unwrap()).collect()
+});
+
+fn best() -> &'static Kernels {
+    KERNELS.last().unwrap()
+}
+
+fn view(values: &[f32]) -> DenseView<'_> {
+    DenseView::new(values, values.len() / DIM, DIM).unwrap()
+}
+
+/// Rows that vary mostly in a few directions, and ever less in the others.
+fn rows(count: usize, seed: u64) -> Vec<f32> {
+    let mut draws = Draws::new(seed);
+    (0..count * DIM).map(|at| (draws.unit() - 0.5) as f32 / (4 + (at % DIM).pow(2)) as f32).collect()
+}
+
+fn index_of(values: &[f32]) -> Index {
+    let mut index = Index::new(DIM).unwrap();
+    index.add(&Vec::from_iter(0..(values.len() / DIM) as u64), view(values)).unwrap();
+    index
+}
+
+fn trained(values: &[f32], metric: Metric) -> Index {
+    let mut index = index_of(values);
+    index.train(best(), &TrainOptions { max_k: 30, ..TrainOptions::new(metric) }).unwrap();
+    index
+}
+
+fn ids(hits: &[Hit]) -> Vec<u64> {
+    hits.iter().map(|hit| hit.id).collect()
+}
+
+/// Checks an approximate search against its definition, by exact searches.
+fn check_definition(index: &Index, queries: DenseView<'_>, k: usize, only: Option<&[u64]>) -> Approximate {
+    let (training, content) = (index.training().unwrap(), BTreeMap::from_iter(index.iter()));
+    let (metric, values) = (training.metric(), content.values().copied().collect::<Vec<_>>().concat());
+    let nearest =
+        |rows, count| best().search(training.centroids(), rows, metric, Wanted::Top(count)).unwrap().value;
+    let mut members = vec![Vec::new(); training.lists()];
+    content
+        .keys()
+        .zip(nearest(view(&values), 1))
+        .for_each(|(&id, list)| members[list[0].row as usize].push(id));
+    let found = index.search_approximate(&KERNELS[0], queries, metric, k, 0.8, only).unwrap().value;
+    assert_eq!(found.probing.is_exact, only.is_some_and(|only| only.len() <= 100));
+    let least = found.probing.lists;
+    for ((query, order), found) in queries.iter().zip(nearest(queries, usize::MAX)).zip(&found.hits) {
+        let lists = || order.iter().map(|near| &members[near.row as usize]);
+        let read: usize = lists().take(least).map(Vec::len).sum();
+        let (need, mut among) = (if only.is_some() { read.max(k) } else { k }, Vec::new());
+        for (probed, list) in lists().enumerate() {
+            if probed < least || among.len() < need {
+                among.extend(list.iter().filter(|id| only.is_none_or(|only| only.contains(id))));
+            }
+        }
+        let expected = index.search_among(&KERNELS[0], view(query), metric, Some(k), None, Some(&among));
+        assert_eq!(*found, expected.unwrap().value[0], "{metric}, top {k}");
+    }
+    for kernels in &KERNELS[1..] {
+        assert_eq!(index.search_approximate(kernels, queries, metric, k, 0.8, only).unwrap().value, found);
+    }
+    found
+}
+
+#[test]
+fn preparing_changes_no_answer() {
+    let (values, queries) = (rows(4_500, 1), [rows(40, 2), vec![0.0; DIM]].concat());
+    for metric in [Metric::Cosine, Metric::L2] {
+        let search = |index: &Index, kernels, queries| {
+            let within = Some(if metric == Metric::L2 { "0.04" } else { "0.97" }.parse().unwrap());
+            [(Some(10), None), (None, within)].map(|(k, within)| {
+                index.search_among(kernels, queries, metric, k, within, None).unwrap().value
+            })
+        };
+        for kernels in &KERNELS[1..] {
+            let mut index = index_of(&values);
+            index.prepare(kernels, metric).unwrap();
+            let bytes = index.prepared_bytes() as f64 / values.len() as f64;
+            assert!((2.0..2.5).contains(&bytes), "{bytes} bytes a component");
+            (0..4_500).step_by(9).for_each(|id| assert!(index.remove(id)));
+            index.upsert(&[1, 9_000], view(&queries[..2 * DIM])).unwrap();
+            for queries in [view(&queries), view(&queries[..DIM])] {
+                assert_eq!(
+                    search(&index, kernels, queries),
+                    search(&index, &KERNELS[0], queries),
+                    "{kernels:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn enough_searches_prepare_an_index_unless_that_is_turned_off() {
+    let values = rows(10_000, 1);
+    let bytes = |index: &Index, queries: usize| {
+        index.search(best(), view(&values[..queries * DIM]), Metric::L2, Wanted::Top(1)).unwrap();
+        index.prepared_bytes() / values.len()
+    };
+    let mut index = index_of(&values);
+    assert_eq!([bytes(&index, 6_000), bytes(&index, 6_000)], [1, 2]);
+    index = index_of(&values);
+    index.set_prepares_by_itself(false);
+    assert_eq!(bytes(&index, 10_000), 1);
+}
+
+#[test]
+fn a_search_for_all_rows_prepares_them_and_keeps_its_answers() {
+    let mut values = rows(10_000, 4);
+    values[..DIM].fill(0.0);
+    (1..50).for_each(|copy| values.copy_within(DIM..2 * DIM, copy * 200 * DIM));
+    let (corpus, all) = (Corpus::unpacked(view(&values)), view(&values));
+    let (run, stats) = best().search_with_stats(&corpus, all, Metric::Cosine, Some(4), None).unwrap();
+    let (expected, plain) =
+        best().search_with_stats(&corpus.never_prepared(), all, Metric::Cosine, Some(4), None).unwrap();
+    assert!(run.value == expected.value);
+    assert_eq!((stats.pairs, stats.returned, plain.prepared_queries), (plain.pairs, plain.returned, 0));
+    // AMX is faster without.
+    assert_eq!(stats.prepared_queries, if best().level() == CpuLevel::Amx { 0 } else { 9_999 });
+}
+
+#[test]
+fn an_approximate_search_is_the_exact_one_within_the_nearest_lists() {
+    let (mut values, queries) = (rows(3_000, 1), [rows(12, 2), vec![0.0; DIM]].concat());
+    values[..3 * DIM].fill(0.0);
+    for metric in [Metric::Cosine, Metric::L2] {
+        let mut index = trained(&values, metric);
+        check_definition(&index, view(&queries), 10, None);
+        (0..3_000).step_by(4).for_each(|id| assert!(index.remove(id)));
+        index.upsert(&Vec::from_iter(2_900..4_000), view(&rows(1_100, 3))).unwrap();
+        index.upsert(&[5, 8_000], view(&queries[..2 * DIM])).unwrap();
+        assert_eq!(index.segments.list.len(), 3);
+        for every in [1, 3, 5, 40, 900] {
+            let only: Vec<u64> = (1..4_000).step_by(every).collect();
+            let found = check_definition(
+                &index,
+                view(&queries),
+                10,
+                Some(&only).filter(|_| every > 1).map(|ids| &ids[..]),
+            );
+            let passing = only.iter().filter(|&&id| index.contains(id)).count();
+            assert!(found.hits.iter().all(|hits| hits.len() == passing.min(10)));
+        }
+        // Lists that have lost their rows are made up for.
+        (0..4_000).filter(|id| id % 50 != 1).for_each(|id| _ = index.remove(id));
+        assert!(check_definition(&index, view(&queries), 30, None).hits.iter().all(|hits| hits.len() == 30));
+    }
+}
+
+#[test]
+fn training_gives_the_same_file_and_answers_on_every_machine() {
+    let (values, queries, dir) = (rows(2_000, 1), rows(50, 2), tempfile::tempdir().unwrap());
+    for (at, kernels) in KERNELS.iter().enumerate() {
+        let mut index = Index::new(DIM).unwrap();
+        // Another order of insertion on each level.
+        for part in (0..8).map(|part| (part * (2 * at + 1)) % 8 * 250) {
+            index
+                .add(
+                    &Vec::from_iter(part as u64..part as u64 + 250),
+                    view(&values[part * DIM..][..250 * DIM]),
+                )
+                .unwrap();
+        }
+        index.train(kernels, &TrainOptions { max_k: 10, ..TrainOptions::new(Metric::Cosine) }).unwrap();
+        index.save(dir.path().join("index")).unwrap();
+        let found =
+            index.search_approximate(kernels, view(&queries), Metric::Cosine, 10, 0.9, None).unwrap().value;
+        let answers: Vec<u64> =
+            found.hits.iter().flatten().flat_map(|hit| [hit.id, hit.score.to_bits()]).collect();
+        let digests = [&fs::read(dir.path().join("index")).unwrap()[..60], bytemuck::cast_slice(&answers)]
+            .map(crc32c::crc32c);
+        assert_eq!(digests, [3_110_274_442, 2_354_962_659], "{kernels:?}");
+    }
+}
+
+#[test]
+fn other_queries_get_the_recall_that_was_measured() {
+    let (index, queries) = (trained(&rows(6_000, 1), Metric::L2), rows(1_000, 2));
+    for (k, target) in [(1, 0.9), (10, 0.8), (10, 0.95), (30, 0.99)] {
+        let exact = index.search(best(), view(&queries), Metric::L2, Wanted::Top(k)).unwrap().value;
+        let found =
+            index.search_approximate(best(), view(&queries), Metric::L2, k, target, None).unwrap().value;
+        let common = |(found, exact): (&Vec<Hit>, &Vec<Hit>)| {
+            found.iter().filter(|hit| ids(exact).contains(&hit.id)).count()
+        };
+        let recall = found.hits.iter().zip(&exact).map(common).sum::<usize>() as f64 / (1_000 * k) as f64;
+        assert!(
+            recall >= target - 0.01 && (recall - found.probing.recall).abs() < 0.03,
+            "{recall}, {:?}",
+            found.probing
+        );
+        assert!(found.probing.lists < 20 && recall < 1.0, "{:?}", found.probing);
+    }
+}
+
+#[test]
+fn where_lists_do_not_help_the_search_is_exact_and_says_so() {
+    let mut draws = Draws::new(1);
+    let noise: Vec<f32> = (0..2_000 * DIM).map(|_| draws.unit() as f32 - 0.5).collect();
+    let (zeros, equal) = (vec![0.0; 50 * DIM], vec![1.0; 1_500 * DIM]);
+    let cases = [
+        (&noise[..], 10, 0.95),
+        (&noise, 31, 0.1),
+        (&noise, 10, 1.0),
+        (&noise[..DIM], 1, 0.5),
+        (&zeros, 3, 0.5),
+        (&equal, 3, 0.5),
+    ];
+    for (values, k, recall) in cases {
+        let (index, queries) = (trained(values, Metric::Cosine), view(&noise[..5 * DIM]));
+        let found = index.search_approximate(best(), queries, Metric::Cosine, k, recall, None).unwrap().value;
+        assert!(found.probing.is_exact && found.probing.recall == 1.0, "top {k} at {recall}");
+        assert_eq!(found.hits, index.search(best(), queries, Metric::Cosine, Wanted::Top(k)).unwrap().value);
+    }
+}
+
+#[test]
+fn wrong_requests_are_refused_with_their_cause() {
+    let (values, options) = (rows(200, 1), TrainOptions::new(Metric::L2));
+    let (mut index, short) = (index_of(&values), DenseView::new(&[1.0], 1, 1).unwrap());
+    let search = |index: &Index, query, metric, recall| {
+        index.search_approximate(best(), query, metric, 1, recall, None).unwrap_err().to_string()
+    };
+    let control = Control::new();
+    control.cancel();
+    let cancelled = index.train(&best().with_control(&control), &options);
+    assert!(matches!(cancelled, Err(IndexError::Input(KernelError::Cancelled))));
+    for (options, cause) in [
+        (TrainOptions::new(Metric::Dot), "cosine or l2"),
+        (TrainOptions { lists: Some(0), ..options }, "at least one list"),
+        (TrainOptions { max_k: 0, ..options }, "max_k"),
+        (TrainOptions { queries: Some(view(&[])), ..options }, "no calibration queries"),
+        (TrainOptions { queries: Some(short), ..options }, "dimension"),
+    ] {
+        assert!(index.train(best(), &options).unwrap_err().to_string().contains(cause), "{cause}");
+    }
+    assert!(index_of(&[]).train(best(), &options).unwrap_err().to_string().contains("no rows"));
+    let query = view(&values[..DIM]);
+    assert!(search(&index, query, Metric::L2, 0.9).contains("needs a trained index"));
+    index.train(best(), &options).unwrap();
+    assert!(search(&index, query, Metric::Cosine, 0.9).contains("trained for the metric l2, not for cosine"));
+    assert!(search(&index, short, Metric::L2, 0.5).contains("dimension"));
+    for recall in [0.0, -1.0, 95.0, f64::NAN] {
+        assert!(search(&index, query, Metric::L2, recall).contains("above 0 and at most 1"));
+    }
+}
+
+/// The results of an exact and an approximate search in the files as they lie.
+fn search_mapped(
+    path: &Path,
+    kernels: &Kernels,
+    queries: DenseView<'_>,
+) -> Result<[Vec<Vec<Hit>>; 2], IndexError> {
+    let index = MappedIndex::open(path)?;
+    let approximate = index.search_approximate(kernels, queries, Metric::Cosine, 5, 0.9, None)?.value.hits;
+    Ok([index.search_among(kernels, queries, Metric::Cosine, Some(5), None, None)?.value, approximate])
+}
+
+#[test]
+fn files_answer_as_the_index_did_with_or_without_their_codes() {
+    let (mut index, queries, dir) =
+        (trained(&rows(4_500, 1), Metric::Cosine), rows(20, 2), tempfile::tempdir().unwrap());
+    let (path, queries) = (dir.path().join("a.index"), view(&queries));
+    let answers = |index: &Index| {
+        let approximate =
+            index.search_approximate(best(), queries, Metric::Cosine, 5, 0.9, None).unwrap().value.hits;
+        [index.search(best(), queries, Metric::Cosine, Wanted::Top(5)).unwrap().value, approximate]
+    };
+    index.attach(b"names");
+    // The codes are made while saving, left out, copied from memory, made from the saved rows, and left from before.
+    for (round, least_bytes) in [1_000_000, 18_000, 1_000_000, 1_000_000, 0].into_iter().enumerate() {
+        match round {
+            1 => trained(&rows(4_500, 1), Metric::Cosine).save_prepared(&KERNELS[0], &path),
+            4 => index.save(&path),
+            _ => index.save_prepared(best(), &path),
+        }
+        .unwrap();
+        let bytes = MappedIndex::open(&path).unwrap().prepared_bytes();
+        assert!((least_bytes..=least_bytes * 3 / 2).contains(&bytes), "round {round}: {bytes}");
+        let (opened, expected) = (Index::open(&path).unwrap(), answers(&index));
+        assert_eq!(
+            (answers(&opened), opened.attachment().len()),
+            (expected.clone(), if round == 1 { 0 } else { 5 })
+        );
+        KERNELS
+            .iter()
+            .for_each(|kernels| assert_eq!(search_mapped(&path, kernels, queries).unwrap(), expected));
+        if round >= 2 {
+            assert!(index.remove(expected[0][0][0].id));
+            index.add(&[5_000 + round as u64], view(queries.row(round))).unwrap();
+        }
+    }
+}
+
+#[test]
+fn damage_is_an_error_when_it_is_reached_and_never_a_wrong_answer() {
+    let (values, dir) = (rows(4_100, 1), tempfile::tempdir().unwrap());
+    let (path, queries) = (dir.path().join("a.index"), view(&values[..2 * DIM]));
+    trained(&values, Metric::Cosine).save_prepared(best(), &path).unwrap();
+    let expected = search_mapped(&path, best(), queries).unwrap();
+    for file in [path.clone(), MappedIndex::codes_path(&path)] {
+        let (sound, mut unreached) = (fs::read(&file).unwrap(), 0);
+        for at in
+            (8..400).step_by(13).chain((400..sound.len()).step_by(sound.len() / 50)).chain([sound.len() - 1])
+        {
+            let mut bytes = sound.clone();
+            bytes[at] ^= 0x40;
+            fs::write(&file, bytes).unwrap();
+            let is_named =
+                |error: IndexError| error.to_string().contains(&format!("{} is damaged", file.display()));
+            assert!(is_named(Index::open(&path).unwrap_err()), "byte {at}");
+            match search_mapped(&path, best(), queries) {
+                Ok(found) => {
+                    assert_eq!(found, expected, "byte {at}");
+                    unreached += 1;
+                }
+                Err(error) => assert!(is_named(error), "byte {at}"),
+            }
+        }
+        // An exact search reads all blocks of codes, and few rows.
+        assert!(if file == path { unreached > 30 } else { unreached == 0 }, "{unreached}");
+        fs::write(&file, &sound[..sound.len() - 1]).unwrap();
+        assert!(MappedIndex::open(&path).is_err());
+        fs::write(&file, sound).unwrap();
+    }
+}
