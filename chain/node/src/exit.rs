@@ -302,6 +302,19 @@ impl From<CacheError> for Failure {
     }
 }
 
+impl From<tensor_kernels::IndexError> for Failure {
+    fn from(error: tensor_kernels::IndexError) -> Self {
+        use tensor_kernels::IndexError::{Damaged, DamagedCodes, InvalidRecall, Io, Truncated, Untrainable};
+        let exit = match &error {
+            Io { error, .. } => of_io(error),
+            Damaged { .. } | DamagedCodes { .. } | Truncated { .. } => Exit::Corruption,
+            InvalidRecall { .. } | Untrainable { .. } => Exit::Usage,
+            _ => Exit::Failed,
+        };
+        Self::new(exit, error)
+    }
+}
+
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
         ChainError::from(error).into()

@@ -95,7 +95,10 @@ impl Array {
             Mode::Load if context.options.needs_all_rows() => false,
             Mode::Load => {
                 let large = || self.bytes() >= MAP_FROM || memory::check(self.bytes()).is_err();
-                native && !self.column_major && offset.is_multiple_of(4) && large()
+                native
+                    && !self.column_major
+                    && offset.is_multiple_of(4)
+                    && (context.options.spill.is_some() || large())
             }
         };
         if !map {
@@ -123,6 +126,15 @@ impl Array {
         context.element_type = element.name();
         if context.options.needs_all_rows() {
             return self.read_wide(reader, context);
+        }
+        if context.options.spill.is_some() && !column_major && rows * dim > 0 {
+            let (mut matrix, mut column) = (Matrix::new(Labels::Positions, context), 0);
+            element.stream(reader, rows * dim, |number| {
+                matrix.push(number)?;
+                column = if column + 1 == dim { matrix.end_row().map(|()| 0)? } else { column + 1 };
+                Ok(())
+            })?;
+            return matrix.finish(context);
         }
         memory::check((rows * dim * size_of::<f32>()) as u64)?;
         let mut buffer = AlignedBuf::<f32>::zeroed(rows * dim);

@@ -1,6 +1,10 @@
 //! Collects dense rows whose number is not known in advance.
 
-use tensor_kernels::{AlignedBuf, DenseRows};
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
+
+use tensor_kernels::{AlignedBuf, DenseRows, MappedRows};
 
 use super::error::Fault;
 use super::rounding::{Number, Rounding};
@@ -34,6 +38,8 @@ impl Labels {
 #[derive(Debug)]
 pub(super) struct Matrix {
     blocks: Vec<AlignedBuf<f32>>,
+    /// The directory of a file that takes the blocks instead, and that file once there is one.
+    spill: Option<(PathBuf, Option<File>)>,
     tail: Vec<f32>,
     rows: usize,
     dim: usize,
@@ -52,6 +58,7 @@ impl Matrix {
     pub(super) fn new(labels: Labels, context: &Context<'_>) -> Self {
         Self {
             blocks: Vec::new(),
+            spill: context.options.spill.clone().map(|dir| (dir, None)),
             tail: Vec::new(),
             rows: 0,
             dim: 0,
@@ -112,6 +119,14 @@ impl Matrix {
 
     #[cold]
     fn seal_block(&mut self) -> Result<(), Fault> {
+        if let Some((dir, file)) = &mut self.spill {
+            let file = match file {
+                Some(file) => file,
+                None => file.insert(tempfile::tempfile_in(dir)?),
+            };
+            file.write_all(&Vec::from_iter(self.tail.drain(..).flat_map(f32::to_ne_bytes)))?;
+            return Ok(());
+        }
         memory::check(size_of_val(self.tail.as_slice()) as u64)?;
         let mut block = AlignedBuf::zeroed(BLOCK);
         block.copy_from_slice(&self.tail);
@@ -220,18 +235,10 @@ impl Matrix {
         if let Some(wide) = self.wide.take() {
             self.narrow(&wide, context)?;
         }
-        let count = self.rows * self.dim;
-        // Each block is freed once it is copied, so the copy takes address space but hardly any more memory.
-        memory::check_address_space((count * size_of::<f32>()) as u64)?;
-        let mut values = AlignedBuf::zeroed(count);
-        for (to, block) in values.chunks_exact_mut(BLOCK).zip(self.blocks) {
-            to.copy_from_slice(&block);
-        }
-        values[count - self.tail.len()..].copy_from_slice(&self.tail);
-        let matrix = DenseRows::new(values, self.rows, self.dim)?;
-        context.warnings.extend(self.rounding.warnings(matrix.view(), |column| self.labels.of(column)));
+        let rows = self.take_rows()?;
+        let Some(view) = rows.dense() else { return Ok(rows) };
+        context.warnings.extend(self.rounding.warnings(view, |column| self.labels.of(column)));
         if let (Labels::Columns(names), true) = (&self.labels, context.options.columns.is_empty()) {
-            let view = matrix.view();
             let counts = |&column: &usize| {
                 let first = view.row(0)[column];
                 first.fract() == 0.0
@@ -245,6 +252,24 @@ impl Matrix {
                 ));
             }
         }
-        Ok(Rows::Dense(matrix))
+        Ok(rows)
+    }
+
+    fn take_rows(&mut self) -> Result<Rows, Fault> {
+        if matches!(self.spill, Some((_, Some(_)))) {
+            self.seal_block()?;
+        }
+        if let Some((_, Some(file))) = &self.spill {
+            return Ok(Rows::Mapped(MappedRows::new(file, 0, self.rows, self.dim)?));
+        }
+        let count = self.rows * self.dim;
+        // Each block is freed once it is copied, so the copy takes address space but hardly any more memory.
+        memory::check_address_space((count * size_of::<f32>()) as u64)?;
+        let mut values = AlignedBuf::zeroed(count);
+        for (to, block) in values.chunks_exact_mut(BLOCK).zip(self.blocks.drain(..)) {
+            to.copy_from_slice(&block);
+        }
+        values[count - self.tail.len()..].copy_from_slice(&self.tail);
+        Ok(Rows::Dense(DenseRows::new(values, self.rows, self.dim)?))
     }
 }

@@ -21,6 +21,7 @@ mod npy;
 mod npy_header;
 mod npz;
 mod npz_sparse;
+mod origin;
 #[cfg(feature = "parquet")]
 mod parquet_file;
 mod parts;
@@ -34,7 +35,7 @@ mod texts;
 mod workbook;
 pub mod write;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tensor_kernels::{DenseRows, DenseView, MappedRows, SparseBatch};
 
@@ -46,6 +47,7 @@ pub use memory::fits_in_memory;
 pub(crate) use memory::{Meter, check_io as check_memory};
 pub use npy::{copy_npy, write_npy};
 pub use npz::write_npz;
+pub use origin::Origin;
 pub use parts::files_of;
 pub use scaling::Scaling;
 pub use source::Dialect;
@@ -116,6 +118,9 @@ pub struct ReadOptions {
     pub scaling: Option<Scaling>,
     /// What the file does not say about itself.
     pub dialect: Dialect,
+    /// A directory for a temporary file that takes dense rows as they are read, so that they need not fit in memory. Many
+    /// are then [`Rows::Mapped`]. Arrays in column order, `skip_missing` and scaling still need all rows in memory.
+    pub spill: Option<PathBuf>,
 }
 
 impl ReadOptions {

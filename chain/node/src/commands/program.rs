@@ -37,7 +37,7 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
 
 /// Exact vector search on data files, and a verifiable key-value ledger replicated with Raft.
 ///
-/// search, pairs, dedupe, kmeans, quantize and convert work on your files and need no setup. The ledger commands use the chain
+/// search, pairs, dedupe, kmeans, quantize, convert and index work on your files and need no setup. The ledger commands use the chain
 /// (a signed log of blocks) in --data-dir, or a cluster at --endpoint. A write may carry an embedding, its delta, which
 /// is used to detect conflicts and to find similar changes.
 #[derive(Debug, Parser)]

@@ -15,6 +15,7 @@ mod directory;
 mod files;
 mod import;
 mod import_values;
+mod index;
 mod inputs;
 mod ledger;
 mod matching;

@@ -6,33 +6,33 @@
 
 use std::ops::Range;
 
-use tensor_kernels::Neighbor;
-
 use crate::exit::Failure;
 
 /// The most neighbours that a batch of several queries returns: 16 MiB.
 const BUDGET: usize = 1 << 20;
-/// The most queries in a batch: enough to amortise a pass over the corpus.
-const MAX_BATCH: usize = 1_024;
+/// Queries in a batch that are enough to amortise a pass over the corpus.
+pub(super) const MAX_BATCH: usize = 1_024;
 /// A batch shrinks by this factor, and doubles only if its lists are this many times shorter than the cap.
 const MARGIN: usize = 4;
 
 /// Calls `search(queries, k)` batch by batch, and `visit(query, neighbours)` once for each query, in order.
 ///
-/// `k` is the most neighbours that the caller wants for a query; `None` means all within the threshold.
-pub(super) fn for_each_query(
-    queries: usize,
+/// `k` is the most neighbours that the caller wants for a query; `None` means all within the threshold. With a `k`,
+/// a batch has up to `most` queries. If that exceeds [`MAX_BATCH`], the caller has checked that their results fit in memory.
+pub(super) fn for_each_query<T>(
+    (queries, most): (usize, usize),
     corpus_rows: usize,
     k: Option<usize>,
-    mut search: impl FnMut(Range<usize>, Option<usize>) -> Result<Vec<Vec<Neighbor>>, Failure>,
-    mut visit: impl FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
+    mut search: impl FnMut(Range<usize>, Option<usize>) -> Result<Vec<Vec<T>>, Failure>,
+    mut visit: impl FnMut(usize, Vec<T>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let longest_possible = k.unwrap_or(corpus_rows).min(corpus_rows).max(1);
-    let largest = k.map_or(MAX_BATCH, |_| (BUDGET / longest_possible).clamp(1, MAX_BATCH));
+    let budget = if most > MAX_BATCH { BUDGET.max(most * longest_possible) } else { BUDGET };
+    let largest = k.map_or(MAX_BATCH, |_| (budget / longest_possible).clamp(1, most));
     let (mut next, mut size) = (0, largest);
     while next < queries {
         let batch = next..queries.min(next + size);
-        let share = BUDGET / batch.len();
+        let share = budget / batch.len();
         let cap = (batch.len() > 1 && share < longest_possible).then_some(share);
         let lists = search(batch, cap.or(k))?;
         let longest = lists.iter().map(Vec::len).max().unwrap_or(0);

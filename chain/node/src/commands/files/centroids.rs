@@ -47,7 +47,9 @@ pub(super) fn read(config: &Config, path: &Path, input: &Input, metric: Metric) 
     let mut options = ReadOptions::default();
     options.scaling.clone_from(&input.scaling);
     let loaded =
-        read_same_columns(input, options, "--columns sets their order", |options| load(path, &options))?;
+        read_same_columns((&input.path, &input.columns), options, "--columns sets their order", |options| {
+            load(path, &options)
+        })?;
     let (values, rows, dim) = values_of(config, path, &loaded)?;
     if dim != input.dim() {
         let (path, expected) = (path.display(), counted(input.dim() as u64, "component"));

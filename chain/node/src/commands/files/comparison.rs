@@ -94,6 +94,27 @@ pub(super) struct Summary {
     seconds: f64,
 }
 
+impl Summary {
+    pub(super) fn new(
+        (kernels, backends): (&Kernels, &BTreeSet<BackendKind>),
+        (metric, threshold): (MetricArg, Option<Threshold>),
+        (queries, corpus_rows): (usize, usize),
+        began: Instant,
+    ) -> Self {
+        let backends: Vec<_> = backends.iter().map(ToString::to_string).collect();
+        let backends = if backends.is_empty() { "cpu".to_owned() } else { backends.join(" and ") };
+        let threads = counted(kernels.threads() as u64, "thread");
+        Self {
+            metric,
+            threshold: threshold.map(|threshold| threshold.to_f64()),
+            queries,
+            corpus_rows,
+            device: format!("{backends} ({}, {threads})", kernels.level()),
+            seconds: began.elapsed().as_secs_f64(),
+        }
+    }
+}
+
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { metric, queries, corpus_rows, device, seconds, .. } = self;
@@ -187,16 +208,7 @@ impl<'a> Comparison<'a> {
                 "the GPU could not run this search, so it ran on the CPU; the result is the same",
             );
         }
-        let backends: Vec<_> = backends.iter().map(ToString::to_string).collect();
-        let backends = if backends.is_empty() { "cpu".to_owned() } else { backends.join(" and ") };
-        let threads = counted(kernels.threads() as u64, "thread");
-        Summary {
-            metric: self.metric,
-            threshold: self.threshold.map(|threshold| threshold.to_f64()),
-            queries: self.queries.unwrap_or(corpus).rows(),
-            corpus_rows: corpus.rows(),
-            device: format!("{backends} ({}, {threads})", kernels.level()),
-            seconds: self.began.elapsed().as_secs_f64(),
-        }
+        let shape = (self.queries.unwrap_or(corpus).rows(), corpus.rows());
+        Summary::new((kernels, backends), (self.metric, self.threshold), shape, self.began)
     }
 }

@@ -77,18 +77,8 @@ impl Destination {
         format: FileFormat,
         inputs: &[&Path],
     ) -> Result<Self, Failure> {
-        let refuse = |reason: &str| Failure::new(Exit::Usage, format!("{flag} {}: {reason}", path.display()));
-        let target = resolve(&home::expand(path)?).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => refuse("its directory does not exist"),
-            _ => Failure::of_file(path, &error.into()),
-        })?;
+        let target = checked_target(flag, path, inputs)?;
         let existing = fs::metadata(&target).ok();
-        if existing.as_ref().is_some_and(|existing| !existing.is_file()) {
-            return Err(refuse("this is not a regular file"));
-        }
-        if inputs.iter().any(|input| is_part_of(&target, input)) {
-            return Err(refuse("this would overwrite or change an input; choose another path"));
-        }
         let failed = |error| Failure::of_file(path, &error);
         let create = || {
             let mut writer = AtomicWriter::new(&target)?;
@@ -168,6 +158,22 @@ impl Destination {
         }
         Ok(name)
     }
+}
+
+/// The absolute path, without symbolic links, of a file that `flag` may write.
+pub(super) fn checked_target(flag: &str, path: &Path, inputs: &[&Path]) -> Result<PathBuf, Failure> {
+    let refuse = |reason: &str| Failure::new(Exit::Usage, format!("{flag} {}: {reason}", path.display()));
+    let target = resolve(&home::expand(path)?).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => refuse("its directory does not exist"),
+        _ => Failure::of_file(path, &error.into()),
+    })?;
+    if fs::metadata(&target).is_ok_and(|existing| !existing.is_file()) {
+        return Err(refuse("this is not a regular file"));
+    }
+    if inputs.iter().any(|input| is_part_of(&target, input)) {
+        return Err(refuse("this would overwrite or change an input; choose another path"));
+    }
+    Ok(target)
 }
 
 fn wrong_format(flag: &str, path: &Path, formats: &[FileFormat]) -> Failure {

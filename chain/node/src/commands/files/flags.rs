@@ -123,6 +123,10 @@ impl InputArgs {
             .or(self.sets.clone().map(|column| (column, Terms::Items)))
     }
 
+    pub(super) const fn reads_words(&self) -> bool {
+        self.text.is_some() || self.sets.is_some()
+    }
+
     pub(super) const fn reads_sets(&self) -> bool {
         self.sets.is_some()
     }
@@ -154,4 +158,16 @@ pub(super) struct SecondArgs {
     /// Its --sheet.
     #[arg(long, value_name = "NAME", requires = "second")]
     pub(super) query_sheet: Option<String>,
+}
+
+impl SecondArgs {
+    /// Overrides the options where the queries are the only data file.
+    pub(super) fn apply(&self, options: &mut ReadOptions) {
+        if self.query_column.is_some() || !self.query_columns.is_empty() {
+            (options.column, options.columns) = (self.query_column.clone(), self.query_columns.clone());
+        }
+        options.id_column = self.query_id_column.clone().or(options.id_column.take());
+        options.dialect.encoding = self.query_encoding.clone().or(options.dialect.encoding.take());
+        options.dialect.sheet = self.query_sheet.clone().or(options.dialect.sheet.take());
+    }
 }

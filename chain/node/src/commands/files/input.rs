@@ -175,6 +175,10 @@ impl Input {
         self.rows.dim()
     }
 
+    pub(super) fn into_rows(self) -> Rows {
+        self.rows
+    }
+
     pub(super) fn view(&self) -> RowsView<'_> {
         RowsView::from(&self.rows)
     }

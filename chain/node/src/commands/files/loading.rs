@@ -100,19 +100,15 @@ impl<'a> Loading<'a> {
         };
         let loaded = match has_own_columns {
             true => read_second(options)?,
-            false => read_same_columns(first, options, "--query-columns sets their order", read_second)?,
+            false => read_same_columns(
+                (&first.path, &first.columns),
+                options,
+                "--query-columns sets their order",
+                read_second,
+            )?,
         };
         let second = Input::from_vectors(config, path, loaded);
-        if second.dim() != first.dim() {
-            let message = format!(
-                "the dimensions differ: {} has vectors of {}, but {} has vectors of {}",
-                first.path.display(),
-                counted(first.dim() as u64, "component"),
-                path.display(),
-                grouped(second.dim() as u64),
-            );
-            return Err(Failure::new(Exit::Failed, message));
-        }
+        check_dim((&first.path, first.dim()), &second)?;
         Ok(second)
     }
 
@@ -184,20 +180,34 @@ impl<'a> Loading<'a> {
     }
 }
 
+/// Refuses a second file whose vectors are not as long as those of the first.
+pub(super) fn check_dim((first, dim): (&Path, usize), second: &Input) -> Result<(), Failure> {
+    if second.dim() == dim {
+        return Ok(());
+    }
+    let message = format!(
+        "the dimensions differ: {} has vectors of {}, but {} has vectors of {}",
+        first.display(),
+        counted(dim as u64, "component"),
+        second.path.display(),
+        grouped(second.dim() as u64),
+    );
+    Err(Failure::new(Exit::Failed, message))
+}
+
 /// Reads another file by the names of the columns of `first`, in their order, or else as it is, with a warning if its
 /// columns have other names.
 pub(super) fn read_same_columns(
-    first: &Input,
+    (first, names): (&Path, &[String]),
     options: ReadOptions,
     remedy: &str,
     read_second: impl Fn(ReadOptions) -> Result<Loaded, LoadError>,
 ) -> Result<Loaded, LoadError> {
-    let names = &first.columns;
     if names.is_empty() || options.column.is_some() || !options.columns.is_empty() {
         return read_second(options);
     }
     let mut by_name = options.clone();
-    by_name.columns.clone_from(names);
+    by_name.columns = names.to_vec();
     match read_second(by_name) {
         Ok(loaded) if !loaded.columns.is_empty() => return Ok(loaded),
         Err(error) if !error.is_usage() => return Err(error),
@@ -205,7 +215,7 @@ pub(super) fn read_same_columns(
     }
     let mut loaded = read_second(options)?;
     if loaded.columns.len() == names.len() && loaded.columns != *names {
-        let first = first.path.display();
+        let first = first.display();
         loaded.warnings.push(format!(
             "the columns have other names than those of {first} and are matched by position; {remedy}"
         ));

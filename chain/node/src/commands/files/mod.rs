@@ -1,4 +1,4 @@
-//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize` and `convert`. They use no chain.
+//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `convert` and `index`. They use no chain.
 //!
 //! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
 //! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a
@@ -13,6 +13,7 @@ mod convert;
 mod dedupe;
 mod destination;
 pub(super) mod flags;
+mod index;
 pub(super) mod input;
 mod join;
 mod kmeans;
@@ -40,7 +41,8 @@ pub enum FileCommand {
     #[command(after_help = "Examples:
   tensorchain search embeddings.npy -k 5 --out neighbours.csv
   tensorchain search docs.parquet questions.npy --column embedding --id-column url
-  tensorchain search companies.csv customers.csv --text name -k 3")]
+  tensorchain search companies.csv customers.csv --text name -k 3
+  tensorchain search docs.index questions.npy --recall 0.95")]
     Search(search::SearchArgs),
     /// Find all pairs of similar vectors in a file, or groups of near-duplicates.
     ///
@@ -73,15 +75,20 @@ pub enum FileCommand {
     Quantize(quantize::QuantizeArgs),
     /// Convert a file of vectors to another format, or show what it holds.
     Convert(convert::ConvertArgs),
+    /// Build or inspect an index, for repeated search in millions of vectors.
+    #[command(subcommand)]
+    Index(index::IndexCommand),
 }
 
 pub(super) fn run(command: FileCommand, config: &Config) -> Result<(), Failure> {
     match command {
+        FileCommand::Search(args) if index::is_index(&args.corpus) => index::search::run(config, &args),
         FileCommand::Search(args) => search::run(config, &args),
         FileCommand::Pairs(args) => pairs::run(config, &args),
         FileCommand::Dedupe(args) => dedupe::run(config, &args),
         FileCommand::Kmeans(args) => kmeans::run(config, &args),
         FileCommand::Quantize(args) => quantize::run(config, &args),
         FileCommand::Convert(args) => convert::run(config, &args),
+        FileCommand::Index(command) => index::run(config, &command),
     }
 }

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use tensor_datasets::files::fits_in_memory;
 use tensor_datasets::matching::RowsView;
-use tensor_kernels::{Corpus, DenseView, Neighbor, Run, SearchStats};
+use tensor_kernels::{Control, Corpus, DenseView, Neighbor, Run, SearchStats};
 
-use super::batches;
+use super::batches::{self, MAX_BATCH};
 use super::comparison::Comparison;
 use crate::exit::Failure;
 use crate::format::counted;
@@ -27,7 +27,12 @@ impl Comparison<'_> {
         visit: &mut dyn FnMut(usize, Vec<Neighbor>) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let (kernels, threshold, asked) = (self.kernels, self.threshold, queries.unwrap_or(corpus));
-        let progress = self.progress(|| Progress::new(self.config, "searching", asked.rows()));
+        let (most, control) = (queries_at_once(corpus, queries.map(|rows| rows.rows()), k), Control::new());
+        let kernels = &if most > MAX_BATCH { kernels.with_control(&control) } else { kernels.clone() };
+        let progress = self.progress(|| match most > MAX_BATCH && asked.rows() <= most {
+            true => Progress::of_kernel(self.config, "searching", &control),
+            false => Progress::new(self.config, "searching", asked.rows()),
+        });
         let mut backends = std::mem::take(&mut self.backends);
         let mut run_batches = |kernel: &mut Kernel<'_>| {
             let search = |batch, k| {
@@ -35,7 +40,7 @@ impl Comparison<'_> {
                 backends.insert(run.info.backend);
                 Ok(run.value)
             };
-            batches::for_each_query(asked.rows(), corpus.rows(), k, search, |query, neighbors| {
+            batches::for_each_query((asked.rows(), most), corpus.rows(), k, search, |query, neighbors| {
                 progress.iter().for_each(Progress::step);
                 visit(query, neighbors)
             })
@@ -49,9 +54,13 @@ impl Comparison<'_> {
                     };
                 let mut total = SearchStats::default();
                 run_batches(&mut |batch, k| {
-                    let mut values = Vec::with_capacity(batch.len() * queries.dim());
-                    batch.clone().for_each(|query| values.extend_from_slice(queries.row(query)));
-                    let batch = DenseView::new(&values, batch.len(), queries.dim())?;
+                    let mut values = Vec::new();
+                    let batch = if batch.len() == queries.rows() {
+                        queries
+                    } else {
+                        batch.clone().for_each(|query| values.extend_from_slice(queries.row(query)));
+                        DenseView::new(&values, batch.len(), queries.dim())?
+                    };
                     let (run, stats) = kernels.search_with_stats(&prepared, batch, metric, k, threshold)?;
                     total += stats;
                     Ok(run)
@@ -75,6 +84,24 @@ impl Comparison<'_> {
             notice::detail(self.config, format_args!("search stages: {stages}"));
         }
         Ok(())
+    }
+}
+
+/// The most queries of a call. In a large search of dense rows that is enough for the kernel to prepare them, if there is
+/// memory for that. Without `queries` it is all rows, since the kernel then computes each pair only once.
+fn queries_at_once(corpus: RowsView<'_>, queries: Option<usize>, k: Option<usize>) -> usize {
+    const MANY: usize = 1 << 16;
+    const MANY_PAIRS: usize = 1 << 28;
+    let (RowsView::Dense(rows), Some(k @ ..=128)) = (corpus, k) else { return MAX_BATCH };
+    let (count, dim) = (queries.map_or(rows.rows(), |queries| queries.min(MANY)), rows.dim() as u64);
+    // Packed and prepared rows, and for each query a copy or a shortlist, and its result.
+    let bytes = (4 * dim)
+        .saturating_mul((rows.rows() + count) as u64)
+        .saturating_add((count * (64 * k + 1_024)) as u64);
+    if count.saturating_mul(rows.rows()) >= MANY_PAIRS && fits_in_memory(bytes) {
+        count.max(MAX_BATCH)
+    } else {
+        MAX_BATCH
     }
 }
 

@@ -15,12 +15,12 @@ use super::loading::Loading;
 use super::results::{Results, Side, integer};
 use crate::config::Config;
 use crate::device;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 
-const DEFAULT_K: usize = 10;
+pub(super) const DEFAULT_K: usize = 10;
 /// For fewer queries than this, finding the equal rows of a corpus costs more than it can save.
 const FIND_COPIES_FROM_QUERIES: usize = 256;
-const COLUMNS: [Column; 4] = [
+pub(super) const COLUMNS: [Column; 4] = [
     Column::new("query", ColumnType::Integer),
     Column::new("rank", ColumnType::Integer),
     Column::new("row", ColumnType::Integer),
@@ -31,34 +31,44 @@ const COLUMNS: [Column; 4] = [
 #[derive(Debug, Args)]
 pub struct SearchArgs {
     /// A .csv, .xlsx, .parquet, .arrow, .jsonl, .npy or other data file; a folder or a pattern of them; or - for stdin.
-    corpus: PathBuf,
+    /// Or a .index file of `index build`.
+    pub(super) corpus: PathBuf,
     /// The query vectors [default: every row of CORPUS].
     #[arg(id = "second", value_name = "QUERIES")]
-    queries: Option<PathBuf>,
+    pub(super) queries: Option<PathBuf>,
     /// Neighbours per query [default: 10, or no limit with --threshold].
     #[arg(short, value_parser = crate::format::positive)]
-    k: Option<NonZeroUsize>,
+    pub(super) k: Option<NonZeroUsize>,
     /// Return only rows with a score of at least T, or for l2 a distance of at most T.
     #[arg(long, value_name = "T", allow_hyphen_values = true)]
-    threshold: Option<Threshold>,
-    /// How to compare rows [default: cosine, or jaccard with --sets].
+    pub(super) threshold: Option<Threshold>,
+    /// In an index, search only as many lists as find this share of the true neighbours on average, such as 0.95.
+    #[arg(long, value_name = "SHARE", conflicts_with = "threshold", allow_hyphen_values = true)]
+    pub(super) recall: Option<f64>,
+    /// How to compare rows [default: cosine, jaccard with --sets, or that of the index].
     #[arg(long)]
-    metric: Option<MetricArg>,
+    pub(super) metric: Option<MetricArg>,
     /// Write the whole result to this .csv, .tsv, .parquet or .jsonl file, or with - to stdout.
     #[arg(long, value_name = "FILE")]
-    out: Option<PathBuf>,
+    pub(super) out: Option<PathBuf>,
     /// Add these columns of the input to the result, separated by commas, or `all`.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
-    keep: Vec<String>,
+    pub(super) keep: Vec<String>,
     #[command(flatten)]
-    block: BlockArgs,
+    pub(super) block: BlockArgs,
     #[command(flatten)]
-    input: InputArgs,
+    pub(super) input: InputArgs,
     #[command(flatten)]
-    differences: SecondArgs,
+    pub(super) differences: SecondArgs,
 }
 
 pub(super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
+    if args.recall.is_some() {
+        return Err(Failure::new(
+            Exit::Usage,
+            "--recall needs an index; `tensorchain index build` makes one",
+        ));
+    }
     let (metric, threshold) = (MetricArg::or_default(args.metric, &args.input), args.threshold);
     threshold.map_or(Ok(()), |threshold| metric.check(threshold))?;
     let kernels = device::open(config)?;

@@ -1,0 +1,144 @@
+//! `index build`: trains lists on a data file, and writes the index and its codes.
+
+use std::fs;
+use std::io;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use tensor_chain::atomic_io::sync_dir;
+use tensor_datasets::files::{Origin, ReadOptions, Rows};
+use tensor_kernels::{Control, Index, MappedIndex, Metric, TrainOptions};
+
+use super::super::destination::checked_target;
+use super::super::flags::ColumnArgs;
+use super::super::input::{Input, read};
+use super::super::loading::{check_dim, read_same_columns};
+use super::info::Info;
+use super::is_index;
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::InTheMaking;
+use crate::progress::Progress;
+use crate::{device, output};
+
+/// The metrics of an index.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum IndexMetric {
+    /// Cosine similarity. For vectors of one length it ranks as the inner product does.
+    Cosine,
+    /// Euclidean distance.
+    #[value(alias = "euclidean")]
+    L2,
+}
+
+/// Arguments of `index build`.
+#[derive(Debug, Args)]
+pub struct BuildArgs {
+    /// A .parquet, .npy, .arrow, .csv, .jsonl or other data file; a folder or a pattern of them; or - for stdin.
+    file: PathBuf,
+    /// The .index file to write.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// How searches will compare rows.
+    #[arg(long, default_value = "cosine")]
+    metric: IndexMetric,
+    /// The number of k-means lists [default: twice the square root of the rows].
+    #[arg(long, value_name = "N", value_parser = crate::format::positive)]
+    lists: Option<NonZeroUsize>,
+    /// Measure recall on these vectors, which should be like the queries to come [default: 1,000 rows of FILE].
+    #[arg(long, value_name = "FILE")]
+    queries: Option<PathBuf>,
+    /// The greatest k for which recall is measured. A search for more neighbours is exact.
+    #[arg(long, value_name = "K", default_value = "100", value_parser = crate::format::positive)]
+    max_k: NonZeroUsize,
+    /// The seed of the sample and of k-means.
+    #[arg(long, default_value_t = 42)]
+    seed: u64,
+    #[command(flatten)]
+    columns: ColumnArgs,
+}
+
+pub(super) fn run(config: &Config, args: &BuildArgs) -> Result<(), Failure> {
+    if !is_index(&args.out) {
+        return Err(Failure::new(Exit::Usage, format!("--out {}: name a .index file", args.out.display())));
+    }
+    let inputs: Vec<&Path> = std::iter::once(&*args.file).chain(args.queries.as_deref()).collect();
+    let target = checked_target("--out", &args.out, &inputs)?;
+    let (control, failed) = (Control::new(), |error: io::Error| Failure::of_file(&args.out, &error.into()));
+    let kernels = device::open(config)?.with_control(&control);
+    // On the disk of the result, which has room for the rows.
+    let parent = target.parent().unwrap_or(&target);
+    let create = || {
+        let folder = tempfile::Builder::new().prefix(".index.tmp.").tempdir_in(parent)?;
+        let path = folder.path().to_owned();
+        Ok((folder, path))
+    };
+    let (folder, _in_the_making) = InTheMaking::create(create).map_err(failed)?;
+
+    let mut options = args.columns.options();
+    options.spill = Some(folder.path().to_owned());
+    let input = Input::load(config, &args.file, &options)?;
+    let queries = args.queries.as_deref().map(|path| read_queries(config, &input, path)).transpose()?;
+    let (description, mut index) = (input.describe(), index_of(input)?);
+
+    let mut options = TrainOptions::new(match args.metric {
+        IndexMetric::Cosine => Metric::Cosine,
+        IndexMetric::L2 => Metric::L2,
+    });
+    (options.lists, options.seed, options.max_k) =
+        (args.lists.map(NonZeroUsize::get), args.seed, args.max_k.get());
+    let progress = Progress::of_kernel(config, "training", &control);
+    match &queries {
+        None => index.train(&kernels, &options)?,
+        Some(queries) => queries.with_dense(|queries| {
+            let mut options = options;
+            options.queries = Some(queries);
+            Ok(index.train(&kernels, &options)?)
+        })?,
+    }
+    drop(progress);
+    let (progress, built) =
+        (Progress::of_kernel(config, "coding", &control), folder.path().join("built.index"));
+    index.save_prepared(&kernels, &built)?;
+    drop((progress, index));
+
+    // Codes are ignored beside another index, so a crash between the two leaves the old one whole.
+    let permissions = fs::metadata(&target).ok().map(|old| old.permissions());
+    for (from, to) in
+        [(MappedIndex::codes_path(&built), MappedIndex::codes_path(&target)), (built, target.clone())]
+    {
+        permissions.iter().try_for_each(|old| fs::set_permissions(&from, old.clone())).map_err(failed)?;
+        fs::rename(from, to).map_err(failed)?;
+    }
+    sync_dir(parent).map_err(|error| Failure::of_file(&args.out, &error))?;
+    let mut info = Info::of((&args.out, &target), &MappedIndex::open(&target)?, args.max_k.get().min(10))?;
+    info.inputs.push(description);
+    Ok(output::answer(config.output, &info)?)
+}
+
+/// Each row's id in the index is its number in the file.
+fn index_of(input: Input) -> Result<Index, Failure> {
+    let (ids, mut index) = (Vec::from_iter(0..input.rows() as u64), Index::new(input.dim())?);
+    let id_column = input.describe().id_column;
+    let origin = Origin::encode(&input.columns, id_column.as_deref(), input.ids().unwrap_or_default());
+    if input.sparse_rows().is_some() {
+        return Err(input.failure("an index needs dense rows; `search` takes a sparse file as it is"));
+    }
+    match input.into_rows() {
+        Rows::Mapped(rows) => index = Index::from_mapped(ids, rows)?,
+        rows => rows.dense().into_iter().try_for_each(|rows| index.add(&ids, rows))?,
+    }
+    index.attach(&origin);
+    Ok(index)
+}
+
+fn read_queries(config: &Config, input: &Input, path: &Path) -> Result<Input, Failure> {
+    let like = (&*input.path, &input.columns[..]);
+    let loaded = read_same_columns(like, ReadOptions::default(), "rename them", |options| {
+        read(config, path, &options)
+    })?;
+    let queries = Input::from_vectors(config, path, loaded);
+    check_dim((&input.path, input.dim()), &queries)?;
+    Ok(queries)
+}

@@ -1,0 +1,67 @@
+//! `index build` and `index info`, and `search` in an index file. All of them work on files larger than memory.
+
+mod build;
+mod info;
+pub(super) mod search;
+
+use std::path::Path;
+
+use clap::Subcommand;
+use tensor_kernels::{IndexError, MappedIndex};
+
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::notice;
+
+/// The commands on index files.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum IndexCommand {
+    /// Build an index of the vectors in a file, for faster exact search and for search with a recall.
+    ///
+    /// Writes FILE.index and FILE.index.codes, together about 1.6 times the size of the vectors in float32. The same input
+    /// gives the same answers on every machine.
+    #[command(after_help = "Examples:
+  tensorchain index build docs.parquet --column embedding --id-column url --out docs.index
+  tensorchain search docs.index questions.npy --recall 0.95")]
+    Build(build::BuildArgs),
+    /// Show the size of an index, and measure its speed at several recalls.
+    Info(info::InfoArgs),
+}
+
+pub(super) fn run(config: &Config, command: &IndexCommand) -> Result<(), Failure> {
+    match command {
+        IndexCommand::Build(args) => build::run(config, args),
+        IndexCommand::Info(args) => info::run(config, args),
+    }
+}
+
+/// Whether the path names an index file.
+pub(super) fn is_index(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("index")) && !path.is_dir()
+}
+
+/// Opens an index, and warns if it has lost its codes.
+fn open(config: &Config, path: &Path) -> Result<MappedIndex, Failure> {
+    // The codes lie beside the file that a link points to.
+    let target = std::fs::canonicalize(path).ok().filter(|_| path.is_symlink());
+    let path = target.as_deref().unwrap_or(path);
+    let index = MappedIndex::open(path).map_err(|error| match error {
+        IndexError::WrongKind { .. } => Failure::new(
+            Exit::Failed,
+            format!("{} is a sparse index, which only Python and Rust search", path.display()),
+        ),
+        error => error.into(),
+    })?;
+    if index.training().is_some() && !index.is_empty() && index.prepared_bytes() == 0 {
+        let codes = MappedIndex::codes_path(path);
+        notice::warning(
+            config,
+            format_args!(
+                "{} is missing or belongs to another index, so searches read all rows; `index build` writes it",
+                codes.display()
+            ),
+        );
+    }
+    Ok(index)
+}

@@ -1,0 +1,162 @@
+//! `search` in an index file: exact, or within the lists that a recall needs.
+
+use std::fmt;
+use std::num::NonZeroUsize;
+use std::time::Instant;
+
+use serde::Serialize;
+use tensor_datasets::files::Origin;
+use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat};
+use tensor_kernels::{DenseView, IndexError, Metric, Probing};
+
+use super::super::batches::{MAX_BATCH, for_each_query};
+use super::super::comparison::{MetricArg, Summary};
+use super::super::destination::Destination;
+use super::super::input::{Input, read};
+use super::super::loading::{check_dim, read_same_columns};
+use super::super::results::{Results, integer};
+use super::super::search::{COLUMNS, DEFAULT_K, SearchArgs};
+use crate::config::Config;
+use crate::device;
+use crate::exit::{Exit, Failure};
+use crate::format::grouped;
+use crate::progress::Progress;
+
+/// The summary of a search, and what its recall was.
+#[derive(Serialize)]
+struct Report {
+    #[serde(flatten)]
+    summary: Summary,
+    index: String,
+    /// As measured when the index was built; 1 for an exact search.
+    recall: f64,
+    exact: bool,
+    probed_lists: usize,
+    lists: usize,
+    #[serde(skip)]
+    has_target: bool,
+    /// The greatest k with a measured recall, if this search wanted more.
+    #[serde(skip)]
+    exceeded_k: Option<usize>,
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { summary, recall, probed_lists, lists, .. } = self;
+        let [probed, lists] = [probed_lists, lists].map(|count| grouped(*count as u64));
+        match (self.exact, self.has_target) {
+            (true, false) => write!(f, "{summary}"),
+            (true, true) if let Some(most) = self.exceeded_k => {
+                write!(f, "{summary}\nsearched all rows: the index was built with --max-k {most}")
+            }
+            (true, true) => write!(f, "{summary}\nsearched all rows: lists do not help at this recall and k"),
+            _ => write!(
+                f,
+                "{summary}\nprobed {probed} of {lists} lists, for which the recall was measured as {recall:.3}"
+            ),
+        }
+    }
+}
+
+pub(in super::super) fn run(config: &Config, args: &SearchArgs) -> Result<(), Failure> {
+    let usage =
+        |message: &str| Err(Failure::new(Exit::Usage, format!("{}: {message}", args.corpus.display())));
+    let Some(path) = &args.queries else { return usage("a search in an index needs a file of queries") };
+    let mut options = args.input.vectors.options();
+    if args.input.reads_words()
+        || options.standardize
+        || !args.block.block.is_empty()
+        || !args.keep.is_empty()
+    {
+        return usage(
+            "an index holds only vectors and ids, so --text, --sets, --standardize, --block and --keep need the data file",
+        );
+    }
+    let index = super::open(config, &args.corpus)?;
+    let (origin, training) = (Origin::decode(index.attachment()), index.training());
+    let trained = training.map(|training| training.metric());
+    let named =
+        args.metric.unwrap_or(if trained == Some(Metric::L2) { MetricArg::L2 } else { MetricArg::Cosine });
+    let Some(metric) = named.dense() else { return usage("an index cannot be searched by jaccard") };
+    if let Some(trained) = trained.filter(|&trained| trained != metric) {
+        return usage(&IndexError::OtherMetric { got: metric, trained }.to_string());
+    }
+    args.threshold.map_or(Ok(()), |threshold| named.check(threshold))?;
+    let k = args.k.map(NonZeroUsize::get).or(args.threshold.is_none().then_some(DEFAULT_K));
+    let probing = match (args.recall, training) {
+        (Some(_), None) => {
+            return usage("--recall needs lists, which this index lacks; `index build` makes them");
+        }
+        (recall, _) => {
+            recall.zip(training).map(|(recall, training)| training.probing(k.unwrap_or(0), recall))
+        }
+    };
+    let probing: Option<Probing> = probing.transpose()?;
+    let open = |out| Destination::out(config, out, FileFormat::TABLES, &[&args.corpus, path]);
+    let (out, kernels) = (args.out.as_deref().map(open).transpose()?, device::open(config)?);
+
+    args.differences.apply(&mut options);
+    let like = (&*args.corpus, origin.columns());
+    let loaded = read_same_columns(like, options, "--columns sets their order", |options| {
+        read(config, path, &options)
+    })?;
+    let queries = Input::from_vectors(config, path, loaded);
+    check_dim((&args.corpus, index.dim()), &queries)?;
+    if metric == Metric::Cosine {
+        queries.warn_of_zero_rows(config);
+    }
+
+    let ids = [queries.ids().map(|_| "query_id"), origin.id_column().map(|_| "row_id")];
+    let ids = ids.into_iter().flatten().map(|name| Column::new(name, ColumnType::Text));
+    let mut results = Results::new(config, out, &Vec::from_iter(COLUMNS.into_iter().chain(ids)), &[], &[])?;
+    let (began, progress) = (Instant::now(), Progress::new(config, "searching", queries.rows()));
+    let (mut backends, mut cells) = (std::collections::BTreeSet::new(), Vec::new());
+    queries.with_dense(|rows| {
+        let search = |batch: std::ops::Range<usize>, k: Option<usize>| {
+            let values: Vec<f32> = batch.clone().flat_map(|query| rows.row(query)).copied().collect();
+            let batch = DenseView::new(&values, batch.len(), rows.dim())?;
+            let (hits, info) = match args.recall.zip(k) {
+                Some((recall, k)) => index
+                    .search_approximate(&kernels, batch, metric, k, recall, None)
+                    .map(|run| (run.value.hits, run.info)),
+                None => index
+                    .search_among(&kernels, batch, metric, k, args.threshold, None)
+                    .map(|run| (run.value, run.info)),
+            }?;
+            backends.insert(info.backend);
+            Ok(hits)
+        };
+        for_each_query((rows.rows(), MAX_BATCH), index.len(), k, search, |query, hits| {
+            progress.step();
+            hits.iter().enumerate().try_for_each(|(rank, hit)| {
+                let too_large =
+                    |_| Failure::new(Exit::Failed, format!("the id {} does not fit 63 bits", hit.id));
+                let row = Cell::Integer(hit.id.try_into().map_err(too_large)?);
+                cells.clear();
+                cells.extend([integer(queries.number(query)), integer(rank), row, Cell::Float(hit.score)]);
+                cells.extend(queries.ids().map(|ids| Cell::Text(&ids[query])));
+                cells.extend(origin.id_column().map(|_| Cell::Text(origin.id(hit.id).unwrap_or_default())));
+                results.push(&cells)
+            })
+        })
+    })?;
+    drop(progress);
+    let (lists, probed) =
+        (training.map_or(0, |training| training.lists()), probing.filter(|probing| !probing.is_exact));
+    let report = Report {
+        summary: Summary::new(
+            (&kernels, &backends),
+            (named, args.threshold),
+            (queries.rows(), index.len()),
+            began,
+        ),
+        index: args.corpus.display().to_string(),
+        recall: probed.map_or(1.0, |probing| probing.recall),
+        exact: probed.is_none(),
+        probed_lists: probed.map_or(lists, |probing| probing.lists),
+        lists,
+        has_target: args.recall.is_some(),
+        exceeded_k: training.map(|training| training.max_k()).filter(|&most| k > Some(most)),
+    };
+    results.finish(config, &[&queries], report)
+}

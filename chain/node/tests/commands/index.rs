@@ -1,0 +1,99 @@
+//! `index build`, `index info`, and `search` in an index.
+
+use std::fmt::Write;
+use std::fs;
+
+use serde_json::json;
+
+use crate::workdir::Workdir;
+
+/// A grid of 60 x 50 points with ids, and queries whose columns have another order.
+fn grid() -> Workdir {
+    let (dir, mut table) = (Workdir::new(), String::from("name,x,y\n"));
+    (0..3_000).for_each(|n| writeln!(table, "p{n},{},{}", n % 60, n / 60).unwrap());
+    dir.write("grid.csv", table);
+    dir.write("asked.csv", "y,x,tag\n3,7.1,first\n48.9,59,second\n");
+    dir.ok("index build grid.csv --id-column name --metric l2 --out grid.index");
+    dir
+}
+
+#[test]
+fn an_index_answers_as_its_data_file_does() {
+    let dir = grid();
+    assert_eq!(dir.names(), ["asked.csv", "grid.csv", "grid.index", "grid.index.codes"]);
+    for wanted in ["-k 4", "--threshold 1.2"] {
+        let flags = format!("asked.csv --query-id-column tag {wanted} --out -");
+        let (expected, _) = dir.ok(&format!("search grid.csv {flags} --id-column name --metric l2"));
+        assert!(expected.starts_with("query,rank,row,score,query_id,row_id\n0,0,187,"), "{expected}");
+        assert_eq!(dir.ok(&format!("search grid.index {flags}")).0, expected);
+    }
+}
+
+#[test]
+fn a_search_with_a_recall_says_what_was_measured() {
+    let dir = grid();
+    let found = dir.json("search grid.index asked.csv -k 5 --recall 0.9");
+    assert_eq!((&found["results"][5]["row_id"], &found["exact"]), (&json!("p2999"), &json!(false)));
+    let info = dir.json("index info grid.index -k 5");
+    assert_eq!((&info["rows"], &info["lists"], &info["metric"]), (&json!(3_000), &json!(108), &json!("l2")));
+    assert_eq!(info["bytes"], fs::metadata(dir.path("grid.index")).unwrap().len());
+    let recall = &info["recalls"][1];
+    assert_eq!((&recall["measured"], &recall["probed_lists"]), (&found["recall"], &found["probed_lists"]));
+    assert!(
+        recall["measured"].as_f64() >= Some(0.9) && recall["batch_queries_per_second"].as_f64() > Some(0.0)
+    );
+    assert!(dir.ok("search grid.index asked.csv -k 101 --recall 0.9").0.contains("built with --max-k 100"));
+}
+
+#[test]
+fn rows_of_any_format_pass_through_a_file_and_give_the_same_index() {
+    let dir = Workdir::new();
+    // More values than one block of the reader holds.
+    let row = |n: usize| std::array::from_fn::<f32, 400, _>(|at| ((n * n + at * (n + 1)) % 251) as f32);
+    dir.matrix("rows", &Vec::from_iter((0..2_700).map(row)));
+    dir.ok("convert rows.npy --out rows.parquet");
+    for format in ["npy", "parquet"] {
+        dir.ok(&format!("index build rows.{format} --lists 4 --max-k 1 --out {format}.index"));
+    }
+    assert!(fs::read(dir.path("npy.index")).unwrap() == fs::read(dir.path("parquet.index")).unwrap());
+}
+
+#[test]
+fn lost_codes_cost_only_time_and_damage_is_an_error() {
+    let (dir, search) = (grid(), "search grid.index asked.csv --recall 0.9 --out -");
+    let (expected, mut codes) = (dir.ok(search).0, fs::read(dir.path("grid.index.codes")).unwrap());
+    codes[200..100_000].fill(7);
+    dir.write("grid.index.codes", codes);
+    dir.fails("index info grid.index", 20, "grid.index.codes is damaged; delete it");
+    dir.ok("index info grid.index --no-timing");
+    dir.fails("index info grid.index --no-timing --verify", 20, "grid.index.codes is damaged");
+    fs::remove_file(dir.path("grid.index.codes")).unwrap();
+    let (found, notices) = dir.ok(search);
+    assert!(found == expected && notices.contains("grid.index.codes is missing"), "{notices}");
+}
+
+#[test]
+fn wrong_requests_are_refused_with_their_cause() {
+    let dir = grid();
+    dir.matrix("wide", &[[1.0, 2.0, 3.0]]);
+    dir.write("text.index", "name\n");
+    for (command, code, cause) in [
+        ("search grid.index asked.csv --recall 95", 2, "above 0 and at most 1, got 95"),
+        ("search grid.index asked.csv --metric cosine", 2, "trained for the metric l2, not for cosine"),
+        (
+            "search grid.index wide.npy",
+            1,
+            "grid.index has vectors of 2 components, but wide.npy has vectors of 3",
+        ),
+        ("search grid.index", 2, "needs a file of queries"),
+        ("search grid.index asked.csv --keep x", 2, "need the data file"),
+        ("search grid.csv asked.csv --recall 0.9", 2, "--recall needs an index"),
+        ("index build grid.csv --out grid.npy", 2, "name a .index file"),
+        ("index build wide.npz --out grid.index", 1, "needs dense rows"),
+        ("index build grid.csv --queries wide.npy --out grid.index", 1, "the dimensions differ"),
+        ("index info text.index", 1, "is not an index file"),
+    ] {
+        dir.fails(command, code, cause);
+    }
+    assert_eq!(dir.names().len(), 7, "{:?}", dir.names());
+}
