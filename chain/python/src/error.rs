@@ -58,6 +58,7 @@ impl From<IndexError> for Error {
             IndexError::IdExists { id } => {
                 Self::value(format!("id {id} is already in the index; use upsert to change its row"))
             }
+            IndexError::Input(error) => error.clone().into(),
             _ => Self::value(error),
         }
     }

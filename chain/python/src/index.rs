@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 use std::path::PathBuf;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use numpy::{IntoPyArray, PyArray1, PyReadonlyArray1};
 use pyo3::exceptions::PyKeyError;
 use pyo3::prelude::*;
-use tensor_kernels::{IndexError, Kernels, Run, SparseBatch, SparseIndex};
+use tensor_datasets::files::Origin;
+use tensor_kernels::{IndexError, Kernels, Run, SparseBatch, SparseIndex, TrainOptions};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -35,6 +36,10 @@ macro_rules! either {
 }
 
 impl Kind {
+    fn dense(&self) -> Result<&tensor_kernels::Index> {
+        if let Self::Dense(index) = self { Ok(index) } else { Err(needs_dense()) }
+    }
+
     fn ids(&self) -> Vec<u64> {
         either!(self, index => index.iter().map(|(id, _)| id).collect())
     }
@@ -83,6 +88,10 @@ impl Kind {
     }
 }
 
+fn needs_dense() -> Error {
+    Error::value("a sparse index cannot be prepared or trained, and its search is always exact")
+}
+
 #[derive(Debug)]
 struct State {
     kind: Kind,
@@ -113,8 +122,18 @@ impl Index {
         Self { dim, sparse, state: RwLock::new(State { kind, next_id }) }
     }
 
+    /// For a caller that has released the GIL.
+    fn locked(&self) -> RwLockReadGuard<'_, State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn read<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&State) -> T + Send) -> T {
-        py.detach(|| call(&self.state.read().unwrap_or_else(PoisonError::into_inner)))
+        py.detach(|| call(&self.locked()))
+    }
+
+    /// The first search also packs the rows, which costs about as much as eight queries.
+    fn work(&self, py: Python<'_>, queries: &Rows<'_>) -> usize {
+        self.count(py).saturating_mul(queries.work() + 8 * self.dim.min(4096))
     }
 
     fn write<T: Send>(&self, py: Python<'_>, call: impl FnOnce(&mut State) -> T + Send) -> T {
@@ -134,24 +153,71 @@ impl Index {
     }
 
     #[staticmethod]
-    fn open(py: Python<'_>, path: PathBuf) -> Result<Self> {
+    fn open(py: Python<'_>, path: PathBuf, next_id: u64) -> Result<Self> {
         py.detach(|| {
             let kind = match tensor_kernels::Index::open(&path) {
                 Err(IndexError::WrongKind { .. }) => Kind::Sparse(SparseIndex::open(&path)?),
                 dense => Kind::Dense(dense?),
             };
+            let next_id =
+                next_id.max(kind.dense().map_or(0, |index| Origin::decode(index.attachment()).named_rows()));
             match kind.ids().into_iter().max() {
                 Some(id) if id > MAX_ID => Err(Error::value(format!(
                     "{}: got the id {id}, expected at most {MAX_ID}",
                     path.display()
                 ))),
-                highest => Ok(Self::of(kind, highest.map_or(0, |id| id + 1))),
+                highest => Ok(Self::of(kind, highest.map_or(0, |id| id + 1).max(next_id))),
             }
         })
     }
 
-    fn save(&self, py: Python<'_>, path: PathBuf) -> Result<()> {
-        Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))?)
+    fn save(&self, py: Python<'_>, engine: Option<&Engine>, path: PathBuf) -> Result<()> {
+        let Some(engine) = engine else {
+            return Ok(self.read(py, |state| either!(&state.kind, index => index.save(path)))?);
+        };
+        engine.run_any(py, usize::MAX, |kernels| {
+            Ok((self.locked().kind.dense()?.save_prepared(kernels, path)?, None))
+        })
+    }
+
+    fn prepare(&self, py: Python<'_>, engine: &Engine, metric: &str) -> Result<()> {
+        let metric = metric.parse().map_err(Error::value)?;
+        engine.run_any(py, usize::MAX, |kernels| {
+            Ok((self.locked().kind.dense()?.prepare(kernels, metric)?, None))
+        })
+    }
+
+    fn prepared_bytes(&self, py: Python<'_>) -> usize {
+        self.read(py, |state| state.kind.dense().map_or(0, tensor_kernels::Index::prepared_bytes))
+    }
+
+    /// `settings` are the metric, the lists, the seed and the greatest k.
+    fn train(
+        &self,
+        py: Python<'_>,
+        engine: &Engine,
+        settings: (String, Option<usize>, u64, usize),
+        queries: Option<PyRows<'_>>,
+    ) -> Result<()> {
+        let queries = queries.as_ref().map(PyRows::borrow).transpose()?;
+        let mut options = TrainOptions::new(settings.0.parse().map_err(Error::value)?);
+        (_, options.lists, options.seed, options.max_k) = settings;
+        engine.run_any(py, usize::MAX, |kernels| {
+            let mut options = options;
+            options.queries = queries.map(|rows| rows.dense()).transpose()?;
+            match &mut self.state.write().unwrap_or_else(PoisonError::into_inner).kind {
+                Kind::Dense(index) => Ok((index.train(kernels, &options)?, None)),
+                Kind::Sparse(_) => Err(needs_dense()),
+            }
+        })
+    }
+
+    /// The metric, the lists, the calibration queries and the greatest k.
+    fn training(&self, py: Python<'_>) -> Option<(String, usize, usize, usize)> {
+        self.read(py, |state| {
+            let training = state.kind.dense().ok()?.training()?;
+            Some((training.metric().to_string(), training.lists(), training.queries(), training.max_k()))
+        })
     }
 
     fn count(&self, py: Python<'_>) -> usize {
@@ -239,12 +305,33 @@ impl Index {
     ) -> Result<PyLists<'py>> {
         let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
         let wanted = (wanted.0.as_str(), wanted.1, wanted.2.as_deref());
-        // The first search also packs the rows, which costs about as much as eight queries.
-        let work = self.count(py).saturating_mul(queries.work() + 8 * self.dim.min(4096));
-        let lists = engine.run(py, work, |kernels| {
-            let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-            state.kind.search(kernels, queries, wanted, only)
+        let search = |kernels: &Kernels| self.locked().kind.search(kernels, queries, wanted, only);
+        Ok(engine.run(py, self.work(py, &queries), search)?.into_arrays(py))
+    }
+
+    /// `wanted` is the metric, k and the recall. Also returns the measured recall, the lists and whether it was exact.
+    fn search_approximate<'py>(
+        &self,
+        py: Python<'py>,
+        engine: &Engine,
+        queries: PyRows<'py>,
+        wanted: (String, usize, f64),
+        only: Option<PyReadonlyArray1<'py, u64>>,
+    ) -> Result<(PyLists<'py>, (f64, usize, bool))> {
+        let (queries, only) = (queries.borrow()?, only.as_ref().map(PyReadonlyArray1::as_slice).transpose()?);
+        let (metric, (_, k, recall)) = (wanted.0.parse().map_err(Error::value)?, wanted);
+        let mut probing = (1.0, 0, true);
+        let lists = engine.run(py, self.work(py, &queries), |kernels| {
+            let state = self.locked();
+            let index = state.kind.dense()?;
+            in_batches(queries.count, k.min(index.len()), |range| {
+                let batch = queries.searchable_part(range)?;
+                let Run { value, info } =
+                    index.search_approximate(kernels, batch, metric, k, recall, only)?;
+                probing = (value.probing.recall, value.probing.lists, value.probing.is_exact);
+                Ok(Run { value: value.hits, info })
+            })
         })?;
-        Ok(lists.into_arrays(py))
+        Ok((lists.into_arrays(py), probing))
     }
 }

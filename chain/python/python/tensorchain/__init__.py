@@ -12,7 +12,7 @@ another thread during a call.
 from ._conflicts import Conflicts, conflicts
 from ._crdt import CrdtStore, Pattern
 from ._engine import RunInfo, last_run, show_config
-from ._index import Index
+from ._index import ApproximateNeighbors, Index, Training
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
 from ._kmeans import KMeansResult, kmeans
 from ._ledger import Change, Ledger, NearKey, Proven, SimilarTransaction, connect, verify_proof
@@ -26,6 +26,7 @@ from ._transaction import Receipt, Transaction
 
 __all__ = [
     "Addition",
+    "ApproximateNeighbors",
     "Change",
     "Codebook",
     "ConflictError",
@@ -45,6 +46,7 @@ __all__ = [
     "RuleCheck",
     "RunInfo",
     "SimilarTransaction",
+    "Training",
     "Transaction",
     "UnknownOutcomeError",
     "Violation",

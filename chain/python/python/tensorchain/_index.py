@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import numbers
 import os
+import tempfile
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
-from typing import Any, TypeAlias
+from pathlib import Path
+from typing import Any, NamedTuple, TypeAlias, overload
 
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
@@ -30,6 +32,28 @@ from ._inputs import (
 from ._search import Lists, Neighbors, padded
 
 Ids: TypeAlias = ArrayLike | AbstractSet[int]
+
+
+class Training(NamedTuple):
+    """The lists of a trained `Index`."""
+
+    metric: str
+    lists: int
+    queries: int
+    """The number of queries on which recall was measured."""
+    max_k: int
+    """The greatest `k` for which it was."""
+
+
+class ApproximateNeighbors(tuple[NDArray[np.int64], NDArray[np.float64]]):
+    """The ids and the scores of a search with a recall. It unpacks into these two, as the result of an exact one does."""
+
+    recall: float
+    """The mean recall that was measured for this `k` and so many lists; 1 if the search was exact."""
+    lists: int
+    """The lists that were probed for each query. A filter can add to them."""
+    exact: bool
+    """Whether all rows were searched, because lists would not have helped."""
 
 
 class Index:
@@ -67,12 +91,71 @@ class Index:
         Dense rows are memory-mapped: `save` may replace the file, but nothing may truncate or overwrite it in place.
         """
         index = cls.__new__(cls)
-        index._index = _native.Index.open(os.fspath(path))
+        index._index = _native.Index.open(os.fspath(path), 0)
         return index
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Writes the index to one file, atomically. The Rust library reads the same format."""
-        self._index.save(os.fspath(path))
+        """Writes the index to one file, atomically. Rust reads it too, and ``tensorchain search`` a dense one.
+
+        A trained index also writes ``path + ".codes"``, which spares `open` the preparation and can be deleted.
+        """
+        self._index.save(engine(None, "cpu") if self.training else None, os.fspath(path))
+
+    def prepare(self, metric: str = "cosine", *, threads: int | None = None) -> None:
+        """Makes later searches by `metric` faster, and changes none of their results.
+
+        It takes as long as several thousand queries, and an index does it by itself once its searches would have repaid
+        that. Rows that cannot gain, such as random ones, stay as they are.
+        """
+        self._index.prepare(engine(threads, "cpu"), check_metric(metric, ("cosine", "dot", "l2")))
+
+    def train(
+        self,
+        metric: str = "cosine",
+        *,
+        lists: int | None = None,
+        queries: Matrix | None = None,
+        max_k: int = 100,
+        seed: int = 42,
+        threads: int | None = None,
+    ) -> None:
+        """Divides the rows into k-means lists for ``search(..., recall=...)``, and measures their recall.
+
+        The same ids, rows and arguments give the same answers on every machine. Rows that are added later join the
+        nearest list; train again when they have changed much in kind or in number.
+
+        Args:
+            metric: ``cosine`` or ``l2``.
+            lists: By default twice the square root of the number of rows.
+            queries: Like those to come; recall is measured on them. By default 1,000 of the rows.
+            max_k: The greatest `k` for which recall is measured. A search for more neighbours is exact.
+            seed: Chooses the sample and the first centroids.
+            threads: As in `search`.
+
+        >>> import tensorchain as tc
+        >>> index = tc.Index(2)
+        >>> _ = index.add([[x, y] for y in range(40) for x in range(50)])
+        >>> index.train("l2")
+        >>> found = index.search([7.1, 3], k=1, metric="l2", recall=0.95)
+        >>> found[0].tolist(), found.recall >= 0.95, found.exact
+        ([[157]], True, False)
+        """
+        count = None if lists is None else integer("lists", lists, 1)
+        metric, seed = check_metric(metric, ("cosine", "l2")), integer("seed", seed, 0, 2**64 - 1)
+        rows = None if queries is None else self._rows("queries", queries)
+        self._index.train(engine(threads, "cpu"), (metric, count, seed, integer("max_k", max_k, 1)), rows)
+        self.prepare(metric, threads=threads)
+
+    @property
+    def training(self) -> Training | None:
+        """The lists, if the index has been trained."""
+        found = self._index.training()
+        return None if found is None else Training(*found)
+
+    @property
+    def prepared_bytes(self) -> int:
+        """Bytes that searching and preparing have added to dense rows."""
+        return self._index.prepared_bytes()
 
     @property
     def dim(self) -> int:
@@ -111,6 +194,7 @@ class Index:
         """Removes rows, and returns how many of the ids were present."""
         return self._index.remove(as_ids("ids", ids))
 
+    @overload
     def search(
         self,
         queries: Matrix,
@@ -118,16 +202,53 @@ class Index:
         metric: str = "cosine",
         *,
         only: Ids | None = None,
+        recall: None = None,
+        threads: int | None = None,
+        device: str = "cpu",
+    ) -> Neighbors: ...
+
+    @overload
+    def search(
+        self,
+        queries: Matrix,
+        k: int = 10,
+        metric: str = "cosine",
+        *,
+        only: Ids | None = None,
+        recall: float,
+        threads: int | None = None,
+        device: str = "cpu",
+    ) -> ApproximateNeighbors: ...
+
+    def search(
+        self,
+        queries: Matrix,
+        k: int = 10,
+        metric: str = "cosine",
+        *,
+        only: Ids | None = None,
+        recall: float | None = None,
         threads: int | None = None,
         device: str = "cpu",
     ) -> Neighbors:
         """As `tensorchain.search`, with ties by the lower id.
 
         `only` restricts the search to these ids before ranking, so it finds `k` rows whenever that many are allowed.
+
+        With `recall`, a trained index returns the exact `k` nearest within as many of its lists as find that
+        share of the true neighbours on average. The result then says which recall was measured.
         """
         k, metric, rows = integer("k", k, 1), check_metric(metric), self._rows("queries", queries)
         _native.check_results(rows.rows * k)
-        return padded(self._search(engine(threads, device), rows, (metric, k, None), only), k, metric)
+        if recall is None:
+            return padded(self._search(engine(threads, device), rows, (metric, k, None), only), k, metric)
+        if isinstance(recall, bool) or not isinstance(recall, numbers.Real):
+            raise TypeError(f"recall: got {recall!r}, expected a number above 0 and at most 1")
+        ids = None if only is None else as_ids("only", only)
+        lists, probing = self._index.search_approximate(engine(threads, device), rows, (metric, k, float(recall)), ids)
+        found = ApproximateNeighbors(padded(lists, k, metric))
+        found.recall, found.lists, found.exact = probing
+        return found
 
     def range_search(
         self,
@@ -139,11 +260,7 @@ class Index:
         threads: int | None = None,
         device: str = "cpu",
     ) -> Lists:
-        """As `tensorchain.range_search`.
-
-        A dense index is fastest with a threshold of at most four decimal places, below 200,000. Any other searches a
-        temporary copy of the rows.
-        """
+        """As `tensorchain.range_search`."""
         metric = check_metric(metric)
         wanted = (metric, None, threshold_text(threshold, metric))
         return self._search(engine(threads, device), self._rows("queries", queries), wanted, only)
@@ -158,10 +275,20 @@ class Index:
         return f"<tensorchain.Index of {len(self)} {'sparse' if self.sparse else 'dense'} rows, {self.dim} columns>"
 
     def __getstate__(self) -> dict[str, Any]:
+        if self.training:
+            with tempfile.TemporaryDirectory() as folder:
+                self._index.save(None, str(path := Path(folder, "index")))
+                return {"next_id": self._index.next_id(), "file": path.read_bytes()}
         ids = np.sort(self._index.ids())
         return {"dim": self.dim, "next_id": self._index.next_id(), "ids": ids, "values": self._stored(ids).values}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
+        if "file" in state:
+            # The mapping keeps the content of the deleted file.
+            with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+                (path := Path(folder, "index")).write_bytes(state["file"])
+                self._index = _native.Index.open(str(path), state["next_id"])
+            return
         rows = Rows("rows", len(state["ids"]), state["dim"], state["values"])
         self._index = _native.Index(rows.dim, rows.is_sparse, state["next_id"])
         self._index.add(rows, state["ids"], False)
