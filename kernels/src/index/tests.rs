@@ -26,6 +26,13 @@ fn best() -> &'static Kernels {
     KERNELS.last().unwrap()
 }
 
+/// Whether preparing pays depends on the level, so the tests of that decision take one level on every machine.
+#[expect(clippy::print_stderr, reason = "a skipped test says so")]
+fn avx2() -> Option<Kernels> {
+    let kernels = Kernels::at_level(CpuLevel::Avx2, Threads::from_count(2));
+    kernels.inspect_err(|_| eprintln!("SKIPPED: this machine has no AVX2")).ok()
+}
+
 fn view(values: &[f32]) -> DenseView<'_> {
     DenseView::new(values, values.len() / DIM, DIM).unwrap()
 }
@@ -114,9 +121,10 @@ fn preparing_changes_no_answer() {
 
 #[test]
 fn enough_searches_prepare_an_index_unless_that_is_turned_off() {
+    let Some(kernels) = avx2() else { return };
     let values = rows(10_000, 1);
     let bytes = |index: &Index, queries: usize| {
-        index.search(best(), view(&values[..queries * DIM]), Metric::L2, Wanted::Top(1)).unwrap();
+        index.search(&kernels, view(&values[..queries * DIM]), Metric::L2, Wanted::Top(1)).unwrap();
         index.prepared_bytes() / values.len()
     };
     let mut index = index_of(&values);
@@ -128,17 +136,17 @@ fn enough_searches_prepare_an_index_unless_that_is_turned_off() {
 
 #[test]
 fn a_search_for_all_rows_prepares_them_and_keeps_its_answers() {
+    let Some(kernels) = avx2() else { return };
     let mut values = rows(10_000, 4);
     values[..DIM].fill(0.0);
     (1..50).for_each(|copy| values.copy_within(DIM..2 * DIM, copy * 200 * DIM));
     let (corpus, all) = (Corpus::unpacked(view(&values)), view(&values));
-    let (run, stats) = best().search_with_stats(&corpus, all, Metric::Cosine, Some(4), None).unwrap();
+    let (run, stats) = kernels.search_with_stats(&corpus, all, Metric::Cosine, Some(4), None).unwrap();
     let (expected, plain) =
-        best().search_with_stats(&corpus.never_prepared(), all, Metric::Cosine, Some(4), None).unwrap();
+        kernels.search_with_stats(&corpus.never_prepared(), all, Metric::Cosine, Some(4), None).unwrap();
     assert!(run.value == expected.value);
     assert_eq!((stats.pairs, stats.returned, plain.prepared_queries), (plain.pairs, plain.returned, 0));
-    // AMX is faster without.
-    assert_eq!(stats.prepared_queries, if best().level() == CpuLevel::Amx { 0 } else { 9_999 });
+    assert_eq!(stats.prepared_queries, 9_999);
 }
 
 #[test]

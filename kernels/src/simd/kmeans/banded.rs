@@ -148,7 +148,6 @@ mod tests {
     use super::*;
     use crate::kmeans::draws::Draws;
     use crate::kmeans::{Clusters, DensePoints, Points as _};
-    use crate::platform::cpu_level::CpuLevel;
     use crate::platform::isa::Level;
     use crate::types::{DenseView, Watch};
 
@@ -161,7 +160,8 @@ mod tests {
             let value =
                 |at: usize| (draws.unit() - 0.5) as f32 * scale * decay.powf((at % dim).min(40) as f32);
             let values: Vec<f32> = (0..1_900 * dim).map(value).collect();
-            for level in Level::all().filter(|level| level.cpu_level() != CpuLevel::Amx) {
+            // With faster products the trial may decline these rows too.
+            for level in Level::all().filter(|level| level.lacks_vnni()) {
                 let points = DensePoints::new(DenseView::new(&values, 1_900, dim).unwrap(), metric).unwrap();
                 let rows = Rows::pack(level, points, Watch::default());
                 let mut centroids = rows.gather(&Vec::from_iter(1_900 - k..1_900));
