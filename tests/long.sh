@@ -19,7 +19,7 @@ declare -A what=(
   [pauses]="100 paused leaders"
   [partitions]="200 partitions"
   [shards]="a bank on shards: 40 kills, 9 partitions, 2 joins; simulated crashes at every moment of a commit"
-  [soak]="$SOAK_SECONDS s of mixed reads and writes on three nodes: memory, open files and threads stay flat"
+  [soak]="$SOAK_SECONDS s of mixed reads and writes on three nodes that keep a minute of history: disk, memory, open files and threads stay flat"
   [syscalls]="a fault in each of the first 200 system calls of a single node"
   [faults]="200 faults in system calls of one node of three"
   [flips]="1,000 flipped bits in files of one node of three"
@@ -58,7 +58,7 @@ run() {
     flips) CLUSTER_FLIPS=1000 tests cluster damage:: ;;
     puts) for _ in $(seq 20); do tests faults killing || return; done ;;
     bytes) EVERY_BYTE=1 tests faults flipped_bytes ;;
-    power) POWER_IMAGES=3000 POWER_NODE_IMAGES=500 tests power ;;
+    power) POWER_IMAGES=3000 POWER_NODE_IMAGES=500 POWER_BASE_IMAGES=500 tests power ;;
     power-files) POWER_NODE_WRITES=2400 POWER_NODE_BYTES=200000 POWER_NODE_IMAGES=40 tests power of_a_node ;;
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;
     simulation) SIM_SEEDS=1000 tests/simulation.sh fresh_seeds ;;

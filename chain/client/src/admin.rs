@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde_json::json;
+use tensor_chain::log::HeldLog;
 use tokio::time::timeout;
 
 use crate::client::{Client, Consistency, json_body};
@@ -156,10 +157,26 @@ impl Admin {
     pub async fn snapshot_to(
         &self,
         stale: bool,
+        take: impl FnMut(&[u8]) -> std::io::Result<()>,
+    ) -> Result<(), ExportError> {
+        self.snapshot_after(stale, &[], take).await
+    }
+
+    /// Like [`snapshot_to`](Self::snapshot_to), without what a backup holds of each shard.
+    #[doc(hidden)]
+    pub async fn snapshot_after(
+        &self,
+        stale: bool,
+        held: &[HeldLog],
         mut take: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ExportError> {
         let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
-        let target = with_query("/v1/admin/snapshot", &[consistency.param()]);
+        let mut target = with_query("/v1/admin/snapshot", &[consistency.param()]);
+        if !held.is_empty() {
+            let held: Vec<_> = held.iter().map(|held| format!("{}-{}", held.base, held.len)).collect();
+            target =
+                format!("{target}{}held={}", if target.contains('?') { '&' } else { '?' }, held.join(","));
+        }
         let request = Request { token: self.token.clone(), ..Request::read(target) };
         let (_, mut body) = self.client.exchange().open_stream(&request, None).await?;
         let mut part = Vec::new();

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use chrono::{DateTime, NaiveDate, SecondsFormat};
 use serde::Deserialize;
-use tensor_chain::{ChainError, Height, TensorChain};
+use tensor_chain::{ChainError, Height, MissingHistory, TensorChain};
 
 /// A point in a chain's past.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -37,6 +37,15 @@ impl At {
             Self::Height(height) => Ok(Height(height)),
             Self::Time(unix_ms) => Ok(chain.height_at_time(unix_ms)?.unwrap_or(Height::GENESIS)),
         }
+    }
+
+    /// Like [`height`](Self::height), but a time that has been pruned names the horizon.
+    #[doc(hidden)]
+    pub fn horizon(self, chain: &TensorChain) -> Result<Height, ChainError> {
+        self.height(chain).or_else(|error| match error.history() {
+            Some(MissingHistory::Pruned { horizon }) => Ok(horizon),
+            _ => Err(error),
+        })
     }
 }
 

@@ -36,6 +36,7 @@ mod parameters;
 mod past;
 mod pool;
 mod request;
+mod retention;
 mod session;
 mod shards;
 mod socket;

@@ -11,7 +11,7 @@ use crate::endpoint::Endpoint;
 use crate::wire::{CLIENT_ID_HEADER, IDEMPOTENCY_KEY_HEADER, Problem, SEQUENCE_HEADER};
 
 /// The routes that can act on one shard, by their first segment after `/v1/`.
-const SHARD_ROUTES: &str = "add audit batch batches begin blocks codebook conflict contract-check drift height history kv nearest proof similar vectors";
+const SHARD_ROUTES: &str = "add audit batch batches begin blocks codebook conflict contract-check drift height history kv nearest proof similar usage vectors";
 
 /// What is asked.
 #[derive(Debug, Clone)]

@@ -50,8 +50,8 @@ pub use fuzz::fuzz_peer_decoders;
 #[cfg(feature = "simulation")]
 pub use raft::simulation;
 pub use raft::{
-    Cluster, ClusterWatch, InitError, LIBRARY_NOISE, LIBRARY_TARGET, Replica, ReplicaConfig, ReplicaError,
-    RestoreError, Restored, ShardingError, StatusWatch, Timing, TokenError, VersionReport, check_export,
-    check_export_at, migrate, restore, restore_at,
+    Cluster, ClusterWatch, InitError, LIBRARY_NOISE, LIBRARY_TARGET, PruneError, Replica, ReplicaConfig,
+    ReplicaError, RestoreError, Restored, ShardingError, StatusWatch, Timing, TokenError, VersionReport,
+    check_export, check_export_at, migrate, restore, restore_at,
 };
 pub use tensor_chain::replicated::NODE_VERSION;

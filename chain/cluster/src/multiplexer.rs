@@ -51,6 +51,8 @@ pub enum ServiceId {
     Shard = 8,
     /// Copies of single blocks, for a node whose own are damaged.
     Blocks = 9,
+    /// Signatures of bases, and older blocks for a node that started from one.
+    History = 10,
 }
 
 /// The services of one node, by number.

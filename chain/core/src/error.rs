@@ -1,7 +1,8 @@
 //! The errors returned by a chain and its transactions.
 
-use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use tensor_kernels::KernelError;
 
@@ -15,8 +16,9 @@ use crate::model::rejection::{ConflictCause, Rejection};
 use crate::model::verdict::Refusal;
 use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::{Height, NodeId};
-use crate::storage::error::StoreError;
+use crate::storage::error::{MissingHistory, StoreError};
 use crate::storage::index::IndexError;
+use crate::storage::log::LogError;
 use crate::storage::quarantine::Divergence;
 
 /// An error from [`TensorChain`](crate::TensorChain) or a transaction. Cheap to clone, because all commits of a failed
@@ -68,7 +70,7 @@ pub enum ChainError {
     CodebookError(#[from] CodebookError),
     /// Data could not be read or written. After a failed commit, its outcome is unknown and further writes are refused
     /// until the chain is reopened.
-    #[error("storage: {0}")]
+    #[error("{}", .0.history().map_or_else(|| format!("storage: {}", .0), |missing| missing.to_string()))]
     StorageError(Arc<StoreError>),
     /// `max_txs_per_block` is out of range.
     #[error("max_txs_per_block is {got}: expected 1 to {MAX_BLOCK_TRANSACTIONS}")]
@@ -90,6 +92,20 @@ pub enum ChainError {
     /// The kernels rejected their input or could not be started.
     #[error("kernels: {0}")]
     Kernel(#[from] KernelError),
+}
+
+impl ChainError {
+    /// A file or folder that is sound, but not fit for what was asked.
+    pub(crate) fn refusal(path: &Path, why: &str) -> Self {
+        LogError::Io { file: path.to_owned(), source: io::Error::new(io::ErrorKind::InvalidInput, why) }
+            .into()
+    }
+
+    /// The cause, if a read failed because the chain does not hold that part of its history.
+    #[must_use]
+    pub fn history(&self) -> Option<MissingHistory> {
+        if let Self::StorageError(error) = self { error.history() } else { None }
+    }
 }
 
 /// Why a commit failed, with refusals in full. It converts into the nearest [`ChainError`].
@@ -156,6 +172,12 @@ pub enum TransactionFailure {
 impl From<StoreError> for ChainError {
     fn from(error: StoreError) -> Self {
         Self::StorageError(Arc::new(error))
+    }
+}
+
+impl From<LogError> for ChainError {
+    fn from(error: LogError) -> Self {
+        StoreError::from(error).into()
     }
 }
 

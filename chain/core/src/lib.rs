@@ -54,6 +54,7 @@ pub use storage::{dir, index, log, state_tree};
 pub use apply::active_codebook::CODEBOOK_KEY;
 pub use chain::TensorChain;
 pub use chain::block_builder::BlockBuilder;
+pub use chain::prune::{Pruning, Usage};
 pub use codebook::validator::{
     PathError, RejectionReason, TransitionValidation, TransitionValidator, ValidationConfig,
 };
@@ -73,6 +74,8 @@ pub use delta::merge::manager::{
 };
 pub use delta::merge::{MergeRejection, MergeResult, RejectedPair};
 pub use error::{ApplyError, ChainError, CommitError, TransactionFailure, WorkspaceState};
+#[doc(hidden)]
+pub use ledger::log_copy::LogCopy;
 pub use ledger::read_limits::ReadLimits;
 pub use ledger::store::{StoreOptions, TensorStore};
 pub use model::block::{
@@ -102,7 +105,7 @@ pub use query::proof::{KeyProof, KeyProofError};
 pub use query::similar::{SimilarBlock, SimilarTransaction};
 pub use query::time::{TimedChange, TimedHistoryPage};
 pub use query::{ChainIterator, HistoryPage, MAX_BLOCKS_PER_CALL, MAX_HISTORY_PER_CALL};
-pub use storage::error::StoreError;
+pub use storage::error::{MissingHistory, StoreError};
 pub use storage::quarantine::Divergence;
 #[doc(hidden)]
 pub use storage::thresholds::uses_small_storage;

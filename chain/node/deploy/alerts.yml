@@ -108,6 +108,22 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "the disk of {{ $labels.instance }} will soon be too full for writes" }
+      # Seconds until 95 %, the default of disk_limit_percent, at the rate of the past day.
+      - alert: TensorchainDiskWillFill
+        expr: (0.95 - tensorchain_disk_used_ratio) / (deriv(tensorchain_disk_used_ratio[1d]) > 0) < 14 * 86400
+        for: 6h
+        labels: { severity: warning }
+        annotations: { summary: "the disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} at the current rate" }
+      - alert: TensorchainPruningStalls
+        expr: tensorchain_pruning > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} still has files from below the horizon of shard {{ $labels.shard }}" }
+      - alert: TensorchainHistoryMissing
+        expr: tensorchain_history_missing_blocks > 0
+        for: 24h
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has not yet fetched the older blocks of shard {{ $labels.shard }}" }
       - alert: TensorchainLogGrows
         expr: tensorchain_wal_size_bytes > 8589934592
         for: 10m

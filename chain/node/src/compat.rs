@@ -203,7 +203,7 @@ impl From<Command> for AnyCommand {
             }
             Command::Verify { dir, full } => Self::Verify(VerifyArgs { dir, full, ..Default::default() }),
             Command::Dump { dir } => Self::Dump(DumpArgs { dir }),
-            Command::Backup { to } => Self::Backup(BackupArgs { to }),
+            Command::Backup { to } => Self::Backup(BackupArgs { to, incremental: false }),
             Command::Completions { shell } => Self::Completions { shell },
             Command::Man { command } => Self::Man { command },
             Command::Conflicts(args) => Self::Conflicts(args),

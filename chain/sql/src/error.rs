@@ -174,6 +174,10 @@ impl From<ChainError> for Error {
                 TransactionFailure::Changeset(_) | TransactionFailure::TooManyOperations { .. },
             ) => SqlState::PROGRAM_LIMIT_EXCEEDED,
             ChainError::BlockNotFound(_) => SqlState::INVALID_PARAMETER_VALUE,
+            _ if let Some(missing) = error.history() => match missing {
+                tensor_chain::MissingHistory::Pruned { .. } => SqlState::INVALID_PARAMETER_VALUE,
+                _ => SqlState::CANNOT_CONNECT_NOW,
+            },
             ChainError::InvalidEmbedding(_) => SqlState::DATA_EXCEPTION,
             ChainError::InvalidTransition { .. } => SqlState::CHECK_VIOLATION,
             ChainError::Replicated => SqlState::READ_ONLY_SQL_TRANSACTION,

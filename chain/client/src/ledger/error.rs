@@ -2,7 +2,7 @@
 
 use tensor_chain::audit::AuditError;
 use tensor_chain::verdict::Refusal;
-use tensor_chain::{ChainError, CommitError, Rejection, VectorError, addition, codebooks};
+use tensor_chain::{ChainError, CommitError, MissingHistory, Rejection, VectorError, addition, codebooks};
 
 use crate::answers::QueryError;
 use crate::error::{ClientError, with_cause};
@@ -105,6 +105,14 @@ impl LedgerError {
             Self::NotAVector => Some(Refused::NotAVector),
             Self::Codebook(codebooks::Error::NoCodebook) => Some(Refused::NoCodebook),
             Self::Contract(QueryError::NoSuchRule(_)) => Some(Refused::NoSuchRule),
+            Self::Chain(error)
+            | Self::Vector(VectorError::Chain(error))
+            | Self::Codebook(codebooks::Error::Chain(error))
+            | Self::Audit(AuditError::Chain(error))
+                if let Some(MissingHistory::Pruned { horizon }) = error.history() =>
+            {
+                Some(Refused::Pruned { horizon: horizon.0 })
+            }
             _ => None,
         }
     }
@@ -168,6 +176,7 @@ fn of_chain(error: &ChainError) -> Kind {
         C::TransactionFailed(_) | C::InvalidEmbedding(_) | C::BlockNotFound(_) | C::Kernel(_) => {
             Kind::Invalid
         }
+        _ if error.history().is_some() => Kind::Invalid,
         C::StorageError(_) => Kind::Storage,
         C::Replicated => Kind::Denied,
         _ => Kind::Other,

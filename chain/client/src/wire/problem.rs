@@ -119,8 +119,9 @@ pub enum Problem {
         /// The cause.
         reason: String,
     },
-    /// Only one membership change can run at a time, and an earlier one has not finished.
-    #[error("another membership change is in progress")]
+    /// Only one membership change can run at a time, and an earlier one has not finished. A removal also waits for
+    /// voters that started from a base.
+    #[error("another membership change is in progress, or a voter is still fetching the older history")]
     MembershipChangeInProgress,
     /// The learner is too far behind, and as a voter would delay every write. Retry when it has caught up.
     #[error("the node is {lag} log entries behind; promotion needs a lag below {limit}")]

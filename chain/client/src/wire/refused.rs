@@ -85,6 +85,12 @@ pub enum Refused {
         /// Why.
         reason: String,
     },
+    /// The height or time is below the horizon.
+    #[error("that part of the history has been pruned: the horizon is height {horizon}")]
+    Pruned {
+        /// The lowest height that can be read.
+        horizon: u64,
+    },
 }
 
 /// A margin is finite.
@@ -137,6 +143,7 @@ impl Refused {
             Self::Unauthenticated => 401,
             Self::Forbidden { .. } => 403,
             Self::NoCodebook | Self::NoSuchRule | Self::NoSuchCrdt => 404,
+            Self::Pruned { .. } => 410,
             Self::PreconditionFailed => 412,
             Self::SequenceReused { .. } | Self::IdempotencyKeyReused => 422,
             Self::NotAVector
@@ -160,6 +167,7 @@ impl Refused {
             Self::Forbidden { .. } => "authorization",
             Self::NoCodebook => "codebook",
             Self::NoSuchRule => "rule",
+            Self::Pruned { .. } => "height",
             Self::NotAVector | Self::NoSuchCrdt | Self::WrongCrdtType { .. } => "key",
             Self::IdempotencyKeyReused => super::IDEMPOTENCY_KEY_HEADER,
             Self::SequenceReused { .. } => super::SEQUENCE_HEADER,
@@ -193,6 +201,7 @@ impl Refused {
             Some(Self::NoSuchCrdt),
             Some(Self::WrongCrdtType { found: field.to_owned() }),
             Some(Self::IdempotencyKeyReused),
+            field.parse().ok().map(|horizon| Self::Pruned { horizon }),
             field.parse().ok().map(|sequence| Self::SequenceReused { sequence }),
         ];
         candidates.into_iter().flatten().find(|candidate| candidate.nearest() == *problem)

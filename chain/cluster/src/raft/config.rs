@@ -11,8 +11,6 @@ use tensor_chain::ChainConfig;
 #[cfg(feature = "simulation")]
 use crate::raft::runtime::hooks::{Planted, Simulated};
 
-/// How long a node may take to install a snapshot: it applies every block that it does not have.
-pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The longest round trip that the timeouts of the transport and of reads allow.
 const MAX_ROUND_TRIP_MS: u64 = 500;
 const CHECKPOINT_EVERY: NonZeroU64 = NonZeroU64::new(1_000).unwrap();
@@ -28,7 +26,7 @@ pub struct ReplicaConfig {
     pub timing: Timing,
     /// Take a snapshot after this many log entries. Default 10,000.
     pub snapshot_every: u64,
-    /// Also take a snapshot when the log has grown by this many bytes. Default 1 GiB.
+    /// Also take a snapshot when the log has grown by this many bytes. Default 32 MiB.
     pub snapshot_every_bytes: u64,
     /// Number of log entries before a snapshot to keep for lagging followers, as far as they fit in 32 MiB.
     /// Default 1,000.
@@ -61,7 +59,7 @@ impl ReplicaConfig {
             chain,
             timing: Timing::default(),
             snapshot_every: 10_000,
-            snapshot_every_bytes: 1 << 30,
+            snapshot_every_bytes: 32 << 20,
             keep_entries: 1_000,
             checkpoint_every: CHECKPOINT_EVERY,
             disk_limit_percent: 95,
@@ -95,7 +93,6 @@ impl ReplicaConfig {
             // Used as the timeout of a heartbeat; `tasks/heartbeats.rs` keeps the interval.
             heartbeat_interval: heartbeat_ms.max(2 * self.timing.max_round_trip_ms()),
             enable_heartbeat: false,
-            install_snapshot_timeout: INSTALL_TIMEOUT.as_millis() as u64, // an hour
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.keep_entries,
             // A leader that comes back must be elected anew: by its old vote alone it would answer reads without

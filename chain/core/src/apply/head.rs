@@ -16,6 +16,7 @@ use crate::model::block::{Block, Tip};
 use crate::model::changeset::Changeset;
 use crate::model::genesis::ChainParams;
 use crate::model::operation::Operation;
+use crate::primitives::ids::Height;
 use crate::storage::state_tree::StateTree;
 
 /// The delta of a shorter changeset is sooner made than fetched from the caches of another processor.
@@ -74,6 +75,8 @@ impl Rules {
 #[derive(Debug)]
 pub(crate) struct Head {
     pub(crate) tip: Tip,
+    /// Transactions that began below it are refused.
+    pub(crate) horizon: Height,
     pub(crate) recent: RecentDeltas,
     pub(crate) codebook: Option<Arc<ActiveCodebook>>,
     pub(crate) contract: Contract,
@@ -86,11 +89,16 @@ impl Head {
     pub(crate) fn genesis(block: &Block) -> Self {
         Self {
             tip: Tip::of(block),
+            horizon: Height::GENESIS,
             recent: RecentDeltas::default(),
             codebook: None,
             contract: Contract::default(),
             tree: Some(StateTree::default()),
         }
+    }
+
+    pub(crate) fn began_below_horizon(&self, changeset: &Changeset) -> bool {
+        changeset.begin_height().is_some_and(|begin| begin < self.horizon)
     }
 
     /// Moves on to the next block, whose tip the caller has computed and whose effects the index has.

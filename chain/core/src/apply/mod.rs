@@ -89,8 +89,13 @@ pub(crate) fn validate(
     for (row, changeset) in batch.iter().enumerate() {
         let mut validate_one = || {
             check_shape(rules, head, window, changeset)?;
-            check_keys(changeset, head, &mut effects, state.index)?;
-            let (resolved, merges) = additions::resolve(changeset, row, &classes, &mut effects, state)?;
+            let merges = if head.began_below_horizon(changeset) {
+                additions::recorded(changeset)
+            } else {
+                check_keys(changeset, head, &mut effects, state.index)?;
+                classes.merges(row, height)?
+            };
+            let (resolved, merges) = additions::resolve(changeset, merges, &mut effects, state)?;
             let duplicates = merges.iter().filter(|merge| !merge.applied).count();
             let left_out = duplicates == resolved.transactions().len();
             if !left_out {
@@ -118,7 +123,9 @@ fn check_shape(rules: &Rules, head: &Head, window: Window, changeset: &Changeset
     let tip = head.tip.height;
     match changeset.begin_height() {
         Some(begin) if begin > tip => return Err(Rejection::BeginAboveTip { begin, tip }.into()),
-        Some(begin) if window.excludes(changeset, tip) => {
+        Some(begin)
+            if window.excludes(changeset, tip) || begin < head.horizon && window != Window::Replay =>
+        {
             return Err(Rejection::BeginTooOld { begin, tip }.into());
         }
         _ => {}

@@ -10,6 +10,7 @@ use crate::apply::additions::RecentAdditions;
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
 use crate::model::operation::BEGIN_WINDOW;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 
 /// Number of deltas at which a segment is full.
@@ -22,7 +23,7 @@ pub(crate) struct RecentDeltas {
     /// No workspace can begin before this height any more.
     oldest: Height,
     /// The additions of the same blocks.
-    pub(super) additions: RecentAdditions,
+    pub(crate) additions: RecentAdditions,
 }
 
 /// Deltas of consecutive blocks, each with the height of its own.
@@ -37,13 +38,22 @@ impl RecentDeltas {
     /// Takes note of a block at the tip and forgets what no workspace can begin before any more.
     pub(crate) fn push(&mut self, block: &Block) {
         let height = block.header.height;
-        self.oldest = Height(height.0.saturating_sub(BEGIN_WINDOW));
+        self.forget_for(height);
         self.additions.push(block, self.oldest);
+        self.add(height, block.changesets.iter().filter_map(Changeset::supplied_delta).cloned());
+    }
+
+    /// The same for a tip that has nothing to note.
+    pub(crate) fn forget_for(&mut self, tip: Height) {
+        self.oldest = Height(tip.0.saturating_sub(BEGIN_WINDOW));
+        self.additions.forget(self.oldest);
         while self.segments.front().is_some_and(|segment| segment.after(self.oldest).is_empty()) {
             self.segments.pop_front();
         }
-        let supplied = block.changesets.iter().filter_map(Changeset::supplied_delta);
-        let mut supplied = supplied.map(|delta| (height, delta.clone())).peekable();
+    }
+
+    fn add(&mut self, height: Height, supplied: impl IntoIterator<Item = DeltaVector>) {
+        let mut supplied = supplied.into_iter().map(|delta| (height, delta)).peekable();
         if supplied.peek().is_some() {
             match self.segments.back_mut().filter(|segment| !segment.is_full()) {
                 Some(segment) => segment.deltas.extend(supplied),
@@ -57,6 +67,29 @@ impl RecentDeltas {
         let begin = begin.max(self.oldest);
         let slice = move |segment| SegmentSlice { segment, deltas: Segment::after(segment, begin) };
         self.segments.iter().map(slice).filter(|slice| !slice.deltas.is_empty())
+    }
+}
+
+/// The deltas, each with its height, then the additions.
+impl Encode for RecentDeltas {
+    fn encode(&self, writer: &mut Writer) {
+        let deltas = || self.since(Height::GENESIS).flat_map(|slice| slice.deltas);
+        writer.varint(deltas().count() as u64);
+        for (height, delta) in deltas() {
+            height.encode(writer);
+            delta.encode(writer);
+        }
+        self.additions.encode(writer);
+    }
+}
+
+impl Decode for RecentDeltas {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut recent = Self::default();
+        for _ in 0..reader.count(2)? {
+            recent.add(Height::decode(reader)?, [DeltaVector::decode(reader)?]);
+        }
+        Ok(Self { additions: RecentAdditions::decode(reader)?, ..recent })
     }
 }
 

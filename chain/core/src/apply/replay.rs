@@ -51,7 +51,7 @@ pub(crate) fn replay(
     state: State<'_>,
     block: &Block,
 ) -> Result<Applied, ReplayError> {
-    let validated = apply::validate(rules, head, state, Window::ForDeltas, block.changesets.clone())?;
+    let validated = apply::validate(rules, head, state, Window::Replay, block.changesets.clone())?;
     if let Some((position, refusal)) = validated.first_refusal() {
         return Err(BlockFault::Rejected { position, rejection: refusal.to_rejection() }.into());
     }

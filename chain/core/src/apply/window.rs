@@ -1,7 +1,8 @@
 //! How far below the tip a transaction may have begun.
 //!
 //! Key conflicts are found in the history, which has every block. Supplied deltas and additions are compared with those
-//! of the last [`BEGIN_WINDOW`](crate::BEGIN_WINDOW) blocks, which are kept in memory.
+//! of the last [`BEGIN_WINDOW`](crate::BEGIN_WINDOW) blocks, which are kept in memory. Nothing is known below the
+//! horizon of a pruned chain.
 
 use crate::model::changeset::Changeset;
 use crate::primitives::ids::Height;
@@ -11,8 +12,10 @@ use crate::primitives::ids::Height;
 pub(crate) enum Window {
     /// All of them: the rule of a cluster below version 5.
     ForAll,
-    /// Those with a supplied delta or an addition. It accepts all that `ForAll` accepts, so it replays any block.
+    /// Those with a supplied delta or an addition. It accepts all that `ForAll` accepts.
     ForDeltas,
+    /// The same for the changesets of a block. One that began below today's horizon keeps its verdict.
+    Replay,
 }
 
 impl Window {

@@ -53,6 +53,12 @@ impl BlockTree {
         if last > ledger.tip().height {
             return Err(ChainError::BlockNotFound(last));
         }
+        while let Some(base) = chain.store().base().filter(|base| self.size() < size.min(base.height().0)) {
+            for hash in base.hashes_from(Height(self.size()))? {
+                self.tree.push(leaf_hash(&hash.0));
+                self.last = Some(hash);
+            }
+        }
         for height in (self.size()..size).map(Height) {
             let header = chain.store().header(height)?;
             let (expected, actual) =
@@ -175,7 +181,7 @@ fn blocks_in(chain: &TensorChain) -> u64 {
 }
 
 fn read_leaf(chain: &TensorChain, index: u64) -> Result<Hash, ChainError> {
-    Ok(leaf_hash(&chain.store().header(Height(index))?.hash().0))
+    Ok(leaf_hash(&chain.store().hash(Height(index))?.0))
 }
 
 /// A checkpoint or a proof that lacks only its signatures.

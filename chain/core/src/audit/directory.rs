@@ -18,7 +18,8 @@ use crate::primitives::ids::{ChainId, Height, NodeId};
 use crate::primitives::merkle::leaf_hash;
 use crate::replicated::SnapshotTip;
 use crate::storage::dir::IDENTITY_FILE;
-use crate::storage::log::{CleanMarker, LogReader};
+use crate::storage::log::packed::INCOMPLETE;
+use crate::storage::log::{BlockBytes, LogReader};
 use crate::verify::report::{VerifyDepth, VerifyReport};
 use crate::verify::{open_log, verify_log, with_params};
 
@@ -32,6 +33,10 @@ pub struct DirAudit {
     pub chain: ChainId,
     /// The keys that signed blocks, in the order of their first block.
     pub signers: Vec<Signer>,
+    /// The height from which it was verified: that of its base, or else genesis.
+    pub first_height: Height,
+    /// The nodes that signed the base.
+    pub base_signers: Vec<NodeId>,
 }
 
 /// A key that signed blocks.
@@ -68,6 +73,22 @@ pub fn audit_dir(
     audit_log(open_log(dir.as_ref())?, depth, kernels, trusted, checkpoint)
 }
 
+/// Like [`audit_dir`] for a pruned chain, with the blocks below its horizon from an archive. Its own base is checked too.
+///
+/// # Errors
+/// The archive lacks blocks. Otherwise the same as [`audit_dir`].
+pub fn audit_dir_with_archive(
+    (dir, archive): (&Path, &Path),
+    depth: VerifyDepth,
+    kernels: Kernels,
+    trusted: Option<&TrustedKeys>,
+    checkpoint: Option<&SignedCheckpoint>,
+) -> Result<DirAudit, AuditError> {
+    audit_dir(dir, VerifyDepth::Links, kernels.clone(), None, checkpoint)?;
+    let log = LogReader::open_read_only(dir).and_then(|log| log.after_archive(dir, archive));
+    audit_log(with_params(log)?, depth, kernels, trusted, checkpoint)
+}
+
 /// Like [`audit_dir`], for the blocks that follow a snapshot in a file, from byte `offset` on. They must end at the
 /// snapshot's tip.
 ///
@@ -82,7 +103,11 @@ pub fn audit_snapshot_blocks(
     trusted: Option<&TrustedKeys>,
     checkpoint: Option<&SignedCheckpoint>,
 ) -> Result<DirAudit, AuditError> {
-    audit_log(open_blocks(file, offset, tip)?, depth, kernels, trusted, checkpoint)
+    let (log, params) = open_blocks(file, offset, tip)?;
+    if log.segment_start(0) > log.base().map_or(0, |base| base.block.offset) {
+        return Err(ChainError::refusal(file, INCOMPLETE).into());
+    }
+    audit_log((log, params), depth, kernels, trusted, checkpoint)
 }
 
 /// The chain of the blocks that follow a snapshot in a file. It reads none of them.
@@ -95,8 +120,7 @@ pub fn snapshot_chain((file, offset): (&Path, u64), tip: SnapshotTip) -> Result<
 }
 
 fn open_blocks(file: &Path, offset: u64, tip: SnapshotTip) -> Result<(LogReader, ChainParams), ChainError> {
-    let end = CleanMarker { log_len: tip.log_len, tip: tip.height, tip_hash: tip.hash };
-    with_params(LogReader::open_within(file, offset, end))
+    with_params(LogReader::open_within(file, offset, tip.marker()))
 }
 
 fn audit_log(
@@ -116,6 +140,19 @@ fn audit_log(
     let covered = head.map_or(0, |head| head.size);
     let (mut tree, mut untrusted) = (Tree::default(), None);
     let mut signers: BTreeMap<NodeId, Signer> = BTreeMap::new();
+    let (base, first_height) = (log.base(), log.base().map_or(Height::GENESIS, |base| base.height()));
+    let base_signers = base.as_ref().map_or_else(Vec::new, |base| base.signed.signers());
+    while let Some(base) = base.as_ref().filter(|_| tree.size() < covered.min(first_height.0)) {
+        let wanted = (covered.min(first_height.0) - tree.size()) as usize;
+        let hashes = base.hashes_from(Height(tree.size())).map_err(ChainError::from)?;
+        hashes.iter().take(wanted).for_each(|hash| tree.push(leaf_hash(&hash.0)));
+    }
+    // Like a block, a base needs a trusted signer or a checkpoint that covers it.
+    if let Some((trusted, &node)) = trusted.zip(base_signers.first()).filter(|_| covered <= first_height.0)
+        && !trusted.keys().iter().any(|key| base_signers.contains(&key.node()))
+    {
+        untrusted = Some(AuditError::UntrustedSigner { height: first_height, node });
+    }
     let mut visit = |header: &BlockHeader| {
         let (height, node) = (header.height, header.proposer);
         let is_signer = |key: &VerifierKey| key.public().to_bytes() == header.proposer_key;
@@ -145,7 +182,7 @@ fn audit_log(
     }
     let mut signers: Vec<Signer> = signers.into_values().collect();
     signers.sort_by_key(|signer| signer.first);
-    untrusted.map_or(Ok(DirAudit { report, chain, signers }), Err)
+    untrusted.map_or(Ok(DirAudit { report, chain, signers, first_height, base_signers }), Err)
 }
 
 /// Reads the key pair of a data directory, and its public key as auditors need it. Takes no lock and writes nothing, so

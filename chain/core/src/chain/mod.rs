@@ -7,6 +7,7 @@ mod bulk;
 mod codebooks;
 mod contracts;
 mod large_swap;
+pub(crate) mod prune;
 mod transition_check;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -67,6 +68,7 @@ pub(crate) struct Running {
     transactions: TransactionManager,
     pub(crate) codebooks: Codebooks,
     pub(crate) vectors: VectorIndex,
+    count: Mutex<Option<prune::Count>>,
 }
 
 impl TensorChain {
@@ -358,6 +360,7 @@ impl TensorChain {
             transactions: TransactionManager::default(),
             codebooks,
             vectors: VectorIndex::new(&self.store),
+            count: Mutex::default(),
         })
     }
 }

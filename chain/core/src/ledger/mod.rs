@@ -1,9 +1,13 @@
 //! The single writer of a chain: owns the store, the rules and the head, and writes every block.
 
 mod background_worker;
+pub(crate) mod base;
 pub(crate) mod group_commit;
+pub(crate) mod log_copy;
+pub(crate) mod past;
 pub(crate) mod read_limits;
 pub(crate) mod recovery;
+mod retention;
 pub(crate) mod store;
 
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock};
@@ -19,9 +23,10 @@ use crate::ledger::background_worker::BackgroundWorker;
 use crate::ledger::group_commit::{BlockWriter, Outcome};
 use crate::ledger::store::TensorStore;
 use crate::model::block::{Block, BlockHeader, CommitReceipt, ProposerSignature, Tip};
-use crate::model::block_check;
+use crate::model::block_check::{self, BlockFault};
 use crate::model::changeset::Changeset;
 use crate::model::operation::Operation;
+use crate::model::rejection::Rejection;
 use crate::model::verdict::{Accepted, Commit, Verdict};
 use crate::primitives::encoding::Encode;
 use crate::primitives::identity::IdentityError;
@@ -32,7 +37,7 @@ use crate::storage::log::BlockLog;
 use crate::storage::state_tree::{StateProof, StateTree};
 use crate::storage::tables::history;
 use crate::storage::tables::position::OpPosition;
-use crate::storage::tables::state::Value;
+use crate::storage::tables::state::{Entry, Value};
 use crate::storage::tables::value_cache::ValueCache;
 
 /// Minimum changesets in a block for which updating the tree takes longer than waking the background worker.
@@ -55,6 +60,8 @@ pub(crate) struct Ledger {
     /// What everyone else sees: moves when a block and its effects can be read.
     tip: RwLock<Tip>,
     values: ValueCache,
+    /// Held while a base is made or replaced; taken before `head`.
+    base_changes: Mutex<()>,
 }
 
 impl Ledger {
@@ -78,6 +85,7 @@ impl Ledger {
             failure: Mutex::default(),
             tip,
             values,
+            base_changes: Mutex::default(),
         }
     }
 
@@ -117,15 +125,19 @@ impl Ledger {
         if height > self.tip().height {
             return Err(ChainError::BlockNotFound(height));
         }
-        // The present value, if that has not been written since.
-        let present = self.store.state()?.get_through(Some(&self.values), key)?;
-        if let Some(entry) = present.filter(|entry| entry.place.height <= height) {
-            return Ok(Some((entry.place.height, entry.value)));
-        }
-        match history::last_at(self.store.index(), key, height)? {
-            Some(place) => Ok(Value::written_by(&self.operation(place)?).map(|value| (place.height, value))),
-            None => Ok(None),
-        }
+        self.store.read_from(height, || {
+            // The present value, if that has not been written since.
+            let present = self.store.state()?.get_through(Some(&self.values), key)?;
+            if let Some(entry) = present.filter(|entry| entry.place.height <= height) {
+                return Ok(Some((entry.place.height, entry.value)));
+            }
+            let Some(place) = history::last_at(self.store.index(), key, height)? else { return Ok(None) };
+            let value = match self.store.base().filter(|base| place.height <= base.height()) {
+                Some(base) => base.get(key)?.and_then(Entry::of_base).map(|entry| entry.value),
+                None => Value::written_by(&self.operation(place)?),
+            };
+            Ok(value.map(|value| (place.height, value)))
+        })
     }
 
     /// The header of the tip, and a proof of what the state says of a key. No block is written meanwhile, because
@@ -146,6 +158,16 @@ impl Ledger {
     /// Writes a block that another node has proposed, after checking everything about it.
     pub(crate) fn append(&self, block: &Block) -> Result<CommitReceipt, ChainError> {
         let mut head = self.writable_head()?;
+        let too_old = block.changesets.iter().position(|changeset| head.began_below_horizon(changeset));
+        if let Some((position, begin)) =
+            too_old.and_then(|position| Some((position, block.changesets[position].begin_height()?)))
+        {
+            let fault = BlockFault::Rejected {
+                position,
+                rejection: Rejection::BeginTooOld { begin, tip: head.tip.height },
+            };
+            return Err(ChainError::ValidationFailed { height: block.header.height, fault });
+        }
         // A block that is wrong spoils the tree at hand, and must not cost more than reading it again.
         self.store.save_tree(&mut head)?;
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
@@ -159,7 +181,7 @@ impl Ledger {
         let Applied { ops, tree, .. } = self.check_and_replay(&mut head, block)?;
         let tip = Tip::of(block);
         self.store.raise_format(format_of_block(block))?;
-        self.store.append_replicated(&block.to_bytes(), tip, ops)?;
+        self.store.append_replicated(block, &block.to_bytes(), tip, ops)?;
         self.advance(&mut head, block, tip, tree);
         Ok(())
     }
@@ -255,7 +277,8 @@ impl Ledger {
         // Said beforehand, in case this does not come to an end.
         *self.lock_failure() = Some(TransactionFailure::WriterLost.into());
         let raised = self.store.raise_format(format_of_block(&block));
-        let written = raised.and_then(|()| self.store.append(&bytes, tip, ops)).map_err(ChainError::from);
+        let written =
+            raised.and_then(|()| self.store.append(&block, &bytes, tip, ops)).map_err(ChainError::from);
         *self.lock_failure() = written.as_ref().err().cloned();
         written?;
         self.advance(head, &block, tip, tree);

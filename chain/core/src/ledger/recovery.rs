@@ -7,6 +7,7 @@ use crate::apply::head::{Head, Rules};
 use crate::apply::replay;
 use crate::config::ChainConfig;
 use crate::error::ChainError;
+use crate::ledger::base;
 use crate::ledger::store::{TensorStore, indexed_head};
 use crate::model::block::{Block, ProposerSignature, Tip};
 use crate::model::block_check;
@@ -69,11 +70,13 @@ pub(crate) fn open_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
 }
 
 /// The head where the index stands. An index that does not fit the log is of no use, and without it the chain stands
-/// at genesis: a snapshot or the replicated log leads on from there, past the blocks that are in the log already.
+/// at genesis or its base: a snapshot or the replicated log leads on from there, past the blocks that are in the log already.
 fn open_replicated_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
     match head_with_tree(store) {
         Ok(Some((head, _))) => return Ok(head),
-        Ok(None) if !store.has_indexed_tip()? => tracing::info!("the block log has no index yet"),
+        Ok(None) if !store.has_indexed_tip()? && store.base().is_none() => {
+            tracing::info!("the block log has no index yet")
+        }
         Ok(None) => {
             tracing::warn!("the index does not match the block log: discarding it");
             store.index().clear()?;
@@ -84,10 +87,18 @@ fn open_replicated_head(store: &TensorStore, rules: &Rules) -> Result<Head, Chai
         }
         Err(error) => return Err(error),
     }
+    first_head(store, rules)
+}
+
+/// Starts an empty index at the base, or else at genesis.
+fn first_head(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
+    if let Some(base) = store.base() {
+        return base::load(store, &base);
+    }
     let (offset, genesis) = store.blocks().next().ok_or(StoreError::NoLog)??;
     check_genesis(rules, &genesis)?;
     let head = Head::genesis(&genesis);
-    store.write_effects(head.tip, offset, Vec::new())?;
+    store.write_effects(&genesis, head.tip, offset, Vec::new())?;
     Ok(head)
 }
 
@@ -108,12 +119,8 @@ fn head_with_tree(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError
 /// Applies the whole log to an empty index.
 fn rebuild(store: &TensorStore, rules: &Rules) -> Result<Head, ChainError> {
     store.index().clear()?;
-    let mut blocks = store.blocks();
-    let (offset, genesis) = blocks.next().ok_or(StoreError::NoLog)??;
-    check_genesis(rules, &genesis)?;
-    let mut head = Head::genesis(&genesis);
-    store.write_effects(head.tip, offset, Vec::new())?;
-    catch_up(store, rules, &mut head, blocks)?;
+    let mut head = first_head(store, rules)?;
+    catch_up(store, rules, &mut head, store.blocks_from(store.end_of(store.first_height())?))?;
     Ok(head)
 }
 
@@ -140,7 +147,7 @@ fn catch_up(
         let applied =
             replay::replay(rules, head, tree, store.state()?, &block).map_err(|error| error.at(height))?;
         let tip = Tip::of(&block);
-        store.write_effects(tip, offset, applied.ops)?;
+        store.write_effects(&block, tip, offset, applied.ops)?;
         head.advance(&block, tip, applied.tree);
     }
     Ok(())

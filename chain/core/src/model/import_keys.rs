@@ -50,6 +50,11 @@ pub fn check_import_keys<'o>(
         .map_or(Ok(()), |key| Err(Refusal::ImportKey { key: key.to_owned() }))
 }
 
+/// Whether the deletion of this key is the record that an import has finished. Pruning keeps those.
+pub(crate) fn is_import_record(key: &str) -> bool {
+    key.strip_prefix(IMPORT_KEY_PREFIX).and_then(|name| name.strip_suffix(":done")).is_some_and(names_counter)
+}
+
 fn is_allowed(name: &str, operation: &Operation) -> bool {
     match operation {
         Operation::Delete { .. } => true,

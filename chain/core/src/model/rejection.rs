@@ -22,7 +22,8 @@ pub enum Rejection {
         with: Height,
     },
     /// It began more than [`BEGIN_WINDOW`] blocks ago, too long to check its delta or its additions for conflicts.
-    #[error("transaction began at height {begin}, more than {BEGIN_WINDOW} blocks below the tip {tip}")]
+    /// Or it began below the horizon of a pruned chain.
+    #[error("transaction began at height {begin}, {}", too_old(*begin, *tip))]
     BeginTooOld {
         /// Its begin height.
         begin: Height,
@@ -125,6 +126,14 @@ pub enum CodebookFault {
     /// The entries exceed the range of deltas, or the metric does not define a nearest entry.
     #[error("it has no integer form: its values are too large, or its metric is the dot product")]
     NotForConsensus,
+}
+
+/// A rejection does not hold the horizon.
+fn too_old(begin: Height, tip: Height) -> String {
+    match tip.0.saturating_sub(begin.0) > BEGIN_WINDOW {
+        true => format!("more than {BEGIN_WINDOW} blocks below the tip {tip}"),
+        false => "and the history has been pruned beyond that since".to_owned(),
+    }
 }
 
 impl Rejection {

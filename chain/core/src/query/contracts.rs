@@ -44,7 +44,9 @@ impl TensorChain {
         let tally = |rule: &Rule| RuleTally { rule: rule.name().to_owned(), ..RuleTally::default() };
         let mut report = HistoryCheck { rules: rules.iter().map(tally).collect(), ..HistoryCheck::default() };
         let (mut vectors, mut recent) = (LatestVectors::default(), RecentEntries::default());
-        for height in (from.0..=to.0).map(Height) {
+        // The steps of the horizon's own block start from values that are gone.
+        let first = self.horizon().0 + u64::from(self.horizon() > Height::GENESIS);
+        for height in (if from == Height::GENESIS { first } else { from.0 }..=to.0).map(Height) {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
             let changes = vectors.changes(ledger, rules, &block)?;
             report.blocks += 1;

@@ -7,8 +7,8 @@ use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::check_readable;
-use crate::storage::error::StoreError;
-use crate::storage::log::{Damage, Frame, LogError, LogReader};
+use crate::storage::error::{MissingHistory, StoreError};
+use crate::storage::log::{BlockBytes, Damage, Frame, LogError, LogReader};
 use crate::storage::tables::blocks;
 
 /// Reports the blocks of a data directory, each once and in order. It takes no lock and writes nothing, so writers
@@ -45,15 +45,19 @@ impl DirWatch {
         let dir = dir.as_ref();
         check_readable(dir).map_err(StoreError::from)?;
         let log = LogReader::open_read_only(dir).map_err(StoreError::from)?;
+        let horizon = log.base().map_or(Height::GENESIS, |base| base.height());
+        if from.is_some_and(|from| from < horizon) {
+            return Err(StoreError::from(MissingHistory::Pruned { horizon }).into());
+        }
         let mut skipped = None;
-        for frame in log.frames() {
+        for frame in log.frames_near(from.map_or(Height(u64::MAX), |from| from.previous().unwrap_or(from))) {
             let frame = frame.map_err(StoreError::from)?;
             if Some(frame.height) == from {
                 break;
             }
             skipped = Some(frame);
         }
-        let next = skipped.as_ref().and_then(|frame| frame.height.next()).unwrap_or(Height::GENESIS);
+        let next = skipped.as_ref().and_then(|frame| frame.height.next()).unwrap_or(horizon);
         if from.is_some_and(|from| from > next) {
             return Err(ChainError::BlockNotFound(next));
         }
@@ -80,7 +84,18 @@ impl DirWatch {
             return Ok(());
         }
         log.sync().map_err(StoreError::from)?;
-        let mut frames = log.frames_from(self.last.map_or(log.start(), |last| last.offset));
+        if let Some(base) =
+            log.base().filter(|base| self.last.map_or(self.from, |last| last.height) < base.height())
+        {
+            // It can go on only if the base's block is the next.
+            if self.last.is_none_or(|last| {
+                last.end != base.block.offset || base.hash(last.height).ok() != Some(last.hash)
+            }) {
+                return Err(StoreError::from(MissingHistory::Pruned { horizon: base.height() }).into());
+            }
+            self.last = None;
+        }
+        let mut frames = self.last.map_or_else(|| log.frames(), |last| log.frames_from(last.offset));
         // Read again, because the directory may have been replaced by a backup or by another chain.
         if let Some(Position { offset, height, hash, .. }) = self.last {
             let block = frames.next().and_then(Result::ok).and_then(|frame| blocks::decode(&frame).ok());

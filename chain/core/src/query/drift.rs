@@ -14,6 +14,7 @@ use crate::codebook::GlobalCodebook;
 use crate::error::ChainError;
 use crate::ledger::read_limits;
 use crate::model::block::Block;
+use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
 
 /// The quantization error of one block's delta.
@@ -42,7 +43,8 @@ pub struct Drift {
 
 impl TensorChain {
     /// Computes the drift of the blocks `start..=end` from the codes in their headers. The range is empty if `start` is
-    /// above `end`. Blocks from before the first codebook have no codes and are skipped.
+    /// above `end`. Blocks from before the first codebook have no codes and are skipped. A start at genesis stands for
+    /// the horizon.
     ///
     /// # Errors
     /// [`BlockNotFound`](ChainError::BlockNotFound) if either height is above the tip, or a storage error.
@@ -51,9 +53,15 @@ impl TensorChain {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
             Ok::<_, ChainError>(block.header.codebook_epoch)
         };
+        let start = self.store().start_at(start)?;
         let wanted = epoch_at(start)?..=epoch_at(end)?;
         // A part at a time: a chain may have had many codebooks.
         let (mut epochs, mut next) = (BTreeMap::new(), Some(Height::GENESIS));
+        // A pruned chain has no write of the one that was active at its horizon.
+        let first = self.get_at(CODEBOOK_KEY, self.horizon())?;
+        let first =
+            first.and_then(|bytes| ActiveCodebook::of(&GlobalCodebook::from_bytes(&bytes).ok()?).ok());
+        epochs.extend(first.map(|book| (book.epoch(), book)));
         while let Some(from) = next {
             let page = self.history_page(CODEBOOK_KEY, from)?;
             let read = |transaction| ActiveCodebook::of(&active_codebook::read(transaction)?.ok()?).ok();
@@ -96,7 +104,7 @@ impl TensorChain {
             return Err(ChainError::BlockNotFound(above));
         }
         let mut blocks = Vec::new();
-        for height in (start.0..=end.0).map(Height) {
+        for height in (self.store().start_at(start)?.0..=end.0).map(Height) {
             let block = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?;
             if let Some((book, code)) = code(&block)? {
                 read_limits::charge(size_of::<BlockDrift>)?;

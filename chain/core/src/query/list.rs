@@ -35,11 +35,13 @@ impl TensorChain {
         let ledger = self.ledger()?;
         let store = ledger.store();
         let blocks = ledger.tip().height.0.checked_sub(height.0).ok_or(ChainError::BlockNotFound(height))?;
-        let is_recent = blocks == 0
-            || blocks <= RECENT_BLOCKS
-                && store.log_len().saturating_sub(store.end_of(height)?) <= RECENT_BYTES;
-        let listing = Listing { ledger, prefix, height };
-        listing.page(after, limit, if is_recent { Listing::by_state } else { Listing::by_history })
+        store.read_from(height, || {
+            let is_recent = blocks == 0
+                || blocks <= RECENT_BLOCKS
+                    && store.log_len().saturating_sub(store.end_of(height)?) <= RECENT_BYTES;
+            let listing = Listing { ledger, prefix, height };
+            listing.page(after, limit, if is_recent { Listing::by_state } else { Listing::by_history })
+        })
     }
 }
 
@@ -112,10 +114,8 @@ impl<'l> Listing<'l> {
             let exists_now = store.state()?.has(&key)?;
             let existed = if history::last_write(store.index(), &key)? <= Some(self.height) {
                 exists_now
-            } else if let Some(place) = history::last_at(store.index(), &key, self.height)? {
-                !matches!(self.ledger.operation(place)?, Operation::Delete { .. })
             } else {
-                false
+                self.ledger.value_at(&key, self.height)?.is_some()
             };
             existing.extend(existed.then_some(key));
         }

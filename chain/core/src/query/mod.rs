@@ -35,13 +35,14 @@ impl TensorChain {
     /// The block at a height; `None` above the tip.
     ///
     /// # Errors
-    /// The chain is not initialized, or storage cannot be read.
+    /// The chain is not initialized, the block has been pruned, or storage cannot be read.
     pub fn get_block(&self, height: Height) -> Result<Option<Block>, ChainError> {
         read_limits::check()?;
         let ledger = self.ledger()?;
         if height > ledger.tip().height {
             return Ok(None);
         }
+        ledger.store().require(height)?;
         Ok(ledger.store().block(height)?)
     }
 
@@ -53,12 +54,12 @@ impl TensorChain {
         self.get_block(self.ledger()?.tip().height)
     }
 
-    /// The first block.
+    /// The first block, which is never pruned.
     ///
     /// # Errors
     /// Same as [`get_block`](Self::get_block).
     pub fn get_genesis(&self) -> Result<Option<Block>, ChainError> {
-        self.get_block(Height::GENESIS)
+        Ok(self.ledger()?.store().block(Height::GENESIS)?)
     }
 
     /// The existing blocks in `start..=end`, at most [`MAX_BLOCKS_PER_CALL`]. Empty if `start` is above `end`.
@@ -72,11 +73,14 @@ impl TensorChain {
         blocks.flatten().collect()
     }
 
-    /// Iterates over all blocks from genesis to the current tip. Empty before the chain is initialized.
+    /// Iterates over all blocks from genesis, or the horizon, to the current tip. Empty before the chain is initialized.
     #[must_use]
     pub fn iter(&self) -> ChainIterator<'_> {
         let ledger = self.ledger().ok().map(AsRef::as_ref);
-        ChainIterator { ledger, heights: 0..ledger.map_or(0, |ledger| ledger.tip().height.0 + 1) }
+        ChainIterator {
+            ledger,
+            heights: self.horizon().0..ledger.map_or(0, |ledger| ledger.tip().height.0 + 1),
+        }
     }
 
     /// The current value of a key, if any. A vector written by [`Operation::Embed`] is returned in its canonical
@@ -130,14 +134,17 @@ impl TensorChain {
         Ok(state::list(self.ledger()?.store().index(), prefix, after, limit)?)
     }
 
-    /// Every operation on a key with its block height, oldest first. The cost depends on the length of the key's
+    /// Every operation on a key with its block height, oldest first, from the horizon on. The cost depends on the length of the key's
     /// history, not of the chain.
     ///
     /// # Errors
     /// Same as [`get`](Self::get).
     pub fn history(&self, key: &str) -> Result<Vec<(Height, Operation)>, ChainError> {
         let ledger = self.ledger()?;
-        let places = history::of_key(ledger.store().index(), key)?;
+        let (store, from) = (ledger.store(), ledger.store().start_at(Height::GENESIS)?);
+        let places = store.read_from(from, || {
+            history::of_key_from(store.index(), key, from, usize::MAX).map_err(StoreError::from)
+        })?;
         let mut changes = Vec::with_capacity(places.len());
         for in_block in places.chunk_by(|a, b| a.height == b.height) {
             let Some(height) = in_block.first().map(|place| place.height) else { continue };
@@ -147,7 +154,7 @@ impl TensorChain {
         Ok(changes)
     }
 
-    /// One page of a key's history, starting at the block `from`. A page holds whole blocks, and ends once it reaches
+    /// One page of a key's history, starting at the block `from`; genesis stands for the horizon. A page holds whole blocks, and ends once it reaches
     /// [`MAX_HISTORY_PER_CALL`] operations or [`MAX_BLOCK_BYTES`](crate::MAX_BLOCK_BYTES) of values.
     ///
     /// # Errors

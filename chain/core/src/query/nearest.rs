@@ -193,7 +193,8 @@ impl TensorChain {
     /// See [`VectorError`].
     pub fn similar_deltas(&self, query: &DeltaQuery) -> Result<Vec<NearTransaction>, VectorError> {
         self.check_query(&query.vector, query.k)?;
-        let heights = *query.heights.start()..=self.height().min(*query.heights.end());
+        let from = self.store().start_at(*query.heights.start()).map_err(ChainError::from)?;
+        let heights = from..=self.height().min(*query.heights.end());
         let filter = Filter { prefix: &query.prefix, heights };
         let found = self.search_vectors(Kind::Deltas, &query.vector, Metric::Cosine, query.k, &filter)?;
         let results = found.into_iter().filter_map(|(label, score)| match label {
@@ -238,7 +239,10 @@ impl TensorChain {
         filter: &Filter<'_>,
     ) -> Result<Vec<(Label, f64)>, ChainError> {
         let (running, kernels) = (self.running()?, self.kernels()?);
-        running.vectors.search(&running.ledger, kind, &Query { kernels, vector, metric, k }, filter)
+        let query = Query { kernels, vector, metric, k };
+        self.store().read_from(*filter.heights.end(), || {
+            running.vectors.search(&running.ledger, kind, &query, filter)
+        })
     }
 
     fn check_query(&self, vector: &[f32], k: usize) -> Result<(), VectorError> {

@@ -8,6 +8,7 @@ use crate::error::ChainError;
 use crate::ledger::read_limits;
 use crate::model::addition::Addition;
 use crate::model::block::Block;
+use crate::model::import_keys::is_import_record;
 use crate::model::operation::{MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -49,7 +50,8 @@ impl TensorChain {
             return Ok(Some(tip.height));
         }
         // The first block that is later lies in `low..=high`.
-        let (mut low, mut high) = (0, tip.height.0);
+        let first = self.horizon().max(self.store().first_height());
+        let (mut low, mut high) = (first.0, tip.height.0);
         while low < high {
             let middle = low.midpoint(high);
             match self.stored_block(Height(middle))?.header.timestamp_ms <= unix_ms {
@@ -57,7 +59,9 @@ impl TensorChain {
                 false => high = middle,
             }
         }
-        Ok(Height(low).previous())
+        let found = Height(low).previous();
+        found.map_or(Ok(()), |height| self.store().require(height))?;
+        Ok(found)
     }
 
     /// Like [`history_page`](Self::history_page), with timestamps. The page also ends with the block in which it
@@ -74,8 +78,20 @@ impl TensorChain {
         let limit = limit.get().min(MAX_HISTORY_PER_CALL);
         // The last block may have many operations on the key; the one after them says where the next page starts.
         let most = limit + MAX_BLOCK_TRANSACTIONS + 1;
-        let places = history::of_key_from(self.ledger()?.store().index(), key, from, most)?;
+        let store = self.ledger()?.store();
+        let (is_whole, from) = (from == Height::GENESIS, store.start_at(from)?);
+        let places = store.read_from(from, || {
+            history::of_key_from(store.index(), key, from, most).map_err(StoreError::from)
+        })?;
         let (mut changes, mut bytes) = (Vec::new(), 0);
+        if is_whole && places.is_empty() && is_import_record(key) {
+            // Its own block is gone, so it has the time of the horizon.
+            if let Some(place) = history::last_at(store.index(), key, from)? {
+                let (timestamp_ms, operation) =
+                    (store.header(from)?.timestamp_ms, Operation::Delete { key: key.to_owned() });
+                changes.push(TimedChange { height: place.height, timestamp_ms, operation, addition: None });
+            }
+        }
         for in_block in places.chunk_by(|a, b| a.height == b.height) {
             let Some(height) = in_block.first().map(|place| place.height) else { continue };
             if changes.len() >= limit || bytes >= MAX_BLOCK_BYTES {

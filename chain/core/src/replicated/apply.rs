@@ -89,7 +89,7 @@ pub(super) fn apply_batch(
     ops.push(applied_op(position));
     match written {
         Some((block, bytes, tip, tree)) => {
-            store.append_replicated(&bytes, tip, ops)?;
+            store.append_replicated(&block, &bytes, tip, ops)?;
             ledger.advance(&mut head, &block, tip, tree);
         }
         None => store.write(ops)?,
@@ -173,7 +173,7 @@ fn admit<'b>(
 }
 
 pub(super) fn receipt_at(ledger: &Ledger, height: Height) -> Result<CommitReceipt, StoreError> {
-    Ok(CommitReceipt { height, hash: ledger.store().header(height)?.hash() })
+    Ok(CommitReceipt { height, hash: ledger.store().hash(height)? })
 }
 
 /// What a client was answered. `told` is the last receipt that was told again: of a request with many writes they are in one

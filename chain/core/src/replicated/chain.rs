@@ -71,7 +71,9 @@ impl ReplicatedChain {
         let finality = finality.map_err(StoreError::Finality)?.unwrap_or_default();
         let control = Mutex::new(Control::load(chain.store().index())?);
         let locks = Mutex::new(Locks::load(chain.store().index())?);
-        Ok(Self { chain, config, finality: Mutex::new(finality), control, locks })
+        let chain = Self { chain, config, finality: Mutex::new(finality), control, locks };
+        chain.enforce_horizon();
+        Ok(chain)
     }
 
     /// The chain, for reads. It rejects direct writes.
@@ -211,7 +213,9 @@ impl ReplicatedChain {
         &self,
         Checkpoint { height, block_hash, .. }: Checkpoint,
     ) -> Result<(), ChainError> {
-        let here = self.chain.store().block(height)?.map(|block| block.hash());
+        let here = (self.has_begun() && height <= self.chain.height())
+            .then(|| self.chain.store().hash(height))
+            .transpose()?;
         if here == Some(block_hash) {
             return Ok(());
         }
@@ -243,7 +247,7 @@ impl ReplicatedChain {
             })
         };
         let Some((height, epoch)) = due() else { return Ok(None) };
-        let block_hash = store.block(height)?.ok_or(StoreError::Misplaced { height })?.hash();
+        let block_hash = store.hash(height)?;
         let checkpoint = Checkpoint { height, block_hash, epoch };
         Ok(Some(CheckpointVote::sign(identity, ledger.rules().params.chain_id, checkpoint)))
     }

@@ -5,6 +5,7 @@
 //! ```text
 //! v   the cluster version; absent at version 1
 //! t   the tokens; absent until the first is created
+//! z   the horizon, after the index of its entry; absent until the chain is pruned
 //! ```
 
 use std::sync::Arc;
@@ -12,11 +13,12 @@ use std::sync::Arc;
 use super::apply::applied_op;
 use super::chain::ReplicatedChain;
 use super::entry::{LogPosition, ReplicatedEntry};
+use super::horizon::Horizon;
 use super::sessions;
 use super::shard::{ShardInfo, Sharding};
 use super::tokens::{TokenChange, TokenRecord, TokenRefusal, Tokens};
 use super::two_phase::{ShardId, TwoPhaseEntry};
-use super::version::{self, FIRST_VERSION, SHARDS};
+use super::version::{self, BASES, FIRST_VERSION, SHARDS};
 use crate::error::ChainError;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
@@ -65,6 +67,8 @@ pub enum ControlEntry {
         /// The caller's own encoding, of at most [`MAX_SHARD_MAP_BYTES`](super::MAX_SHARD_MAP_BYTES).
         map: Vec<u8>,
     },
+    /// Raises the horizon. Each node removes the older blocks in its own time.
+    Prune(Horizon),
 }
 
 /// The outcome of applying a [`ControlEntry`].
@@ -94,6 +98,7 @@ impl ControlEntry {
             Self::Version(_) => FIRST_VERSION,
             Self::Session { .. } | Self::Token(_) => 2,
             Self::Shard { .. } | Self::ShardMap { .. } => SHARDS,
+            Self::Prune(_) => BASES,
         }
     }
 }
@@ -104,6 +109,8 @@ pub(super) struct Control {
     pub(super) version: u32,
     pub(super) tokens: Arc<Tokens>,
     pub(super) sharding: Sharding,
+    /// With the index of its log entry.
+    pub(super) horizon: Option<(u64, Horizon)>,
 }
 
 impl Control {
@@ -116,6 +123,7 @@ impl Control {
             version: version.map_err(StoreError::Session)?,
             tokens: Arc::new(tokens.map_err(StoreError::Session)?),
             sharding: Sharding::load(index)?,
+            horizon: Horizon::load(index)?,
         })
     }
 }
@@ -160,6 +168,7 @@ impl ReplicatedChain {
             &ControlEntry::Shard { number, count } => {
                 self.become_shard(position, ShardInfo { number, count })
             }
+            ControlEntry::Prune(horizon) => self.apply_horizon(position, horizon),
             ControlEntry::ShardMap { epoch, map } => self.replace_map(position, *epoch, map),
             &ControlEntry::Session { offset } if self.shard().is_some() => {
                 self.open_shared_session(position, offset)
@@ -212,6 +221,7 @@ const REVOKE_TOKEN: u8 = 7;
 const SHARD: u8 = 8;
 const SHARD_MAP: u8 = 9;
 const TWO_PHASE: u8 = 10;
+const PRUNE: u8 = 11;
 
 impl Encode for ControlEntry {
     fn encode(&self, writer: &mut Writer) {
@@ -242,6 +252,10 @@ impl Encode for ControlEntry {
                 writer.varint(*epoch);
                 writer.bytes(map);
             }
+            Self::Prune(horizon) => {
+                writer.u8(PRUNE);
+                horizon.encode(writer);
+            }
         }
     }
 }
@@ -255,6 +269,7 @@ impl Decode for ControlEntry {
             REVOKE_TOKEN => Self::Token(TokenChange::Revoke { name: reader.str()?.to_owned() }),
             SHARD => Self::Shard { number: reader.u16()?, count: reader.u16()? },
             SHARD_MAP => Self::ShardMap { epoch: reader.varint()?, map: reader.bytes()?.to_vec() },
+            PRUNE => Self::Prune(Horizon::decode(reader)?),
             got => return Err(DecodeError::UnknownTag { what: "entry", got }),
         })
     }

@@ -6,11 +6,14 @@
 //! effects durable.
 
 mod apply;
+mod backfill;
+mod bases;
 mod chain;
 mod checkpoint;
 mod control;
 mod entry;
 mod finality;
+mod horizon;
 mod outcome;
 mod repair;
 #[cfg(test)]
@@ -24,11 +27,16 @@ mod tokens;
 pub mod two_phase;
 mod version;
 
+#[doc(hidden)]
+pub use backfill::Backfill;
+#[doc(hidden)]
+pub use bases::SharedBase;
 pub use chain::{MembershipChange, ReplicatedChain};
 pub use checkpoint::{Checkpoint, CheckpointVote};
 pub use control::{ControlEntry, ControlOutcome, LogEntry};
 pub use entry::{LogPosition, ReplicatedBatch, ReplicatedEntry, SessionRequest, Write};
 pub use finality::{Finality, VoterSet};
+pub use horizon::Horizon;
 pub use outcome::{DetailedOutcome, EntryOutcome, WriteOutcome};
 #[doc(hidden)]
 pub use repair::{LogRepair, Repair};
@@ -40,7 +48,7 @@ pub use tokens::{
     AccessRole, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal, Tokens, UnknownRole,
 };
 pub use version::{
-    FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_proposal,
+    BASES, FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_proposal,
     check_supported,
 };
 

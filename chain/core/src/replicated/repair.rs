@@ -90,6 +90,9 @@ impl LogRepair {
         while offset < self.durable.max(1) {
             let Ok(record) = self.records.read(offset) else { return Some(offset) };
             offset += record.len() as u64;
+            if let Some(base) = self.records.base().filter(|base| offset == base.genesis_frame().end) {
+                offset = base.block.offset;
+            }
         }
         None
     }
@@ -129,7 +132,14 @@ impl LogRepair {
         let next = offset + copy.len() as u64;
         let successor = || decode::<Block>(&self.records.read(next).ok()?, next);
         let tip_hash = self.tip.filter(|(tip, _)| Some(*tip) == height).map(|(_, hash)| hash);
-        let is_right = match tip_hash.or_else(|| Some(successor()?.header.prev_hash)) {
+        let listed = || {
+            self.records
+                .base()
+                .zip(height)
+                .filter(|(base, height)| *height <= base.height())
+                .and_then(|(base, height)| base.hash(height).ok())
+        };
+        let is_right = match tip_hash.or_else(listed).or_else(|| Some(successor()?.header.prev_hash)) {
             Some(expected) => hash == expected,
             None if next < self.durable => return Err(Repair::NextFirst(next)),
             // The last block of a node that was killed: only its own frame says what it was.

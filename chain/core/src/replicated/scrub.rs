@@ -31,7 +31,7 @@ impl ReplicatedChain {
         self.damaged().inspect(|damaged| damaged.forget(offset));
     }
 
-    /// Rereads some blocks from the disk, starting at a height, or at genesis if that is above the tip. Returns the
+    /// Rereads some blocks from the disk, starting at a height, or at the first if that is above the tip. Returns the
     /// height to go on from, and how many steps to leave out because the blocks were large.
     ///
     /// # Errors
@@ -40,11 +40,13 @@ impl ReplicatedChain {
         let (store, records, tip) = (self.chain().store(), self.records()?, self.chain().height());
         let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
         let budget = (store.log_len() / STEPS).clamp(least, STEP_BYTES.end);
-        let mut height = if from > tip { Height::GENESIS } else { from };
+        let first = store.first_height();
+        let mut height = if from > tip { first } else { from.max(first) };
         let start = self.offset_of(height)?;
         records.evict(start, budget);
-        if height == Height::GENESIS {
+        if height == first {
             drop(self.read_noting(&records, 0));
+            drop(self.read_noting(&records, self.offset_of(Height::GENESIS)?));
         }
         let mut offset = start;
         while height <= tip && offset.saturating_sub(start) < budget {
@@ -56,6 +58,30 @@ impl ReplicatedChain {
             }
         }
         Ok((height, (offset.saturating_sub(start) / budget).saturating_sub(1)))
+    }
+
+    /// The same for the base, from where its last step ended.
+    ///
+    /// # Errors
+    /// It is damaged. Then it counts as [missing](Self::next_backfill).
+    pub fn scrub_base(&self) -> Result<(), ChainError> {
+        let store = self.chain().store();
+        let Some(base) = store.base().filter(|base| !base.is_damaged()) else { return Ok(()) };
+        let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
+        Ok(base.scrub((base.len() / STEPS).clamp(least, STEP_BYTES.end))?)
+    }
+
+    /// Whole records from an offset, where one must start, up to `to`; fewer once they have `budget` bytes.
+    ///
+    /// # Errors
+    /// As [`read_record`](Self::read_record).
+    pub fn read_records(&self, from: u64, to: u64, budget: usize) -> Result<Vec<u8>, ChainError> {
+        let (records, mut bytes) = (self.records()?, self.read_record(from)?);
+        let to = to.min(self.chain().store().log_len());
+        while bytes.len() < budget && from + (bytes.len() as u64) < to {
+            bytes.extend(self.read_noting(&records, from + bytes.len() as u64)?);
+        }
+        Ok(bytes)
     }
 
     /// A range of the block log's bytes. Every record that it touches is verified.
@@ -89,13 +115,21 @@ impl ReplicatedChain {
     }
 
     fn read_noting(&self, records: &Records, offset: u64) -> Result<Vec<u8>, StoreError> {
-        let note = |error: &LogError| self.damaged().into_iter().for_each(|list| list.note(offset, error));
-        Ok(records.read(offset).inspect_err(note)?)
+        let files = self.chain().store().files()?;
+        Ok(records.read(offset).inspect_err(|error| files.note(offset, error))?)
     }
 
     /// The last offset, up to this one, at which the file header or an applied block starts.
     fn record_around(&self, offset: u64) -> Result<u64, ChainError> {
-        let (mut heights, mut found) = (0..self.chain().ledger()?.tip().height.0.saturating_add(1), 0);
+        let (store, tip) = (self.chain().store(), self.chain().ledger()?.tip().height);
+        if let Some(genesis) =
+            store.base().filter(|base| offset < base.block.offset).map(|base| base.genesis_frame())
+        {
+            let start =
+                [0, genesis.offset].into_iter().rfind(|start| *start <= offset && offset < genesis.end);
+            return Ok(start.ok_or(LogError::NoSuchOffset { offset })?);
+        }
+        let (mut heights, mut found) = (store.first_height().0..tip.0.saturating_add(1), 0);
         while !heights.is_empty() {
             let middle = heights.start.midpoint(heights.end);
             match self.offset_of(Height(middle))? {
@@ -111,7 +145,7 @@ impl ReplicatedChain {
     }
 
     pub(super) fn records(&self) -> Result<Records, StoreError> {
-        Ok(Records::open(self.chain().store().locked_dir().ok_or(StoreError::NoLog)?)?)
+        Ok(Records::of(self.chain().store().files()?))
     }
 
     fn damaged(&self) -> Option<&DamagedRecords> {

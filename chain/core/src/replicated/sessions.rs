@@ -23,6 +23,8 @@ use super::entry::SessionRequest;
 use super::outcome::Remembered;
 use super::two_phase::TxId;
 use crate::model::changeset::Changeset;
+use crate::model::rejection::Rejection;
+use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexError, IndexOp, Keyspace};
@@ -259,6 +261,26 @@ fn remembered(
         let digest = if reader.remaining() > 0 { Some(reader.array()?) } else { None };
         Ok((sequence == request.sequence).then_some((outcome, digest)))
     })
+}
+
+/// Takes the values out of the cached outcomes of failed compare-and-swaps, so that pruning erases them too.
+pub(super) fn forget_values(index: &dyn Index) -> Result<Vec<IndexOp>, IndexError> {
+    let mut ops = Vec::new();
+    index.scan(Keyspace::Sessions, b"r", None, &mut |slot, row| {
+        let mut reader = Reader::new(row);
+        if let (
+            Ok(sequence),
+            Ok(Remembered::Refused(Refusal::Rejected(Rejection::ValueDiffers { key, .. }))),
+        ) = (reader.u64(), Remembered::decode(&mut reader))
+        {
+            let outcome = Remembered::Refused(Rejection::LongValueDiffers { key }.into()).to_bytes();
+            let row =
+                [&sequence.to_le_bytes()[..], &outcome, &row[row.len() - reader.remaining()..]].concat();
+            ops.push(IndexOp::put(Keyspace::Sessions, slot.to_vec(), row));
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(ops)
 }
 
 fn known(index: &dyn Index, client: u64) -> Result<Option<Known>, StoreError> {

@@ -12,7 +12,7 @@
 //! refuses a snapshot whose rows it would not understand.
 //!
 //! Blocks are not copied. They are immutable, so the snapshot records only the length of the block log, and installing
-//! it replays the missing blocks. An installation can be interrupted at any point and restarted.
+//! it replays the missing blocks, or those after a base that comes with them. An installation can be interrupted at any point and restarted.
 
 use std::fmt;
 use std::fs::{self, OpenOptions};
@@ -27,6 +27,7 @@ use super::chain::{MEMBERSHIP, ReplicatedChain};
 use super::control::Control;
 use super::entry::LogPosition;
 use super::finality::Finality;
+use super::horizon::Horizon;
 use super::two_phase::Locks;
 use super::version::{self, FIRST_VERSION};
 use crate::chain::TensorChain;
@@ -34,9 +35,10 @@ use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::error::StoreError;
+use crate::storage::error::{MissingHistory, StoreError};
 use crate::storage::index::{Entries, IndexOp, Keyspace};
-use crate::storage::log::{FileLog, LOG_FILE_NAME, LogError, LogReader};
+use crate::storage::log::records::first_record;
+use crate::storage::log::{Base, BlockBytes, CleanMarker, LOG_FILE_NAME, LogError, LogReader};
 use crate::storage::tables::blocks;
 
 const FORMAT: u16 = 4;
@@ -70,6 +72,15 @@ pub struct SnapshotTip {
     pub hash: BlockHash,
     /// Length of the block log in bytes, up to and including the tip.
     pub log_len: u64,
+}
+
+impl SnapshotTip {
+    /// How a log ends that has this tip.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn marker(self) -> CleanMarker {
+        CleanMarker { log_len: self.log_len, tip: self.height, tip_hash: self.hash }
+    }
 }
 
 /// Why a snapshot could not be written or installed.
@@ -237,14 +248,22 @@ impl ReplicatedChain {
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             metadata => metadata?.len(),
         };
-        let own_len = store.log_len();
-        let Some(log) = store.log().filter(|_| own_len > held) else { return Ok(held) };
+        let base =
+            Base::heights_in(dir)?.pop().map(|height| Base::open(&Base::path_in(dir, height))).transpose()?;
+        let own_len = self.held_len(base.as_ref());
+        let params = store.log().map(|log| log.params()).or(base.as_ref().map(|base| &base.params[..]));
+        let Some(params) = params.filter(|_| own_len > held) else { return Ok(held) };
         if file.exists() {
             fs::remove_file(&file)?;
         }
-        FileLog::create(dir, log.params())?;
+        fs::write(&file, first_record(params))?;
         OpenOptions::new().write(true).open(file)?.set_len(own_len)?;
         Ok(own_len)
+    }
+
+    /// The offset from which blocks are needed, given a base that comes with them.
+    fn held_len(&self, base: Option<&Base>) -> u64 {
+        self.chain().store().log_len().max(base.map_or(0, |base| base.block.end))
     }
 
     /// Checks that the block log in `dir` continues this chain's log and ends at the snapshot's tip. The part that this
@@ -253,12 +272,12 @@ impl ReplicatedChain {
     /// # Errors
     /// The log is corrupt, has the wrong length, or ends with a different block.
     pub fn check_blocks(&self, tip: SnapshotTip, dir: &Path) -> Result<(), SnapshotError> {
-        let own_len = self.chain().store().log_len();
-        if own_len >= tip.log_len {
+        if self.held_len(None) >= tip.log_len {
             return Ok(());
         }
         let log = LogReader::open_read_only(dir)?;
-        let (mut frames, mut last) = (log.frames_from(own_len), None);
+        let mut frames = log.frames_from(self.held_len(log.base().as_deref()));
+        let mut last = log.base().map(|base| base.block.clone());
         for frame in &mut frames {
             last = Some(frame?);
         }
@@ -305,6 +324,7 @@ impl ReplicatedChain {
         self.write_finality(header.finality.clone(), ops)?;
         let control = Control::load(store.index())?;
         *self.control() = control;
+        self.enforce_horizon();
         *self.locks() = Locks::load(store.index())?;
         self.sync()?;
         Ok(header)
@@ -322,8 +342,29 @@ impl ReplicatedChain {
         }
         let last = last.ok_or(ChainError::NotInitialized)?;
         let tip = SnapshotTip { height: last.height, hash: blocks::decode(&last)?.hash(), log_len: last.end };
+        if let Some(base) = log.base().filter(|base| !base.is_horizon()) {
+            return Err(StoreError::from(MissingHistory::Fetching { first: base.height() }).into());
+        }
+        self.check_base_in(dir)?;
         self.replay_to(tip, Some(dir))?;
+        if let Some(base) = log.base() {
+            let horizon = Horizon {
+                height: base.height(),
+                base_bytes: base.unsigned_len(),
+                signed: base.signed.clone(),
+            };
+            self.set_horizon(0, horizon, Vec::new())?;
+        }
         Ok(tip)
+    }
+
+    /// Checks the base in a directory with a log, if it has one. Installing a snapshot checks only its state root.
+    ///
+    /// # Errors
+    /// It is damaged, or of another chain.
+    #[doc(hidden)]
+    pub fn check_base_in(&self, dir: &Path) -> Result<(), SnapshotError> {
+        Ok(LogReader::open_read_only(dir)?.base().map_or(Ok(()), |base| self.check_base(&base))?)
     }
 
     /// Whether what is final already is what is here, as far as the chain goes: a chain that is another one must not
@@ -339,7 +380,6 @@ impl ReplicatedChain {
     /// Appends the blocks above the present tip up to the given one: first those that the own log has already.
     fn replay_to(&self, tip: SnapshotTip, blocks: Option<&Path>) -> Result<(), SnapshotError> {
         let store = self.chain().store();
-        let own_len = store.log_len();
         if let Some(log) = store.log() {
             let next = match self.chain().ledger() {
                 Ok(ledger) => store.end_of(ledger.tip().height)?,
@@ -349,10 +389,16 @@ impl ReplicatedChain {
         }
         if let Some(dir) = blocks {
             let log = LogReader::open_read_only(dir)?;
-            let frames = log.frames_from(own_len);
+            if let Some(base) = log.base().filter(|base| base.height() <= tip.height) {
+                self.install_base(&base)?;
+            }
+            let frames = log.frames_from(store.log_len());
             self.append_up_to(tip, log.params(), frames.map(|frame| blocks::decode(&frame?)))?;
         }
-        match store.block(tip.height)?.map(|block| block.hash()) {
+        match (self.has_begun() && tip.height <= self.chain().height())
+            .then(|| store.hash(tip.height))
+            .transpose()?
+        {
             Some(hash) if hash == tip.hash => Ok(()),
             got => Err(SnapshotError::Tip { expected: tip.hash, got }),
         }

@@ -8,10 +8,12 @@ use crate::apply::Window;
 use crate::model::changeset::Changeset;
 use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{DecodeError, Reader};
-use crate::storage::dir::{LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, VECTOR_RULES_FORMAT, format_for};
+use crate::storage::dir::{
+    LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, SEGMENTS_FORMAT, VECTOR_RULES_FORMAT, format_for,
+};
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 6;
+pub const NODE_VERSION: u32 = 7;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
@@ -24,10 +26,12 @@ pub const SHARDS: u32 = 4;
 pub const LONG_TRANSACTIONS: u32 = 5;
 /// From this version on, a transaction across shards gives up its locks and starts again instead of deadlocking.
 pub const RESTARTS: u32 = 6;
+/// From this version on, logs have segments, a node can start from a base, and a cluster can be pruned.
+pub const BASES: u32 = 7;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
-const _: () = assert!(LONG_TRANSACTIONS_FORMAT == LONG_TRANSACTIONS);
+const _: () = assert!(LONG_TRANSACTIONS_FORMAT == LONG_TRANSACTIONS && SEGMENTS_FORMAT == BASES);
 
 /// The limit on a transaction's age in a cluster of this version.
 pub(super) const fn window(cluster: u32) -> Window {

@@ -5,6 +5,8 @@
 //! FORMAT         version of this layout
 //! identity.key   the node's key pair, for its owner only
 //! blocks.log     the chain; CLEAN beside it while it is cleanly closed
+//! blocks-*.log   its later segments
+//! base-<height>  the state at a height, where the blocks below are missing
 //! index/         rebuilt from blocks.log where missing or damaged
 //! vectors/       the vector index; rebuilt likewise
 //! REPLICATED     how much of blocks.log is durable; in the directory of a cluster's node only, as are raft/ and snapshot/
@@ -29,11 +31,13 @@ use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 pub const FORMAT_FILE: &str = "FORMAT";
 /// The highest format that this program opens. A directory starts at format 1 and is raised before it gets a block
 /// that [needs more](format_of_block). On a cluster node it follows the cluster version.
-pub(crate) const NEWEST_FORMAT: u32 = 6;
+pub(crate) const NEWEST_FORMAT: u32 = 7;
 /// From this format on, blocks may hold additions and contracts.
 pub(crate) const VECTOR_RULES_FORMAT: u32 = 3;
 /// From this format on, blocks may hold transactions that began before the window.
 pub(crate) const LONG_TRANSACTIONS_FORMAT: u32 = 5;
+/// From this format on, the log may have several segments and a base.
+pub(crate) const SEGMENTS_FORMAT: u32 = 7;
 const INDEX: &str = "index";
 pub(crate) const VECTORS: &str = "vectors";
 pub(crate) const IDENTITY_FILE: &str = "identity.key";
@@ -113,14 +117,19 @@ impl DataDir {
             return Err(DirError::Foreign { dir: path.to_owned() }); // and is left as it was
         }
         let lock = lock(path, timeout)?;
-        if !has_format(path)? {
+        let format = format_of(path)?;
+        if format.is_none() {
             atomic_write(path.join(FORMAT_FILE), format_line(1).as_bytes()).map_err(fail)?;
         }
         let removed = sweep_orphans(path).map_err(fail)?;
         if removed > 0 {
             tracing::warn!(dir = %path.display(), removed, "removed temporary files left by a crash");
         }
-        Ok(Self { path: path.to_owned(), lock, format: AtomicU32::new(1) })
+        Ok(Self { path: path.to_owned(), lock, format: AtomicU32::new(format.unwrap_or(1)) })
+    }
+
+    pub(crate) fn format(&self) -> u32 {
+        self.format.load(Ordering::Acquire)
     }
 
     /// Raises the format in `FORMAT`, durably. A higher one stays.
@@ -196,7 +205,7 @@ pub(crate) fn format_of_block(block: &Block) -> u32 {
 
 /// Refuses a directory in another format, without writing or locking.
 pub(crate) fn check_readable(path: &Path) -> Result<(), DirError> {
-    has_format(path).map(|_| ())
+    format_of(path).map(|_| ())
 }
 
 /// Whether a directory belongs to a cluster's node.
@@ -242,16 +251,16 @@ fn wait_for_lock(file: File, timeout: Duration) -> io::Result<Option<File>> {
     receiver.recv_timeout(timeout).ok().transpose()
 }
 
-/// Whether there is a `FORMAT` file. One with another format is an error.
-fn has_format(path: &Path) -> Result<bool, DirError> {
+/// The format in `FORMAT`, if there is such a file. An unknown one is an error.
+fn format_of(path: &Path) -> Result<Option<u32>, DirError> {
     let fail = |source| DirError::Io { dir: path.to_owned(), source };
     match fs::read(path.join(FORMAT_FILE)) {
-        Ok(content) if known_format(&content).is_some() => Ok(true),
+        Ok(content) if let Some(format) = known_format(&content) => Ok(Some(format)),
         Ok(content) => {
             let got = String::from_utf8_lossy(&content).chars().take(80).collect();
             Err(DirError::UnknownFormat { dir: path.to_owned(), got })
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(fail(error.into())),
     }
 }

@@ -1,5 +1,6 @@
 //! Storage errors.
 
+use std::io;
 use std::path::PathBuf;
 
 use crate::primitives::encoding::DecodeError;
@@ -7,7 +8,7 @@ use crate::primitives::identity::IdentityError;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::storage::dir::DirError;
 use crate::storage::index::IndexError;
-use crate::storage::log::LogError;
+use crate::storage::log::{LOG_FILE_NAME, LogError};
 
 /// An error from a chain's storage.
 #[derive(Debug, thiserror::Error)]
@@ -97,4 +98,36 @@ pub enum StoreError {
     /// The record of the last applied log position cannot be decoded.
     #[error("invalid record of the last applied entry: {0}")]
     Applied(DecodeError),
+}
+
+/// Why a chain cannot answer for a height below its tip. See [`ChainError::history`](crate::ChainError::history).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum MissingHistory {
+    /// The height has been pruned.
+    #[error("that part of the history has been pruned: the horizon is height {horizon}")]
+    Pruned {
+        /// The lowest height that can be read.
+        horizon: Height,
+    },
+    /// This node started from a base, and does not have the blocks below it yet.
+    #[error("this node is still fetching the blocks below height {first}: ask another, or retry later")]
+    Fetching {
+        /// The lowest height that it can read.
+        first: Height,
+    },
+}
+
+/// The released enums cannot grow, so it travels as the cause of an I/O error.
+impl From<MissingHistory> for StoreError {
+    fn from(missing: MissingHistory) -> Self {
+        LogError::Io { file: LOG_FILE_NAME.into(), source: io::Error::other(missing) }.into()
+    }
+}
+
+impl StoreError {
+    pub(crate) fn history(&self) -> Option<MissingHistory> {
+        let Self::Log(LogError::Io { source, .. }) = self else { return None };
+        source.get_ref()?.downcast_ref().copied()
+    }
 }

@@ -1,7 +1,7 @@
 //! The sizes at which the index and the state tree change how they write.
 //!
 //! Tests write too little to reach the shipped values, so `TENSOR_CHAIN_TEST_SMALL_STORAGE=1` selects small ones for a
-//! whole process. The values decide only when data is written and by which path, never a hash or a format: a directory
+//! whole process. The values decide only when data is written and by which path, never a hash: a directory
 //! written with one setting opens with the other.
 
 use std::ffi::OsStr;
@@ -13,7 +13,11 @@ const SMALL_STORAGE_VARIABLE: &str = "TENSOR_CHAIN_TEST_SMALL_STORAGE";
 pub(super) struct StorageThresholds {
     /// A batch of at least this many changes is written as a sorted table, bypassing the journal.
     pub(super) long_batch: usize,
-    /// Bytes of state tree nodes in memory at which they are saved and evicted.
+    /// Bytes of buffered index changes that are flushed together.
+    pub(super) flush_bytes: usize,
+    /// Bytes of a segment of the block log at which the next one begins.
+    pub(super) segment_bytes: u64,
+    /// Bytes of state tree nodes in memory from which saved ones are evicted.
     pub(super) tree_bytes: usize,
     /// Bytes of changesets by which the saved state tree may lag behind the tip.
     pub(super) tree_lag_bytes: usize,
@@ -27,22 +31,31 @@ impl StorageThresholds {
     /// The tree holds about 1.5 million keys in memory, and catches up in a few seconds after a crash.
     const SHIPPED: Self = Self {
         long_batch: 50_000,
+        flush_bytes: 32 << 20,
+        segment_bytes: 64 << 20,
         tree_bytes: 256 << 20,
-        tree_lag_bytes: 256 << 20,
+        tree_lag_bytes: 512 << 20,
         index_bytes: 32 << 20,
         value_cache_bytes: 8 << 20,
     };
     /// For integration and fault tests, so that their crashes hit both write paths and a saved tree, and caches fill.
     const SMALL: Self = Self {
         long_batch: 60,
+        flush_bytes: 8 << 10,
+        segment_bytes: 4 << 20,
         tree_bytes: 256 << 10,
         tree_lag_bytes: 16 << 10,
         index_bytes: 1 << 20,
         value_cache_bytes: 1 << 20,
     };
     /// For this crate's unit tests, which write only a few keys.
-    pub(super) const UNIT_TESTS: Self =
-        Self { long_batch: 6, tree_bytes: 4 << 10, tree_lag_bytes: 16 << 10, ..Self::SHIPPED };
+    pub(super) const UNIT_TESTS: Self = Self {
+        long_batch: 6,
+        flush_bytes: 32,
+        tree_bytes: 4 << 10,
+        tree_lag_bytes: 16 << 10,
+        ..Self::SHIPPED
+    };
 
     /// The thresholds of this process. The environment is read once.
     pub(super) fn get() -> Self {

@@ -3,14 +3,17 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tensor_kernels::{KernelError, SparseVec};
+use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 
 use super::label::{Kind, Label};
 use super::part::{End, NEVER, Part, ROW_WEIGHT, Row, Span};
 use super::rank::Values;
 use crate::model::block::Block;
 use crate::model::operation::{IMPORT_KEY_PREFIX, Operation};
+use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
+use crate::storage::error::StoreError;
+use crate::storage::log::base::BaseRow;
 
 /// Rows of at most this dimension are always kept dense.
 const SMALL_DIM: usize = 256;
@@ -60,6 +63,17 @@ impl<'a> Batch<'a> {
                 let label = Label::Block { height, hash: Box::new(block.hash()) };
                 self.push(label, block.header.delta.to_sparse()?);
             }
+        }
+        Ok(())
+    }
+
+    /// Adds the value of a key if it is a vector of the chain's dimension. It ends no row.
+    pub(super) fn add_row(&mut self, row: &BaseRow) -> Result<(), StoreError> {
+        let vector = row.value.as_ref().filter(|_| row.is_vector).map(|bytes| DeltaVector::from_bytes(bytes));
+        let vector =
+            vector.transpose().map_err(|source| StoreError::State { key: row.key.clone(), source })?;
+        if let Some(vector) = vector.filter(|vector| vector.dim() as usize == self.dim) {
+            self.push(Label::Key { key: row.key.as_str().into(), height: row.height }, vector.to_sparse());
         }
         Ok(())
     }

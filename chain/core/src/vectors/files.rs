@@ -16,7 +16,7 @@ use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
 
 const MAGIC: &[u8] = b"TCVECTOR";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 const LABELS: &str = "labels";
 const ROWS: &str = "rows";
 /// The header of an [`Index`] file, which has the checksums of its content.
@@ -72,12 +72,19 @@ impl Files {
         }
     }
 
+    pub(super) fn remove_all(&self) {
+        self.remove_others(std::iter::empty());
+        drop(fs::remove_dir(&self.dir));
+    }
+
     /// Writes a part and replaces its dense rows by a mapping of their file.
     pub(super) fn save(&self, part: &mut Part) -> Result<(), Failure> {
         fs::create_dir_all(&self.dir)?;
-        let mut rows_header = Vec::new();
-        if !part.dense.is_empty() {
-            let path = self.path(part.span, ROWS);
+        let (mut rows_header, path) = (Vec::new(), self.path(part.span, ROWS));
+        if part.dense.is_empty() {
+            // The same span may have had rows before.
+            path.exists().then(|| fs::remove_file(path)).transpose()?;
+        } else {
             part.dense.save(&path)?;
             rows_header = header_of(&path)?;
             let (dense, saved) = open_rows(path)?;
@@ -94,7 +101,8 @@ impl Files {
             return Err("the checksum does not match".into());
         }
         let reader = &mut Reader::new(content);
-        if reader.raw(MAGIC.len())? != MAGIC || reader.u32()? != VERSION {
+        let (magic, version) = (reader.raw(MAGIC.len())?, reader.u32()?);
+        if magic != MAGIC || !(1..=VERSION).contains(&version) {
             return Err("the file has another format version".into());
         }
         let (name, first, last) = (reader.str()?, Height::decode(reader)?, Height::decode(reader)?);
@@ -111,6 +119,11 @@ impl Files {
         })?;
         let ends =
             list(reader, |reader| Ok(End { key: reader.str()?.into(), height: Height::decode(reader)? }))?;
+        let dropped_to = if version > 1 {
+            (Height::decode(reader)?, BlockHash::decode(reader)?)
+        } else {
+            Default::default()
+        };
         let (dense, saved) = if rows_header.is_empty() {
             (Index::new(dim)?, None)
         } else {
@@ -128,7 +141,7 @@ impl Files {
         if !is_complete || part.dense.dim() != dim {
             return Err("the rows do not match their labels".into());
         }
-        (part.saved, part.is_sealed) = (saved, true);
+        (part.saved, part.is_sealed, part.dropped_to) = (saved, true, dropped_to);
         Ok(part)
     }
 
@@ -166,6 +179,8 @@ fn encode(kind: Kind, part: &Part, rows_header: &[u8]) -> Vec<u8> {
         writer.str(&end.key);
         end.height.encode(&mut writer);
     }
+    part.dropped_to.0.encode(&mut writer);
+    part.dropped_to.1.encode(&mut writer);
     let checksum = crc32c(writer.as_bytes());
     writer.raw(&checksum.to_le_bytes());
     writer.into_bytes()

@@ -2,15 +2,18 @@
 //!
 //! There is one [`Track`] for each [`Kind`] of row. It is a list of parts, each holding the rows of a run of blocks.
 //! New blocks make a small part on the heap. Small parts are merged, and once they are large enough they are sealed:
-//! saved and memory-mapped. Rows are never removed, only given an end height, so any height can be searched.
+//! saved and memory-mapped. A replaced row gets an end height, and is dropped once its part has many such. A search of
+//! an earlier height restores the dropped rows that it needs from the log.
 
 mod batch;
+mod compact;
 mod files;
 pub(crate) mod label;
 pub(crate) mod part;
 pub(crate) mod rank;
+mod restored;
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tensor_kernels::KernelError;
 
@@ -19,6 +22,7 @@ use self::files::{Files, Saved};
 use self::label::{Kind, Label};
 use self::part::{Filter, Part, Span};
 use self::rank::{Query, Values};
+use self::restored::Restored;
 use crate::error::ChainError;
 use crate::ledger::store::TensorStore;
 use crate::ledger::{Ledger, read_limits};
@@ -58,19 +62,40 @@ impl VectorIndex {
             }),
             parts: RwLock::default(),
             unsealed_bytes: Mutex::default(),
+            restored: Mutex::default(),
         };
         Self { tracks: [Kind::Keys, Kind::Deltas, Kind::Blocks].map(track) }
     }
 
     /// Brings the index of keys up to the tip, and the others if they have ever been searched.
     pub(crate) fn update(&self, ledger: &Ledger) -> Result<(), ChainError> {
-        for track in &self.tracks {
-            let has_files = || track.files.as_ref().is_some_and(|files| files.dir.exists());
-            if track.kind == Kind::Keys || !track.published().is_empty() || has_files() {
-                track.up_to(ledger, ledger.tip().height)?;
-            }
+        self.update_where(ledger, |track| track.kind == Kind::Keys || track.is_used())
+    }
+
+    /// Brings those that have ever been searched up to the tip. Their files then hold nothing below the horizon.
+    pub(crate) fn update_used(&self, ledger: &Ledger) -> Result<(), ChainError> {
+        self.update_where(ledger, Track::is_used)
+    }
+
+    fn update_where(&self, ledger: &Ledger, is_wanted: impl Fn(&Track) -> bool) -> Result<(), ChainError> {
+        // Deltas need the blocks that a new node is still fetching.
+        let has_history = ledger.store().start_at(Height::GENESIS).is_ok();
+        for track in
+            self.tracks.iter().filter(|track| is_wanted(track) && (has_history || track.kind == Kind::Keys))
+        {
+            track.forget_restored();
+            track.advance(ledger, &mut track.lock_updates(), ledger.tip().height)?;
         }
         Ok(())
+    }
+
+    /// Frees their memory and their files.
+    pub(crate) fn clear(&self) {
+        for track in &self.tracks {
+            let _no_update = track.lock_updates();
+            *track.parts.write().unwrap_or_else(PoisonError::into_inner) = Parts::default();
+            track.files.iter().for_each(Files::remove_all);
+        }
     }
 
     /// The nearest rows that pass the filter, nearest first, ties by label. The filter must end at or below the tip.
@@ -84,11 +109,13 @@ impl VectorIndex {
         if query.k == 0 || filter.heights.is_empty() {
             return Ok(Vec::new());
         }
-        let parts = self.tracks[kind as usize].up_to(ledger, *filter.heights.end())?;
+        let (track, height) = (&self.tracks[kind as usize], *filter.heights.end());
+        let parts = track.up_to(ledger, height)?;
+        let dropped = track.dropped_at(ledger, &parts, height)?;
         let _span = kernel_span("search", parts.iter().map(|part| part.labels.len()).sum());
         let at_once = (RANKED_AT_ONCE / query.vector.len()).max(query.k.saturating_mul(2));
         let mut found = Vec::new();
-        for part in parts.iter() {
+        for part in parts.iter().chain(dropped.iter()) {
             read_limits::check()?;
             for row in part.candidates(query, filter)? {
                 found.extend(part.values(row).map(|values| (&part.labels[row], values)));
@@ -122,6 +149,7 @@ struct Track {
     parts: RwLock<Parts>,
     /// Bytes of the log that no sealed part covers. Locked for the whole of an update.
     unsealed_bytes: Mutex<usize>,
+    restored: Mutex<Option<Restored>>,
 }
 
 impl Track {
@@ -129,30 +157,58 @@ impl Track {
         Arc::clone(&self.parts.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    fn is_used(&self) -> bool {
+        !self.published().is_empty() || self.files.as_ref().is_some_and(|files| files.dir.exists())
+    }
+
+    fn lock_updates(&self) -> MutexGuard<'_, usize> {
+        self.unsealed_bytes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Parts that cover `height`, which is at most the tip. It waits for an update only if they are behind.
     fn up_to(&self, ledger: &Ledger, height: Height) -> Result<Parts, ChainError> {
-        let is_intact =
-            |parts: &Parts| !parts.iter().any(|part| part.saved.as_ref().is_some_and(Saved::has_changed));
-        let parts = self.published();
-        if next_height(&parts) > height && is_intact(&parts) {
-            return Ok(parts);
-        }
-        let mut unsealed_bytes = self.unsealed_bytes.lock().unwrap_or_else(PoisonError::into_inner);
-        let published = self.published();
-        let (mut parts, mut seal_bytes) = (published.to_vec(), SEAL_BYTES);
-        if parts.is_empty() || !is_intact(&published) {
+        let current =
+            || Some(self.published()).filter(|parts| next_height(parts) > height && is_intact(parts));
+        current().map_or_else(
+            || {
+                let mut unsealed_bytes = self.lock_updates();
+                current().map_or_else(|| self.advance(ledger, &mut unsealed_bytes, height), Ok)
+            },
+            Ok,
+        )
+    }
+
+    /// Adds the blocks up to the tip, and drops no row that `height` has.
+    fn advance(
+        &self,
+        ledger: &Ledger,
+        unsealed_bytes: &mut usize,
+        height: Height,
+    ) -> Result<Parts, ChainError> {
+        let (store, tip) = (ledger.store(), ledger.tip().height);
+        let (mut parts, mut seal_bytes) = (self.published().to_vec(), SEAL_BYTES);
+        let is_first = parts.is_empty() || !is_intact(&parts);
+        if is_first {
             (parts, seal_bytes, *unsealed_bytes) = (self.load(ledger)?, FIRST_SEAL_BYTES, 0);
-        } else if next_height(&parts) > height {
-            return Ok(published);
         }
-        let tip = ledger.tip().height;
+        if let Some(base) = store.base().filter(|base| next_height(&parts) < base.height()) {
+            store.require(tip)?;
+            (parts, *unsealed_bytes) = (self.parts_of_base(ledger, &base)?, 0);
+        }
+        let mut settled = tip;
         while next_height(&parts) <= tip {
+            // Searches that have just begun ask for the heights of the last step.
+            settled = Height(next_height(&parts).0.saturating_sub(1));
             let (part, bytes) = self.read_blocks(ledger, &parts, tip)?;
             *unsealed_bytes += bytes;
             if self.append(&mut parts, part, *unsealed_bytes >= seal_bytes)? {
                 *unsealed_bytes = 0;
             }
+            if next_height(&parts) <= tip {
+                self.compact(store, &mut parts, settled.min(height))?;
+            }
         }
+        self.compact(store, &mut parts, if is_first { height } else { settled.min(height) })?;
         let parts = Arc::new(parts);
         *self.parts.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&parts);
         Ok(parts)
@@ -166,8 +222,19 @@ impl Track {
             if first != next_height(&parts) || last < first || last > ledger.tip().height {
                 continue;
             }
-            let span = Span { first, last, hash: ledger.store().header(last)?.hash() };
-            match files.load(span, ledger.embedding_dim() as usize) {
+            let span = Span { first, last, hash: ledger.store().hash(last)? };
+            let is_ours = |(height, hash)| {
+                height == Height::GENESIS
+                    || height <= ledger.tip().height && ledger.store().hash(height).ok() == Some(hash)
+            };
+            let part = files.load(span, ledger.embedding_dim() as usize);
+            match part.and_then(|part| {
+                if is_ours(part.dropped_to) {
+                    Ok(part)
+                } else {
+                    Err("other blocks have ended its rows".into())
+                }
+            }) {
                 Ok(part) => {
                     let part = Arc::new(part);
                     parts.push(Arc::clone(&part));
@@ -227,21 +294,38 @@ impl Track {
             let merged: Vec<&Part> = parts[first..].iter().map(|part| &**part).chain([&part]).collect();
             let rows = merged.iter().flat_map(|part| part.rows()).collect();
             let ends = merged.iter().flat_map(|part| part.ends.iter().cloned()).collect();
+            let dropped_to = merged.iter().map(|part| part.dropped_to).max().unwrap_or_default();
             part = Part::build(part.dense.dim(), span, rows, ends)?;
+            part.dropped_to = dropped_to;
             parts.truncate(first);
         }
         part.is_sealed = seals;
-        if let Some(files) = self.files.as_ref().filter(|files| seals && files.is_writable) {
-            match files.save(&mut part) {
-                Ok(()) => files.remove_others(parts.iter().map(|part| part.span).chain([part.span])),
-                Err(error) => {
-                    tracing::warn!(dir = %files.dir.display(), %error, "vector index not saved: keeping it in memory");
-                }
-            }
-        }
+        self.save(&mut part, parts, &[]);
         parts.push(Arc::new(part));
         Ok(seals)
     }
+
+    /// Saves a sealed part in place of the files for its blocks.
+    fn save(&self, part: &mut Part, before: &[Arc<Part>], after: &[Arc<Part>]) {
+        let Some(files) = self.files.as_ref().filter(|files| part.is_sealed && files.is_writable) else {
+            return;
+        };
+        let before = before.iter().map(|part| part.span);
+        match files.save(part) {
+            Ok(()) => {
+                files.remove_others(before.chain([part.span]).chain(after.iter().map(|part| part.span)))
+            }
+            Err(error) => {
+                tracing::warn!(dir = %files.dir.display(), %error, "vector index not saved: keeping it in memory");
+                // Later parts may lose the ends of rows that the old files still have.
+                files.remove_others(before);
+            }
+        }
+    }
+}
+
+fn is_intact(parts: &[Arc<Part>]) -> bool {
+    !parts.iter().any(|part| part.saved.as_ref().is_some_and(Saved::has_changed))
 }
 
 /// The first height that `parts` do not cover.

@@ -1,7 +1,7 @@
 //! A part of an index: the rows of a range of blocks, and the search among those that pass a filter.
 
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use tensor_kernels::{DenseView, Index, IndexError, KernelError, SparseVec, Wanted};
 
@@ -55,6 +55,8 @@ pub(super) struct Part {
     pub(super) sparse: Vec<(u32, SparseVec)>,
     /// The writes in `span` that ended a row, of this part or an earlier one.
     pub(super) ends: Vec<End>,
+    /// The last block that ended a row which was then removed, and its hash. Below it the part may lack rows.
+    pub(super) dropped_to: (Height, BlockHash),
     pub(super) saved: Option<Saved>,
     /// A sealed part is merged only with sealed ones. It has files unless they cannot be written.
     pub(super) is_sealed: bool,
@@ -64,6 +66,7 @@ pub(super) struct Part {
     by_key: Vec<(u32, u32)>,
     ended_at: Vec<AtomicU64>,
     first_end: AtomicU64,
+    ended: AtomicUsize,
 }
 
 /// A row on its way into a part.
@@ -94,6 +97,8 @@ impl Part {
             weight: stored + ROW_WEIGHT * (labels.len().max(by_key.len()) + ends.len()),
             ended_at: labels.iter().map(|_| AtomicU64::new(NEVER)).collect(),
             first_end: AtomicU64::new(NEVER),
+            ended: AtomicUsize::new(0),
+            dropped_to: Default::default(),
             saved: None,
             is_sealed: false,
             span,
@@ -166,8 +171,23 @@ impl Part {
 
     /// Ends a row at `height`, unless it ended earlier.
     pub(super) fn end_row(&self, row: usize, height: u64) {
-        self.ended_at[row].fetch_min(height, Relaxed);
+        if self.ended_at[row].fetch_min(height, Relaxed) == NEVER && height != NEVER {
+            self.ended.fetch_add(1, Relaxed);
+        }
         self.first_end.fetch_min(height, Relaxed);
+    }
+
+    /// The number of rows that have ended at or below a height.
+    pub(super) fn ended_by(&self, height: Height) -> usize {
+        match self.first_end.load(Relaxed) <= height.0 {
+            true => self.ended_at.iter().filter(|end| end.load(Relaxed) <= height.0).count(),
+            false => 0,
+        }
+    }
+
+    /// The number of rows that have ended at all, without counting them.
+    pub(super) fn ended(&self) -> usize {
+        self.ended.load(Relaxed)
     }
 
     /// Whether a row had not ended below `height`.

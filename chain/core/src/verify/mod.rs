@@ -1,4 +1,4 @@
-//! Verification: checks each block against its predecessor and, optionally, against a replay from genesis.
+//! Verification: checks each block against its predecessor and, optionally, against a replay from genesis or the base.
 //!
 //! It reads only the log, writes nothing, and does not trust the index.
 
@@ -45,8 +45,9 @@ impl TensorChain {
 
     fn verify_to(&self, depth: VerifyDepth) -> Result<VerifyReport, ChainError> {
         let ledger = self.ledger()?;
+        let _base_stays = ledger.lock_base();
         let tip = ledger.tip();
-        let mut verifier = Verifier::new(ledger.rules().clone(), depth, self.store().state()?.blocks);
+        let mut verifier = Verifier::new(ledger.rules().clone(), depth, self.store().state()?.blocks)?;
         let blocks = self.store().blocks().take_while(|block| !is_above(block, tip.height));
         verifier.take(blocks.take_while(|_| read_limits::check().is_ok()))?;
         read_limits::check()?;
@@ -103,7 +104,7 @@ pub(crate) fn verify_log(
     depth: VerifyDepth,
     visit: &mut dyn FnMut(&BlockHeader),
 ) -> Result<VerifyReport, ChainError> {
-    let mut verifier = Verifier::new(rules, depth, log);
+    let mut verifier = Verifier::new(rules, depth, log)?;
     let mut frames = log.frames();
     let mut last_offset = log.start();
     verifier.take((&mut frames).map(|frame| {

@@ -16,9 +16,9 @@ pub enum VerifyDepth {
 /// The result of a successful verification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyReport {
-    /// Number of blocks.
+    /// Number of blocks, including pruned ones.
     pub blocks: u64,
-    /// Number of operations in them.
+    /// Number of operations in those that were read.
     pub transactions: u64,
     /// Height of the last block.
     pub height: Height,

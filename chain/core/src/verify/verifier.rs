@@ -3,17 +3,20 @@
 //! Checks of a block on its own, mainly the signature, run in parallel on all cores. Checks that depend on the previous
 //! block run in order. The first error is the same as in a sequential run.
 
+use std::sync::Arc;
 use std::thread;
 
 use crate::apply::head::{Head, Rules};
 use crate::apply::replay::{self, ReplayError};
 use crate::error::ChainError;
+use crate::ledger::base;
+use crate::ledger::store::TensorStore;
 use crate::model::block::{Block, Tip};
 use crate::model::block_check::{self, BlockFault};
 use crate::model::genesis::ChainParams;
+use crate::primitives::encoding::Encode;
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
-use crate::storage::index::{Index, MemoryIndex};
 use crate::storage::log::{BlockBytes, Tail};
 use crate::storage::tables::blocks;
 use crate::storage::tables::state::State;
@@ -28,12 +31,14 @@ pub(crate) struct Verifier<'l> {
     rules: Rules,
     tip: Option<Tip>,
     replica: Option<Replica<'l>>,
+    /// The block of the base, which the log must start with.
+    first: Option<Block>,
     transactions: u64,
 }
 
 /// A second chain that is built while the first is verified, over the same log.
 struct Replica<'l> {
-    index: MemoryIndex,
+    store: TensorStore,
     blocks: &'l dyn BlockBytes,
     head: Option<Head>,
 }
@@ -42,11 +47,24 @@ struct Replica<'l> {
 pub(crate) type Placed = (u64, Block);
 
 impl<'l> Verifier<'l> {
-    /// Verifies the chain whose blocks are in `blocks`.
-    pub(crate) fn new(rules: Rules, depth: VerifyDepth, blocks: &'l dyn BlockBytes) -> Self {
-        let replica = || Replica { index: MemoryIndex::new(), blocks, head: None };
-        let replica = (depth == VerifyDepth::Full).then(replica);
-        Self { rules, tip: None, replica, transactions: 0 }
+    /// Verifies the chain whose blocks are in `blocks`, starting with its base if it has one.
+    pub(crate) fn new(
+        rules: Rules,
+        depth: VerifyDepth,
+        blocks: &'l dyn BlockBytes,
+    ) -> Result<Self, ChainError> {
+        let base = blocks.base();
+        if let Some(base) = base.as_ref().filter(|base| base.params != rules.params.to_bytes()) {
+            return Err(base.corrupt().into());
+        }
+        let first = base.as_ref().map(base::check).transpose()?;
+        let mut replica =
+            (depth == VerifyDepth::Full).then(|| Replica { store: TensorStore::new(), blocks, head: None });
+        if let Some((replica, base)) = replica.as_mut().zip(base) {
+            replica.store = TensorStore::over_base(Arc::clone(&base));
+            replica.head = Some(base::load(&replica.store, &base)?);
+        }
+        Ok(Self { rules, tip: None, replica, first, transactions: 0 })
     }
 
     /// Verifies blocks, the first of which follows the last one taken before.
@@ -78,6 +96,15 @@ impl<'l> Verifier<'l> {
         offset: u64,
         contents: Result<(), BlockFault>,
     ) -> Result<(), ChainError> {
+        if let Some(first) = self.first.take() {
+            self.tip = Some(Tip::of(block));
+            self.transactions += block.transactions().count() as u64;
+            return if first == *block {
+                Ok(())
+            } else {
+                Err(StoreError::OtherBlock { height: first.header.height }.into())
+            };
+        }
         let next = self.tip.map_or(Some(Height::GENESIS), |tip| tip.height.next());
         let height = next.unwrap_or(block.header.height);
         let fault = |fault| ChainError::ValidationFailed { height, fault };
@@ -106,7 +133,8 @@ impl<'l> Verifier<'l> {
 
 impl Replica<'_> {
     fn push(&mut self, rules: &Rules, block: &Block, offset: u64, tip: Tip) -> Result<(), ReplayError> {
-        self.index.write(vec![blocks::put(tip.height, offset)])?;
+        let index = self.store.index();
+        index.write(vec![blocks::put(tip.height, blocks::Row::of(block, tip.hash, offset))])?;
         match &mut self.head {
             None => {
                 replay::check_genesis(rules, block)?;
@@ -115,9 +143,9 @@ impl Replica<'_> {
             Some(head) => {
                 // It is there: nothing is verified after a block that failed.
                 let tree = head.tree.take().unwrap_or_default();
-                let state = State { index: &self.index, blocks: self.blocks };
+                let state = State { index, blocks: self.blocks };
                 let applied = replay::replay(rules, head, tree, state, block)?;
-                self.index.write(applied.ops)?;
+                index.write(applied.ops)?;
                 head.advance(block, tip, applied.tree);
             }
         }

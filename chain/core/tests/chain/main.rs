@@ -19,6 +19,7 @@ mod queries;
 mod read_only;
 mod reopen;
 mod replicated;
+mod retention;
 mod transactions;
 mod two_phase;
 mod vectors;

@@ -331,15 +331,30 @@ fn the_labels_file_has_the_documented_bytes() {
     pad(&chain);
     chain.update_vector_index().unwrap();
 
-    let mut expected = Writer::new();
-    expected.raw(b"TCVECTOR\x01\0\0\0\x04keys\0\x04");
-    chain.tip_hash().encode(&mut expected);
-    expected.raw(b"\0"); // no dense rows
-    expected.raw(b"\x01\x01\x01k"); // "k" at height 1
-    expected.raw(b"\x01\0\0\0\0\x01\x07\0\0\0\0\0\xc0\x3f"); // row 0 has 1.5 at index 7
-    expected.raw(b"\x01\x01k\x02"); // "k" ends at height 2
-    expected.u32(crc32c::crc32c(expected.as_bytes()));
-    assert_eq!(fs::read(dir.path().join("vectors/keys/0-4.labels")).unwrap(), expected.into_bytes());
+    let tip = chain.tip_hash();
+    let labels = |version: u32| {
+        let mut bytes = Writer::new();
+        bytes.raw(b"TCVECTOR");
+        bytes.u32(version);
+        bytes.raw(b"\x04keys\0\x04");
+        tip.encode(&mut bytes);
+        bytes.raw(b"\0"); // no dense rows
+        bytes.raw(b"\x01\x01\x01k"); // "k" at height 1
+        bytes.raw(b"\x01\0\0\0\0\x01\x07\0\0\0\0\0\xc0\x3f"); // row 0 has 1.5 at index 7
+        bytes.raw(b"\x01\x01k\x02"); // "k" ends at height 2
+        bytes.raw(&vec![0; if version == 1 { 0 } else { 33 }]); // no rows are dropped
+        bytes.u32(crc32c::crc32c(bytes.as_bytes()));
+        bytes.into_bytes()
+    };
+    let file = dir.path().join("vectors/keys/0-4.labels");
+    assert_eq!(fs::read(&file).unwrap(), labels(2));
+
+    // Version 1 is used as it is.
+    drop(chain);
+    fs::write(&file, labels(1)).unwrap();
+    let found = open_dir(dir.path(), 300).nearest(&NearestQuery::new(vector, 1).at(Height(1))).unwrap();
+    assert!(format!("{found:?}").contains("\"k\""), "{found:?}");
+    assert_eq!(fs::read(&file).unwrap(), labels(1));
 }
 
 #[test]

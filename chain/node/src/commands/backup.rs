@@ -6,6 +6,7 @@ use clap::Args;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use serde::Serialize;
+use tensor_chain::dir::holds_chain;
 use tensor_shards::groups::shards_in;
 
 use crate::chain_dir;
@@ -28,10 +29,13 @@ struct Copied {
 pub struct BackupArgs {
     /// The directory to create.
     pub to: PathBuf,
+    /// Allow an earlier backup of this chain there, and add only the new blocks. The CRDT store is not updated.
+    #[arg(long)]
+    pub incremental: bool,
 }
 
 pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
-    let BackupArgs { to } = args;
+    let BackupArgs { to, incremental } = args;
     // A node holds only some shards, and may have stopped between the parts of a transaction.
     if config.client.shard.is_none() && shards_in(&config.data_dir).is_ok_and(|shards| !shards.is_empty()) {
         let message = format!(
@@ -41,11 +45,12 @@ pub(super) fn run(config: &Config, args: BackupArgs) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, message));
     }
     let chain = chain_dir::open_for_reading(config)?;
-    let store = StoreCopy::of_dir(&config.data_dir)?;
+    let is_update = incremental && holds_chain(&to);
+    let store = if is_update { StoreCopy::default() } else { StoreCopy::of_dir(&config.data_dir)? };
     // Who can read the copy can read the chain.
     let usual = umask(Mode::RWXG | Mode::RWXO);
-    let copied =
-        chain.backup(&to).map_err(Failure::from).and_then(|height| store.restore(&to).map(|()| height));
+    let copied = if is_update { chain.update_backup(&to) } else { chain.backup(&to) };
+    let copied = copied.map_err(Failure::from).and_then(|height| store.restore(&to).map(|()| height));
     umask(usual);
     let height = copied?;
     chain_dir::close(chain)?;

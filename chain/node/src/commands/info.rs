@@ -1,4 +1,4 @@
-//! `info`: a chain's parameters and tip.
+//! `info`: a chain's parameters, its tip, and how much it holds.
 
 use std::fmt;
 
@@ -18,6 +18,9 @@ struct Info {
     height: u64,
     tip_hash: String,
     state_root: String,
+    /// A node of an older version has none.
+    #[serde(flatten)]
+    usage: Option<wire::Usage>,
 }
 
 pub(super) fn run(config: &Config) -> Result<(), Failure> {
@@ -33,7 +36,12 @@ pub(super) fn run(config: &Config) -> Result<(), Failure> {
         if is_sharded(ledger).is_ok_and(|is_sharded| is_sharded) {
             notice::info(config, "this is the tip of shard 0; `tensorchain shards` lists all");
         }
-        Ok(Info { parameters, height, tip_hash, state_root })
+        let ledger = ledger.on_shard(config.client.shard.or(Some(0)));
+        let usage = match ledger.either(|chain| Ok(chain.usage()?.into()), |client| client.usage()) {
+            Err(error) if error.is_old_node() => None,
+            usage => Some(usage?),
+        };
+        Ok(Info { parameters, height, tip_hash, state_root, usage })
     })
 }
 
@@ -49,6 +57,25 @@ impl fmt::Display for Info {
         writeln!(f, "orthogonal threshold  {orthogonal_threshold} (cosine)")?;
         writeln!(f, "height                {}", self.height)?;
         writeln!(f, "tip hash              {}", self.tip_hash)?;
-        writeln!(f, "state root            {}", self.state_root)
+        writeln!(f, "state root            {}", self.state_root)?;
+        let Some(wire::Usage {
+            live_keys, live_bytes, history_bytes, horizon, first_height, pruning, ..
+        }) = self.usage
+        else {
+            return Ok(());
+        };
+        writeln!(f, "live keys             {live_keys}")?;
+        writeln!(f, "live bytes            {live_bytes}")?;
+        writeln!(f, "history bytes         {history_bytes}")?;
+        match (pruning, first_height > horizon) {
+            (true, _) => {
+                writeln!(f, "horizon               {horizon}, and older files are yet to be removed")
+            }
+            (_, true) => writeln!(
+                f,
+                "horizon               {horizon}, and this node is fetching the blocks below {first_height}"
+            ),
+            _ => writeln!(f, "horizon               {horizon}"),
+        }
     }
 }

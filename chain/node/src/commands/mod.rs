@@ -32,6 +32,7 @@ mod nearest;
 mod node;
 pub(crate) mod program;
 mod prove;
+mod prune;
 mod read;
 mod ready;
 mod relocation;
@@ -74,6 +75,7 @@ pub use nearest::NearestArgs;
 pub use node::{AddressArgs, NodeArgs, RunNodeArgs};
 use program::{AnyCommand, ConfigCommand, DataCommand, Program};
 pub use prove::ProveArgs;
+pub use prune::PruneArgs;
 pub use read::ListArgs;
 pub use ready::ReadyArgs;
 pub use report::ReportArgs;
@@ -145,6 +147,7 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Verify(args) => verify::verify(config, args),
         AnyCommand::Dump(args) => verify::dump(config, args),
         AnyCommand::Backup(args) => backup::run(config, args),
+        AnyCommand::Prune(args) => prune::run(config, &args),
         AnyCommand::Conflicts(args) => conflicts::run(config, &args),
         AnyCommand::Contract(action) => contract::run(config, action),
         AnyCommand::Crdt(action) => crdt::run(config, action),

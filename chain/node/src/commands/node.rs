@@ -211,6 +211,7 @@ async fn serve(
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
+    config.keep_history.into_iter().for_each(|period| node.keep_history(period));
     if let Err(failure) = node.relocate(&moved.peers, moved.update_address).await {
         node.shutdown().await?;
         return Err(failure);

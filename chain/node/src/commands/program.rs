@@ -10,9 +10,9 @@ use tensor_shards::map::MAX_SHARDS;
 use super::{
     AddArgs, BackupArgs, CasArgs, CertArgs, ClusterAction, CodebookAction, ConflictsArgs, ContractAction,
     CrdtAction, DeleteArgs, DemoArgs, DriftArgs, DumpArgs, ExportArgs, FileCommand, GetArgs, HistoryArgs,
-    ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, ProveArgs, PutArgs, ReadyArgs, ReportArgs,
-    RunNodeArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs, TokenAction, TxArgs, VerifyArgs,
-    VerifyProofArgs, WatchArgs, add, contract, crdt, sql, tx,
+    ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, ProveArgs, PruneArgs, PutArgs, ReadyArgs,
+    ReportArgs, RunNodeArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs, TokenAction, TxArgs,
+    VerifyArgs, VerifyProofArgs, WatchArgs, add, contract, crdt, sql, tx,
 };
 use crate::chain_dir::SHARDS_DIR;
 use crate::config::{ApiArgs, Config, ConnectionArgs, GlobalArgs, GpuArgs};
@@ -120,7 +120,7 @@ pub enum AnyCommand {
     #[command(after_help = "Example:
   tensorchain init --dim 384 --preset dense")]
     Init(InitArgs),
-    /// Show a chain's dimension, conflict thresholds and tip.
+    /// Show a chain's dimension, conflict thresholds, tip, size and horizon.
     Info,
     /// Write a value or a vector. Creates the chain if needed.
     Put(PutArgs),
@@ -225,6 +225,11 @@ pub enum AnyCommand {
     Dump(DumpArgs),
     /// Write a consistent copy of the chain to a new directory.
     Backup(BackupArgs),
+    /// Give up the history below a height or a time, to free the disk or to erase deleted values.
+    ///
+    /// Current values stay, and everything at or above that horizon answers as before. It cannot be undone: try --dry-run
+    /// first. A cluster needs TENSORCHAIN_ADMIN_TOKEN.
+    Prune(PruneArgs),
     /// Count or list the pairs of a chain's deltas that would conflict.
     Conflicts(ConflictsArgs),
     /// Add, list, remove and try out the geometric rules that every commit must satisfy.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use tensor_chain::audit::{DirAudit, audit_dir, audit_snapshot_blocks};
+use tensor_chain::audit::{DirAudit, audit_dir, audit_dir_with_archive, audit_snapshot_blocks};
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
@@ -18,6 +18,7 @@ use super::verify_shards::{self, Misplaced, Outcomes};
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
+use crate::node::backup_folder;
 use crate::node::crdt_files::SnapshotFile;
 use crate::node::in_shard;
 use crate::{device, output};
@@ -38,6 +39,15 @@ struct Verified {
     trusted: bool,
     /// Number of blocks that match `--checkpoint`; 0 without one.
     checkpoint_blocks: u64,
+    /// Where verification started, if that is a base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    base: Option<Base>,
+}
+
+#[derive(Serialize)]
+struct Base {
+    height: u64,
+    signers: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -53,7 +63,15 @@ impl fmt::Display for Verified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { blocks, operations, height, tip_hash, depth, torn_tail_bytes, checkpoint_blocks, .. } =
             self;
-        writeln!(f, "ok: {blocks} blocks, {operations} operations: {depth}")?;
+        let read = blocks - self.base.as_ref().map_or(0, |base| base.height);
+        writeln!(f, "ok: {read} blocks, {operations} operations: {depth}")?;
+        if let Some(Base { height, signers }) = &self.base {
+            writeln!(
+                f,
+                "started from the base at height {height}, which matches its state root; signed by {}",
+                signers.join(", ")
+            )?;
+        }
         if *torn_tail_bytes > 0 {
             writeln!(
                 f,
@@ -101,7 +119,7 @@ impl fmt::Display for VerifiedShards<'_> {
 #[derive(Debug, Default, Args)]
 #[non_exhaustive]
 pub struct VerifyArgs {
-    /// The directory, or a file from `snapshot save` [default: the data directory].
+    /// The directory, or a file or folder from `snapshot save` [default: the data directory].
     pub dir: Option<PathBuf>,
     /// Also replay every block, and check its conflict decisions and state root.
     #[arg(long)]
@@ -117,10 +135,13 @@ pub struct VerifyArgs {
     /// Take the shards that DIR lacks from another node's directory. May be repeated.
     #[arg(long, value_name = "OTHER")]
     pub with: Vec<PathBuf>,
+    /// Take the blocks below the horizon from the folder of `prune --archive`, and start at genesis.
+    #[arg(long, value_name = "FOLDER")]
+    pub archive: Option<PathBuf>,
 }
 
 pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
-    let VerifyArgs { dir, full, keys, checkpoint, with } = args;
+    let VerifyArgs { dir, full, keys, checkpoint, with, archive } = args;
     let (depth, says) = match full {
         false => (VerifyDepth::Links, "hashes, links, times and signatures"),
         true => (VerifyDepth::Full, "hashes, links, times, signatures, verdicts and state roots"),
@@ -129,7 +150,10 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, "--quorum needs --checkpoint: a block has only one signer"));
     }
     let (trusted, checkpoint) = (keys.load()?, checkpoint.as_deref().map(read_checkpoint).transpose()?);
-    if let Some(file) = dir.as_deref().filter(|path| path.is_file()) {
+    let joined = dir.as_deref().map(backup_folder::join).transpose()?.flatten();
+    if let Some(file) =
+        joined.as_ref().map(backup_folder::Joined::path).or(dir.as_deref()).filter(|path| path.is_file())
+    {
         let (kernels, trusted, checkpoint) = (device::open(config)?, trusted.as_ref(), checkpoint.as_ref());
         let snapshot = SnapshotFile::open(file)?;
         let verify_shard = |shard| {
@@ -144,8 +168,14 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     let dir = &dir
         .map_or_else(|| config.data_dir.clone(), |dir| shard_dir(&dir, config.client.shard.unwrap_or(ROOT)));
     let kernels = device::open(config)?;
-    let verify_chain = |dir: &Path| -> Result<_, Failure> {
-        let audit = audit_dir(dir, depth, kernels.clone(), trusted.as_ref(), checkpoint.as_ref())?;
+    let verify_chain = |dir: &Path, shard| -> Result<_, Failure> {
+        let (kernels, keys, signed) = (kernels.clone(), trusted.as_ref(), checkpoint.as_ref());
+        let audit = match &archive {
+            Some(archive) => {
+                audit_dir_with_archive((dir, &shard_dir(archive, shard)), depth, kernels, keys, signed)?
+            }
+            None => audit_dir(dir, depth, kernels, keys, signed)?,
+        };
         Ok(summarize(
             &audit,
             says,
@@ -157,7 +187,7 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     // A node of a sharded cluster may hold only shard 0.
     let is_alone = holders.len() == 1 && (checkpoint.is_some() || !verify_shards::is_sharded(dir));
     if is_alone || config.client.shard.is_some() {
-        return Ok(output::answer(config.output, &verify_chain(dir)?)?);
+        return Ok(output::answer(config.output, &verify_chain(dir, config.client.shard.unwrap_or(ROOT))?)?);
     }
     if checkpoint.is_some() {
         return Err(Failure::new(Exit::Usage, "a checkpoint covers one shard: name it with --shard N"));
@@ -166,7 +196,7 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     for (&shard, data) in &holders {
         shards.insert(
             shard,
-            verify_chain(&shard_dir(data, shard)).map_err(|failure| in_shard(shard, &failure))?,
+            verify_chain(&shard_dir(data, shard), shard).map_err(|failure| in_shard(shard, &failure))?,
         );
     }
     let transactions = &verify_shards::compare(&holders, &kernels)?;
@@ -224,6 +254,10 @@ fn summarize(audit: &DirAudit, depth: &'static str, trusted: bool, checkpoint_bl
         signers: signers.collect(),
         trusted,
         checkpoint_blocks,
+        base: (audit.first_height.0 > 0).then(|| Base {
+            height: audit.first_height.0,
+            signers: audit.base_signers.iter().map(ToString::to_string).collect(),
+        }),
     }
 }
 

@@ -92,6 +92,7 @@ struct Raw {
     health: String,
     checkpoint_every: u64,
     disk_limit_percent: u8,
+    keep_history: String,
     ca_file: PathBuf,
     token: String,
     token_file: PathBuf,
@@ -132,6 +133,7 @@ impl Default for Raw {
             health: String::new(),
             checkpoint_every: 1_000,
             disk_limit_percent: 95,
+            keep_history: "all".into(),
             ca_file: PathBuf::new(),
             token: String::new(),
             token_file: PathBuf::new(),
@@ -191,6 +193,8 @@ pub struct Config {
     pub(crate) transactions: DriverConfig,
     /// The Postgres listener, and the limits of SQL sessions.
     pub(crate) sql: SqlConfig,
+    /// The period that a node prunes to by itself.
+    pub(crate) keep_history: Option<Duration>,
     settings: Vec<Setting>,
     warnings: Vec<String>,
 }
@@ -232,6 +236,14 @@ pub struct NodeConfig {
     pub checkpoint_every: NonZeroU64,
     /// Disk usage at which the node refuses writes, in percent: 1 to 100.
     pub disk_limit_percent: u8,
+}
+
+/// A whole number of seconds, minutes, hours or days, above zero.
+fn period(text: &str) -> Option<Duration> {
+    let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
+    let (number, seconds) =
+        units.into_iter().find_map(|(unit, seconds)| Some((text.strip_suffix(unit)?, seconds)))?;
+    Some(Duration::from_secs(number.parse::<NonZeroU64>().ok()?.get().checked_mul(seconds)?))
 }
 
 /// One setting, for `config show`.
@@ -335,6 +347,12 @@ impl Config {
             transactions: transactions(&raw)
                 .map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
             sql: sql::checked(&raw).map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
+            keep_history: match raw.keep_history.as_str() {
+                "all" => None,
+                text => Some(period(text).ok_or_else(|| {
+                    parse_error("keep_history", text, "all, or a period such as 90s, 30m, 12h or 365d")
+                })?),
+            },
             ambiguity,
             data_dir_given: origin("data_dir") != "default",
             // A directory on the command line means the directory, whatever the environment says.
@@ -493,6 +511,7 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
         ("endpoint", raw.endpoint.clone()),
         ("gpu_memory_mib", raw.gpu_memory_mib.to_string()),
         ("health", raw.health.clone()),
+        ("keep_history", raw.keep_history.clone()),
         ("listen_http", raw.listen_http.clone()),
         ("listen_peer", raw.listen_peer.clone()),
         ("listen_pg", raw.listen_pg.clone()),

@@ -2,6 +2,7 @@
 //! shutdown.
 
 mod advertised;
+pub(crate) mod backup_folder;
 mod changes;
 mod cluster_id;
 pub(crate) mod crdt_files;
@@ -267,6 +268,11 @@ impl Node {
             node.register_addresses();
         }
         Ok(node)
+    }
+
+    /// Prunes what is older than a period from now on, whenever this node leads.
+    pub(crate) fn keep_history(&mut self, period: std::time::Duration) {
+        self.tasks.follow("keep_history", (self.shards.clone(), period), shards::keep_history);
     }
 
     /// Returns this node's id and advertised addresses.

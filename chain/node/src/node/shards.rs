@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::supervisor::Supervisor;
 use crate::exit::{Exit, Failure};
-use tensor_server::upstream::{Sharding, foreign_keys, shard_exports};
+use tensor_server::upstream::{Sharding, foreign_keys, pruning, shard_exports};
 
 /// Timeout of the leadership transfer at shutdown, in addition to two round trips.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,6 +35,7 @@ pub(super) async fn start(
         error => Failure::new(Exit::Failed, error),
     })?;
     shard_exports::serve(&shards);
+    pruning::serve(&shards);
     Ok(Sharding::new(shards, driver))
 }
 
@@ -45,6 +46,22 @@ pub(super) fn run(sharding: &Sharding, tasks: &mut Supervisor) {
         let driver = driver.clone();
         async move { driver.run().await }.map(Ok::<_, Infallible>)
     });
+}
+
+/// Prunes the shards that this node leads to a period, until it stops.
+pub(super) async fn keep_history((shards, period): (Shards, Duration)) {
+    let pause = (period / 16).clamp(Duration::from_secs(1), Duration::from_secs(60));
+    while timeout(pause, shards.root().replica().stopped()).await.is_err() {
+        for (shard, local) in shards.hosted().iter() {
+            match local.replica().keep_history(period).await {
+                Ok(Some(pruning)) => {
+                    tracing::info!(shard, horizon = pruning.horizon.0, blocks = pruning.blocks, "pruned")
+                }
+                Ok(None) => {}
+                Err(error) => tracing::warn!(shard, %error, "cannot prune to `keep_history` yet"),
+            }
+        }
+    }
 }
 
 /// Names the shard in a failure's message.

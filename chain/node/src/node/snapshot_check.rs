@@ -6,6 +6,7 @@ use std::path::Path;
 
 use tensor_chain::ChainId;
 use tensor_chain::audit::{AuditError, DirAudit, snapshot_chain};
+use tensor_chain::log::PartialLog;
 use tensor_chain::replicated::{SnapshotHeader, SnapshotTip};
 use tensor_cluster::RestoreError;
 use tensor_shards::map::{ROOT, ShardId};
@@ -59,14 +60,18 @@ impl SnapshotFile<'_> {
 
 /// Verifies the state and the length of the export at `offset`, which has `len` bytes or else the rest of the file.
 /// Returns the offset of its blocks, and its tip.
-fn check_state(path: &Path, offset: u64, len: Option<u64>) -> Result<(u64, SnapshotTip), RestoreError> {
+pub(super) fn check_state(
+    path: &Path,
+    offset: u64,
+    len: Option<u64>,
+) -> Result<(u64, SnapshotTip), RestoreError> {
     let mut file = File::open(path)?;
     let len = len.unwrap_or(file.metadata()?.len().saturating_sub(offset));
     file.seek(SeekFrom::Start(offset))?;
     let mut export = BufReader::new(file).take(len);
     let tip = SnapshotHeader::check(&mut export)?.tip.ok_or(RestoreError::NoChain)?;
-    match export.limit() {
-        got if got == tip.log_len => Ok((offset + (len - got), tip)),
-        got => Err(RestoreError::Length { expected: tip.log_len, got }),
+    match (export.limit(), PartialLog::packed_len(export, tip.log_len)?) {
+        (got, expected) if got == expected => Ok((offset + (len - got), tip)),
+        (got, expected) => Err(RestoreError::Length { expected, got }),
     }
 }

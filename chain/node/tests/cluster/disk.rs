@@ -296,6 +296,23 @@ fn refusal(node: &Client, key: &str, value: Vec<u8>) -> Option<Problem> {
 }
 
 #[test]
+fn pruning_cures_a_disk_that_is_over_its_limit() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };
+    let cluster = Cluster::of_one_through(&disk.inside(), &parent.path().join("disk/node"), alone());
+    let node = client(&cluster.endpoints());
+    let put = |n| node.wait(node.client().put("key", vec![n; 200_000])).unwrap().height;
+    let tip = (0..40).map(put).max().unwrap();
+    disk.fill(2_500);
+    let hasty = hasty(&cluster.endpoint(0));
+    let is_full = || matches!(refusal(&hasty, "another", b"value".to_vec()), Some(Problem::DiskFull { .. }));
+    await_that("writes are refused", is_full);
+    cluster.run(&["prune", "--before", &tip.to_string()]);
+    await_that("writes are taken again", || !is_full());
+    assert_eq!(node.wait(node.client().get("key")).unwrap().value, Some(vec![39; 200_000]));
+}
+
+#[test]
 fn a_disk_that_fills_up_refuses_writes_answers_reads_and_recovers_by_itself() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };

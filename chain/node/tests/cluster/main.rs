@@ -32,6 +32,7 @@ mod process;
 mod proxy;
 mod readers;
 mod relocation;
+mod retention;
 mod reworded;
 mod service;
 mod shard_backups;

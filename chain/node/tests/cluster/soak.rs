@@ -1,6 +1,8 @@
-//! Mixed reads and writes for a long time, during which each node's memory, open files and threads stay flat.
+//! Mixed reads and writes for a long time, during which each node's memory, open files and threads stay flat, and its disk
+//! too, because it keeps only the latest history.
 
 use std::fs;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -10,10 +12,10 @@ use tensor_client::{Client, ClientConfig, Consistency};
 use tensor_tests::faults::dose;
 use tokio::task::JoinSet;
 
-use crate::process::Cluster;
+use crate::process::{Cluster, Node, Setup};
 
 const CLIENTS: usize = 24;
-/// Keys of each client. The state stays the same size; only the history grows.
+/// Keys of each client. The state stays the same size.
 const KEYS: u64 = 200;
 /// Rounds after which a client drops its connections, session and watch, and opens new ones.
 const ROUNDS_PER_VISIT: u64 = 100;
@@ -23,18 +25,19 @@ const SAMPLES: u32 = 100;
 /// quarter fills the caches.
 struct Resource {
     name: &'static str,
-    used_by: fn(u32) -> u64,
+    used_by: fn(&Node) -> u64,
     limit: fn(u64) -> u64,
 }
 
-const RESOURCES: [Resource; 3] = [
+const RESOURCES: [Resource; 4] = [
+    Resource { name: "KiB of disk", used_by: disk, limit: |early| early + early / 4 },
     Resource {
         name: "KiB of memory",
-        used_by: |pid| status(pid, "RssAnon:"),
+        used_by: |node| status(node.pid(), "RssAnon:"),
         limit: |early| early + early / 10,
     },
     Resource { name: "open files", used_by: open_files, limit: |early| early + 16 },
-    Resource { name: "threads", used_by: |pid| status(pid, "Threads:"), limit: |early| early + 8 },
+    Resource { name: "threads", used_by: |node| status(node.pid(), "Threads:"), limit: |early| early + 8 },
 ];
 
 fn status(pid: u32, field: &str) -> u64 {
@@ -43,16 +46,23 @@ fn status(pid: u32, field: &str) -> u64 {
     line.split_whitespace().next().unwrap().parse().unwrap()
 }
 
-fn open_files(pid: u32) -> u64 {
-    fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count() as u64
+fn open_files(node: &Node) -> u64 {
+    fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap().count() as u64
+}
+
+/// A file may be removed while this counts.
+fn disk(node: &Node) -> u64 {
+    let said = Command::new("du").arg("-sk").arg(&node.dir).output().unwrap().stdout;
+    String::from_utf8(said).unwrap().split_whitespace().next().unwrap().parse().unwrap()
 }
 
 #[test]
 #[ignore = "takes SOAK_SECONDS; run it with tests/long.sh soak"]
 #[expect(clippy::print_stderr, reason = "the measurements are the result")]
-fn memory_open_files_and_threads_stay_flat() {
+fn disk_memory_open_files_and_threads_stay_flat() {
     let duration = Duration::from_secs(dose("SOAK_SECONDS", 1_800).into());
-    let cluster = Cluster::of_three();
+    let cluster =
+        Cluster::of(3, Setup { env: vec![("TENSORCHAIN_KEEP_HISTORY", "60s")], ..Setup::default() });
     let (endpoints, start) = (cluster.endpoints(), Instant::now());
     let load = thread::spawn(move || load(&endpoints, start + duration));
     let mut samples = Vec::new();
@@ -61,7 +71,7 @@ fn memory_open_files_and_threads_stay_flat() {
         while Instant::now() < due && !load.is_finished() {
             thread::park_timeout(due.saturating_duration_since(Instant::now()));
         }
-        let of_node = |node: usize| RESOURCES.map(|resource| (resource.used_by)(cluster.nodes[node].pid()));
+        let of_node = |node: usize| RESOURCES.map(|resource| (resource.used_by)(&cluster.nodes[node]));
         samples.push([0, 1, 2].map(of_node));
     }
     let rounds = load.join().unwrap();
@@ -70,7 +80,7 @@ fn memory_open_files_and_threads_stay_flat() {
     let mut grown = Vec::new();
     for node in 0..3 {
         for (place, Resource { name, limit, .. }) in RESOURCES.iter().enumerate() {
-            let median = |quarter: &[[[u64; 3]; 3]]| {
+            let median = |quarter: &[[[u64; RESOURCES.len()]; 3]]| {
                 let mut values: Vec<u64> = quarter.iter().map(|sample| sample[node][place]).collect();
                 values.sort_unstable();
                 values[values.len() / 2]

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 use tensor_node::cli::{AnyCommand, Program};
+use tensor_node::commands::SnapshotAction;
 use tensor_node::config::Config;
 
 /// Relative to the deploy folder.
@@ -98,4 +99,19 @@ fn the_unit_runs_a_node_and_leaves_alone_what_a_restart_would_not_mend() {
     for code in [20, 21, 30] {
         assert!(left_alone.contains(&code), "{code}");
     }
+}
+
+#[test]
+fn the_backup_unit_saves_and_then_expires() {
+    let unit = read("tensorchain-backup.service").replace("${KEEP}", "28");
+    let commands = unit.lines().filter_map(|line| line.strip_prefix("ExecStart="));
+    let commands: Vec<_> = commands.map(|line| parse(line).command).collect();
+    let [
+        AnyCommand::Snapshot(SnapshotAction::Save { file, .. }),
+        AnyCommand::Snapshot(SnapshotAction::Expire { folder, .. }),
+    ] = &commands[..]
+    else {
+        panic!("{commands:?}");
+    };
+    assert_eq!(file, folder);
 }

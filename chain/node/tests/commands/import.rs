@@ -58,6 +58,18 @@ fn vectors_fill_blocks_and_survive_an_export_in_every_format() {
 }
 
 #[test]
+fn a_finished_import_is_not_repeated_after_pruning() {
+    let dir = Workdir::new();
+    dir.matrix("m", &[[1.0, 0.0], [0.0, 1.0]]);
+    dir.ok("import m.npy --prefix v/ --data-dir c");
+    dir.ok("delete v/0 --data-dir c");
+    dir.ok("prune --before 2 --data-dir c");
+    let repeated = dir.json("import m.npy --prefix v/ --data-dir c");
+    assert_eq!([&repeated["imported"], &repeated["skipped"]], [0, 2]);
+    assert_eq!(dir.ok("list v/ --data-dir c").0, "v/1\n");
+}
+
+#[test]
 fn deltas_share_blocks_and_keep_their_values() {
     let dir = Workdir::new();
     let rows: String = (0..600).map(|row| format!("k{row},{row},1.5,{row}.25\n")).collect();

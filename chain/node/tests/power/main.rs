@@ -13,6 +13,7 @@ mod embedded;
 mod loading;
 mod node;
 mod recording;
+mod retention;
 mod trace;
 
 use std::path::{Path, PathBuf};

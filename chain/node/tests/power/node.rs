@@ -17,23 +17,28 @@ use crate::disk::{Op, Syncs};
 use crate::recording::{Recording, tracing};
 use crate::{can_trace, dose, moment_of, random, tensorchain, verify};
 
-const TOKEN: &str = "a token for tests alone";
+pub const TOKEN: &str = "a token for tests alone";
 
 /// A node that runs.
-struct Node {
+pub struct Node {
     /// It, or the program that traces it.
     process: Child,
     http: String,
-    id: String,
-    log: PathBuf,
+    pub id: String,
+    pub log: PathBuf,
 }
 
 impl Node {
     /// Returns when it listens; what it said where it ended before that.
     fn start(through: Option<Command>, root: &Path, log: PathBuf) -> Result<Self, String> {
         let mut command = tensorchain(through, root);
-        command.args(["node", "--output", "json"]);
-        command.args(["--listen-peer", "127.0.0.1:0", "--listen-http", "127.0.0.1:0"]);
+        command.args(["node", "--listen-peer", "127.0.0.1:0", "--listen-http", "127.0.0.1:0"]);
+        Self::start_as(command, log)
+    }
+
+    /// Like [`start`](Self::start), with the caller's `node` command.
+    pub fn start_as(mut command: Command, log: PathBuf) -> Result<Self, String> {
+        command.args(["--output", "json"]);
         command.env("TENSORCHAIN_ADMIN_TOKEN", TOKEN).env("TENSORCHAIN_TIMING", "lan");
         let stderr = File::create(&log).unwrap();
         let mut process = command.stdout(Stdio::piped()).stderr(stderr).spawn().unwrap();
@@ -50,14 +55,14 @@ impl Node {
         Ok(Self { process, http: format!("http://{}", text("http_address")), id: text("node"), log })
     }
 
-    fn client(&self) -> Client {
+    pub fn client(&self) -> Client {
         let config =
             ClientConfig { attempt_timeout: Duration::from_secs(5), deadline: Duration::from_secs(30) };
         Client::new([&self.http], config).unwrap()
     }
 
     /// Asks it to stop, which it does in good order, and returns when it and what traces it have ended.
-    fn stop(mut self) -> Result<(), String> {
+    pub fn stop(mut self) -> Result<(), String> {
         self.signal("TERM");
         let status = self.process.wait().unwrap();
         match status.success() {

@@ -170,6 +170,7 @@ impl Process<'_> {
             ("renameat", _) => {
                 self.rename(call, self.place(&args[0], &args[1]), self.place(&args[2], &args[3]));
             }
+            ("linkat", _) => self.link(self.place(&args[0], &args[1]), self.place(&args[2], &args[3])),
             ("unlink" | "rmdir", _) => self.unlink(self.place("AT_FDCWD", &args[0])),
             ("unlinkat", _) => self.unlink(self.place(&args[0], &args[1])),
             ("dup", Some(file)) => drop(self.open.insert(returned, file)),
@@ -291,6 +292,13 @@ impl Process<'_> {
                 self.to.change(dir, Change::Names(vec![(from, None), (to, inode)]));
             }
             _ => panic!("the model of a disk does not know renames into other directories: {call:?}"),
+        }
+    }
+
+    fn link(&mut self, from: Option<(Inode, String)>, to: Option<(Inode, String)>) {
+        if let Some((dir, name)) = to {
+            let inode = from.and_then(|(dir, name)| self.to.disk.named(dir, &name)).unwrap();
+            self.to.change(dir, Change::Names(vec![(name, Some(inode))]));
         }
     }
 

@@ -21,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(30);
 
 /// Runs until it is dropped or the chain stops.
 pub(crate) async fn keep_current(service: Arc<Service>) {
-    let mut heights = service.upstream.heights();
+    let (mut heights, mut is_extra) = (service.upstream.heights(), false);
     loop {
         heights.mark_unchanged();
         let (chain, is_used) = (service.upstream.chain(), service.is_index_used.load(Relaxed));
@@ -39,7 +39,10 @@ pub(crate) async fn keep_current(service: Arc<Service>) {
             Err(error) => return tracing::error!(%error, "the task that updates the vector index failed"),
         };
         sleep(pause).await;
-        if heights.changed().await.is_err() {
+        // One more update after the last write drops the vectors that it has replaced.
+        is_extra =
+            !is_extra && pause == UPDATE_PAUSE && heights.has_changed().is_ok_and(|has_changed| !has_changed);
+        if !is_extra && heights.changed().await.is_err() {
             return;
         }
     }

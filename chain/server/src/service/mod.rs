@@ -64,6 +64,8 @@ pub(crate) struct Service {
     pub(crate) is_index_used: AtomicBool,
     /// Whether this node has been seen with a complete state that holds a write.
     pub(crate) has_writes: AtomicBool,
+    /// Held while the live keys are counted for the metrics.
+    counting: Arc<tokio::sync::Mutex<()>>,
     /// Number of point reads that still go to another thread after a slow one.
     detours: AtomicU32,
 }
@@ -142,6 +144,7 @@ impl Service {
             index_queue: Semaphore::new(INDEX_QUEUE),
             is_index_used: AtomicBool::new(false),
             has_writes: AtomicBool::new(false),
+            counting: Arc::default(),
             detours: AtomicU32::new(0),
             config,
         }

@@ -1,8 +1,10 @@
 //! What the service knows of the shards: their number, the shard of a key, and their health.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use tensor_chain::Height;
+use tensor_chain::{Height, Usage};
 use tensor_client::wire::Problem;
 use tensor_cluster::Replica;
 use tensor_cluster::api::Diagnosis;
@@ -10,12 +12,16 @@ use tensor_shards::cut::CutError;
 use tensor_shards::groups::ShardError;
 use tensor_shards::map::{ROOT, ShardId};
 use tensor_shards::placement::REPLICAS;
+use tokio::time::{Instant, timeout_at};
 
 use super::Service;
 use super::refusal::{Refusal, invalid};
 use crate::monitor::evaluator::SILENT;
 use crate::monitor::leader::is_led;
 use crate::upstream::Sharding;
+
+/// How long a scrape waits for the live keys to be counted.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Service {
     /// The access to all shards, if the cluster has more than one.
@@ -39,6 +45,35 @@ impl Service {
             diagnosis.reverted_members.extend(other.reverted_members);
         }
         diagnosis
+    }
+
+    /// How much each replica on this node holds. One is left out while it counts its keys, so that no scrape waits for that.
+    pub(crate) async fn usages(&self) -> Vec<(ShardId, Usage)> {
+        let chains = match self.sharded() {
+            Some(sharding) => sharding
+                .shards
+                .hosted()
+                .iter()
+                .map(|(shard, local)| (*shard, local.replica().chain()))
+                .collect(),
+            None => vec![(ROOT, self.upstream.chain())],
+        };
+        let (mut usages, deadline) = (Vec::new(), Instant::now() + COUNT_TIMEOUT);
+        // One at a time, so that scrapes do not pile up behind a long count.
+        let Ok(turn) = timeout_at(deadline, Arc::clone(&self.counting).lock_owned()).await else {
+            return usages;
+        };
+        let (sender, mut counted) = tokio::sync::mpsc::unbounded_channel();
+        tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            for (shard, chain) in chains {
+                drop(chain.recent_usage().map(|usage| sender.send((shard, usage))));
+            }
+        });
+        while let Ok(Some(usage)) = timeout_at(deadline, counted.recv()).await {
+            usages.push(usage);
+        }
+        usages
     }
 
     /// How many of the replicas that serve on this node hear no leader. `None` if the cluster has no shards.

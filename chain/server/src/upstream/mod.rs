@@ -3,6 +3,7 @@
 
 pub mod crdt_files;
 pub mod foreign_keys;
+pub mod pruning;
 pub mod shard_exports;
 pub mod shard_files;
 

@@ -4,7 +4,8 @@
 //! prepared everywhere before, and the others hold it or its intent. A restored cluster finishes those intents as it
 //! would after a crash.
 //!
-//! A request to [`Topic::Backup`] is one byte, to start an export, or the export's id and an offset, to read a part.
+//! A request to [`Topic::Backup`] is one byte, to start an export, or the export's id and an offset, to read a part. A start
+//! may go on with the height of a base and the length of a log, which are then left out.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -15,8 +16,9 @@ use bytes::Bytes;
 use futures_util::Stream;
 use futures_util::future::{try_join, try_join_all};
 use futures_util::stream::try_unfold;
-use tensor_chain::NodeId;
 use tensor_chain::encoding::{DecodeError, Reader};
+use tensor_chain::log::HeldLog;
+use tensor_chain::{Height, NodeId};
 use tensor_cluster::Replica;
 use tensor_cluster::api::{AdminError, Export, Peer};
 use tensor_shards::cut::CutError;
@@ -52,11 +54,13 @@ fn failed(reason: impl ToString) -> AdminError {
 pub(crate) async fn start_all(
     sharding: &Sharding,
     stale: bool,
+    held: &[HeldLog],
 ) -> Result<(Export, Vec<RemoteExport>), AdminError> {
     let shards = &sharding.shards;
+    let held = |shard: ShardId| held.get(usize::from(shard)).copied().unwrap_or_default();
     let start = || {
-        let others = try_join_all((1..shards.count()).map(|shard| start(shards, shard, stale)));
-        try_join(export(shards.root().replica(), stale), others)
+        let others = try_join_all((1..shards.count()).map(|shard| start(shards, shard, stale, held(shard))));
+        try_join(export(shards.root().replica(), stale, held(0)), others)
     };
     if stale {
         return start().await;
@@ -72,17 +76,26 @@ pub(crate) async fn start_all(
     Err(failed("transactions across shards could not be paused for long enough; retry under less load"))
 }
 
-async fn export(replica: &Replica, stale: bool) -> Result<Export, AdminError> {
+async fn export(replica: &Replica, stale: bool, held: HeldLog) -> Result<Export, AdminError> {
     if !stale {
         let index = replica.read_barrier().await.map_err(failed)?;
         // An export covers what the status shows, which can trail the barrier.
         replica.watch().until(|status| status.applied >= Some(index)).await.ok_or(AdminError::Stopped)?;
     }
-    replica.export().await
+    replica.export_after(held).await
 }
 
-async fn start(shards: &Shards, shard: ShardId, stale: bool) -> Result<RemoteExport, AdminError> {
-    let response = shards.call(shard, Topic::Backup, vec![u8::from(stale)].into(), START_TIMEOUT).await;
+async fn start(
+    shards: &Shards,
+    shard: ShardId,
+    stale: bool,
+    held: HeldLog,
+) -> Result<RemoteExport, AdminError> {
+    let mut request = vec![u8::from(stale)];
+    request.extend(
+        [held.base.0, held.len].iter().filter(|_| held.len > 0).flat_map(|number| number.to_le_bytes()),
+    );
+    let response = shards.call(shard, Topic::Backup, request.into(), START_TIMEOUT).await;
     let response = response.map_err(failed)?;
     let mut reader = Reader::new(&response);
     if reader.u8() != Ok(STARTED) {
@@ -130,13 +143,15 @@ pub fn serve(shards: &Shards) {
 
 impl OpenExports {
     async fn handle(self: Arc<Self>, Call { shards, shard, body, .. }: Call) -> Option<Bytes> {
-        let [stale] = body[..] else {
-            let mut reader = Reader::new(&body);
+        let mut reader = Reader::new(&body);
+        if body.len() == 16 {
             let (id, offset) = (reader.u64().ok()?, reader.u64().ok()?);
             return tokio::task::spawn_blocking(move || self.read(id, offset)).await.ok()?;
-        };
+        }
+        let stale = reader.u8().ok()?;
+        let held = HeldLog { base: Height(reader.u64().unwrap_or(0)), len: reader.u64().unwrap_or(0) };
         let local = shards.serving(shard)?;
-        let response = match export(local.replica(), stale != 0).await {
+        let response = match export(local.replica(), stale != 0, held).await {
             Ok(export) => {
                 // Random, so that no id from before a restart names another export.
                 let (id, len) = (getrandom::u64().ok()?, export.len);

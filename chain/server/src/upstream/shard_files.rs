@@ -25,7 +25,8 @@ pub struct Section {
 }
 
 /// What precedes the exports of shards 1 and up, which have these lengths.
-pub(crate) fn header(lens: &[u64]) -> Vec<u8> {
+#[must_use]
+pub fn header(lens: &[u64]) -> Vec<u8> {
     let count = lens.len() as u16 + 1; // at most `MAX_SHARDS`
     let mut header = [MAGIC, &VERSION.to_le_bytes(), &count.to_le_bytes()].concat();
     header.extend(lens.iter().flat_map(|len| len.to_le_bytes()));

@@ -52,6 +52,8 @@ pub enum Topic {
     Http = 7,
     /// Backups.
     Backup = 8,
+    /// Pruning.
+    Prune = 9,
 }
 
 /// A request, as its handler gets it.

@@ -59,6 +59,14 @@ impl Blocks {
             self.heights = next..=high;
             return Ok(Some(rows));
         }
+        if low == 0 && high > 0 {
+            // Where a pruned chain starts. Without that, the way down would end in an error.
+            let first = self.first_height(high).await?;
+            if first > 0 {
+                self.heights = first..=high;
+                return Ok(Some(Vec::new()));
+            }
+        }
         let mut next = high.saturating_sub(DESCENDING_PAGE - 1).max(low);
         self.heights = next.checked_sub(1).map_or(RangeInclusive::new(1, 0), |below| low..=below);
         let (mut rows, mut held) = (Vec::new(), hold(0)?);
@@ -70,6 +78,13 @@ impl Blocks {
         }
         rows.reverse();
         Ok(Some(rows))
+    }
+
+    async fn first_height(&self, high: u64) -> Result<u64> {
+        if self.database.blocks(self.shard, 0..=0, false).await.is_ok() {
+            return Ok(0);
+        }
+        Ok(self.database.blocks(self.shard, 0..=high, false).await?.first().map_or(0, |block| block.height))
     }
 
     /// The rows of the first blocks of a range, and the height after them.

@@ -98,14 +98,15 @@ pub fn history(chain: &TensorChain, key: &str, from: u64) -> Result<HistoryPage>
     Ok(HistoryPage { changes: changes.collect(), next: page.next.map(|height| height.0) })
 }
 
-/// The first blocks of a range: up to 1,000, and about 1 MiB.
+/// The first blocks of a range: up to 1,000, and about 1 MiB. A range from 0 starts at the horizon.
 pub fn blocks(
     chain: &TensorChain,
     heights: RangeInclusive<u64>,
     with_changes: bool,
 ) -> Result<Vec<BlockSummary>> {
     let (mut page, mut bytes) = (Vec::new(), 0);
-    for height in heights.take(PAGE_BLOCKS) {
+    let first = if *heights.start() == 0 { chain.horizon().0.min(*heights.end()) } else { *heights.start() };
+    for height in (first..=*heights.end()).take(PAGE_BLOCKS) {
         let block = block(chain, height)?;
         let mut summary = summary(&block);
         bytes += block.changesets.iter().map(|changeset| changeset.encoded_len() as u64).sum::<u64>();

@@ -42,6 +42,8 @@ use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 const LINGER: Duration = Duration::from_micros(5);
 /// Bytes of a file of the log. A file goes when all of it has been purged.
 const FILE_BYTES: usize = 16 << 20;
+/// Bytes of one record that only fills a file.
+const BLANK_BYTES: usize = 64 << 10;
 /// Bytes that are read at once when the log is opened.
 const READ_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept in memory; those of the newest file always are.
@@ -324,6 +326,23 @@ impl Hold {
             left = rest;
         }
         None
+    }
+
+    /// Ends the newest file, so that purging up to the returned index removes every entry from the disk. The library ends
+    /// a file only when it is full, so it is filled with blanks.
+    pub(in crate::raft) fn end_file(&self) -> io::Result<Option<u64>> {
+        let Some(log) = self.log.upgrade() else { return Ok(None) };
+        let lock = || log.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = lock().stat().open_chunk.chunk_id;
+        loop {
+            let mut log = lock();
+            let has_ended = log.stat().open_chunk.chunk_id != file;
+            log.save_user_data((!has_ended).then(|| " ".repeat(BLANK_BYTES)))?;
+            log.flush(false, None)?;
+            if has_ended {
+                return Ok(log.log_state().last().map(|place| place.0.index));
+            }
+        }
     }
 
     /// Writes what is noted as committed where no entry comes to take it along, until the log is closed: a node that has

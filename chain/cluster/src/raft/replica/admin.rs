@@ -9,6 +9,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError};
 use openraft::raft::Precondition;
 use tensor_chain::NodeId;
+use tensor_chain::log::HeldLog;
+use tensor_chain::replicated::BASES;
 use tokio::time::Instant;
 
 use crate::api::{AdminError, Export, Member, Peer, Role, SubmitError};
@@ -176,10 +178,11 @@ impl Replica {
     }
 
     /// Removes a voter or a learner. A removed leader steps down. A voter is not removed if the remaining
-    /// reachable voters would not form a quorum.
+    /// reachable voters would not form a quorum, and no node while one of them is still fetching older blocks.
     ///
     /// # Errors
-    /// See [`AdminError`]; [`NoVoters`](AdminError::NoVoters) for the last voter.
+    /// See [`AdminError`]; [`NoVoters`](AdminError::NoVoters) for the last voter, and
+    /// [`MembershipChangeInProgress`](AdminError::MembershipChangeInProgress) until those blocks are there.
     pub async fn remove(&self, node: NodeId) -> Result<(), AdminError> {
         self.check_leads()?;
         let (seen, removed) = (self.seen(), RaftNode::from(node));
@@ -188,6 +191,12 @@ impl Replica {
         let voter = members.voter_ids().any(|voter| voter == removed);
         if voter {
             membership_checks::check_removal(&seen, removed, self.peer_timeout())?;
+        }
+        if self.cluster_version() >= BASES
+            && let Some(fetching) = self.inner.history.fetching_voter(node, self.peer_timeout()).await
+        {
+            tracing::warn!(%node, %fetching, "a removal has to wait until a voter has fetched the older blocks");
+            return Err(AdminError::MembershipChangeInProgress { log_index: None });
         }
         let nodes = BTreeSet::from([removed]);
         if voter {
@@ -294,6 +303,15 @@ impl Replica {
     /// The chain has no genesis block or a damaged one, I/O fails, the node has stopped, or the snapshot takes more than a
     /// minute.
     pub async fn export(&self) -> Result<Export, AdminError> {
+        self.export_after(HeldLog::default()).await
+    }
+
+    /// Like [`export`](Self::export), without what a backup holds already.
+    ///
+    /// # Errors
+    /// As [`export`](Self::export).
+    #[doc(hidden)]
+    pub async fn export_after(&self, held: HeldLog) -> Result<Export, AdminError> {
         let failed = |reason: String| AdminError::SnapshotFailed { reason };
         let nothing = || failed("the chain has no genesis block yet".to_owned());
         let wanted = self.status().applied.ok_or_else(nothing)?;
@@ -312,7 +330,7 @@ impl Replica {
             }
         }
         let (snapshots, chain) = (Arc::clone(self.snapshots()), Arc::clone(&self.inner.chain));
-        let export = tokio::task::spawn_blocking(move || snapshots.export(&chain)).await;
+        let export = tokio::task::spawn_blocking(move || snapshots.export(&chain, held)).await;
         match export.map_err(|error| failed(error.to_string()))? {
             Ok(export) => export.ok_or_else(nothing),
             Err(error) => Err(failed(error.to_string())),

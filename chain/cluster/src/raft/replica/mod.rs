@@ -11,6 +11,7 @@ pub(super) mod genesis;
 mod joining;
 mod membership_checks;
 mod peer_service;
+pub(super) mod prune;
 pub(super) mod restore;
 mod route;
 pub(super) mod sharding;
@@ -55,6 +56,7 @@ use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::peer_service::Service;
 use crate::raft::replica::version::Versions;
+use crate::raft::rpc::history::History;
 use crate::raft::rpc::messages::{Request, Response};
 use crate::raft::rpc::network;
 use crate::raft::rpc::reversion::{LostEntry, RevertedFollowers};
@@ -83,6 +85,7 @@ struct Inner {
     link: Arc<dyn PeerLink>,
     services: Arc<Services>,
     versions: Arc<Versions>,
+    history: Arc<History>,
     genesis: Arc<PendingGenesis>,
     tokens: tokio::sync::watch::Receiver<Arc<Tokens>>,
     /// See [`ControlEntry::Session`].

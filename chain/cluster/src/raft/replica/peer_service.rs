@@ -14,7 +14,6 @@ use tensor_chain::replicated::{LogEntry, ReplicatedChain, ReplicatedEntry};
 use tracing::Instrument;
 
 use crate::link::PeerService;
-use crate::raft::config::INSTALL_TIMEOUT;
 use crate::raft::counters::Counters;
 use crate::raft::read::read_index::Confirmations;
 use crate::raft::replica::joining::Joining;
@@ -110,6 +109,20 @@ impl Service {
                     .ok()
                     .map(Response::Offer)
             }
+            Request::OfferBase { id } => {
+                let snapshots = Arc::clone(&self.snapshots);
+                let held = blocking(move || snapshots.receiving.offered_base(from, &id)).await.ok()?;
+                held.inspect_err(|error| tracing::warn!(%error, %from, "cannot start receiving a base"))
+                    .ok()
+                    .map(Response::OfferBase)
+            }
+            Request::AcceptBase => {
+                let (chain, snapshots) = (self.chain.upgrade()?, Arc::clone(&self.snapshots));
+                let held = blocking(move || snapshots.receiving.accept_base(&chain, from)).await.ok()?;
+                held.inspect_err(|error| tracing::warn!(%error, %from, "refused the received base"))
+                    .ok()
+                    .map(Response::Offer)
+            }
             Request::Chunk { part, offset, bytes: ChunkBytes(bytes) } => {
                 let snapshots = Arc::clone(&self.snapshots);
                 let write = move || snapshots.receiving.receive(from, part, offset, &bytes);
@@ -153,8 +166,7 @@ impl Service {
             // openraft skips a snapshot that is not above its commit index, even if an earlier copy is still
             // being installed. The leader takes the response to mean that the entries are on this disk.
             let mut applied = self.raft.watch_apply_progress();
-            let installed = applied.wait_until(|applied| *applied >= last);
-            tokio::time::timeout(INSTALL_TIMEOUT, installed).await.ok()?.ok()?;
+            applied.wait_until(|applied| *applied >= last).await.ok()?;
         }
         Some(Response::Install { vote: answer.vote })
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
-use tensor_chain::log::LOG_FILE_NAME;
+use tensor_chain::log::PartialLog;
 use tensor_chain::replicated::{
     ControlEntry, LogPosition, NODE_VERSION, ReplicatedChain, SnapshotError, SnapshotHeader,
 };
@@ -93,7 +93,9 @@ pub fn check_export(file: &Path) -> Result<SnapshotHeader, RestoreError> {
 pub fn check_export_at(file: &Path, offset: u64) -> Result<SnapshotHeader, RestoreError> {
     let mut input = read_from(file, offset)?;
     let header = SnapshotHeader::check(&mut input)?;
-    let expected = header.tip.ok_or(RestoreError::NoChain)?.log_len;
+    let blocks = input.stream_position()?;
+    let expected = PartialLog::packed_len(&mut input, header.tip.ok_or(RestoreError::NoChain)?.log_len)?;
+    input.seek(SeekFrom::Start(blocks))?;
     match io::copy(&mut input.take(expected.saturating_add(1)), &mut io::sink())? {
         got if got == expected => Ok(header),
         got => Err(RestoreError::Length { expected, got }),
@@ -190,7 +192,8 @@ fn rebuild(
     fs::create_dir(&received)?;
     let mut input = read_from(file, offset)?;
     SnapshotHeader::check(&mut input)?;
-    io::copy(&mut input, &mut File::create(received.join(LOG_FILE_NAME))?)?;
+    PartialLog::unpack(input, &received)?;
+    chain.check_base_in(&received)?;
     chain.install_snapshot(read_from(file, offset)?, Some(&received))?;
     fs::remove_dir_all(&received)?;
     found_cluster(&chain, dir, position, tip.height, at)

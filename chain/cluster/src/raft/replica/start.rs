@@ -33,7 +33,9 @@ use crate::raft::replica::genesis::PendingGenesis;
 use crate::raft::replica::joining::Joining;
 use crate::raft::replica::version::{VersionService, Versions};
 use crate::raft::replica::{start_repair, truncation};
+use crate::raft::rpc::history::History;
 use crate::raft::rpc::network::Network;
+use crate::raft::rpc::outgoing_base::OutgoingBase;
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
 use crate::raft::snapshot::Snapshots;
@@ -45,6 +47,7 @@ use crate::raft::tasks::heartbeats::send_heartbeats;
 use crate::raft::tasks::joint_membership::finish_changes;
 use crate::raft::tasks::leader_changes::count_leaders;
 use crate::raft::tasks::leader_transfer::LeaderTransfer;
+use crate::raft::tasks::retention::Retention;
 use crate::raft::tasks::round_trips::RoundTrips;
 use crate::raft::tasks::snapshot_trigger::snapshot_after;
 use crate::raft::types::TypeConfig;
@@ -148,7 +151,10 @@ impl Replica {
         let (hold, durable) = (log.hold(), log.durable());
         let confirmations = Arc::new(Confirmations::new(peer_timeout));
         let reverted = Arc::<RevertedFollowers>::default();
+        let history = Arc::new(History::new(node, &chain, &link));
+        let base = Arc::new(OutgoingBase::new(snapshots.dir(), Arc::clone(&history)));
         let network = Network {
+            base: Arc::clone(&base),
             link: Arc::clone(&link),
             node: node.into(),
             chain: Arc::downgrade(&chain),
@@ -169,6 +175,7 @@ impl Replica {
             .await
             .map_err(|error: Fatal<_>| failure.at_the_start(&error))?;
         reverted.attach(&raft);
+        history.metrics.get_or_init(|| raft.metrics());
         let (queue, end) = Queue::new();
         let mut tasks = JoinSet::new();
         if let Some(joining) = joining.clone() {
@@ -179,6 +186,7 @@ impl Replica {
         let services = Arc::<Services>::default();
         services.register(ServiceId::Version, Arc::new(VersionService));
         services.register(ServiceId::Blocks, Arc::new(BlockService(Arc::downgrade(&chain))));
+        services.register(ServiceId::History, history.clone());
         let versions = Arc::new(Versions::new(&raft, &chain, &link, &confirmations, &config));
         tasks.spawn(stop_on_panic("cluster_version", Arc::clone(&versions).run(), raft.clone()));
         let beginning =
@@ -218,6 +226,16 @@ impl Replica {
         let transfer =
             LeaderTransfer { raft: raft.clone(), link: Arc::clone(&link), monitor: Arc::clone(&monitor) };
         tasks.spawn(stop_on_panic("leader_transfer", transfer.run(), raft.clone()));
+        let retention = Retention {
+            raft: raft.clone(),
+            chain: Arc::clone(&chain),
+            history: Arc::clone(&history),
+            base,
+            snapshots: Arc::clone(&snapshots),
+            log: hold.clone(),
+            every: config.look_every,
+        };
+        tasks.spawn(stop_on_panic("retention", retention.run(), raft.clone()));
         // A simulated disk damages nothing, and rereading it every virtual second would take real time.
         if !config.is_simulated() {
             let scrubber = Scrubber {
@@ -240,6 +258,7 @@ impl Replica {
                 link,
                 services,
                 versions,
+                history,
                 genesis,
                 tokens,
                 session_offset,

@@ -15,8 +15,10 @@ use tensor_chain::{ChainConfig, Changeset, NodeId, Operation, TensorStore};
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink};
 use crate::raft::read::read_index::Confirmations;
+use crate::raft::rpc::history::History;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
 use crate::raft::rpc::network::Network;
+use crate::raft::rpc::outgoing_base::OutgoingBase;
 use crate::raft::snapshot::Snapshots;
 use crate::raft::snapshot::files::Part;
 use crate::raft::snapshot::receiver::Held;
@@ -107,8 +109,10 @@ async fn a_snapshot_goes_on_where_the_connection_broke() {
     let (node, peer_timeout) = (RaftNode::from(SENDER), Duration::from_secs(60));
     let target = RaftNode([2; 32]);
     let confirmations = Arc::new(Confirmations::new(peer_timeout));
+    let peer_link: Arc<dyn PeerLink> = Arc::<Breaking>::clone(&link);
     let mut network = Network {
-        link: Arc::<Breaking>::clone(&link),
+        base: Arc::new(OutgoingBase::new(dir.path(), Arc::new(History::new(SENDER, &sender, &peer_link)))),
+        link: peer_link,
         node,
         chain: Arc::downgrade(&sender),
         peer_timeout,

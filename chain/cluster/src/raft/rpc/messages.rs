@@ -49,6 +49,12 @@ pub(in crate::raft) enum Request {
     HealthReport,
     /// Who takes part, as far as the node knows.
     Members,
+    /// How much the node has received of the base with this id, which comes with the snapshot. From cluster version 7 on.
+    OfferBase {
+        id: SnapshotDigest,
+    },
+    /// Check the base that was sent, and say what is needed of the other parts now.
+    AcceptBase,
 }
 
 impl Request {
@@ -66,6 +72,8 @@ impl Request {
             Self::Install { .. } => "install",
             Self::HealthReport => "health report",
             Self::Members => "members",
+            Self::OfferBase { .. } => "offer base",
+            Self::AcceptBase => "accept base",
         }
     }
 }
@@ -93,6 +101,7 @@ pub(in crate::raft) enum Response {
         since: Option<u64>,
         members: Vec<RaftNode>,
     },
+    OfferBase(u64),
 }
 
 /// A node's report on its own health.

@@ -20,13 +20,14 @@ use tracing::Instrument;
 
 use crate::api::Peer;
 use crate::link::{Answers, Channel, LinkError, PeerLink};
-use crate::raft::config::INSTALL_TIMEOUT;
 use crate::raft::read::read_index::{Confirmations, Sent};
+use crate::raft::rpc::history::while_alive;
 use crate::raft::rpc::messages::{ChunkBytes, Request, Response, decode, encode};
+use crate::raft::rpc::outgoing_base::OutgoingBase;
 use crate::raft::rpc::piggyback::piggybacked;
 use crate::raft::rpc::reversion::RevertedFollowers;
 use crate::raft::runtime::blocking::blocking;
-use crate::raft::snapshot::files::{Part, SnapshotFiles, stopped};
+use crate::raft::snapshot::files::{CHUNK_BYTES, Part, SnapshotFiles, stopped};
 use crate::raft::state_machine::ChainSnapshot;
 use crate::raft::types::{Addresses, RaftNode, TypeConfig, Vote, peer};
 
@@ -48,6 +49,7 @@ pub(in crate::raft) struct Network {
     pub(in crate::raft) node: RaftNode,
     /// Has the blocks of this node's snapshots.
     pub(in crate::raft) chain: Weak<ReplicatedChain>,
+    pub(in crate::raft) base: Arc<OutgoingBase>,
     /// How long to wait for a follower's response.
     pub(in crate::raft) peer_timeout: Duration,
     pub(in crate::raft) confirmations: Arc<Confirmations>,
@@ -137,36 +139,78 @@ impl Connection {
         Timeout { action, id: self.network.node, target: self.target, timeout }
     }
 
-    /// Sends both parts of a snapshot, a piece at a time, and has it installed. What arrived before a connection broke is
+    /// Sends the parts of a snapshot, a piece at a time, and has it installed. What arrived before a connection broke is
     /// not sent again.
     async fn send_snapshot(&self, vote: Vote, files: SnapshotFiles) -> Result<Vote, RpcError> {
         let files = Arc::new(files);
-        let digest = read(&files, SnapshotFiles::digest).await?;
-        let Response::Offer(held) = self.ask_bulk(&Request::Offer { digest }, CHUNK_TIMEOUT).await? else {
+        let state = Arc::clone(&files);
+        let digest = read(move || state.digest()).await?;
+        let Response::Offer(mut held) = self.ask_bulk(&Request::Offer { digest }, CHUNK_TIMEOUT).await?
+        else {
             return Err(other_answer());
         };
-        for (part, mut offset) in [(Part::State, held.state), (Part::Blocks, held.blocks)] {
-            loop {
-                let chain = Weak::clone(&self.network.chain);
-                let chunk = move |files: &SnapshotFiles| {
-                    files.chunk(chain.upgrade().ok_or_else(stopped)?.as_ref(), part, offset)
-                };
-                let bytes = read(&files, chunk).await?;
-                if bytes.is_empty() {
-                    break;
-                }
-                let next = offset + bytes.len() as u64;
-                let request = Request::Chunk { part, offset, bytes: ChunkBytes(bytes) };
-                match self.ask_bulk(&request, CHUNK_TIMEOUT).await? {
-                    Response::Chunk => offset = next,
-                    _ => return Err(other_answer()),
-                }
+        let chain = self.network.chain.upgrade().ok_or_else(|| NetworkError::new(&stopped()))?;
+        let base =
+            or_pause(self.network.base.choose(chain, &files.header, (self.peer.node, held.blocks)).await)
+                .await?;
+        if let Some(base) = base {
+            let Response::OfferBase(offset) =
+                self.ask_bulk(&Request::OfferBase { id: base.id() }, CHUNK_TIMEOUT).await?
+            else {
+                return Err(other_answer());
+            };
+            self.send_part(Part::Base, offset, move |offset| base.read(offset, CHUNK_BYTES)).await?;
+            let Response::Offer(now) = self.ask_at_length(&Request::AcceptBase).await? else {
+                return Err(other_answer());
+            };
+            held = now;
+        }
+        for (part, offset) in [(Part::State, held.state), (Part::Blocks, held.blocks)] {
+            let (files, chain) = (Arc::clone(&files), Weak::clone(&self.network.chain));
+            let chunk =
+                move |offset| files.chunk(chain.upgrade().ok_or_else(stopped)?.as_ref(), part, offset);
+            self.send_part(part, offset, chunk).await?;
+        }
+        let Response::Install { vote } = self.ask_at_length(&Request::Install { vote }).await? else {
+            return Err(other_answer());
+        };
+        self.network.base.release(false);
+        Ok(vote)
+    }
+
+    /// Sends the chunks of a part from an offset on, until one is empty. They are read away from the threads of the runtime.
+    async fn send_part(
+        &self,
+        part: Part,
+        mut offset: u64,
+        chunk: impl Fn(u64) -> io::Result<Vec<u8>> + Clone + Send + 'static,
+    ) -> Result<(), RpcError> {
+        loop {
+            let chunk = chunk.clone();
+            let bytes = read(move || chunk(offset)).await?;
+            if bytes.is_empty() {
+                return Ok(());
+            }
+            let next = offset + bytes.len() as u64;
+            match self
+                .ask_bulk(&Request::Chunk { part, offset, bytes: ChunkBytes(bytes) }, CHUNK_TIMEOUT)
+                .await?
+            {
+                Response::Chunk => offset = next,
+                _ => return Err(other_answer()),
             }
         }
-        match self.ask_bulk(&Request::Install { vote }, INSTALL_TIMEOUT).await? {
-            Response::Install { vote } => Ok(vote),
-            _ => Err(other_answer()),
-        }
+    }
+
+    /// Asks for work whose time grows with the data. There is no deadline while the peer responds.
+    async fn ask_at_length(&self, request: &Request) -> Result<Response, RpcError> {
+        let is_there = || async {
+            ask(&*self.network.link, &self.peer, Channel::Urgent, &Request::Members, CHUNK_TIMEOUT)
+                .await
+                .is_ok()
+        };
+        let answer = while_alive(self.ask_bulk(request, Duration::MAX), is_there).await;
+        answer.unwrap_or_else(|| Err(self.timeout(RPCTypes::InstallSnapshot, CHUNK_TIMEOUT).into()))
     }
 
     async fn ask_bulk(&self, request: &Request, deadline: Duration) -> Result<Response, RpcError> {
@@ -177,11 +221,12 @@ impl Connection {
 
 /// Reads of a snapshot, away from the threads of the runtime.
 async fn read<T: Send + 'static>(
-    files: &Arc<SnapshotFiles>,
-    what: impl FnOnce(&SnapshotFiles) -> io::Result<T> + Send + 'static,
+    what: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, RpcError> {
-    let files = Arc::clone(files);
-    let done = blocking(move || what(&files)).await.map_err(io::Error::other).and_then(|read| read);
+    or_pause(blocking(what).await.map_err(io::Error::other).and_then(|read| read)).await
+}
+
+async fn or_pause<T>(done: io::Result<T>) -> Result<T, RpcError> {
     if done.is_err() {
         // The library would try again at once, and a damaged block takes time to repair.
         tokio::time::sleep(READ_PAUSE).await;

@@ -83,6 +83,8 @@ impl Request {
             Self::ReadIndex
             | Self::Propose(_)
             | Self::Offer { .. }
+            | Self::OfferBase { .. }
+            | Self::AcceptBase
             | Self::Chunk { .. }
             | Self::HealthReport
             | Self::Members => true,
@@ -114,6 +116,7 @@ impl Response {
             | Self::TransferLeader(Ok(()))
             | Self::Proposed(_)
             | Self::Offer(_)
+            | Self::OfferBase(_)
             | Self::Chunk
             | Self::HealthReport(_)
             | Self::Members { .. } => true,

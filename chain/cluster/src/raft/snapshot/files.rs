@@ -1,4 +1,4 @@
-//! The two files of a snapshot, and reading them in chunks.
+//! The files of a snapshot, and reading them in chunks.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -29,11 +29,13 @@ pub(in crate::raft) struct SnapshotFiles {
     pub(in crate::raft) received_in: Option<ReceivedDir>,
 }
 
-/// Which of the two files a chunk belongs to.
+/// Which of the files a chunk belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(in crate::raft) enum Part {
     State,
     Blocks,
+    /// It stands for the first blocks.
+    Base,
 }
 
 /// The directory of a snapshot that was received whole. Gone when this is dropped, unless it has been installed: the
@@ -54,6 +56,7 @@ impl Part {
         match self {
             Self::State => STATE,
             Self::Blocks => LOG_FILE_NAME,
+            Self::Base => "base.part",
         }
     }
 }
@@ -109,7 +112,7 @@ fn blocks_chunk(chain: &ReplicatedChain, offset: u64, len: u64) -> io::Result<Ve
     chain.read_log(offset..len.min(offset + CHUNK_BYTES as u64)).map_err(io::Error::other)
 }
 
-/// The first `len` bytes of a block log. Reading fails at a damaged block, or once the replica is gone.
+/// The bytes of a block log from `offset` up to `len`. Reading fails at a damaged block, or once the replica is gone.
 pub(in crate::raft) struct CheckedBlocks {
     chain: Weak<ReplicatedChain>,
     len: u64,
@@ -118,8 +121,8 @@ pub(in crate::raft) struct CheckedBlocks {
 }
 
 impl CheckedBlocks {
-    pub(in crate::raft) fn new(chain: Weak<ReplicatedChain>, len: u64) -> Self {
-        Self { chain, len, offset: 0, chunk: io::Cursor::default() }
+    pub(in crate::raft) fn new(chain: Weak<ReplicatedChain>, offset: u64, len: u64) -> Self {
+        Self { chain, len, offset, chunk: io::Cursor::default() }
     }
 }
 

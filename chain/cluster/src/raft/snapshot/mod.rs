@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tensor_chain::atomic_io::{AtomicWriter, settle_dir, sweep_orphans, sync_dir};
+use tensor_chain::log::HeldLog;
 use tensor_chain::replicated::{LogPosition, ReplicatedChain, SnapshotDraft, SnapshotHeader};
 
 use crate::api::Export;
@@ -70,6 +71,10 @@ impl Snapshots {
         Self { receiving: Receiving::new(dir.clone()), dir }
     }
 
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// Checks every byte of the newest snapshot: it is what others are sent, and what this node began from.
     fn check(&self) -> io::Result<()> {
         let Some((index, state)) = self.states()?.pop() else { return Ok(()) };
@@ -106,20 +111,22 @@ impl Snapshots {
         }
     }
 
-    /// The newest snapshot and the blocks that it stands on as one run of bytes. `None` before the chain begins.
-    pub(super) fn export(&self, chain: &Arc<ReplicatedChain>) -> io::Result<Option<Export>> {
+    /// The newest snapshot and the blocks that it stands on as one run of bytes, without what is `held`. `None` before the
+    /// chain begins.
+    pub(super) fn export(&self, chain: &Arc<ReplicatedChain>, held: HeldLog) -> io::Result<Option<Export>> {
         // Said now, while there is a response to say it in.
         if let Some((_, damage)) = chain.damaged_records().pop_first() {
             return Err(io::Error::other(format!("this node has a damaged block; ask another: {damage}")));
         }
         let Some(SnapshotFiles { header, state, .. }) = self.current()? else { return Ok(None) };
         let Some((position, tip)) = header.position.zip(header.tip) else { return Ok(None) };
-        let state = File::open(state)?;
+        let (state, start) = (File::open(state)?, chain.pack(held, tip.log_len).map_err(io::Error::other)?);
+        let blocks = CheckedBlocks::new(Arc::downgrade(chain), start.from, tip.log_len);
         Ok(Some(Export {
             log_index: position.index,
             height: tip.height,
-            len: state.metadata()?.len() + tip.log_len,
-            bytes: Box::new(state.chain(CheckedBlocks::new(Arc::downgrade(chain), tip.log_len))),
+            len: state.metadata()?.len() + start.len + tip.log_len - start.from,
+            bytes: Box::new(state.chain(start.bytes).chain(blocks)),
         }))
     }
 

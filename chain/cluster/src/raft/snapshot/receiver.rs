@@ -1,7 +1,7 @@
 //! Receives snapshots from other nodes, and resumes interrupted transfers.
 //!
 //! ```text
-//! snapshot/from-<node>/     a transfer in progress: digest, state, blocks.log
+//! snapshot/from-<node>/     a transfer in progress: digest, state, blocks.log, and perhaps a base
 //! snapshot/whole-<number>/  a complete snapshot that awaits installation
 //! ```
 //!
@@ -24,6 +24,7 @@ use crate::raft::snapshot::files::{
 };
 
 const DIGEST: &str = "digest";
+const BASE_ID: &str = "base.id";
 const FROM: &str = "from-";
 const WHOLE: &str = "whole-";
 
@@ -84,11 +85,7 @@ impl Receiving {
         let dir = self.received_from(from);
         match fs::read(dir.join(DIGEST)) {
             Ok(known) if known == digest => {
-                let len = |part: Part| match fs::metadata(dir.join(part.file_name())) {
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-                    metadata => metadata.map(|metadata| metadata.len()),
-                };
-                let held = Held { state: len(Part::State)?, blocks: len(Part::Blocks)? };
+                let held = Held { state: len_of(&dir, Part::State)?, blocks: len_of(&dir, Part::Blocks)? };
                 tracing::info!(%from, ?held, "resuming an interrupted snapshot transfer");
                 return Ok(held);
             }
@@ -96,17 +93,36 @@ impl Receiving {
             _ => {}
         }
         fs::create_dir_all(&dir)?;
-        for name in [DIGEST, STATE] {
-            match fs::remove_file(dir.join(name)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-        }
+        remove_files(&dir, [DIGEST, STATE])?;
         let held =
             Held { state: 0, blocks: chain.expect_blocks(&dir).map_err(|error| in_file(&dir, error))? };
         fs::write(dir.join(DIGEST), digest)?;
         tracing::info!(%from, ?held, "receiving a snapshot");
         Ok(held)
+    }
+
+    /// How much need not be sent of the base that comes with the offered snapshot.
+    pub(in crate::raft) fn offered_base(&self, from: NodeId, id: &SnapshotDigest) -> io::Result<u64> {
+        let _one_at_a_time = self.taking();
+        let dir = self.received_from(from);
+        if !fs::read(dir.join(BASE_ID)).is_ok_and(|known| known == id) {
+            remove_files(&dir, [Part::Base.file_name()])?;
+            fs::write(dir.join(BASE_ID), id)?;
+        }
+        len_of(&dir, Part::Base)
+    }
+
+    /// Checks that base once it is whole, and says what need not be sent beside it. One that fails is dropped.
+    pub(in crate::raft) fn accept_base(&self, chain: &ReplicatedChain, from: NodeId) -> io::Result<Held> {
+        let _one_at_a_time = self.taking();
+        let dir = self.received_from(from);
+        let accepted = chain.accept_base(&dir.join(Part::Base.file_name()));
+        remove_files(&dir, [Part::Base.file_name(), BASE_ID])?;
+        accepted.map_err(io::Error::other)?;
+        Ok(Held {
+            state: len_of(&dir, Part::State)?,
+            blocks: chain.expect_blocks(&dir).map_err(|error| in_file(&dir, error))?,
+        })
     }
 
     /// Writes a part of a snapshot that another node sends, which goes on where the one before ended.
@@ -152,6 +168,20 @@ impl Receiving {
     fn taking(&self) -> MutexGuard<'_, ()> {
         self.taking.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn len_of(dir: &Path, part: Part) -> io::Result<u64> {
+    match fs::metadata(dir.join(part.file_name())) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+        metadata => metadata.map(|metadata| metadata.len()),
+    }
+}
+
+fn remove_files<const N: usize>(dir: &Path, names: [&str; N]) -> io::Result<()> {
+    names.into_iter().try_for_each(|name| match fs::remove_file(dir.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    })
 }
 
 fn take(chain: &ReplicatedChain, dir: &Path) -> io::Result<SnapshotHeader> {

@@ -154,7 +154,13 @@ impl Scrubber {
                     (height, last) = (Height::GENESIS, self.chain.chain().height());
                 }
                 let chain = Arc::clone(&self.chain);
-                match blocking(move || chain.scrub(height)).await {
+                let scrub = move || {
+                    if let Err(error) = chain.scrub_base() {
+                        tracing::error!(%error, "the base is damaged; fetching it again");
+                    }
+                    chain.scrub(height)
+                };
+                match blocking(scrub).await {
                     Ok(Ok(next)) => ((height, rest), is_failing) = (next, false),
                     Ok(Err(error)) if !is_failing => {
                         is_failing = true;

@@ -7,5 +7,6 @@ pub(super) mod heartbeats;
 pub(super) mod joint_membership;
 pub(super) mod leader_changes;
 pub(super) mod leader_transfer;
+pub(super) mod retention;
 pub(super) mod round_trips;
 pub(super) mod snapshot_trigger;

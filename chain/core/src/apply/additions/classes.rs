@@ -151,7 +151,7 @@ impl<'b> Classes<'b> {
     }
 
     /// What becomes of each addition of a row, given the rows accepted before it into the block at `height`.
-    pub(super) fn merges(&self, row: usize, height: Height) -> Result<Vec<Merge>, Fault> {
+    pub(crate) fn merges(&self, row: usize, height: Height) -> Result<Vec<Merge>, Fault> {
         let entries = self.entries[self.first_of(row)..].iter().take_while(|entry| entry.row == row);
         entries.map(|entry| self.relations(entry, height).merge(entry.addition)).collect()
     }

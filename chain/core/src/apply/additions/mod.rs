@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tensor_kernels::DeltaVector;
 
 pub(super) use classes::Classes;
-pub(super) use recent::RecentAdditions;
+pub(crate) use recent::RecentAdditions;
 
 use crate::apply::abort::Abort;
 use crate::apply::effects::Effects;
@@ -16,19 +16,23 @@ use crate::model::addition::{Held, Merge, Sum};
 use crate::model::changeset::Changeset;
 use crate::storage::tables::state::State;
 
-/// The changeset of a row as a block would hold it, and what becomes of each of its additions. Results that it
+/// Which additions were applied, as the block of a changeset has it.
+pub(super) fn recorded(changeset: &Changeset) -> Vec<Merge> {
+    let merge = |applied| Merge { applied, concurrent: 0, class: None, rounded: false };
+    changeset.additions().map(|(_, addition)| merge(!addition.is_left_out())).collect()
+}
+
+/// A changeset as a block would hold it, and what becomes of each of its additions. Results that it
 /// already has are ignored, so a replay computes them again.
 pub(super) fn resolve(
     changeset: &Changeset,
-    row: usize,
-    classes: &Classes<'_>,
+    mut merges: Vec<Merge>,
     effects: &mut Effects,
     state: State<'_>,
 ) -> Result<(Changeset, Vec<Merge>), Abort> {
     if !changeset.has_additions() {
         return Ok((changeset.clone(), Vec::new()));
     }
-    let mut merges = classes.merges(row, effects.height())?;
     let mut results = Vec::with_capacity(merges.len());
     // Each operation sees those before it.
     let mut staged = BTreeMap::<&str, Held>::new();

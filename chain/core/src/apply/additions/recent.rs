@@ -1,10 +1,11 @@
 //! The additions of recent blocks by key, which an addition with a begin height is classified against.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tensor_kernels::DeltaVector;
 
 use crate::model::block::Block;
+use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::index::{IndexError, Lookup};
 use crate::storage::tables::history;
@@ -21,7 +22,8 @@ pub(crate) struct RecentAdditions {
 struct OfKey {
     /// Oldest first. An addition that was left out has no delta here.
     additions: VecDeque<(Height, Option<DeltaVector>)>,
-    /// The last write of another kind, if it is in the block of the first addition or later.
+    /// The last write of another kind, if it is in the block of the first addition or later. A base has it in any case,
+    /// because it lacks the history.
     overwritten: Option<Height>,
 }
 
@@ -43,9 +45,19 @@ impl RecentAdditions {
             }
             additions.push_back((height, (!addition.is_left_out()).then(|| addition.delta().clone())));
         }
-        if self.by_key.is_empty() {
+        self.note_overwrites(block);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_key.is_empty()
+    }
+
+    /// Records the other writes of a block to the keys that have additions.
+    pub(crate) fn note_overwrites(&mut self, block: &Block) {
+        if self.is_empty() {
             return;
         }
+        let height = block.header.height;
         for (operation, _) in block.operations().filter(|(_, addition)| addition.is_none()) {
             if let Some(of_key) = self.by_key.get_mut(operation.key()) {
                 of_key.overwritten = Some(height);
@@ -53,7 +65,7 @@ impl RecentAdditions {
         }
     }
 
-    fn forget(&mut self, oldest: Height) {
+    pub(crate) fn forget(&mut self, oldest: Height) {
         let expired = self.by_age.partition_point(|(height, _)| *height <= oldest);
         for (_, key) in self.by_age.drain(..expired) {
             let Some(OfKey { additions, .. }) = self.by_key.get_mut(&key) else { continue };
@@ -89,6 +101,41 @@ impl RecentAdditions {
             None => history::last_write(index, key)?,
         };
         Ok(last.filter(|&height| height > begin))
+    }
+}
+
+/// For each key: the key, its last other write or 0, and its additions, each with its height.
+impl Encode for RecentAdditions {
+    fn encode(&self, writer: &mut Writer) {
+        writer.varint(self.by_key.len() as u64);
+        for (key, OfKey { additions, overwritten }) in &self.by_key {
+            writer.str(key);
+            overwritten.unwrap_or_default().encode(writer);
+            writer.varint(additions.len() as u64);
+            for (height, delta) in additions {
+                height.encode(writer);
+                writer.bool(delta.is_some());
+                delta.iter().for_each(|delta| delta.encode(writer));
+            }
+        }
+    }
+}
+
+impl Decode for RecentAdditions {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let (mut by_key, mut by_age) = (BTreeMap::new(), BTreeSet::new());
+        for _ in 0..reader.count(3)? {
+            let (key, overwritten) = (reader.str()?.to_owned(), Some(Height::decode(reader)?));
+            let mut additions = VecDeque::new();
+            for _ in 0..reader.count(2)? {
+                let height = Height::decode(reader)?;
+                additions
+                    .push_back((height, reader.bool()?.then(|| DeltaVector::decode(reader)).transpose()?));
+                by_age.insert((height, key.clone()));
+            }
+            by_key.insert(key, OfKey { additions, overwritten });
+        }
+        Ok(Self { by_key, by_age: by_age.into_iter().collect() })
     }
 }
 

@@ -6,7 +6,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::storage::index::{Change, Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, Visit};
+use crate::storage::index::{
+    Change, Entries, Entry, Index, IndexError, IndexOp, Keep, Keyspace, Lookup, Visit,
+};
 use crate::storage::log::BlockLog;
 
 /// The log of a store, once there is one.
@@ -71,6 +73,10 @@ impl Index for BehindLog {
 
     fn flush(&self) -> Result<(), IndexError> {
         self.index.flush()
+    }
+
+    fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
+        self.index.retain(keep)
     }
 }
 

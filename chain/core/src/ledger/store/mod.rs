@@ -1,12 +1,14 @@
 //! A chain's storage: the block log, which is the source of truth, and the index built from it.
 
 mod behind_log;
+mod history;
 mod open;
 mod options;
 mod tree;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use behind_log::Log;
@@ -20,10 +22,10 @@ use crate::error::ChainError;
 use crate::model::block::{Block, BlockHeader, ProposerSignature, Tip};
 use crate::model::genesis::ChainParams;
 use crate::model::operation::BEGIN_WINDOW;
-use crate::primitives::encoding::Encode;
+use crate::primitives::encoding::{Decode, Encode};
 use crate::primitives::identity::{Identity, IdentityError};
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::dir::{DataDir, VECTORS};
+use crate::storage::dir::{DataDir, SEGMENTS_FORMAT, VECTORS};
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, Keyspace, MemoryIndex};
 use crate::storage::log::{BlockLog, FileLog, Frame, MemoryLog, Scan, TornTail};
@@ -49,6 +51,8 @@ pub struct TensorStore {
     source: Source,
     /// The number of stores that divide the memory budgets.
     memory_shares: usize,
+    /// As a cluster's log has set it. The files follow later.
+    horizon: AtomicU64,
     /// Once the cluster's voters have signed another chain.
     divergence: OnceLock<Divergence>,
     /// The directory of a store that was opened without its lock.
@@ -85,6 +89,7 @@ impl TensorStore {
             index,
             source: Source::Commits,
             memory_shares: 1,
+            horizon: AtomicU64::new(0),
             divergence: OnceLock::new(),
             read_only_dir: None,
             dir: None,
@@ -173,6 +178,10 @@ impl TensorStore {
         }
     }
 
+    pub(crate) const fn is_in_memory(&self) -> bool {
+        self.dir.is_none() && self.read_only_dir.is_none()
+    }
+
     /// The directory that this store has locked.
     pub(crate) fn locked_dir(&self) -> Option<&Path> {
         self.dir.as_ref().map(DataDir::path)
@@ -216,12 +225,29 @@ impl TensorStore {
         Ok(self.log().ok_or(StoreError::NoLog)?.close(tip_hash)?)
     }
 
-    /// Appends a block, its canonical bytes, to the log and then writes its effects, its place and the new tip to the
-    /// index, as one batch. When this returns, the block is durable.
-    pub(crate) fn append(&self, block: &[u8], tip: Tip, effects: Vec<IndexOp>) -> Result<(), StoreError> {
+    /// Appends a block to the log and then writes its effects, its place and the new tip to the index, as one batch.
+    /// When this returns, the block is durable.
+    pub(crate) fn append(
+        &self,
+        block: &Block,
+        bytes: &[u8],
+        tip: Tip,
+        effects: Vec<IndexOp>,
+    ) -> Result<(), StoreError> {
+        let offset = self.log_with_room()?.append(tip.height, bytes)?;
+        self.write_effects(block, tip, offset, effects)
+    }
+
+    /// The log, with a new segment if the last one is full. A cluster's waits until every member could read that.
+    fn log_with_room(&self) -> Result<&dyn BlockLog, StoreError> {
         let log = self.log().ok_or(StoreError::NoLog)?;
-        let offset = log.append(tip.height, block)?;
-        self.write_effects(tip, offset, effects)
+        let may_split =
+            !self.is_replicated() || self.dir.as_ref().is_some_and(|dir| dir.format() >= SEGMENTS_FORMAT);
+        if let Some(files) = log.files().filter(|files| may_split && files.is_segment_full()) {
+            self.raise_format(SEGMENTS_FORMAT)?;
+            files.start_segment()?;
+        }
+        Ok(log)
     }
 
     /// Makes the log of a chain, with its genesis block, durable. A log that has been made before is left.
@@ -247,23 +273,24 @@ impl TensorStore {
     /// hold blocks that the index does not know: then the same block must come again.
     pub(crate) fn append_replicated(
         &self,
-        block: &[u8],
+        block: &Block,
+        bytes: &[u8],
         tip: Tip,
         effects: Vec<IndexOp>,
     ) -> Result<(), StoreError> {
         let log = self.log().ok_or(StoreError::NoLog)?;
         let height = tip.height;
         let offset = if log.tip() < Some(height) {
-            log.append_unsynced(height, block)?
+            self.log_with_room()?.append_unsynced(height, bytes)?
         } else {
             let below = height.previous().ok_or(StoreError::Misplaced { height })?;
             let offset = self.end_of(below)?;
-            if log.read(offset)?.payload != block {
+            if log.read(offset)?.payload != bytes {
                 return Err(StoreError::OtherBlock { height });
             }
             offset
         };
-        self.write_effects(tip, offset, effects)
+        self.write_effects(block, tip, offset, effects)
     }
 
     /// Makes everything durable that was written so far.
@@ -281,15 +308,15 @@ impl TensorStore {
 
     /// Removes all entries of a space, many at a time.
     pub(crate) fn clear_space(&self, space: Keyspace) -> Result<(), StoreError> {
+        let mut from = Vec::new();
         loop {
             let mut ops = Vec::new();
-            self.index.scan(space, &[], None, &mut |key, _| {
+            self.index.scan(space, &[], Some(&from), &mut |key, _| {
                 ops.push(IndexOp::delete(space, key.to_vec()));
                 if ops.len() < 4_096 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })?;
-            if ops.is_empty() {
-                return Ok(());
-            }
+            let Some(last) = ops.last() else { return Ok(()) };
+            from.clone_from(&last.key);
             self.index.write(ops)?;
         }
     }
@@ -303,11 +330,12 @@ impl TensorStore {
     /// Brings the index from the block below to `tip`, whose block lies at `offset` of the log.
     pub(crate) fn write_effects(
         &self,
+        block: &Block,
         tip: Tip,
         offset: u64,
         mut effects: Vec<IndexOp>,
     ) -> Result<(), StoreError> {
-        effects.push(blocks::put(tip.height, offset));
+        effects.push(blocks::put(tip.height, blocks::Row::of(block, tip.hash, offset)));
         effects.extend(tip::put(tip, offset));
         Ok(self.index.write(effects)?)
     }
@@ -324,7 +352,16 @@ impl TensorStore {
         blocks::decode_header(&frame.ok_or(StoreError::Misplaced { height })?)
     }
 
-    fn frame(&self, log: &dyn BlockLog, height: Height) -> Result<Option<Frame>, StoreError> {
+    pub(crate) fn frame(&self, log: &dyn BlockLog, height: Height) -> Result<Option<Frame>, StoreError> {
+        let frame = self.indexed_frame(log, height);
+        // Afterwards, since the block may be pruned meanwhile. Genesis never is.
+        match height != Height::GENESIS && height < self.first_height() {
+            true => Err(self.missing(height).into()),
+            false => frame,
+        }
+    }
+
+    fn indexed_frame(&self, log: &dyn BlockLog, height: Height) -> Result<Option<Frame>, StoreError> {
         let Some(offset) = blocks::get(&*self.index, height)? else { return Ok(None) };
         let frame = log.read(offset)?;
         match frame.height == height {
@@ -333,9 +370,11 @@ impl TensorStore {
         }
     }
 
-    /// All blocks of the log in order, each with its offset.
+    /// All blocks of the log in order, each with its offset. With a base, the first is that of the base.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = Result<(u64, Block), StoreError>> {
-        self.blocks_from(self.log().map_or(0, BlockLog::start))
+        self.blocks_from(
+            self.base().map_or_else(|| self.log().map_or(0, BlockLog::start), |base| base.block.offset),
+        )
     }
 
     /// As [`blocks`](Self::blocks), from an offset on, where a block must start.
@@ -363,7 +402,7 @@ impl TensorStore {
             return Ok(None);
         };
         let block = blocks::decode(&frame)?;
-        Ok((block.hash() == tip.hash).then_some((block, frame.end)))
+        Ok((block.hash() == tip.hash && frame.height >= self.first_height()).then_some((block, frame.end)))
     }
 }
 
@@ -376,17 +415,23 @@ impl Default for TensorStore {
 /// The head where the index stands, and where in the log the next block would be.
 pub(crate) fn indexed_head(store: &TensorStore) -> Result<Option<(Head, u64)>, ChainError> {
     let Some((block, next)) = store.indexed()? else { return Ok(None) };
-    let tip = Tip::of(&block);
+    Ok(Some((head_at(store, Tip::of(&block))?, next)))
+}
+
+/// The head of a tip that the index has reached, without its tree.
+pub(crate) fn head_at(store: &TensorStore, tip: Tip) -> Result<Head, ChainError> {
+    let mut oldest = Height(tip.height.0.saturating_sub(BEGIN_WINDOW));
     let mut recent = RecentDeltas::default();
-    for height in (tip.height.0.saturating_sub(BEGIN_WINDOW) + 1)..=tip.height.0 {
-        let height = Height(height);
-        recent.push(&store.block(height)?.ok_or(StoreError::Misplaced { height })?);
+    if let Some(base) = store.base().filter(|base| base.height() > oldest) {
+        (recent, oldest) =
+            (RecentDeltas::from_bytes(&base.window()?).map_err(|_| base.corrupt())?, base.height());
     }
+    store.recall(&mut recent, oldest, tip.height)?;
     let codebook = active_codebook::stored_codebook(store.state()?)?
         .as_ref()
         .map(ActiveCodebook::of)
         .transpose()?
         .map(Arc::new);
     let contract = stored_contract(store.state()?)?;
-    Ok(Some((Head { tip, recent, codebook, contract, tree: None }, next)))
+    Ok(Head { tip, horizon: store.horizon(), recent, codebook, contract, tree: None })
 }

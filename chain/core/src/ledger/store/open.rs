@@ -151,6 +151,7 @@ impl TensorStore {
             index,
             source,
             memory_shares: options.memory_shares,
+            horizon: 0.into(),
             divergence: OnceLock::new(),
             read_only_dir: None,
             dir,

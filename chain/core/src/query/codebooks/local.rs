@@ -59,7 +59,8 @@ impl TensorChain {
             }
         };
         let tip = self.height();
-        let from = locals.next_height().max(Height(tip.0.saturating_sub(WINDOW - 1)));
+        let first = self.horizon().max(self.store().first_height());
+        let from = locals.next_height().max(Height(tip.0.saturating_sub(WINDOW - 1))).max(first);
         for block in self.blocks_between(from, tip) {
             let block = block?;
             locals.learn(block.header.height, &observations(&block))?;

@@ -92,7 +92,10 @@ pub struct Scanned {
 impl TensorChain {
     pub(super) fn resolve(&self, scope: &Scope) -> Result<Scanned, Error> {
         let tip = self.ledger()?.tip().height;
-        let (from, to) = (scope.from.unwrap_or(Height::GENESIS), scope.to.unwrap_or(tip));
+        let (from, to) = (
+            scope.from.filter(|from| *from > Height::GENESIS).unwrap_or_else(|| self.horizon()),
+            scope.to.unwrap_or(tip),
+        );
         if from.max(to) > tip {
             return Err(Error::AboveTip { at: from.max(to), tip });
         }

@@ -70,7 +70,7 @@ impl ReplicatedChain {
             Some(Applied { block, bytes, ops: mut effects, tree }) => {
                 let tip = Tip::of(&block);
                 effects.append(&mut ops);
-                ledger.store().append_replicated(&bytes, tip, effects)?;
+                ledger.store().append_replicated(&block, &bytes, tip, effects)?;
                 Some((block, tip, tree))
             }
             None => ledger.store().write(ops).map(|()| None)?,

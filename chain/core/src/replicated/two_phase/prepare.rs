@@ -55,6 +55,9 @@ fn stale_read(
     if begin > tip {
         return Ok(Some(Rejection::BeginAboveTip { begin, tip }));
     }
+    if begin < head.horizon {
+        return Ok(Some(Rejection::BeginTooOld { begin, tip }));
+    }
     for key in keys {
         if let Some(with) = history::last_write(ledger.store().index(), key)?.filter(|&height| height > begin)
         {

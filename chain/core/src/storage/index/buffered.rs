@@ -12,7 +12,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::write_buffer::WriteBuffer;
-use super::{Entries, Entry, Index, IndexError, IndexOp, KeyRange, Keyspace, Lookup, Visit, bounds};
+use super::{Entries, Entry, Index, IndexError, IndexOp, Keep, KeyRange, Keyspace, Lookup, Visit, bounds};
+use crate::storage::thresholds::StorageThresholds;
 
 /// Age at which the next write flushes the buffer, however small it is. After a crash, the index can reveal lost blocks
 /// only if it knows them.
@@ -20,9 +21,6 @@ const FLUSH_AGE: Duration = Duration::from_secs(10);
 
 // The following are small in unit tests, so that they trigger flushes.
 
-/// Buffer size that triggers a flush if the flush thread is idle: enough for a table on disk, which is the cheapest
-/// write path.
-const FLUSH_BYTES: usize = if cfg!(test) { 32 } else { 32 << 20 };
 /// Buffer size at which writers wait for the flush thread (backpressure).
 const MOST_BYTES: usize = if cfg!(test) { 64 } else { 64 << 20 };
 /// Changes of one write, such as a state tree that is saved, that take so long to collect that readers are not to wait.
@@ -96,9 +94,9 @@ impl Pending {
     /// Whether the newest buffer should be flushed. The older one is shared for as long as it is being written.
     fn is_due(&self, flush_age: Duration, shares: usize) -> bool {
         let is_flush_thread_idle = Arc::strong_count(&self.older) == 1;
-        // The state tree is saved when enough has happened that would have to be done again after a crash.
-        let is_worth_it = self.newest.bytes() >= FLUSH_BYTES / shares
-            || self.newest.touches(Keyspace::Tree)
+        // Enough for a table on disk, which is the cheapest write path.
+        let is_worth_it = self.newest.bytes()
+            >= StorageThresholds::get().flush_bytes.min(MOST_BYTES / 2 / shares)
             || self.since.is_some_and(|since| since.elapsed() >= flush_age);
         is_flush_thread_idle && is_worth_it || self.newest.bytes() >= MOST_BYTES / shares
     }
@@ -277,6 +275,11 @@ impl<I: Index + 'static> Index for BufferedIndex<I> {
         self.settle_all()?;
         self.below.flush()
     }
+
+    fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
+        self.settle_all()?;
+        self.below.retain(keep)
+    }
 }
 
 /// Entries as they are after changes.
@@ -411,20 +414,11 @@ mod tests {
     }
 
     #[test]
-    fn a_saved_tree_takes_along_what_was_written_before_it_however_little() {
-        let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
-        index.write(vec![put(b"a", 1)]).unwrap();
-        assert!(index.read().newest.touches(SPACE));
-        index.write(vec![IndexOp::put(Keyspace::Tree, Vec::new(), Vec::new())]).unwrap();
-        assert_eq!(index.read().newest.bytes(), 0);
-    }
-
-    #[test]
     fn old_changes_go_with_the_next_write_and_later_ones_wait_again() {
         let index = BufferedIndex::new(Arc::new(IndexProbe::default()));
         for _ in 0..2 {
             index.write(vec![put(b"a", 1)]).unwrap();
-            assert!(index.read().newest.touches(SPACE));
+            assert!(index.read().newest.bytes() > 0);
             *index.modify().since.as_mut().unwrap() -= FLUSH_AGE;
             index.write(vec![put(b"b", 1)]).unwrap();
             assert_eq!(index.read().newest.bytes(), 0);
@@ -440,7 +434,7 @@ mod tests {
         *index.modify().since.as_mut().unwrap() -= FLUSH_AGE;
         index.write(vec![put(b"b", 1)]).unwrap();
         assert_eq!(last_key(&probe), None);
-        index.write(vec![put(b"c", FLUSH_BYTES)]).unwrap();
+        index.write(vec![put(b"c", MOST_BYTES / 2)]).unwrap();
         assert_eq!(last_key(&probe), Some(b"c".to_vec()));
     }
 

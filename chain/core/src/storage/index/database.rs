@@ -38,7 +38,7 @@ pub(super) const LONG_BATCH: usize = StorageThresholds::UNIT_TESTS.long_batch;
 const MOST_UNMERGED_TABLES: usize = 16;
 /// Ends each long batch. At an opening fjall reads its journal from the newest entry in a table on, and merging leaves nothing
 /// of removals: what a batch of only those has removed would come back.
-const LAST_KEY: [u8; 1] = [0xff];
+pub(super) const LAST_KEY: [u8; 1] = [0xff];
 /// What the system says of a disk that fails; the library has no name for it.
 const EIO: i32 = 5;
 
@@ -51,7 +51,7 @@ pub(super) struct Database {
     // Dropped in this order: the files are sealed when fjall is through with them.
     entries: Keyspace,
     db: fjall::Database,
-    _seal: SealOnDrop,
+    seal: SealOnDrop,
 }
 
 impl Database {
@@ -92,7 +92,7 @@ impl Database {
                 .index_block_partitioning_policy(PartitioningPolicy::all(true))
         };
         let entries = db.keyspace("entries", options).map_err(classify)?;
-        Ok(Self { is_poisoned: AtomicBool::new(false), entries, db, _seal: SealOnDrop { files, seal } })
+        Ok(Self { is_poisoned: AtomicBool::new(false), entries, db, seal: SealOnDrop::new(files, seal) })
     }
 
     /// Removes what is in a directory, readable or not, and makes an empty one there.
@@ -105,6 +105,11 @@ impl Database {
         )?;
         unless_absent(fs::remove_dir_all(dir))?;
         Self::open_as_it_is(dir, shares)
+    }
+
+    /// Has its files removed once nobody reads it any more.
+    pub(super) fn discard(&self) {
+        self.seal.discard();
     }
 
     /// Whether it holds nothing, not even the trace of a removal.

@@ -4,19 +4,24 @@
 //! entry that is corrupt or stored under the wrong key.
 
 use std::fmt;
+use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use super::database::{Database, classify};
+use super::database::{Database, LAST_KEY, Stored, classify};
 use super::{
-    Change, Entries, Entry, Index, IndexError, IndexOp, Keyspace, Lookup, Visit, bounds, end_of_prefix,
+    Change, Entries, Entry, Index, IndexError, IndexOp, Keep, Keyspace, Lookup, Visit, bounds, end_of_prefix,
+    generation,
 };
+use crate::primitives::atomic_io::settle_dir;
 
 /// Longest key that fjall takes, the byte of the space included.
 const MAX_STORED_KEY_BYTES: usize = u16::MAX as usize;
 /// Bytes of the checksum behind each value.
 const CRC_BYTES: usize = 4;
+/// Bytes that are copied to the next generation while writers wait.
+const COPIED_AT_ONCE: usize = if cfg!(test) { 64 } else { 8 << 20 };
 
 /// An [`Index`] stored in its own directory.
 pub struct DiskIndex {
@@ -25,6 +30,10 @@ pub struct DiskIndex {
     shares: usize,
     /// `None` where it was to be made anew, and could not.
     database: RwLock<Option<Arc<Database>>>,
+    /// The next generation while it is being filled, which gets every write too. Locked for each write.
+    next: Mutex<Option<Database>>,
+    /// Held by whoever waits for `next`, so that the copy cannot take it back before a writer.
+    next_in_line: Mutex<()>,
 }
 
 impl DiskIndex {
@@ -46,22 +55,72 @@ impl DiskIndex {
 
     /// Like [`open`](Self::open), for one of `shares` indexes that divide the memory budget.
     pub(crate) fn open_share(dir: &Path, shares: usize) -> Result<Self, IndexError> {
-        Ok(Self::over(Database::open(dir, shares)?, dir, shares))
+        Ok(Self::over(Database::open(&only_generation(dir)?, shares)?, dir, shares))
     }
 
     /// Likewise for [`create_anew`](Self::create_anew).
     pub(crate) fn create_share(dir: &Path, shares: usize) -> Result<Self, IndexError> {
-        Ok(Self::over(Database::create_anew(dir, shares)?, dir, shares))
+        Ok(Self::over(Database::create_anew(&only_generation(dir)?, shares)?, dir, shares))
     }
 
     fn over(database: Database, dir: &Path, shares: usize) -> Self {
-        Self { dir: dir.to_owned(), shares, database: RwLock::new(Some(Arc::new(database))) }
+        let database = RwLock::new(Some(Arc::new(database)));
+        Self { dir: dir.to_owned(), shares, database, next: Mutex::default(), next_in_line: Mutex::default() }
+    }
+
+    fn lock_next(&self) -> MutexGuard<'_, Option<Database>> {
+        let _in_line = self.next_in_line.lock();
+        self.next.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Copies the entries that stay to the next generation, and switches to it.
+    fn copy_to_next(&self, generation: u64, keep: &mut Keep<'_>) -> Result<(), IndexError> {
+        let mut from = Bound::Unbounded;
+        loop {
+            let mut next = self.lock_next();
+            let (old, new) = (self.database()?, next.as_ref().ok_or_else(gone)?);
+            let (mut kept, mut bytes) = (Vec::new(), 0);
+            for entry in old.range((from.clone(), Bound::Excluded(LAST_KEY.to_vec()))) {
+                let (key, stored) = entry.into_inner().map_err(classify)?;
+                bytes += key.len() + stored.len();
+                if bytes >= COPIED_AT_ONCE {
+                    from = Bound::Excluded(key.to_vec());
+                }
+                let space = key.first().and_then(|&space| Keyspace::ALL.get(usize::from(space)));
+                if space.is_some_and(|&space| keep(space, without_space(&key))) {
+                    kept.push((key, Some(stored)));
+                }
+                if bytes >= COPIED_AT_ONCE {
+                    break;
+                }
+            }
+            new.write(kept.into_iter().map(Ok))?;
+            if bytes < COPIED_AT_ONCE {
+                new.sync()?;
+                // After a failure either generation may be named, so neither is written any more.
+                let switched = generation::switch_to(&self.dir, generation).map_err(classify);
+                let new = next.take().filter(|_| switched.is_ok()).map(Arc::new);
+                *self.database.write().unwrap_or_else(PoisonError::into_inner) = new;
+                return switched.inspect(|()| old.discard());
+            }
+        }
     }
 
     fn database(&self) -> Result<Arc<Database>, IndexError> {
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner).clone();
-        database.ok_or(IndexError::Storage(fjall::Error::KeyspaceDeleted))
+        database.ok_or_else(gone)
     }
+}
+
+const fn gone() -> IndexError {
+    IndexError::Storage(fjall::Error::KeyspaceDeleted)
+}
+
+/// The directory of the generation in use, once all others are removed.
+fn only_generation(dir: &Path) -> Result<PathBuf, IndexError> {
+    let current = generation::current(dir).map_err(classify)?;
+    generation::remove_others(dir, current).map_err(classify)?;
+    Ok(generation::path(dir, current))
 }
 
 impl fmt::Debug for DiskIndex {
@@ -87,7 +146,8 @@ impl Lookup for DiskIndex {
         let Some(range) = bounds(&stored_key(space, prefix)?, None, at_most.as_deref()) else {
             return Ok(None);
         };
-        let Some(last) = self.database()?.range(range).next_back() else { return Ok(None) };
+        let database = self.database()?;
+        let Some(last) = database.range(range).next_back() else { return Ok(None) };
         let (key, stored) = last.into_inner().map_err(classify)?;
         let value = checked(space, &key, &stored)?;
         Ok(Some((without_space(&key).to_vec(), value.to_vec())))
@@ -104,7 +164,8 @@ impl Index for DiskIndex {
     ) -> Result<(), IndexError> {
         let from = from.map(|key| stored_key(space, key)).transpose()?;
         let Some(range) = bounds(&stored_key(space, prefix)?, from.as_deref(), None) else { return Ok(()) };
-        for entry in self.database()?.range(range) {
+        let database = self.database()?;
+        for entry in database.range(range) {
             let (key, stored) = entry.into_inner().map_err(classify)?;
             let value = checked(space, &key, &stored)?;
             if visit(without_space(&key), value).is_break() {
@@ -117,8 +178,10 @@ impl Index for DiskIndex {
     fn entries(&self, space: Keyspace) -> Result<Entries, IndexError> {
         let first = stored_key(space, &[])?;
         let end = end_of_prefix(&first);
-        let entries = self.database()?.range((Bound::Included(first), end));
+        let database = self.database()?;
+        let entries = database.range((Bound::Included(first), end));
         Ok(Box::new(entries.map(move |entry| {
+            let _keeps_its_files = &database;
             let (key, stored) = entry.into_inner().map_err(classify)?;
             let value = checked(space, &key, &stored)?;
             Ok((without_space(&key).to_vec(), value.to_vec()))
@@ -136,7 +199,7 @@ impl Index for DiskIndex {
 
     fn write_sorted(&self, changes: &mut dyn Iterator<Item = Change<'_>>) -> Result<(), IndexError> {
         let (mut stored, mut last) = (Vec::new(), None);
-        self.database()?.write(changes.map(|(space, key, value)| {
+        let changes = changes.map(|(space, key, value)| {
             if last.replace((space, key)) >= Some((space, key)) {
                 return Err(IndexError::NotSorted);
             }
@@ -149,7 +212,16 @@ impl Index for DiskIndex {
                 stored[key_len..].into()
             });
             Ok((stored[..key_len].into(), value))
-        }))
+        });
+        let mut next = self.lock_next();
+        let Some(new) = &*next else { return self.database()?.write(changes) };
+        let changes: Vec<Stored> = changes.collect::<Result<_, _>>()?;
+        self.database()?.write(changes.iter().cloned().map(Ok))?;
+        if let Err(error) = new.write(changes.into_iter().map(Ok)) {
+            tracing::warn!(%error, "cannot write the copy of the index");
+            next.take().inspect(Database::discard);
+        }
+        Ok(())
     }
 
     /// Avoids fjall's own `clear`, which stays in its journal and is replayed on every open, removing any tables
@@ -158,13 +230,24 @@ impl Index for DiskIndex {
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         if !database.as_deref().is_some_and(Database::is_unused) {
             *database = None; // closed before its files go
-            *database = Some(Arc::new(Database::create_anew(&self.dir, self.shares)?));
+            *database = Some(Arc::new(Database::create_anew(&only_generation(&self.dir)?, self.shares)?));
         }
         Ok(())
     }
 
     fn flush(&self) -> Result<(), IndexError> {
         self.database()?.sync()
+    }
+
+    fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
+        let generation = generation::current(&self.dir).map_err(classify)? + 1;
+        let path = generation::path(&self.dir, generation);
+        let next = Database::create_anew(&path, self.shares)?;
+        settle_dir(&path).map_err(|error| classify(io::Error::from(error)))?;
+        *self.lock_next() = Some(next);
+        let copied = self.copy_to_next(generation, keep);
+        self.lock_next().take().inspect(Database::discard);
+        copied
     }
 }
 

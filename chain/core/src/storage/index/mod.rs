@@ -7,6 +7,7 @@
 mod buffered;
 mod database;
 mod disk;
+mod generation;
 mod memory;
 #[cfg(test)]
 pub(crate) mod probe;
@@ -85,6 +86,10 @@ pub type Entries = Box<dyn Iterator<Item = Result<Entry, IndexError>> + Send>;
 
 /// A scan callback, called with each key and value until it returns `Break`.
 pub type Visit<'v> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'v;
+
+/// Says whether an entry stays. It sees the keyspaces and their keys in ascending order.
+#[doc(hidden)]
+pub type Keep<'k> = dyn FnMut(Keyspace, &[u8]) -> bool + 'k;
 
 /// An error from an index.
 #[derive(Debug, thiserror::Error)]
@@ -211,6 +216,23 @@ pub trait Index: Lookup {
     /// # Errors
     /// An I/O error occurs.
     fn flush(&self) -> Result<(), IndexError>;
+
+    /// Removes the entries that `keep` refuses, while others write. On disk, no file has a removed or replaced value
+    /// afterwards. Entries that are written meanwhile may stay.
+    ///
+    /// # Errors
+    /// An entry is corrupt, or an I/O error occurs.
+    #[doc(hidden)]
+    fn retain(&self, keep: &mut Keep<'_>) -> Result<(), IndexError> {
+        let mut removals = Vec::new();
+        for space in Keyspace::ALL {
+            for entry in self.entries(space)? {
+                let (key, _) = entry?;
+                removals.extend((!keep(space, &key)).then(|| IndexOp::delete(space, key)));
+            }
+        }
+        self.write(removals)
+    }
 }
 
 type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);

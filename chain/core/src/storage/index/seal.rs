@@ -7,6 +7,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::primitives::atomic_io::{AtomicIoError, atomic_write, sync_dir};
 use crate::primitives::encoding::Writer;
@@ -41,12 +42,32 @@ pub(super) fn remove(seal: &Path) -> io::Result<()> {
 /// Writes the seal when it is dropped: to be dropped after the database that it seals.
 #[derive(Debug)]
 pub(super) struct SealOnDrop {
-    pub files: PathBuf,
-    pub seal: PathBuf,
+    files: PathBuf,
+    seal: PathBuf,
+    is_discarded: AtomicBool,
+}
+
+impl SealOnDrop {
+    pub(super) const fn new(files: PathBuf, seal: PathBuf) -> Self {
+        Self { files, seal, is_discarded: AtomicBool::new(false) }
+    }
+
+    /// Has the files removed instead.
+    pub(super) fn discard(&self) {
+        self.is_discarded.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Drop for SealOnDrop {
     fn drop(&mut self) {
+        if *self.is_discarded.get_mut() {
+            if let Err(error) = fs::remove_dir_all(&self.files) {
+                tracing::warn!(index = %self.files.display(), %error, "old index files stay until the next open");
+            }
+            // Its own directory, unless later generations are in it.
+            drop(self.files.parent().map(fs::remove_dir));
+            return;
+        }
         let sealed = seal_of(&self.files).map_err(AtomicIoError::from);
         if let Err(error) = sealed.and_then(|seal| atomic_write(&self.seal, &seal)) {
             tracing::warn!(index = %self.files.display(), %error, "index closed without a seal");

@@ -82,11 +82,6 @@ impl WriteBuffer {
         }
     }
 
-    /// Whether it changes anything in a space.
-    pub(super) fn touches(&self, space: Keyspace) -> bool {
-        !self.spaces[space as usize].rows.is_empty()
-    }
-
     /// What has become of a key, if anything: its value, or `None` where it was removed.
     pub(super) fn get(&self, space: Keyspace, key: &[u8]) -> Option<Option<&[u8]>> {
         let space = &self.spaces[space as usize];

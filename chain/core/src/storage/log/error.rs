@@ -160,7 +160,7 @@ fn at_height(height: Option<Height>) -> String {
 
 impl LogError {
     /// Tells a full medium from other failures.
-    pub(super) fn io(file: &Path, source: io::Error) -> Self {
+    pub(crate) fn io(file: &Path, source: io::Error) -> Self {
         let file = file.to_owned();
         match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace { file, source },
@@ -169,7 +169,7 @@ impl LogError {
     }
 
     /// The same for a file that is replaced as a whole.
-    pub(super) fn atomic(file: &Path, error: AtomicIoError) -> Self {
+    pub(crate) fn atomic(file: &Path, error: AtomicIoError) -> Self {
         match error {
             AtomicIoError::Io(source) => Self::io(file, source),
             AtomicIoError::Fsync(source) => Self::Fsync { file: file.to_owned(), source },

@@ -18,10 +18,6 @@ struct Failing {
 }
 
 impl Medium for Failing {
-    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        FileExt::read_exact_at(&self.file, buffer, offset)
-    }
-
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let len = if self.write.is_some() { bytes.len() / 2 } else { bytes.len() };
         FileExt::write_all_at(&self.file, &bytes[..len], offset)?;
@@ -46,7 +42,7 @@ fn failed_append(write: Option<io::ErrorKind>, sync: Option<io::ErrorKind>) -> (
     let path = dir.path().join(FILE_NAME);
     let end = log.end();
     let file = OpenOptions::new().read(true).write(true).open(&path).unwrap();
-    log.medium = Box::new(Failing { file, write, sync });
+    log.writer.get_mut().unwrap().medium = std::sync::Arc::new(Failing { file, write, sync });
     let error = log.append(Height(1), &[1; 500]).unwrap_err();
 
     assert!(matches!(log.append(Height(1), b"x"), Err(LogError::Poisoned { .. })), "nothing is retried");

@@ -5,18 +5,21 @@
 
 use std::fmt::Debug;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::frame::{
     FRAME_HEADER_BYTES, FrameHeader, MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES, file_header, start_of_part,
 };
 use super::reader::{FILE_NAME, LogReader, Tail};
-use super::{BlockBytes, BlockLog, CleanMarker, Damage, DamagedRecords, Frame, LogError, Poison, synced};
+use super::segments::{Segment, Segments, write_segments};
+use super::{
+    Base, BlockBytes, BlockLog, CleanMarker, Damage, DamagedRecords, Frame, LogError, Poison, synced,
+};
 use crate::primitives::atomic_io::AtomicWriter;
 use crate::primitives::ids::{BlockHash, Height};
 
@@ -30,17 +33,15 @@ const MOST_COPIED_BYTES: usize = 16 << 10;
 /// A [`BlockLog`] stored in a directory. The caller must hold the directory's lock.
 #[derive(Debug)]
 pub struct FileLog {
-    /// Replaced in tests that let it fail.
-    pub(super) medium: Box<dyn Medium>,
-    dir: PathBuf,
-    path: PathBuf,
+    pub(super) segments: Arc<Segments>,
+    pub(super) dir: PathBuf,
     params: Vec<u8>,
     start: u64,
     /// Otherwise it is noted beside the log how far it is.
     synced_always: bool,
-    end: AtomicU64,
-    blocks: AtomicU64,
-    writer: Mutex<WriterState>,
+    pub(super) end: AtomicU64,
+    pub(super) blocks: AtomicU64,
+    pub(super) writer: Mutex<WriterState>,
     /// The end up to which all was synced last. Held while that is done; whoever appends does not wait for it.
     synced_to: Mutex<Option<u64>>,
     damaged: DamagedRecords,
@@ -48,8 +49,11 @@ pub struct FileLog {
 
 /// What only the one who appends needs.
 #[derive(Debug)]
-struct WriterState {
-    poison: Option<Poison>,
+pub(super) struct WriterState {
+    /// The file of the last segment. Replaced in tests that let it fail.
+    pub(super) medium: Arc<dyn Medium>,
+    pub(super) segment: Segment,
+    pub(super) poison: Option<Poison>,
     marker: Option<CleanMarker>,
     /// Reused, so that a block costs no allocation.
     frame: Vec<u8>,
@@ -68,7 +72,6 @@ pub struct TornTail {
 
 /// The file operations of a log, so that tests can let each of them fail.
 pub(super) trait Medium: Debug + Send + Sync {
-    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     fn sync_data(&self) -> io::Result<()>;
     fn set_len(&self, len: u64) -> io::Result<()>;
@@ -77,10 +80,6 @@ pub(super) trait Medium: Debug + Send + Sync {
 }
 
 impl Medium for File {
-    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        FileExt::read_exact_at(self, buffer, offset)
-    }
-
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         FileExt::write_all_at(self, bytes, offset)
     }
@@ -151,47 +150,46 @@ impl FileLog {
         Ok(log)
     }
 
-    /// Opens the log in a directory and verifies every byte. A torn tail is copied to `blocks.log.torn-<offset>`,
-    /// truncated, logged as a warning and returned.
+    /// Opens the log in a directory and verifies every byte of its last segment. A torn tail is copied to
+    /// `blocks.log.torn-<offset>`, truncated, logged as a warning and returned.
     ///
     /// # Errors
     /// The log is corrupt or has an unsupported format version, or an I/O error occurs.
     pub fn open(dir: impl AsRef<Path>) -> Result<(Self, Option<TornTail>), LogError> {
         let dir = dir.as_ref();
         let reader = LogReader::open_read_only(dir)?;
-        let path = reader.path().to_owned();
+        if let Some(base) = reader.base().filter(|_| reader.segments.at(u64::MAX).position > 0) {
+            write_segments::<LogError>(dir, reader.params(), [Ok(base.block.clone())])?;
+            return Self::open(dir);
+        }
+        let Segment { path, bytes, .. } = reader.segments.at(u64::MAX);
         let fail = |error| LogError::io(&path, error);
         let medium = OpenOptions::new().read(true).write(true).open(&path).map_err(fail)?;
-
-        let mut frames = reader.frames();
-        let mut end = reader.start();
-        for frame in &mut frames {
-            end = frame?.end;
-        }
-        let torn = frames.tail().map(|tail| save_tail(&path, tail)).transpose()?;
+        let (end, next_height, tail) = reader.find_end()?;
+        let torn = tail.map(|tail| save_tail(&reader, tail)).transpose()?;
         if torn.is_some() {
-            medium.set_len(end).map_err(fail)?;
+            medium.set_len(end - bytes.start).map_err(fail)?;
         }
         if reader.marker().is_none() {
             // A process that was killed may have left blocks that are read as if they were on disk.
             medium.sync_all().map_err(|source| LogError::Fsync { file: path.clone(), source })?;
         }
-        Ok((Self::over(medium, dir, &reader, end, frames.next_height()), torn))
+        Ok((Self::over(medium, dir, &reader, end, next_height), torn))
     }
 
-    /// The log in `file`, whose blocks `reader` has verified up to the offset `end`.
+    /// The log whose last segment is `file`, and whose blocks `reader` has verified up to the offset `end`.
     pub(super) fn over(file: File, dir: &Path, reader: &LogReader, end: u64, next_height: Height) -> Self {
         let marker = reader.marker().copied();
+        let (medium, segment) = (Arc::new(file), reader.segments.at(u64::MAX));
         Self {
-            medium: Box::new(file),
+            segments: Arc::clone(&reader.segments),
             dir: dir.to_owned(),
-            path: reader.path().to_owned(),
             params: reader.params().to_vec(),
             start: reader.start(),
             synced_always: reader.is_synced_always(),
             end: AtomicU64::new(end),
             blocks: AtomicU64::new(next_height.0),
-            writer: Mutex::new(WriterState { poison: None, marker, frame: Vec::new() }),
+            writer: Mutex::new(WriterState { medium, segment, poison: None, marker, frame: Vec::new() }),
             synced_to: Mutex::default(),
             damaged: DamagedRecords::default(),
         }
@@ -205,16 +203,14 @@ impl FileLog {
 }
 
 /// Copies a torn tail to a file of its own, durably.
-fn save_tail(path: &Path, tail: Tail) -> Result<TornTail, LogError> {
-    let saved_to = free_name(path, tail.offset);
-    let save = |from: &Path, to: &Path| {
-        let mut source = File::open(from)?;
-        source.seek(SeekFrom::Start(tail.offset))?;
-        let mut copy = AtomicWriter::new(to)?;
-        io::copy(&mut source.take(tail.bytes), &mut copy)?;
+fn save_tail(log: &LogReader, tail: Tail) -> Result<TornTail, LogError> {
+    let (path, saved_to) = (log.path(), free_name(log.path(), tail.offset));
+    let save = || {
+        let mut copy = AtomicWriter::new(&saved_to)?;
+        io::copy(&mut log.bytes_from(tail.offset).take(tail.bytes), &mut copy)?;
         copy.commit()
     };
-    save(path, &saved_to).map_err(|error| LogError::atomic(&saved_to, error))?;
+    save().map_err(|error| LogError::atomic(&saved_to, error))?;
     tracing::warn!(
         log = %path.display(), offset = tail.offset, bytes = tail.bytes, saved_to = %saved_to.display(),
         "TORN TAIL: the log was not closed cleanly and ended in an incomplete block, which was truncated"
@@ -243,29 +239,36 @@ fn check_block(height: Height, expected: Height, payload: &[u8]) -> Result<(), L
 impl FileLog {
     fn write_frame(&self, height: Height, payload: &[u8], state: &mut WriterState) -> Result<u64, LogError> {
         let offset = self.end();
-        if state.marker.is_some() {
-            CleanMarker::remove(&self.dir)?;
-            state.marker = None;
-        }
+        let position = offset - state.segment.bytes.start;
+        self.remove_marker(state)?;
         state.frame.clear();
         state.frame.extend_from_slice(&FrameHeader::new(height, payload).to_bytes(offset));
         let written = if payload.len() <= MOST_COPIED_BYTES {
             state.frame.extend_from_slice(payload);
-            self.medium.write_all_at(&state.frame, offset)
+            state.medium.write_all_at(&state.frame, position)
         } else {
-            let header = self.medium.write_all_at(&state.frame, offset);
-            header.and_then(|()| self.medium.write_all_at(payload, offset + FRAME_HEADER_BYTES as u64))
+            let header = state.medium.write_all_at(&state.frame, position);
+            header.and_then(|()| state.medium.write_all_at(payload, position + FRAME_HEADER_BYTES as u64))
         };
         if let Err(error) = written {
             // Best effort: should this fail too, the next opening takes the partial frame for a torn tail.
-            let _ = self.medium.set_len(offset);
-            return Err(LogError::io(&self.path, error));
+            let _ = state.medium.set_len(position);
+            return Err(LogError::io(&state.segment.path, error));
         }
         Ok(offset)
     }
 
-    fn sync_file(&self) -> Result<(), LogError> {
-        self.medium.sync_data().map_err(|source| LogError::Fsync { file: self.path.clone(), source })
+    /// Comes before any change of where the log ends.
+    pub(super) fn remove_marker(&self, state: &mut WriterState) -> Result<(), LogError> {
+        if state.marker.is_some() {
+            CleanMarker::remove(&self.dir)?;
+            state.marker = None;
+        }
+        Ok(())
+    }
+
+    fn sync_file(&self, medium: &dyn Medium) -> Result<(), LogError> {
+        medium.sync_data().map_err(|source| LogError::Fsync { file: self.segments.at(u64::MAX).path, source })
     }
 
     /// Appends a block, which becomes part of the log when it has been written and, where that is asked, synced.
@@ -274,14 +277,16 @@ impl FileLog {
         check_block(height, Height(self.blocks.load(Ordering::Acquire)), payload)?;
         let written = self.write_frame(height, payload, &mut state).and_then(|offset| {
             if synced {
-                self.sync_file()?;
+                self.sync_file(&*state.medium)?;
             }
             Ok(offset)
         });
         let offset = written.inspect_err(|error| state.poison = Some(error.into()))?;
         let end = offset + (FRAME_HEADER_BYTES + payload.len()) as u64;
         if !synced {
-            self.medium.begin_writeback(offset - offset % WRITEBACK_BYTES..end - end % WRITEBACK_BYTES);
+            let piece =
+                |offset: u64| (offset - state.segment.bytes.start) / WRITEBACK_BYTES * WRITEBACK_BYTES;
+            state.medium.begin_writeback(piece(offset)..piece(end));
         }
         self.end.store(end, Ordering::Release);
         self.blocks.store(height.0 + 1, Ordering::Release);
@@ -289,37 +294,33 @@ impl FileLog {
     }
 
     /// The right to write, unless an earlier write failed.
-    fn writing(&self) -> Result<MutexGuard<'_, WriterState>, LogError> {
+    pub(super) fn writing(&self) -> Result<MutexGuard<'_, WriterState>, LogError> {
         let state = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         match state.poison {
-            Some(by) => Err(LogError::Poisoned { file: self.path.clone(), by }),
+            Some(by) => Err(LogError::Poisoned { file: state.segment.path.clone(), by }),
             None => Ok(state),
         }
     }
 
-    fn corrupt(&self, offset: u64, height: Option<Height>, reason: Damage) -> LogError {
-        LogError::Corrupt { file: self.path.clone(), offset, height, reason }
+    /// Notes a record for repair, unless it has been pruned.
+    pub(crate) fn note(&self, offset: u64, error: &LogError) {
+        if !matches!(error, LogError::NoSuchOffset { .. }) {
+            self.damaged.note(offset, error);
+        }
     }
 
     /// The frame at an offset that is `left` bytes before the end.
     fn read_frame(&self, offset: u64, left: u64) -> Result<Frame, LogError> {
         let mut header = [0; FRAME_HEADER_BYTES];
-        self.read_at(&mut header, offset)?;
+        self.segments.read_at(&mut header, offset)?;
         let header = FrameHeader::parse(&header, offset).filter(|header| header.frame_len() <= left);
-        let header = header.ok_or_else(|| self.corrupt(offset, None, Damage::FrameHeader))?;
+        let header = header.ok_or_else(|| self.segments.corrupt(offset, None, Damage::FrameHeader))?;
         let mut payload = vec![0; header.payload_len];
-        self.read_at(&mut payload, offset + FRAME_HEADER_BYTES as u64)?;
+        self.segments.read_at(&mut payload, offset + FRAME_HEADER_BYTES as u64)?;
         if !header.fits(&payload) {
-            return Err(self.corrupt(offset, Some(header.height), Damage::Payload));
+            return Err(self.segments.corrupt(offset, Some(header.height), Damage::Payload));
         }
         Ok(Frame { offset, end: offset + header.frame_len(), height: header.height, payload })
-    }
-
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> Result<(), LogError> {
-        self.medium.read_exact_at(buffer, offset).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => self.corrupt(offset, None, Damage::Truncated),
-            _ => LogError::io(&self.path, error),
-        })
     }
 }
 
@@ -328,12 +329,20 @@ impl BlockBytes for FileLog {
         let start = start_of_part(self.start..self.end(), offset, &range);
         let start = start.ok_or(LogError::NoSuchOffset { offset })?;
         let mut bytes = vec![0; range.len()];
-        self.read_at(&mut bytes, start).inspect_err(|error| self.damaged.note(offset, error))?;
+        self.segments.read_at(&mut bytes, start).inspect_err(|error| self.note(offset, error))?;
         Ok(bytes)
     }
 
     fn damaged(&self) -> Option<&DamagedRecords> {
         Some(&self.damaged)
+    }
+
+    fn base(&self) -> Option<Arc<Base>> {
+        self.segments.base()
+    }
+
+    fn files(&self) -> Option<&FileLog> {
+        Some(self)
     }
 }
 
@@ -353,13 +362,12 @@ impl BlockLog for FileLog {
     fn sync(&self) -> Result<(), LogError> {
         // One at a time: the note must never say less than an earlier one.
         let mut synced_to = self.synced_to.lock().unwrap_or_else(PoisonError::into_inner);
-        drop(self.writing()?);
         // What is appended meanwhile does not wait, and is not said to be durable.
-        let len = self.end();
+        let (medium, len) = self.writing().map(|state| (Arc::clone(&state.medium), self.end()))?;
         if *synced_to == Some(len) {
             return Ok(());
         }
-        let synced = self.sync_file().and_then(|()| match self.synced_always {
+        let synced = self.sync_file(&*medium).and_then(|()| match self.synced_always {
             true => Ok(()),
             false => synced::write(&self.dir, len),
         });
@@ -375,7 +383,7 @@ impl BlockLog for FileLog {
         if offset < self.start || left == 0 {
             return Err(LogError::NoSuchOffset { offset });
         }
-        self.read_frame(offset, left).inspect_err(|error| self.damaged.note(offset, error))
+        self.read_frame(offset, left).inspect_err(|error| self.note(offset, error))
     }
 
     fn start(&self) -> u64 {

@@ -74,7 +74,7 @@ impl CleanMarker {
     ///
     /// # Errors
     /// An I/O error occurs.
-    pub(super) fn write(&self, dir: &Path) -> Result<(), LogError> {
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), LogError> {
         let file = path(dir);
         atomic_write(&file, &self.to_bytes()).map_err(|error| LogError::atomic(&file, error))
     }
@@ -83,7 +83,7 @@ impl CleanMarker {
     ///
     /// # Errors
     /// An I/O error occurs.
-    pub(super) fn remove(dir: &Path) -> Result<(), LogError> {
+    pub(crate) fn remove(dir: &Path) -> Result<(), LogError> {
         let file = path(dir);
         let removed = fs::remove_file(&file).map_err(AtomicIoError::from);
         removed.and_then(|()| sync_dir(dir)).map_err(|error| LogError::atomic(&file, error))

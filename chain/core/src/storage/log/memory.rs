@@ -1,10 +1,10 @@
 //! The in-memory block log. A block's offset is its height.
 
 use std::ops::Range;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use super::frame::MAX_PAYLOAD_BYTES;
-use super::{BlockBytes, BlockLog, Frame, LogError};
+use super::{Base, BlockBytes, BlockLog, Frame, LogError};
 use crate::primitives::ids::{BlockHash, Height};
 
 /// A [`BlockLog`] in memory. Its contents are lost when the process ends.
@@ -12,13 +12,19 @@ use crate::primitives::ids::{BlockHash, Height};
 pub struct MemoryLog {
     params: Vec<u8>,
     payloads: RwLock<Vec<Vec<u8>>>,
+    base: Option<Arc<Base>>,
 }
 
 impl MemoryLog {
     /// Creates an empty log with the chain's encoded parameters.
     #[must_use]
     pub const fn new(params: Vec<u8>) -> Self {
-        Self { params, payloads: RwLock::new(Vec::new()) }
+        Self { params, payloads: RwLock::new(Vec::new()), base: None }
+    }
+
+    /// One that only serves the values of a base.
+    pub(crate) fn over(base: Arc<Base>) -> Self {
+        Self { params: base.params.clone(), base: Some(base), ..Self::default() }
     }
 
     fn payloads(&self) -> RwLockReadGuard<'_, Vec<Vec<u8>>> {
@@ -32,6 +38,10 @@ impl BlockBytes for MemoryLog {
         let payload = usize::try_from(offset).ok().and_then(|offset| payloads.get(offset));
         let part = payload.and_then(|payload| payload.get(range.start as usize..range.end as usize));
         part.map(<[u8]>::to_vec).ok_or(LogError::NoSuchOffset { offset })
+    }
+
+    fn base(&self) -> Option<Arc<Base>> {
+        self.base.clone()
     }
 }
 

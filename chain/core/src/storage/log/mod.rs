@@ -1,31 +1,41 @@
 //! The block log: an append-only sequence of blocks, and the chain's source of truth.
 //!
 //! A log starts with the chain's parameters, followed by one frame per block at consecutive heights from genesis.
-//! Payloads are opaque to this module. On disk, every byte is covered by a checksum.
+//! Payloads are opaque to this module. On disk, every byte is covered by a checksum, the log is cut into segments,
+//! and a base can stand for its first blocks.
 
+pub(crate) mod base;
 #[cfg(test)]
 mod damage_tests;
 mod error;
 #[cfg(test)]
 mod failure_tests;
 mod file;
+mod file_changes;
 mod frame;
 mod marker;
 mod memory;
+pub(crate) mod packed;
 mod read_only;
 mod reader;
 pub(crate) mod records;
+pub(crate) mod segments;
 pub(crate) mod synced;
 
 use std::fmt::Debug;
 use std::ops::Range;
+use std::sync::Arc;
 
+#[doc(hidden)]
+pub use base::{Base, BaseSignature, SignedDigest};
 pub use error::{Damage, LogError, Poison};
 pub use file::{FileLog, TornTail};
 pub use frame::{MAX_PARAMS_BYTES, MAX_PAYLOAD_BYTES};
 pub use marker::CleanMarker;
 pub(crate) use marker::FILE_NAME as MARKER_FILE_NAME;
 pub use memory::MemoryLog;
+#[doc(hidden)]
+pub use packed::{HeldLog, PackedStart, PartialLog};
 pub(crate) use read_only::ReadOnlyLog;
 pub use reader::{FILE_NAME as LOG_FILE_NAME, Frames, LogReader, Tail};
 #[doc(hidden)]
@@ -58,6 +68,18 @@ pub trait BlockBytes: Debug + Send + Sync {
     /// Where the blocks that could not be read are noted, if this log can be repaired.
     #[doc(hidden)]
     fn damaged(&self) -> Option<&DamagedRecords> {
+        None
+    }
+
+    /// The base that stands for the blocks below its height, if those are missing.
+    #[doc(hidden)]
+    fn base(&self) -> Option<Arc<Base>> {
+        None
+    }
+
+    /// The files of the log, if it has any.
+    #[doc(hidden)]
+    fn files(&self) -> Option<&FileLog> {
         None
     }
 }

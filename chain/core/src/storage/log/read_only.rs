@@ -1,10 +1,12 @@
 //! A block log that is read without the directory's lock, and never written.
 
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use super::{BlockBytes, BlockLog, FileLog, Frame, LogError, LogReader};
+use super::{Base, BlockBytes, BlockLog, FileLog, Frame, LogError, LogReader};
 use crate::primitives::ids::{BlockHash, Height};
 
 /// The blocks that a log had when it was opened. The log is append-only, so a concurrent writer cannot change them.
@@ -15,18 +17,14 @@ pub(crate) struct ReadOnlyLog {
 }
 
 impl ReadOnlyLog {
-    /// Opens the log in a directory and verifies every byte. A torn tail is skipped and left in place.
+    /// Opens the log in a directory and verifies its last segment. A torn tail is skipped and left in place.
     pub(crate) fn open(dir: &Path) -> Result<Self, LogError> {
         let reader = LogReader::open_read_only(dir)?;
         let path = reader.path().to_owned();
-        let mut frames = reader.frames();
-        let mut end = reader.start();
-        for frame in &mut frames {
-            end = frame?.end;
-        }
+        let (end, next_height, _) = reader.find_end()?;
         reader.sync()?;
-        let file = reader.file().try_clone().map_err(|error| LogError::io(&path, error))?;
-        Ok(Self { log: FileLog::over(file, dir, &reader, end, frames.next_height()), path })
+        let file = File::open(&path).map_err(|error| LogError::io(&path, error))?;
+        Ok(Self { log: FileLog::over(file, dir, &reader, end, next_height), path })
     }
 
     fn refusal(&self) -> LogError {
@@ -38,6 +36,10 @@ impl ReadOnlyLog {
 impl BlockBytes for ReadOnlyLog {
     fn read_part(&self, offset: u64, range: Range<u32>) -> Result<Vec<u8>, LogError> {
         self.log.read_part(offset, range)
+    }
+
+    fn base(&self) -> Option<Arc<Base>> {
+        self.log.base()
     }
 }
 

@@ -5,15 +5,19 @@
 //! clean-shutdown marker, all invalid data is corruption.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use super::base::Base;
 use super::frame::{
     CRC_BYTES, FILE_PREFIX_BYTES, FRAME_HEADER_BYTES, FRAME_MAGIC, FrameHeader, VERSION, parse_file_prefix,
     start_of_part,
 };
+use super::packed::{PREFIX_BYTES, PartialLog};
+use super::segments::{BytesFrom, Segment, Segments, segments_in};
 use super::{BlockBytes, CleanMarker, Damage, Frame, LogError, synced};
 use crate::primitives::ids::Height;
 
@@ -25,13 +29,11 @@ const SEARCH_BYTES: usize = 1 << 18;
 /// Name of the log file in its directory.
 pub const FILE_NAME: &str = "blocks.log";
 
-/// A log file opened read-only. Takes no lock.
+/// A log opened read-only. Takes no lock.
 #[derive(Debug)]
 pub struct LogReader {
-    file: File,
+    pub(super) segments: Arc<Segments>,
     path: PathBuf,
-    /// Where in the file the log starts. Offsets count from there.
-    base: u64,
     params: Vec<u8>,
     start: u64,
     end: u64,
@@ -69,29 +71,63 @@ impl LogReader {
             },
             _ => LogError::io(&path, error),
         })?;
-        let end = file.metadata().map_err(|error| LogError::io(&path, error))?.len();
+        let params = read_params(&file, &path, 0)?;
+        let segments = Segments::of_dir(dir)?;
+        segments.check_gaps()?;
+        let end = segments.at(u64::MAX).bytes.end;
         // A concurrent writer removes the marker before it appends. If the marker has changed, it says nothing of `end`.
         let marker = if marker.is_some() && CleanMarker::read(dir)? == marker { marker } else { None };
-        let params = read_params(&file, &path, 0)?;
         let start = (FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64;
-        Ok(Self { file, path, base: 0, params, start, end, marker, synced })
+        Ok(Self { segments: Arc::new(segments), path, params, start, end, marker, synced })
     }
 
-    /// Opens the log that a snapshot file has from byte `base` on. It must be sound, and end as `expected` says.
-    pub(crate) fn open_within(path: &Path, base: u64, expected: CleanMarker) -> Result<Self, LogError> {
-        let file = File::open(path).map_err(|error| LogError::io(path, error))?;
-        let (params, end) = (read_params(&file, path, base)?, expected.log_len);
-        let start = ((FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64).min(end);
-        Ok(Self {
-            file,
-            path: path.to_owned(),
-            base,
-            params,
-            start,
-            end,
-            marker: Some(expected),
-            synced: None,
-        })
+    /// Opens the [packed](super::packed) log that a snapshot file has from byte `position` on. It must be sound, and
+    /// end as `expected` says.
+    pub(crate) fn open_within(path: &Path, position: u64, expected: CleanMarker) -> Result<Self, LogError> {
+        let failed = |error| LogError::io(path, error);
+        let mut file = File::open(path).map_err(failed)?;
+        let partial =
+            file.seek(SeekFrom::Start(position)).and_then(|_| PartialLog::read(&file)).map_err(failed)?;
+        let header = position + partial.map_or(0, |_| PREFIX_BYTES);
+        let (params, end) = (read_params(&file, path, header)?, expected.log_len);
+        let start = (FILE_PREFIX_BYTES + params.len() + CRC_BYTES) as u64;
+        let (from, blocks) =
+            partial.map_or((0, header), |log| (log.from, header.saturating_add(log.skipped)));
+        let base = (header + start < blocks).then(|| Base::open_within(path, Some(header + start..blocks)));
+        let base = base.transpose()?.map(Arc::new);
+        let mut segments = vec![Segment::new(from..end, Height::GENESIS, path.to_owned(), blocks)];
+        segments.extend(base.as_deref().filter(|base| base.block.end == from).map(Segment::in_base));
+        let (segments, marker) = (Arc::new(Segments::new(segments, base)), Some(expected));
+        Ok(Self { segments, path: path.to_owned(), params, start: start.min(end), end, marker, synced: None })
+    }
+
+    /// This log with the blocks below its base from an archive: from genesis, or else from the archive's earliest base
+    /// that no gap follows.
+    pub(crate) fn after_archive(self, dir: &Path, archive: &Path) -> Result<Self, LogError> {
+        let Some(own) = self.base() else { return Ok(self) };
+        let mut segments = segments_in(archive)?;
+        segments.retain(|segment| segment.bytes.start < own.block.offset);
+        segments.iter_mut().for_each(|segment| segment.bytes.end = segment.bytes.end.min(own.block.offset));
+        segments.extend(segments_in(dir)?);
+        let mut joined = Segments::new(segments.clone(), None);
+        for height in Base::heights_in(archive)?.into_iter().filter(|height| *height < own.height()) {
+            if joined.check_gaps().is_err() {
+                let base = Base::open(&Base::path_in(archive, height))?;
+                joined = Segments::new(segments.clone(), Some(Arc::new(base)));
+            }
+        }
+        joined.check_gaps()?;
+        Ok(Self { segments: Arc::new(joined), ..self })
+    }
+
+    /// Where the segment with an offset starts.
+    pub(crate) fn segment_start(&self, offset: u64) -> u64 {
+        self.segments.at(offset).bytes.start
+    }
+
+    /// Its bytes from an offset on, unchecked.
+    pub(crate) fn bytes_from(&self, offset: u64) -> impl Read + Send + use<> {
+        BytesFrom { segments: Arc::clone(&self.segments), offset }
     }
 
     /// The parameters that the log was created with.
@@ -117,13 +153,9 @@ impl LogReader {
         self.start
     }
 
-    /// Length of the file when it was opened.
+    /// Where the log ended when it was opened.
     pub(crate) const fn end(&self) -> u64 {
         self.end
-    }
-
-    pub(super) const fn file(&self) -> &File {
-        &self.file
     }
 
     /// Waits until the blocks are on disk: a concurrent writer's last block can be read before it is synced. This is
@@ -132,7 +164,7 @@ impl LogReader {
         if self.marker.is_some() || !self.is_synced_always() {
             return Ok(());
         }
-        match self.file.sync_data() {
+        match self.segments.locate(self.end).and_then(|(file, ..)| file.sync_data()) {
             // Read-only file systems have nothing to sync, and some say so with an error.
             Err(error)
                 if matches!(
@@ -152,10 +184,31 @@ impl LogReader {
         &self.path
     }
 
-    /// Iterates over all blocks, verifying every byte.
+    /// Iterates over all blocks, verifying every byte. A pruned log starts at its horizon.
     #[must_use]
     pub fn frames(&self) -> Frames<'_> {
-        self.frames_at(self.start, Height::GENESIS)
+        let first = self.base().map(|base| (base.block.offset, base.height()));
+        let (offset, height) = first.unwrap_or((self.start, Height::GENESIS));
+        self.frames_at(offset.min(self.end.max(self.start)), height)
+    }
+
+    /// The blocks from the start of the segment that has a height; for one above the tip, that has the last block.
+    pub(crate) fn frames_near(&self, height: Height) -> Frames<'_> {
+        let segment = match self.segments.with(height) {
+            last if last.bytes.is_empty() => self.segments.at(last.bytes.start.saturating_sub(1)),
+            segment => segment,
+        };
+        match segment.bytes.start > self.base().map_or(0, |base| base.block.offset) {
+            true => self.frames_at(segment.bytes.start, segment.height),
+            false => self.frames(),
+        }
+    }
+
+    /// Verifies the last segment. Returns where its blocks end, the next height, and any torn tail.
+    pub(super) fn find_end(&self) -> Result<(u64, Height, Option<Tail>), LogError> {
+        let mut frames = self.frames_near(Height(u64::MAX));
+        frames.try_for_each(|frame| frame.map(drop))?;
+        Ok((frames.offset, frames.height, frames.tail))
     }
 
     /// The blocks from an offset on, where one must start or the log end. What lies before it is not read: it need not
@@ -165,19 +218,19 @@ impl LogReader {
         let offset = offset.clamp(self.start, self.end.max(self.start));
         let mut header = [0; FRAME_HEADER_BYTES];
         // What cannot be read is read again as the first frame, and named.
-        let read = self.file.read_exact_at(&mut header, self.base + offset).ok();
+        let read = self.segments.read_at(&mut header, offset).ok();
         let first = read.and_then(|()| FrameHeader::parse(&header, offset));
         self.frames_at(offset, first.map_or(Height::GENESIS, |first| first.height))
     }
 
     fn frames_at(&self, offset: u64, height: Height) -> Frames<'_> {
-        let from = FileFrom { file: &self.file, offset: self.base + offset };
+        let from = BytesFrom { segments: Arc::clone(&self.segments), offset };
         let input = BufReader::with_capacity(READ_BYTES, from);
         Frames { log: self, input, offset, height, tail: None, done: false }
     }
 
     fn corrupt(&self, offset: u64, height: Option<Height>, reason: Damage) -> LogError {
-        LogError::Corrupt { file: self.path.clone(), offset, height, reason }
+        self.segments.corrupt(offset, height, reason)
     }
 
     fn io(&self, error: io::Error) -> LogError {
@@ -190,9 +243,21 @@ impl BlockBytes for LogReader {
         let start = start_of_part(self.start..self.end, offset, &range);
         let start = start.ok_or(LogError::NoSuchOffset { offset })?;
         let mut bytes = vec![0; range.len()];
-        self.file.read_exact_at(&mut bytes, self.base + start).map_err(|error| self.io(error))?;
-        Ok(bytes)
+        self.segments.read_at(&mut bytes, start).map(|()| bytes)
     }
+
+    fn base(&self) -> Option<Arc<Base>> {
+        self.segments.base()
+    }
+}
+
+/// Reads exactly the file header, unchecked.
+pub(super) fn read_header(mut log: impl Read) -> io::Result<Vec<u8>> {
+    let mut prefix = [0; FILE_PREFIX_BYTES];
+    log.read_exact(&mut prefix)?;
+    let (_, len) = parse_file_prefix(&prefix).ok_or(io::ErrorKind::InvalidData)?;
+    let mut header = prefix.to_vec();
+    log.take((len + CRC_BYTES) as u64).read_to_end(&mut header).map(|_| header)
 }
 
 fn read_params(file: &File, path: &Path, base: u64) -> Result<Vec<u8>, LogError> {
@@ -225,7 +290,7 @@ fn read_params(file: &File, path: &Path, base: u64) -> Result<Vec<u8>, LogError>
 #[derive(Debug)]
 pub struct Frames<'r> {
     log: &'r LogReader,
-    input: BufReader<FileFrom<'r>>,
+    input: BufReader<BytesFrom>,
     offset: u64,
     height: Height,
     tail: Option<Tail>,
@@ -297,6 +362,8 @@ impl Frames<'_> {
     /// Decides whether what starts here is a torn tail, given where later frames could start.
     fn bad_piece(&mut self, reason: Damage, search_from: u64) -> Result<Option<Frame>, LogError> {
         let is_tail = match (self.log.marker, self.log.synced) {
+            // A segment is synced before the next one begins.
+            _ if self.offset < self.log.segments.at(u64::MAX).bytes.start => false,
             (Some(_), _) => false,
             (None, Some(synced)) => self.offset >= synced,
             (None, None) => !self.finds_frame(search_from)?,
@@ -310,7 +377,7 @@ impl Frames<'_> {
 
     /// Whether a sound frame header stands anywhere from `from` on, of a height that could follow.
     fn finds_frame(&self, from: u64) -> Result<bool, LogError> {
-        let LogReader { file, base, end, .. } = self.log;
+        let LogReader { segments, end, .. } = self.log;
         let highest = self.height.0.saturating_add((end - self.offset) / FRAME_HEADER_BYTES as u64);
         let is_frame = |(offset, bytes): (u64, &[u8])| {
             let header = bytes.first_chunk().filter(|header| header.starts_with(&FRAME_MAGIC));
@@ -322,7 +389,7 @@ impl Frames<'_> {
         while end.saturating_sub(offset) >= FRAME_HEADER_BYTES as u64 {
             let len = (end - offset).min(SEARCH_BYTES as u64);
             let read = &mut chunk[..len as usize]; // at most SEARCH_BYTES
-            file.read_exact_at(read, base + offset).map_err(|error| self.log.io(error))?;
+            segments.read_at(read, offset)?;
             if (offset..).zip(read.windows(FRAME_HEADER_BYTES)).any(is_frame) {
                 return Ok(true);
             }
@@ -343,20 +410,5 @@ impl Iterator for Frames<'_> {
         let frame = self.read_frame().transpose();
         self.done = !matches!(frame, Some(Ok(_)));
         frame
-    }
-}
-
-/// Reads a file from an offset on without moving the file's own position.
-#[derive(Debug)]
-struct FileFrom<'f> {
-    file: &'f File,
-    offset: u64,
-}
-
-impl Read for FileFrom<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.file.read_at(buffer, self.offset)?;
-        self.offset += read as u64;
-        Ok(read)
     }
 }

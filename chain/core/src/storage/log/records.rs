@@ -5,16 +5,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
-use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::frame::{
     CRC_BYTES, FILE_PREFIX_BYTES, FRAME_HEADER_BYTES, FrameHeader, file_header, parse_file_prefix,
 };
-use super::reader::FILE_NAME;
-use super::{CleanMarker, Damage, LogError, synced};
+use super::segments::{Segment, Segments};
+use super::{Base, CleanMarker, Damage, FileLog, Frame, LogError, synced};
 
 /// More damaged records than this are noted only once others have been repaired.
 const MAX_NOTED: usize = 1_024;
@@ -63,29 +62,36 @@ pub(crate) fn durable_part(dir: &Path) -> Result<(u64, Option<CleanMarker>), Log
     Ok((len.unwrap_or(0), marker))
 }
 
-/// A log file, read and overwritten one record at a time.
+/// A log, read and overwritten one record at a time.
 #[derive(Debug)]
 pub(crate) struct Records {
-    file: File,
-    path: PathBuf,
+    segments: Arc<Segments>,
 }
 
 impl Records {
     pub(crate) fn open(dir: &Path) -> Result<Self, LogError> {
-        let path = dir.join(FILE_NAME);
-        Ok(Self { file: File::open(&path).map_err(|error| LogError::io(&path, error))?, path })
+        Ok(Self { segments: Arc::new(Segments::of_dir(dir)?) })
+    }
+
+    /// Those of an open log, whose files may change.
+    pub(crate) fn of(log: &FileLog) -> Self {
+        Self { segments: Arc::clone(&log.segments) }
+    }
+
+    pub(crate) fn base(&self) -> Option<Arc<Base>> {
+        self.segments.base()
     }
 
     /// The record at an offset, with its checksums verified.
     pub(crate) fn read(&self, offset: u64) -> Result<Vec<u8>, LogError> {
         let (len, height, reason) = if offset == 0 {
             let mut prefix = [0; FILE_PREFIX_BYTES];
-            self.read_at(&mut prefix, 0)?;
+            self.segments.read_at(&mut prefix, 0)?;
             let len = parse_file_prefix(&prefix).map(|(_, len)| FILE_PREFIX_BYTES + len + CRC_BYTES);
             (len, None, Damage::FileHeader)
         } else {
             let mut header = [0; FRAME_HEADER_BYTES];
-            self.read_at(&mut header, offset)?;
+            self.segments.read_at(&mut header, offset)?;
             match FrameHeader::parse(&header, offset) {
                 Some(header) => {
                     (Some(FRAME_HEADER_BYTES + header.payload_len), Some(header.height), Damage::Payload)
@@ -93,9 +99,9 @@ impl Records {
                 None => (None, None, Damage::FrameHeader),
             }
         };
-        let corrupt = || LogError::Corrupt { file: self.path.clone(), offset, height, reason };
+        let corrupt = || self.segments.corrupt(offset, height, reason);
         let mut record = vec![0; len.ok_or_else(corrupt)?];
-        self.read_at(&mut record, offset)?;
+        self.segments.read_at(&mut record, offset)?;
         content_of(&record, offset).ok_or_else(corrupt)?;
         Ok(record)
     }
@@ -103,7 +109,7 @@ impl Records {
     /// Whether the damaged frame at an offset still has the header or the payload of `record`.
     pub(crate) fn has_half_of(&self, offset: u64, record: &[u8]) -> bool {
         let mut here = vec![0; record.len()];
-        let read = self.read_at(&mut here, offset).ok();
+        let read = self.segments.read_at(&mut here, offset).ok();
         let halves = read.and(here.split_at_checked(FRAME_HEADER_BYTES));
         halves.is_some_and(|(header, payload)| record.starts_with(header) || record.ends_with(payload))
     }
@@ -111,30 +117,44 @@ impl Records {
     /// Puts a record back in its place, durably. Only bytes that were damaged change, so a crash leaves the file no
     /// worse than it was.
     pub(crate) fn restore(&self, offset: u64, record: &[u8]) -> Result<(), LogError> {
-        let failed = |error| LogError::io(&self.path, error);
-        let file = OpenOptions::new().write(true).open(&self.path).map_err(failed)?;
-        file.write_all_at(record, offset).map_err(failed)?;
-        file.sync_data().map_err(|source| LogError::Fsync { file: self.path.clone(), source })
+        let Segment { path, bytes, position, .. } = self.segments.at(offset);
+        let failed = |error| LogError::io(&path, error);
+        let file = OpenOptions::new().write(true).open(&path).map_err(failed)?;
+        file.write_all_at(record, position + offset - bytes.start).map_err(failed)?;
+        file.sync_data().map_err(|source| LogError::Fsync { file: path, source })
     }
 
-    /// Asks that the next read of these bytes comes from the disk: the page cache would hide its damage.
-    #[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux takes the hint"))]
+    /// As [`evict`] for bytes of the log, as far as they are in one segment.
     pub(crate) fn evict(&self, offset: u64, len: u64) {
-        // Only whole pages are dropped, and a large one may start well before the offset.
-        #[cfg(target_os = "linux")]
-        {
-            let before = offset % (2 << 20);
-            let len = std::num::NonZeroU64::new((before + len).next_multiple_of(2 << 20));
-            let _ = rustix::fs::fadvise(&self.file, offset - before, len, rustix::fs::Advice::DontNeed);
+        if let Ok((file, position, _)) = self.segments.locate(offset) {
+            evict(&file, position, len);
         }
     }
+}
 
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> Result<(), LogError> {
-        self.file.read_exact_at(buffer, offset).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => {
-                LogError::Corrupt { file: self.path.clone(), offset, height: None, reason: Damage::Truncated }
-            }
-            _ => LogError::io(&self.path, error),
-        })
+/// Asks that the next read of these bytes comes from the disk: the page cache would hide its damage.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux takes the hint"))]
+pub(super) fn evict(file: &File, position: u64, len: u64) {
+    // Only whole pages are dropped, and a large one may start well before the position.
+    #[cfg(target_os = "linux")]
+    {
+        let before = position % (2 << 20);
+        let len = std::num::NonZeroU64::new((before + len).next_multiple_of(2 << 20));
+        let _ = rustix::fs::fadvise(file, position - before, len, rustix::fs::Advice::DontNeed);
     }
+}
+
+/// The frames in bytes of a log that start at `offset`; `None` if one is damaged or incomplete.
+pub(crate) fn frames_in(mut bytes: &[u8], mut offset: u64) -> Option<Vec<Frame>> {
+    let mut frames = Vec::new();
+    while !bytes.is_empty() {
+        let (header, rest) = bytes.split_first_chunk()?;
+        let header = FrameHeader::parse(header, offset)?;
+        let (payload, rest) =
+            rest.split_at_checked(header.payload_len).filter(|(payload, _)| header.fits(payload))?;
+        let end = offset + header.frame_len();
+        frames.push(Frame { offset, end, height: header.height, payload: payload.to_vec() });
+        (bytes, offset) = (rest, end);
+    }
+    Some(frames)
 }

@@ -10,8 +10,9 @@
 //! empty   32 zero bytes
 //! ```
 //!
-//! Only the tree at the tip is kept. It is updated in memory and periodically saved, with its height, to
-//! [`Keyspace::Tree`](crate::index::Keyspace::Tree). Replaying the blocks above that height brings it up to date.
+//! Only the tree at the tip is kept. It is updated in memory, and saved to [`Keyspace::Tree`](crate::index::Keyspace::Tree)
+//! one sector after the other, a little with every block. Replaying the blocks above the lowest sector's height brings it
+//! up to date: a sector that has some of their writes already ends with the same last ones.
 
 mod nodes;
 mod page;
@@ -27,33 +28,66 @@ use nodes::{Node, Nodes, Slot};
 use page::corrupt;
 use path::{Path, bit};
 pub use proof::{ProofError, StateProof};
+pub(crate) use update::Change;
 
 use crate::model::changeset::Changeset;
 use crate::primitives::hash::sha256;
 use crate::primitives::ids::{Height, StateRoot};
-use crate::storage::index::{IndexError, IndexOp, Lookup};
+use crate::storage::index::{IndexError, IndexOp, Lookup, MemoryIndex};
 use crate::storage::thresholds::StorageThresholds;
 
 /// What an operation adds to the lag besides its bytes: its way through the tree takes as long as hashing so many.
 const OPERATION_BYTES: usize = 1_024;
+/// A small tree is cheap to save, so it lags by only this many bytes, or a few times its own.
+const LEAST_LAG_BYTES: usize = 32 << 20;
+pub(crate) const SECTORS: usize = 1 << page::SECTOR_DEPTH;
 
 /// The tree after some block; by default after genesis. What it does not have in memory is in the index, as it was saved.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct StateTree {
     height: Height,
     nodes: Nodes,
-    /// Pages that the index may have and the tree has lost since it was saved.
-    removed: Vec<Path>,
+    sectors: Vec<Sector>,
+    /// The sector that was saved longest ago.
+    next: u8,
+    /// Bytes of changesets for which no sector has been saved yet.
     lag_bytes: usize,
     /// The number of trees that divide the memory budget; 0 counts as 1.
     memory_shares: usize,
 }
 
+/// The keys whose hashes start with one byte.
+#[derive(Debug, Clone, Default)]
+struct Sector {
+    saved_at: Height,
+    is_changed: bool,
+    /// Pages that the index may have and the sector has lost since it was saved.
+    removed: Vec<Path>,
+}
+
+impl Default for StateTree {
+    fn default() -> Self {
+        Self::empty_at(Height::GENESIS)
+    }
+}
+
 impl StateTree {
-    /// The tree as it was saved last.
+    /// A tree of no keys, to be [filled](Self::fill) with those of a height.
+    pub(crate) fn empty_at(height: Height) -> Self {
+        let sectors = vec![Sector { saved_at: height, ..Sector::default() }; SECTORS];
+        Self { height, nodes: Nodes::default(), sectors, next: 0, lag_bytes: 0, memory_shares: 0 }
+    }
+
+    /// The tree as the index has it. Its root is that of a block only once the blocks above its height are applied.
+    /// [`save`](Self::save) must come before any partial save.
     pub(crate) fn saved_in(index: &dyn Lookup) -> Result<Self, IndexError> {
-        let mut tree = Self::default();
-        tree.height = page::load_root(&mut tree.nodes, index)?;
+        let mut nodes = Nodes::default();
+        let (height, was_whole) = page::load_sectors(&mut nodes, index)?;
+        let mut tree = Self { nodes, ..Self::empty_at(height) };
+        for (number, sector) in (0..=u8::MAX).zip(&mut tree.sectors).filter(|_| was_whole) {
+            sector.is_changed = true;
+            sector.removed = [0, 4].map(|depth| Path::above(&[number; 32], depth)).into();
+        }
         Ok(tree)
     }
 
@@ -87,36 +121,81 @@ impl StateTree {
         changesets: &[Changeset],
     ) -> Result<Self, IndexError> {
         let operations = changesets.iter().flat_map(Changeset::transactions);
-        let changes = operations.map(|operation| update::Change {
+        let changes = operations.map(|operation| Change {
             key_hash: sha256(&[operation.key().as_bytes()]),
             value_hash: operation.written().map(|value| value_hash(height, &value)),
         });
         let changes: Vec<_> = changes.collect();
         self.lag_bytes += changes.len() * OPERATION_BYTES;
         self.lag_bytes += changesets.iter().map(Changeset::encoded_len).sum::<usize>();
-        self.removed.extend(update::apply(&mut self.nodes, index, changes)?);
+        self.change(index, changes)?;
         self.height = height;
         Ok(self)
     }
 
+    fn change(&mut self, index: &dyn Lookup, changes: Vec<Change>) -> Result<(), IndexError> {
+        changes.iter().for_each(|change| self.sectors[usize::from(change.key_hash[0])].is_changed = true);
+        let removed = update::apply(&mut self.nodes, index, changes)?;
+        for path in removed.into_iter().filter(|path| path.depth() > page::SECTOR_DEPTH) {
+            self.sectors[usize::from(path.sector())].removed.push(path);
+        }
+        Ok(())
+    }
+
+    /// Adds all keys of the next sector, and returns what the index has to write. No page is read.
+    pub(crate) fn fill(&mut self, keys: Vec<Change>) -> Result<Vec<IndexOp>, IndexError> {
+        self.change(&MemoryIndex::new(), keys)?;
+        Ok(self.save_sectors(1))
+    }
+
     /// What the index has to write, in one batch, to have this tree. Where it does not, the tree is of no use any more.
     pub(crate) fn save(&mut self) -> Vec<IndexOp> {
-        if std::mem::take(&mut self.lag_bytes) == 0 {
-            return Vec::new();
-        }
-        // First, as there may be a new page where one was removed.
-        let mut ops: Vec<_> = self.removed.drain(..).map(page::delete).collect();
-        page::save(&mut self.nodes, self.height, &mut ops);
-        if self.is_over_budget() {
-            self.nodes = self.nodes.root_alone();
+        self.lag_bytes = 0;
+        let is_saved =
+            self.saved_height() == self.height && self.sectors.iter().all(|sector| !sector.is_changed);
+        self.save_sectors(if is_saved { 0 } else { SECTORS })
+    }
+
+    /// As [`save`](Self::save) for the sectors that are due: all of them once in the bytes by which the tree may lag, and
+    /// more while it takes too much memory.
+    pub(crate) fn save_if_due(&mut self) -> Vec<IndexOp> {
+        let most = StorageThresholds::get().tree_lag_bytes;
+        let step = (4 * self.nodes.bytes()).clamp(LEAST_LAG_BYTES.min(most), most) / SECTORS;
+        let due = (self.lag_bytes / step).min(SECTORS);
+        self.lag_bytes %= step;
+        let mut ops = self.save_sectors(due);
+        for _ in due..SECTORS {
+            if !self.is_over_budget() {
+                break;
+            }
+            ops.append(&mut self.save_sectors(1));
         }
         ops
     }
 
-    /// As [`save`](Self::save) where the tree in the index lags too far or this one takes too much memory; else nothing.
-    pub(crate) fn save_if_due(&mut self) -> Vec<IndexOp> {
-        let is_due = self.lag_bytes >= StorageThresholds::get().tree_lag_bytes || self.is_over_budget();
-        if is_due { self.save() } else { Vec::new() }
+    /// As [`save`](Self::save) for the sectors that were saved longest ago.
+    pub(crate) fn save_sectors(&mut self, count: usize) -> Vec<IndexOp> {
+        let mut ops = Vec::new();
+        for _ in 0..count {
+            let sector = &mut self.sectors[usize::from(self.next)];
+            sector.saved_at = self.height;
+            if std::mem::take(&mut sector.is_changed) {
+                // First, as there may be a new page where one was removed.
+                ops.extend(sector.removed.drain(..).map(page::delete));
+                page::save(&mut self.nodes, self.next, &mut ops);
+            }
+            if self.is_over_budget() {
+                page::evict(&mut self.nodes, self.next);
+            }
+            self.next = self.next.wrapping_add(1);
+        }
+        ops.extend((count > 0).then(|| page::put_height(self.saved_height())));
+        ops
+    }
+
+    /// The height from which blocks are replayed after a crash.
+    pub(crate) fn saved_height(&self) -> Height {
+        self.sectors[usize::from(self.next)].saved_at
     }
 
     /// Proves what the tree says of a key. `present` is the value the state has for it and the height of the block

@@ -114,20 +114,26 @@ impl Nodes {
         nodes
     }
 
-    /// The same tree, all of which has been saved, with nothing below its root in memory.
-    pub(super) fn root_alone(&self) -> Self {
-        let mut nodes = Self::default();
-        match self.node(Slot::ROOT) {
-            Node::Empty => {}
-            Node::Leaf(leaf) => nodes.set_leaf(Slot::ROOT, Some(*self.leaf(leaf))),
-            Node::Branch { .. } | Node::Saved => nodes.set(Slot::ROOT, Node::Saved, *self.hash(Slot::ROOT)),
-        }
-        nodes
+    /// Bytes that they take, without those that are free for others.
+    pub(super) fn bytes(&self) -> usize {
+        let free = self.free_branches.len() * (size_of::<[Node; 2]>() + size_of::<ChildHashes>())
+            + self.free_leaves.len() * size_of::<Leaf>();
+        self.children.bytes() + self.hashes.bytes() + self.leaves.bytes() - free
     }
 
-    /// Bytes that they take.
-    pub(super) fn bytes(&self) -> usize {
-        self.children.bytes() + self.hashes.bytes() + self.leaves.bytes()
+    /// Frees the branches that are `levels` or more below a slot. The index must have them.
+    pub(super) fn evict(&mut self, slot: Slot, levels: usize) {
+        let Node::Branch { branch, .. } = self.node(slot) else { return };
+        for child in [branch.child(false), branch.child(true)] {
+            self.evict(child, levels.saturating_sub(1));
+            if levels == 0 {
+                self.set_leaf(child, None);
+            }
+        }
+        if levels == 0 {
+            self.free_branches.push(branch);
+            self.set(slot, Node::Saved, *self.hash(slot));
+        }
     }
 
     pub(super) fn node(&self, slot: Slot) -> Node {

@@ -38,6 +38,11 @@ impl Path {
         self.depth
     }
 
+    /// The first eight bits.
+    pub const fn sector(&self) -> u8 {
+        self.bits[0]
+    }
+
     /// Whether a branch can be here: two different hashes differ in one of 256 bits.
     pub const fn can_branch(&self) -> bool {
         self.depth < MAX_DEPTH

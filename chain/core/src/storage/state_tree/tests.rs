@@ -38,6 +38,7 @@ struct Kept {
     tree: StateTree,
     index: MemoryIndex,
     state: State,
+    blocks: Vec<Vec<Changeset>>,
 }
 
 impl Kept {
@@ -52,8 +53,17 @@ impl Kept {
         }
         self.tree = std::mem::take(&mut self.tree).apply(&self.index, height, &changesets(batch)).unwrap();
         self.index.write(self.tree.save_if_due()).unwrap();
-        let limits = StorageThresholds::UNIT_TESTS;
-        assert!(self.tree.nodes.bytes() < limits.tree_bytes && self.tree.lag_bytes < limits.tree_lag_bytes);
+        self.blocks.push(changesets(batch));
+    }
+
+    /// Goes on with what the index has, and the blocks above its height.
+    fn crash(&mut self) {
+        let mut tree = StateTree::saved_in(&self.index).unwrap();
+        for changesets in &self.blocks[tree.height().0 as usize..] {
+            let height = tree.height().next().unwrap();
+            tree = tree.apply(&self.index, height, changesets).unwrap();
+        }
+        self.tree = tree;
     }
 
     /// Goes on with what the index has once all is saved.
@@ -87,21 +97,41 @@ fn prove(
 }
 
 fn batches() -> impl Strategy<Value = Vec<Batch>> {
-    let key = (0..40_u8).prop_map(|key| vec![key]);
+    let key = prop_oneof![(0..40_u8).prop_map(|key| vec![key]), proptest::sample::select(crowded_keys())];
     let value = proptest::option::weighted(0.6, proptest::collection::vec(any::<u8>(), 0..3));
     proptest::collection::vec(proptest::collection::vec((key, value), 0..12), 1..20)
 }
 
-/// Pages of the trie over the keys: places at every fourth level with two keys or more below.
+/// Pages of the trie over the keys: sectors with a key, and places at every fourth level below with two keys or more.
 fn pages(state: &State) -> usize {
     let hashes: Vec<Hash> = state.keys().map(|key| sha256(&[key])).collect();
     let prefixes = |depth: usize| hashes.iter().map(move |hash| (0..depth).map(|at| bit(hash, at)).collect());
-    let shared = (0..256).step_by(4).map(|depth| {
+    let shared = (8..256).step_by(4).map(|depth| {
         let mut counts = BTreeMap::<Vec<bool>, u32>::new();
         prefixes(depth).for_each(|prefix| *counts.entry(prefix).or_default() += 1);
-        counts.values().filter(|&&count| count > 1).count()
+        counts.values().filter(|&&count| count > 1 || depth == 8).count()
     });
     shared.take_while(|&count| count > 0).sum()
+}
+
+/// Keys whose hashes are in two sectors, so that a few of them make deep pages.
+fn crowded_keys() -> &'static [Vec<u8>] {
+    static KEYS: std::sync::LazyLock<Vec<Vec<u8>>> = std::sync::LazyLock::new(|| {
+        let keys = (0_u32..).map(|number| number.to_string().into_bytes());
+        keys.filter(|key| sha256(&[key])[0] % 128 == 0).take(64).collect()
+    });
+    &KEYS
+}
+
+/// The index of those keys, one of them, and the page below its sector's that leads to it.
+fn deep_page() -> (MemoryIndex, &'static [u8], Vec<u8>) {
+    let mut kept = Kept::default();
+    kept.change(&crowded_keys().iter().map(|key| (key.clone(), Some(vec![1]))).collect());
+    kept.reopen();
+    let mut pages = crowded_keys().iter().map(|key| (key, Path::above(&sha256(&[key]), 12).to_key()));
+    let (key, page) =
+        pages.find(|(_, page)| kept.index.get(Keyspace::Tree, page).unwrap().is_some()).unwrap();
+    (kept.index, key, page)
 }
 
 proptest! {
@@ -112,12 +142,14 @@ proptest! {
             kept.change(batch);
             if reopens == [true; 2] {
                 kept.reopen();
+            } else if reopens[0] {
+                kept.crash();
             }
             prop_assert_eq!(kept.tree.root(), root_by_definition(&kept.state));
         }
         kept.reopen();
         let entries = kept.index.entries(Keyspace::Tree).unwrap().count();
-        prop_assert!(entries <= pages(&kept.state) + 1, "{} entries", entries);
+        prop_assert_eq!(entries, pages(&kept.state) + usize::from(entries > 0));
         kept.change(&kept.state.keys().map(|key| (key.clone(), None)).collect());
         kept.reopen();
         prop_assert_eq!(kept.tree.root(), StateRoot([0; 32]));
@@ -129,14 +161,13 @@ proptest! {
         bytes in proptest::collection::vec(prop_oneof![4 => 0..4_u8, 1 => any::<u8>()], 0..400),
         flipped: proptest::sample::Index,
     ) {
-        let (index, state) = sample();
-        let key = Path::ROOT.to_key();
+        let (index, proven, key) = deep_page();
         let sound = index.get(Keyspace::Tree, &key).unwrap().unwrap();
         let (mut damaged, bit) = (sound.clone(), flipped.index(8 * sound.len()));
         damaged[bit / 8] ^= 1 << (bit % 8);
         for page in [bytes, damaged, sound[..bit / 8].to_vec(), [sound, vec![0]].concat()] {
             index.write(vec![IndexOp::put(Keyspace::Tree, key.clone(), page)]).unwrap();
-            let error = prove(&index, &[0], state.get(&vec![0]).cloned()).unwrap_err();
+            let error = prove(&index, proven, Some((Height(1), vec![1]))).unwrap_err();
             prop_assert_eq!(error.to_string(), corrupt(key.clone()).to_string());
         }
     }
@@ -145,7 +176,7 @@ proptest! {
     fn every_key_has_a_proof_and_no_other(batches in batches(), bystander in 40..60_u8) {
         let mut kept = Kept::default();
         batches.iter().for_each(|batch| kept.change(batch));
-        let Kept { tree, index, state } = kept;
+        let Kept { tree, index, state, .. } = kept;
         let root = tree.root();
         for key in (0..40).chain([bystander]).map(|key| vec![key]) {
             let present = state.get(&key).cloned();
@@ -238,10 +269,9 @@ fn more_siblings_than_bits_are_refused() {
 
 #[test]
 fn a_missing_or_unreadable_or_other_page_is_named() {
-    let (index, _) = sample();
-    let key = Path::above(&[0b1011_0000; 32], 4).to_key();
+    let (index, _, key) = deep_page();
     let sound = index.get(Keyspace::Tree, &key).unwrap().unwrap();
-    let other = index.get(Keyspace::Tree, &Path::above(&[0; 32], 0).to_key()).unwrap().unwrap();
+    let other = index.get(Keyspace::Tree, &Path::above(&[0; 32], 8).to_key()).unwrap().unwrap();
     assert_ne!(sound, other);
     for op in [
         IndexOp::put(Keyspace::Tree, key.clone(), other),
@@ -250,10 +280,20 @@ fn a_missing_or_unreadable_or_other_page_is_named() {
         IndexOp::delete(Keyspace::Tree, key.clone()),
     ] {
         index.write(vec![op]).unwrap();
-        let everything = changesets(&(0..64).map(|key| (vec![key], None)).collect());
+        let everything = changesets(&crowded_keys().iter().map(|key| (key.clone(), None)).collect());
         let error = StateTree::saved_in(&index).unwrap().apply(&index, Height(2), &everything).unwrap_err();
         assert!(matches!(error, IndexError::Corrupt { space: Keyspace::Tree, key: named } if named == key));
     }
+}
+
+#[test]
+fn a_tree_over_its_budget_frees_all_but_the_top_pages() {
+    let mut kept = Kept::default();
+    kept.change(&crowded_keys().iter().map(|key| (key.clone(), Some(vec![1]))).collect());
+    let evicted = kept.tree.nodes.bytes();
+    kept.reopen();
+    assert_eq!(evicted, kept.tree.nodes.bytes());
+    assert!(evicted < 64 * size_of::<nodes::Leaf>() + 63 * 80, "{evicted} bytes");
 }
 
 #[test]

@@ -11,10 +11,10 @@ use crate::storage::index::{IndexError, Lookup};
 
 /// What becomes of a key.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Change {
-    pub(super) key_hash: Hash,
+pub(crate) struct Change {
+    pub(crate) key_hash: Hash,
     /// `None` removes it.
-    pub(super) value_hash: Option<Hash>,
+    pub(crate) value_hash: Option<Hash>,
 }
 
 /// A slot with the changes that lie below it: ascending, one at least.

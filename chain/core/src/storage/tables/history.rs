@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use crate::model::block::Block;
 use crate::model::operation::is_key;
 use crate::primitives::ids::Height;
 use crate::storage::index::{Index, IndexError, IndexOp, Keyspace, Lookup};
@@ -38,9 +39,60 @@ fn place_of(row: &[u8]) -> Option<OpPosition> {
     Some(OpPosition { height: Height(u64::from_be_bytes(*height)), position })
 }
 
+/// The key and the place of a row.
+pub(crate) fn parse(row: &[u8]) -> Option<(&[u8], OpPosition)> {
+    Some((row.get(size_of::<u16>()..row.len().checked_sub(PLACE_BYTES)?)?, place_of(row)?))
+}
+
+/// The last writes, up to a height, of some keys.
+#[derive(Debug, Default)]
+pub(crate) struct LastWrites {
+    /// By the length of the key, then by key.
+    pub(crate) writes: Vec<(String, OpPosition)>,
+    /// The rows of these keys below that height.
+    pub(crate) rows: u64,
+    /// The row from which the next page goes on; `None` on the last.
+    pub(crate) next: Option<Vec<u8>>,
+}
+
+/// One page of at most `limit` keys that were written up to a height, from the row `from` on.
+pub(crate) fn last_writes(
+    index: &dyn Index,
+    height: Height,
+    from: &[u8],
+    limit: usize,
+) -> Result<LastWrites, IndexError> {
+    let mut page = LastWrites::default();
+    index.scan(Keyspace::History, &[], Some(from), &mut |row, _| {
+        let Some((key, place)) = parse(row).filter(|(_, place)| place.height <= height) else {
+            return ControlFlow::Continue(());
+        };
+        if let Some((_, last)) = page.writes.last_mut().filter(|(last, _)| last.as_bytes() == key) {
+            *last = place;
+        } else if page.writes.len() < limit {
+            page.writes.push((String::from_utf8_lossy(key).into_owned(), place));
+        } else {
+            page.next = Some(row.to_vec());
+            return ControlFlow::Break(());
+        }
+        page.rows += u64::from(place.height < height);
+        ControlFlow::Continue(())
+    })?;
+    Ok(page)
+}
+
 /// Notes an operation.
 pub(crate) fn put(key: &str, place: OpPosition) -> IndexOp {
     IndexOp::put(Keyspace::History, row(key, place), Vec::new())
+}
+
+/// Notes the operations of a block that is not applied.
+pub(crate) fn of_block(block: &Block) -> impl Iterator<Item = IndexOp> {
+    let height = block.header.height;
+    block
+        .transactions()
+        .zip(0..)
+        .map(move |(operation, position)| put(operation.key(), OpPosition { height, position }))
 }
 
 /// Where the key was last written at or below a height.
@@ -63,6 +115,7 @@ pub(crate) fn last_write(index: &dyn Lookup, key: &str) -> Result<Option<Height>
 }
 
 /// All places that wrote the key, ascending.
+#[cfg(test)]
 pub(crate) fn of_key(index: &dyn Index, key: &str) -> Result<Vec<OpPosition>, IndexError> {
     of_key_from(index, key, Height::GENESIS, usize::MAX)
 }

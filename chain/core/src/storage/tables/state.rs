@@ -1,5 +1,6 @@
 //! The state table: the current value of each key, and the operation that wrote it.
 
+use std::borrow::Cow;
 use std::ops::{ControlFlow, Range};
 
 use tensor_kernels::DeltaVector;
@@ -11,6 +12,7 @@ use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexOp, Keyspace, Lookup};
 use crate::storage::log::BlockBytes;
+use crate::storage::log::base::BaseRow;
 use crate::storage::tables::blocks;
 use crate::storage::tables::position::OpPosition;
 use crate::storage::tables::value_cache::ValueCache;
@@ -53,12 +55,13 @@ fn is_vector(transaction: &Operation) -> bool {
     matches!(transaction, Operation::Embed { .. })
 }
 
-/// Longest value that is kept beside its key. A longer one stays where it is anyway: in the block that wrote it.
+/// Longest value that is kept beside its key. A longer one stays where it is anyway: in the block that wrote it, or
+/// in the base that has replaced that block. A base depends on this number.
 const MOST_BYTES_HERE: usize = 128;
 
 /// What the index keeps of a live key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Record {
+pub(crate) struct Record {
     place: OpPosition,
     is_vector: bool,
     value: Kept,
@@ -70,6 +73,53 @@ enum Kept {
     Here(Vec<u8>),
     /// Which of the block's bytes are the value, and their CRC-32C.
     InBlock { range: Range<u32>, crc: u32 },
+}
+
+impl Record {
+    /// What an operation leaves, unless it deletes. `end` is where it ends in its block's canonical bytes.
+    pub(crate) fn of(operation: &Operation, place: OpPosition, end: u32) -> Option<Self> {
+        Some(Self::new(place, is_vector(operation), operation.written()?, end))
+    }
+
+    fn new(place: OpPosition, is_vector: bool, bytes: Cow<'_, [u8]>, end: u32) -> Self {
+        // The value is the last that an operation encodes to.
+        let value = match bytes.len() {
+            len if len <= MOST_BYTES_HERE => Kept::Here(bytes.into_owned()),
+            len => Kept::InBlock { range: end.saturating_sub(len as u32)..end, crc: crc32c::crc32c(&bytes) },
+        };
+        Self { place, is_vector, value }
+    }
+
+    /// The record with its value, which is read from its block if need be.
+    pub(crate) fn into_row(self, key: &str, state: &State<'_>) -> Result<BaseRow, StoreError> {
+        let OpPosition { height, position } = self.place;
+        let (end, bytes) = match self.value {
+            Kept::Here(bytes) => (0, bytes),
+            Kept::InBlock { range, crc } => (range.end, state.read(key, height, range, crc)?),
+        };
+        Ok(BaseRow {
+            key: key.to_owned(),
+            height,
+            position,
+            is_vector: self.is_vector,
+            end,
+            value: Some(bytes),
+        })
+    }
+
+    fn put(&self, key: &str) -> IndexOp {
+        IndexOp::put(Keyspace::State, key.as_bytes().to_vec(), self.to_bytes())
+    }
+}
+
+impl Entry {
+    /// The entry of a row, unless its key was deleted.
+    pub(crate) fn of_base(row: BaseRow) -> Option<Self> {
+        Some(Self {
+            place: OpPosition::of_base(&row),
+            value: Value { is_vector: row.is_vector, bytes: row.value? },
+        })
+    }
 }
 
 impl Encode for Record {
@@ -133,21 +183,34 @@ impl State<'_> {
         cache: Option<&ValueCache>,
         key: &str,
     ) -> Result<Option<Entry>, StoreError> {
-        let Some(bytes) = self.record(key)? else { return Ok(None) };
-        let record = Record::from_bytes(&bytes);
-        let record = record.map_err(|source| StoreError::State { key: key.to_owned(), source })?;
-        let Record { place, is_vector, value } = record;
-        let bytes = match value {
-            Kept::Here(bytes) => bytes,
-            Kept::InBlock { range, crc } => {
+        let Some(Record { place, is_vector, value }) = self.decoded(key)? else { return Ok(None) };
+        let (range, crc) = match value {
+            Kept::Here(bytes) => return Ok(Some(Entry { place, value: Value { is_vector, bytes } })),
+            Kept::InBlock { range, crc } => (range, crc),
+        };
+        let covering = || self.blocks.base().filter(|base| place.height <= base.height());
+        let base = match covering() {
+            Some(base) => base,
+            None => {
                 let read = || self.read(key, place.height, range, crc);
-                match cache {
-                    Some(cache) => cache.get_or(place, read)?,
-                    None => read()?,
+                match cache.map_or_else(read.clone(), |cache| cache.get_or(place, read)) {
+                    Ok(bytes) => return Ok(Some(Entry { place, value: Value { is_vector, bytes } })),
+                    // The block may have been pruned meanwhile.
+                    Err(error) => covering().ok_or(error)?,
                 }
             }
         };
-        Ok(Some(Entry { place, value: Value { is_vector, bytes } }))
+        Ok(base.get(key)?.and_then(Entry::of_base))
+    }
+
+    /// The record of a key, if the write at `place` is still its last.
+    pub(crate) fn record_at(&self, key: &str, place: OpPosition) -> Result<Option<Record>, StoreError> {
+        Ok(self.decoded(key)?.filter(|record| record.place == place))
+    }
+
+    fn decoded(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        let record = self.record(key)?.map(|bytes| Record::from_bytes(&bytes)).transpose();
+        record.map_err(|source| StoreError::State { key: key.to_owned(), source })
     }
 
     /// What the index keeps of a key. Of one that no operation may have it is not asked.
@@ -170,14 +233,27 @@ impl State<'_> {
 /// What an operation leaves of a key, for the index. `end` is where the operation ends in its block's canonical bytes.
 pub(crate) fn effect(transaction: &Operation, place: OpPosition, end: u32) -> IndexOp {
     let key = transaction.key();
-    let Some(bytes) = transaction.written() else { return delete(key) };
-    // The value is the last that an operation encodes to.
-    let value = match bytes.len() {
-        len if len <= MOST_BYTES_HERE => Kept::Here(bytes.into_owned()),
-        len => Kept::InBlock { range: end.saturating_sub(len as u32)..end, crc: crc32c::crc32c(&bytes) },
-    };
-    let record = Record { place, is_vector: is_vector(transaction), value };
-    IndexOp::put(Keyspace::State, key.as_bytes().to_vec(), record.to_bytes())
+    Record::of(transaction, place, end).map_or_else(|| delete(key), |record| record.put(key))
+}
+
+/// The same for the row of a base, unless its key was deleted.
+pub(crate) fn effect_of_base(row: &BaseRow) -> Option<IndexOp> {
+    let record = Record::new(OpPosition::of_base(row), row.is_vector, row.value.as_ref()?.into(), row.end);
+    Some(record.put(&row.key))
+}
+
+/// The number of live keys, and the bytes of those keys and their values.
+pub(crate) fn size(index: &dyn Index) -> Result<(u64, u64), StoreError> {
+    let (mut keys, mut bytes) = (0, 0);
+    index.scan(Keyspace::State, &[], None, &mut |key, record| {
+        let value = Record::from_bytes(record).map_or(0, |record| match record.value {
+            Kept::Here(bytes) => bytes.len(),
+            Kept::InBlock { range, .. } => range.len(),
+        });
+        (keys, bytes) = (keys + 1, bytes + (key.len() + value) as u64);
+        ControlFlow::Continue(())
+    })?;
+    Ok((keys, bytes))
 }
 
 /// Live keys that start with `prefix`, ascending, at most `limit` of them, beginning after `after`.
@@ -207,7 +283,7 @@ pub(crate) fn list(
 }
 
 /// Removes an entry.
-fn delete(key: &str) -> IndexOp {
+pub(crate) fn delete(key: &str) -> IndexOp {
     IndexOp::delete(Keyspace::State, key.as_bytes().to_vec())
 }
 
@@ -229,7 +305,9 @@ mod tests {
         let changeset = Changeset::new(None, [].into(), transactions, None).unwrap();
         changeset.encode_noting(&mut writer, &mut |end| ends.push(end as u32));
         let index = MemoryIndex::new();
-        index.write(vec![blocks::put(HEIGHT, 0)]).unwrap();
+        index
+            .write(vec![blocks::put(HEIGHT, blocks::Row { offset: 0, hash: None, is_plain: false })])
+            .unwrap();
         for ((position, end), transaction) in (0..).zip(ends).zip(changeset.transactions()) {
             index.write(vec![effect(transaction, OpPosition { height: HEIGHT, position }, end)]).unwrap();
         }

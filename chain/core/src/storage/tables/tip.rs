@@ -32,8 +32,18 @@ pub(crate) struct IndexTip {
 /// Brings the index to a tip whose block starts at an offset of the log.
 pub(crate) fn put(tip: Tip, offset: u64) -> impl Iterator<Item = IndexOp> {
     let Tip { height, hash, .. } = tip;
-    let chain = (height == Height::GENESIS).then(|| meta(CHAIN, hash.to_bytes()));
+    let chain = (height == Height::GENESIS).then(|| put_chain(hash));
     chain.into_iter().chain([meta(TIP, IndexTip { height, hash, offset }.to_bytes())])
+}
+
+/// Makes the index one of no block, until the next [`put`].
+pub(crate) fn remove() -> IndexOp {
+    IndexOp::delete(Keyspace::Meta, TIP.to_vec())
+}
+
+/// Notes the hash of the genesis block, for an index that starts above it.
+pub(crate) fn put_chain(genesis: BlockHash) -> IndexOp {
+    meta(CHAIN, genesis.to_bytes())
 }
 
 fn meta(key: &[u8], value: Vec<u8>) -> IndexOp {
@@ -75,6 +85,9 @@ pub(crate) fn refuse_loss(
     };
     let (Some(tip), Some(chain)) = known else { return Ok(()) };
     if blocks::decode(&log.read(log.start())?)?.hash().to_bytes() != chain {
+        return Ok(());
+    }
+    if log.base().is_some_and(|base| tip.height < base.height()) {
         return Ok(());
     }
     match log.read(tip.offset) {

@@ -177,6 +177,22 @@ fn repeat_last_write(addresses: &Addresses, session: &Value) -> Option<Value> {
     has_leader.then(|| serde_json::from_str(body).unwrap())
 }
 
+/// Prunes every shard to its tip, and waits until each node has done so with shard 0.
+pub(super) fn prune(fixture: &Fixture, addresses: &[Addresses]) {
+    let run = |args: &[&str], at: &Addresses| {
+        let output =
+            fixture.command(args).args(["--endpoint", &format!("http://{}", at.http)]).output().unwrap();
+        serde_json::from_slice::<Value>(&output.stdout).ok().filter(|_| output.status.success())
+    };
+    let pruned =
+        wait_for("every member's version", || run(&["prune", "--before", "2999-01-01"], &addresses[0]));
+    assert!(pruned["blocks"].as_u64() > Some(0), "{pruned}");
+    for at in addresses {
+        let is_done = |info: &Value| info["first_height"] == pruned["horizon"] && info["pruning"] == false;
+        wait_for("the files to be pruned", || run(&["info"], at).filter(is_done));
+    }
+}
+
 /// Runs nodes on these directories, checks their contents, writes once more, and verifies what they leave on disk.
 fn check_and_write(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
     let expected = &fixture.expected;
@@ -198,6 +214,7 @@ fn check_and_write(fixture: &Fixture, dirs: &[&str], addresses: &[Addresses]) {
         assert_eq!(found.value.as_deref(), Some(&b"value"[..]));
     }
 
+    prune(fixture, addresses);
     nodes.into_iter().for_each(Process::stop);
     for dir in dirs {
         assert_eq!(fixture.run(&["verify", "--full", dir])["tip_hash"], receipt.hash, "{dir}");

@@ -75,6 +75,12 @@ fn a_released_ledger_opens_and_accepts_writes() {
     let receipt = run(&["put", "after the upgrade", "value"]);
     let verified = fixture.run(&["verify", "--full", "chain"]);
     assert_includes(&verified, &json!({ "height": 201, "tip_hash": receipt["hash"] }));
+
+    let keys = run(&["list"]);
+    run(&["prune", "--before", "200"]);
+    assert_eq!(run(&["list"]), keys);
+    let verified = fixture.run(&["verify", "--full", "chain"]);
+    assert_includes(&verified, &json!({ "base": { "height": 200 }, "tip_hash": receipt["hash"] }));
 }
 
 #[test]

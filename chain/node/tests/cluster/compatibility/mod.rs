@@ -45,6 +45,7 @@ impl Fixture {
             command.env_remove(name);
         }
         command.args(["--output", "json", "--device", "scalar"]).args(args).current_dir(self.path());
+        command.env("TENSORCHAIN_ADMIN_TOKEN", crate::process::TOKEN);
         command
     }
 

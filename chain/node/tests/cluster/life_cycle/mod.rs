@@ -23,6 +23,16 @@ fn a_node_that_joins_by_snapshot_writes_to_the_right_shards() {
 }
 
 #[test]
+fn a_node_joins_shards_that_were_pruned() {
+    let mut life = Life::of(1, 3, false);
+    life.prune();
+    let node = life.join();
+    life.prune();
+    life.promote(node);
+    life.finish();
+}
+
+#[test]
 fn a_node_joins_by_log_after_the_first_one_is_gone() {
     let mut life = Life::of(3, 1, false);
     life.retire(0);
@@ -120,7 +130,7 @@ fn a_shard_that_has_lost_a_voter_is_degraded() {
 }
 
 /// Grows a cluster from one node to `size` voters, and replaces each of them `rounds` times, or LIFE_ROUNDS.
-fn live(size: usize, shards: u16, rounds: u32) {
+fn live(size: usize, shards: u16, rounds: u32, prunes: bool) {
     let mut life = Life::of(1, shards, true);
     while life.voters.len() < size {
         let node = life.join();
@@ -139,6 +149,9 @@ fn live(size: usize, shards: u16, rounds: u32) {
             1 if size >= 5 => life.partition_partly(),
             _ => life.partition_one_way(),
         }
+        if prunes {
+            life.prune();
+        }
         life.kill_and_restart_one();
         let (old, new) = (life.voters[0], life.join());
         life.advance_clock();
@@ -156,11 +169,17 @@ fn live(size: usize, shards: u16, rounds: u32) {
 #[test]
 #[ignore = "runs in the full checks"]
 fn every_node_of_three_without_shards_is_replaced() {
-    live(3, 1, 1);
+    live(3, 1, 1, false);
 }
 
 #[test]
 #[ignore = "runs in the full checks"]
 fn every_node_of_five_with_shards_is_replaced_twice() {
-    live(5, 3, 2);
+    live(5, 3, 2, false);
+}
+
+#[test]
+#[ignore = "runs in the full checks"]
+fn every_node_of_three_with_shards_is_replaced_while_they_are_pruned() {
+    live(3, 3, 1, true);
 }

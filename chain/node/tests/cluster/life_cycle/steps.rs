@@ -105,6 +105,13 @@ impl Life {
         });
     }
 
+    /// Gives up all history, so that the next node starts from a base.
+    pub fn prune(&self) {
+        await_within(RECOVERY, "every shard is pruned", || {
+            self.run(&["prune", "--before", "2999-01-01"]).is_ok()
+        });
+    }
+
     /// The value of a health check on each node that has it.
     pub fn checks(&self, name: &str) -> Vec<f64> {
         let statuses = self.cluster.statuses();

@@ -107,8 +107,9 @@ impl Bank {
         let endpoints: Vec<_> = cluster.running().into_iter().map(|node| cluster.endpoint(node)).collect();
         let node = client(&endpoints);
         await_no_locks(&node);
-        node.wait(shared.check_transfers(node.client()));
-        node.wait(shared.check_counts(node.client()));
+        let is_whole = node.wait(node.client().usage()).unwrap().horizon == 0;
+        node.wait(shared.check_transfers(node.client(), is_whole));
+        node.wait(shared.check_counts(node.client(), is_whole));
         // It needs every lock, including any that the list might have left out.
         node.wait(shared.reset(node.client())).unwrap();
     }
@@ -176,7 +177,7 @@ impl Shared {
     }
 
     /// Each transfer happened as its client was told, whole and once, and the balances are the result of those that did.
-    async fn check_transfers(&self, client: &Client) {
+    async fn check_transfers(&self, client: &Client, is_whole: bool) {
         let entries: BTreeSet<_> = client.list_all("entry-", None).await.unwrap().keys.into_iter().collect();
         let (mut expected, mut changes) = (vec![OPENING_BALANCE; ACCOUNTS], [1; ACCOUNTS]);
         for (transfer, outcome) in self.transfers.lock().unwrap().iter() {
@@ -195,25 +196,28 @@ impl Shared {
             }
         }
         assert_eq!(balances(client).await.unwrap(), expected);
-        for (n, changes) in changes.into_iter().enumerate() {
+        for (n, changes) in changes.into_iter().enumerate().filter(|_| is_whole) {
             assert_eq!(history(client, &account(n)).await.len(), changes, "writes to account {n}");
         }
     }
 
     /// The counters have held each number once, and the acknowledged ones are among them.
-    async fn check_counts(&self, client: &Client) {
+    async fn check_counts(&self, client: &Client, is_whole: bool) {
+        let counts = self.counts.lock().unwrap().clone();
+        assert_eq!(
+            counts.iter().collect::<BTreeSet<_>>().len(),
+            counts.len(),
+            "acknowledged twice: {counts:?}"
+        );
+        if !is_whole {
+            return;
+        }
         let mut numbers = Vec::new();
         for counter in &self.counters {
             numbers.extend(history(client, counter).await.into_iter().skip(1));
         }
         numbers.sort_unstable();
         assert_eq!(numbers, (1..).take(numbers.len()).collect::<Vec<_>>(), "write skew");
-        let counts = self.counts.lock().unwrap();
-        assert_eq!(
-            counts.iter().collect::<BTreeSet<_>>().len(),
-            counts.len(),
-            "acknowledged twice: {counts:?}"
-        );
         assert!(counts.iter().all(|count| numbers.contains(count)), "lost: {counts:?}, {numbers:?}");
     }
 }

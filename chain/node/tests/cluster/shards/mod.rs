@@ -57,6 +57,29 @@ fn kill_9_loses_halves_and_doubles_no_transfer() {
     assert!(verified["transactions"]["compared"].as_u64().unwrap() > 0, "{verified}");
 }
 
+/// Transactions are in doubt whenever a node dies, and the horizon passes their prepares.
+#[test]
+fn pruning_loses_halves_and_doubles_no_transfer() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let mut cluster = sharded(false);
+    let bank = Bank::open(&cluster, &mut random);
+    for turn in 0..dose("SHARD_KILLS", 3) as usize {
+        bank.await_transfers(3);
+        let victim = leader_of(&cluster, turn % 3);
+        cluster.kill(victim);
+        await_that("every shard is pruned", || cluster.try_run(&["prune", "--before", "2999-01-01"]).is_ok());
+        bank.await_transfers(2);
+        cluster.start(victim);
+    }
+    bank.await_transfers(2);
+    bank.close(&cluster);
+
+    cluster.terminate(0);
+    let output = tensorchain(&["verify", "--full"]).arg(&cluster.nodes[0].dir).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && said.contains("started from the base"), "{output:?}");
+}
+
 /// The leader of a shard is cut off, in both directions or in one. SHARD_PARTITIONS says how often.
 #[test]
 #[ignore = "runs in the full checks"]

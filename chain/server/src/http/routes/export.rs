@@ -9,11 +9,13 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, try_unfold};
 use futures_util::{Stream, StreamExt};
 use serde::Deserialize;
+use tensor_chain::Height;
+use tensor_chain::log::HeldLog;
 use tensor_client::wire::{self, APPLIED_INDEX_HEADER, HEIGHT_HEADER};
 use tensor_cluster::api::{AdminError, Export};
 
 use crate::http::request::Params;
-use crate::service::refusal::Refusal;
+use crate::service::refusal::{Refusal, invalid};
 use crate::service::{Consistency, Service};
 use crate::upstream::crdt_files::snapshot_header;
 use crate::upstream::{shard_exports, shard_files};
@@ -28,6 +30,16 @@ pub(super) struct ExportParams {
     /// Consistency level: linearizable (default), or stale, which needs no leader.
     #[serde(default)]
     consistency: Consistency,
+    /// For `snapshot save` into a folder: what it holds of each shard, which is then left out. The height of its base and
+    /// the length of its log, such as `0-4096,12-8192`.
+    held: Option<String>,
+}
+
+fn parse_held(text: &str) -> Option<Vec<HeldLog>> {
+    let held = |(base, len): (&str, &str)| {
+        Some(HeldLog { base: Height(base.parse().ok()?), len: len.parse().ok()? })
+    };
+    text.split(',').map(|shard| held(shard.split_once('-')?)).collect()
 }
 
 /// Downloads a point-in-time copy of the cluster's data, for `tensorchain snapshot restore`. It includes this
@@ -39,13 +51,21 @@ pub(super) async fn export(
     State(service): State<Arc<Service>>,
     Params(params): Params<ExportParams>,
 ) -> Result<Response, Refusal> {
+    let held = params.held.as_deref().map_or(Some(Vec::new()), parse_held);
+    let held = held.ok_or_else(|| invalid("held", "expected HEIGHT-LENGTH for each shard"))?;
     service.read_point(params.consistency).await?;
     let (root, shards_len, shards) =
         match service.upstream.sharding().filter(|sharding| sharding.shards.count() > 1) {
-            None => (service.upstream.export().await?, 0, stream::empty().boxed()),
+            None => {
+                let export = match service.upstream.sharding().zip(held.first()) {
+                    Some((sharding, held)) => sharding.shards.root().replica().export_after(*held).await?,
+                    None => service.upstream.export().await?,
+                };
+                (export, 0, stream::empty().boxed())
+            }
             Some(sharding) => {
                 let stale = matches!(params.consistency, Consistency::Stale);
-                let (root, others) = shard_exports::start_all(sharding, stale).await?;
+                let (root, others) = shard_exports::start_all(sharding, stale, &held).await?;
                 let lens: Vec<_> = others.iter().map(|export| export.len).collect();
                 let (header, shards) = (shard_files::header(&lens), sharding.shards.clone());
                 let len = header.len() as u64 + lens.iter().sum::<u64>();

@@ -88,7 +88,7 @@ pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Result<Respo
         statistics,
         service.diagnosis(),
         service.fallbacks(),
-        contract,
+        (contract, service.usages().await),
         service.upstream.gossip(),
     );
     let text = text.map_err(|error| Problem::NodeFailed { reason: error.to_string() })?;

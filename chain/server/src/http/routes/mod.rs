@@ -16,6 +16,7 @@ mod foreign_keys;
 mod kv;
 mod members;
 mod parameters;
+mod retention;
 mod search;
 mod shards;
 mod sql;
@@ -52,6 +53,7 @@ pub(super) fn all() -> Vec<Route> {
         Route::new("/openapi.json", Node).get(READ, openapi::serve).queued_in(Local),
         Route::new("/v1/cluster", Node).get(READ, cluster::view).queued_in(Surveys),
         Route::new("/v1/parameters", Node).get(READ, parameters::parameters).unqueued(),
+        Route::new("/v1/usage", OnShard).get(READ, retention::usage).queued_in(Scans),
         Route::new("/v1/conflict", OnShard).post(READ, conflict::explain).query(),
         Route::new("/v1/kv", AnyShard).get(READ, kv::list),
         Route::new("/v1/kv/{key}", Key)
@@ -135,6 +137,7 @@ pub(super) fn all() -> Vec<Route> {
         Route::new("/v1/admin/remove", Node).post(ADMIN, admin::remove),
         Route::new("/v1/admin/transfer", Node).post(ADMIN, admin::transfer),
         Route::new("/v1/admin/snapshot", Node).get(ADMIN, export::export).post(ADMIN, admin::snapshot),
+        Route::new("/v1/admin/prune", Node).post(ADMIN, retention::prune),
         Route::new("/v1/admin/tokens", Node).get(ADMIN, tokens::list).post(ADMIN, tokens::create),
         Route::new("/v1/admin/tokens/revoke", Node).post(ADMIN, tokens::revoke),
     ]

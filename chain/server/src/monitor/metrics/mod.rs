@@ -13,6 +13,7 @@ mod process;
 mod replica;
 mod shards;
 mod sql;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -167,7 +168,7 @@ impl Metrics {
         statistics: ReplicaStatistics,
         diagnosis: Diagnosis,
         fallbacks: Fallbacks,
-        contract: Option<ContractStats>,
+        (contract, usages): (Option<ContractStats>, Vec<(tensor_shards::map::ShardId, tensor_chain::Usage)>),
         gossip: Option<&Gossip>,
     ) -> Result<String, std::fmt::Error> {
         let mut asked = Registry::with_prefix("tensorchain");
@@ -179,6 +180,7 @@ impl Metrics {
             commits,
             fallbacks,
         }));
+        asked.register_collector(Box::new(usage::Usages(usages)));
         if let Some(stats) = contract {
             asked.register_collector(Box::new(contract::Contract(stats)));
         }

@@ -5,7 +5,7 @@ mod requests;
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::replicated::two_phase::AbortCause;
-use tensor_chain::{ChainError, ConflictCause, Rejection, TransactionFailure, verdict};
+use tensor_chain::{ChainError, ConflictCause, MissingHistory, Rejection, TransactionFailure, verdict};
 use tensor_client::text::Data;
 use tensor_client::wire::{BatchError, Leader, Problem, Refused};
 use tensor_cluster::api::{AdminError, Peer, ReadError, SessionRequest, SubmitError, WriteError};
@@ -189,6 +189,11 @@ impl From<BatchError> for Refusal {
 impl From<ChainError> for Refusal {
     fn from(error: ChainError) -> Self {
         Self::from(match error {
+            _ if let Some(MissingHistory::Pruned { horizon }) = error.history() => {
+                return Refused::Pruned { horizon: horizon.0 }.into();
+            }
+            // Clients try another node.
+            _ if error.history().is_some() => Problem::Busy,
             // A node that is new has no chain before a leader sends it one.
             ChainError::NotInitialized => Problem::NoLeader,
             ChainError::BlockNotFound(height) => Problem::NoBlock { height: height.0 },

@@ -46,7 +46,7 @@ use crate::service::refusal::Refusal;
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
         admin::list_tickets, admin::revoke_ticket,
         super::tokens::create, super::tokens::list, super::tokens::revoke,
-        admin::snapshot, export::export, cluster::view,
+        admin::snapshot, export::export, cluster::view, super::retention::usage, super::retention::prune,
     )
 )]
 struct Api;
