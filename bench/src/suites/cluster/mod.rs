@@ -1,7 +1,7 @@
 //! Benchmarks of a cluster: three release-build nodes on this machine, with TLS between them and external clients.
 //!
 //! Reading order: `load` (what clients do) → `system` (what is loaded, and how it is checked) → `ours` and `etcd` →
-//! `paths`, `validation`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up` and `memory` (what only ours is asked).
+//! `paths`, `validation`, `additions`, `crdt`, `shards`, `apply`, `failover`, `catch_up`, `memory` and `growth` (what only ours is asked).
 //! The table and its targets are in `report`.
 
 mod additions;
@@ -10,6 +10,7 @@ mod catch_up;
 mod crdt;
 mod etcd;
 mod failover;
+mod growth;
 mod load;
 mod memory;
 mod ours;
@@ -99,7 +100,8 @@ fn measured(
             shards::run(bench, options, &program).await?;
             failover::run(bench, &program).await?;
             catch_up::run(bench, &program).await?;
-            memory::run(bench, &program).await
+            memory::run(bench, &program).await?;
+            growth::run(bench, &program).await
         };
         // The nodes end and their data go only where this ends by itself.
         let mut terminated = signal(SignalKind::terminate())?;

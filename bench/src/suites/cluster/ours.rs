@@ -56,6 +56,8 @@ pub(super) struct Setup {
     pub(super) dense_dim: Option<u32>,
     /// Initializes the cluster with so many shards.
     pub(super) shards: Option<u16>,
+    /// Starts only the first node.
+    pub(super) is_alone: bool,
 }
 
 #[derive(Debug)]
@@ -131,6 +133,9 @@ impl Nodes {
         } else {
             nodes.admin()?.initialize().await?;
         }
+        if nodes.setup.is_alone {
+            return Ok(nodes);
+        }
         for _ in 1..3 {
             let (id, began) = (nodes.join().await?, Instant::now());
             // It has a vote once it has been let in.
@@ -194,6 +199,12 @@ impl Nodes {
     pub(super) fn kill(&mut self, node: usize) -> Result<(), ClusterError> {
         let process = self.nodes.get_mut(node).and_then(|node| node.process.take());
         process.ok_or(ClusterError::Nobody)?.kill()
+    }
+
+    /// Has a node shut down, and waits for that.
+    pub(super) fn stop(&mut self, node: usize) -> Result<(), ClusterError> {
+        let process = self.nodes.get_mut(node).and_then(|node| node.process.take());
+        process.ok_or(ClusterError::Nobody)?.stop()
     }
 
     /// Starts a node again that was ended.

@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::{Child, Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::error::ClusterError;
 
 /// A process that ends with this.
@@ -26,6 +28,12 @@ impl Process {
 
     pub(super) const fn child(&mut self) -> &mut Child {
         &mut self.0
+    }
+
+    /// Asks it to end, and waits until it has.
+    pub(super) fn stop(mut self) -> Result<(), ClusterError> {
+        kill_process(Pid::from_child(&self.0), Signal::TERM).map_err(std::io::Error::from)?;
+        Ok(self.0.wait().map(drop)?)
     }
 
     /// Ends it at once, as a power cut would.

@@ -95,7 +95,7 @@ impl Row {
         };
         let dense_dim = self.mix.filter(|mix| mix.profile.is_none()).map(|_| DENSE_DIM);
         let mut nodes =
-            Nodes::start_with(program, Setup { device: Some(device), dense_dim, shards: None }).await?;
+            Nodes::start_with(program, Setup { device: Some(device), dense_dim, ..Setup::default() }).await?;
         let leader = nodes.leader().await?;
         let client = nodes.enter_through(leader)?;
         let result = match self.mix {
