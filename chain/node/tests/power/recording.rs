@@ -291,7 +291,12 @@ impl Process<'_> {
                 assert!(inode.is_some(), "not there, as far as is known: {call:?}");
                 self.to.change(dir, Change::Names(vec![(from, None), (to, inode)]));
             }
-            _ => panic!("the model of a disk does not know renames into other directories: {call:?}"),
+            // Each directory reaches the disk by itself.
+            (from @ Some(_), to @ Some(_)) => {
+                self.link(from.clone(), to);
+                self.unlink(from);
+            }
+            _ => panic!("the model of a disk does not know renames across its boundary: {call:?}"),
         }
     }
 

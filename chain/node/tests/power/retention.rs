@@ -30,7 +30,7 @@ fn key(height: u64) -> String {
 
 /// Together they are worth a base, with small storage.
 fn value(height: u64) -> Vec<u8> {
-    format!("{height:03}.").repeat(if height % KEYS == 0 { 2 } else { 30_000 }).into_bytes()
+    format!("{height:03}.").repeat(if height.is_multiple_of(KEYS) { 2 } else { 30_000 }).into_bytes()
 }
 
 /// Each key at each height from the horizon on, and the height of its value there.

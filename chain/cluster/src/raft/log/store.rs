@@ -43,7 +43,7 @@ const LINGER: Duration = Duration::from_micros(5);
 /// Bytes of a file of the log. A file goes when all of it has been purged.
 const FILE_BYTES: usize = 16 << 20;
 /// Bytes of one record that only fills a file.
-const BLANK_BYTES: usize = 64 << 10;
+pub(super) const BLANK_BYTES: usize = 64 << 10;
 /// Bytes that are read at once when the log is opened.
 const READ_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept in memory; those of the newest file always are.
@@ -343,6 +343,14 @@ impl Hold {
                 return Ok(log.log_state().last().map(|place| place.0.index));
             }
         }
+    }
+
+    /// Waits until the files that hold only purged entries are gone. The library removes them after the next sync.
+    pub(in crate::raft) fn remove_purged_files(&self) -> io::Result<()> {
+        let Some(log) = self.log.upgrade() else { return Ok(()) };
+        let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+        log.flush(true, None)?;
+        log.wait_worker_idle()
     }
 
     /// Writes what is noted as committed where no entry comes to take it along, until the log is closed: a node that has

@@ -101,7 +101,8 @@ impl Retention {
             if self.raft.wait(Some(ATTEMPT_TIMEOUT)).metrics(is_done, "a step of pruning").await.is_ok()
                 && has_snapshot
             {
-                return Ok(());
+                let log = self.log.clone();
+                return Ok(blocking(move || log.remove_purged_files()).await??);
             }
         }
         Err("the Raft log has not been purged in time".into())

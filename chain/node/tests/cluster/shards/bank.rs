@@ -107,7 +107,7 @@ impl Bank {
         let endpoints: Vec<_> = cluster.running().into_iter().map(|node| cluster.endpoint(node)).collect();
         let node = client(&endpoints);
         await_no_locks(&node);
-        let is_whole = node.wait(node.client().usage()).unwrap().horizon == 0;
+        let is_whole = node.wait(node.client().on_shard(0).usage()).unwrap().horizon == 0;
         node.wait(shared.check_transfers(node.client(), is_whole));
         node.wait(shared.check_counts(node.client(), is_whole));
         // It needs every lock, including any that the list might have left out.
@@ -289,7 +289,13 @@ fn outcome<T>(result: Result<T, ClientError>) -> Outcome {
         Err(ClientError::Unavailable { .. } | ClientError::Refused(Problem::KeyConflict { .. })) => {
             Outcome::NotApplied
         }
-        Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. })) => Outcome::NotApplied,
+        // It began below a new horizon.
+        Err(ClientError::Refused(Problem::BeginOutOfRange { begin, tip })) if begin < tip => {
+            Outcome::NotApplied
+        }
+        Err(error) if matches!(error.refused(), Some(Refused::Aborted { .. } | Refused::Pruned { .. })) => {
+            Outcome::NotApplied
+        }
         Err(error) => panic!("{error:?}"),
     }
 }
