@@ -152,7 +152,7 @@ def test_pandas(cluster: Cluster, db: psycopg.Connection) -> None:
     engine = sqlalchemy.create_engine(cluster.url().replace("postgresql:", "postgresql+psycopg:"))
     frame = pd.read_sql("SELECT * FROM kv WHERE key > %(after)s", engine, params={"after": "a"})
     assert (frame["value"].tolist(), frame["height"].dtype) == (["2"], np.int64)
-    assert sqlalchemy.inspect(engine).get_table_names() == ["blocks", "history", "kv", "vectors"]
+    assert sqlalchemy.inspect(engine).get_table_names() == ["blocks", "documents", "history", "kv", "vectors"]
     engine.dispose()
 
 
@@ -248,7 +248,7 @@ def test_jdbc(cluster: Cluster, db: psycopg.Connection) -> None:
     assert output.splitlines() == [
         *["v2 [2,1,0,0] vector"] * 7,
         "v0 v1 v2",
-        "blocks history kv vectors",
+        "blocks documents history kv vectors",
         "text text int8",
         "0A000 true",
     ]

@@ -32,6 +32,15 @@ impl Client {
         self.parsed(format!("/v1/audit/proof/{}", encoded(key))).await
     }
 
+    /// Like [`prove_value`](Self::prove_value), for an earlier state.
+    ///
+    /// # Errors
+    /// That state is above the tip or pruned. Otherwise as [`checkpoint`](Self::checkpoint).
+    pub async fn prove_value_at(&self, key: &str, at: &wire::When) -> Result<BlockProof, ClientError> {
+        let target = format!("/v1/audit/proof/{}?at={}", encoded(key), encoded(&at.to_string()));
+        self.parsed_from(Request { is_search: true, ..Request::read(target) }).await
+    }
+
     /// Returns a proof that the block at `height` wrote a key, under a signed checkpoint.
     ///
     /// # Errors
@@ -49,7 +58,11 @@ impl Client {
     }
 
     async fn parsed<T: FromStr>(&self, target: String) -> Result<T, ClientError> {
-        let answer = self.send(&Request::read(target)).await?;
+        self.parsed_from(Request::read(target)).await
+    }
+
+    async fn parsed_from<T: FromStr>(&self, request: Request) -> Result<T, ClientError> {
+        let answer = self.send(&request).await?;
         let parsed = std::str::from_utf8(&answer.body).ok().and_then(|text| text.parse().ok());
         parsed.ok_or_else(|| self.unintelligible(&answer))
     }

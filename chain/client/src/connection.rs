@@ -73,7 +73,10 @@ impl Connection {
         let height =
             response.headers().get(HEIGHT_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
         let shard = response.headers().get(SHARD_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let head = Head { status: response.status(), height, shard };
+        let tag = response.headers().get(http::header::ETAG);
+        let written =
+            tag.and_then(|tag| tag.to_str().ok()?.strip_prefix('"')?.split_once('-')?.0.parse().ok());
+        let head = Head { status: response.status(), height, shard, written };
         Ok(Body { head, incoming: response.into_body(), connection: self })
     }
 }
@@ -117,6 +120,8 @@ pub(crate) struct Head {
     pub(crate) height: Option<u64>,
     /// The shard that the height refers to.
     pub(crate) shard: Option<u16>,
+    /// Height of the block that wrote the value, with which its entity tag starts.
+    pub(crate) written: Option<u64>,
 }
 
 /// A response whose body is still arriving.

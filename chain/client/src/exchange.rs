@@ -39,6 +39,7 @@ pub(crate) struct Answer {
     /// Of the state that was read.
     pub(crate) height: Option<u64>,
     pub(crate) shard: Option<u16>,
+    pub(crate) written: Option<u64>,
     pub(crate) body: Vec<u8>,
     /// Whether an attempt before this one may have done it as well.
     pub(crate) may_be_done_before: bool,
@@ -202,6 +203,7 @@ impl Exchange {
             status: head.status,
             height: head.height,
             shard: head.shard,
+            written: head.written,
             body,
             may_be_done_before: false,
         })

@@ -27,6 +27,7 @@ mod connection_tests;
 mod contract;
 mod crdt;
 mod credentials;
+mod documents;
 mod endpoint;
 mod error;
 mod exchange;

@@ -16,6 +16,15 @@ impl Client {
         Ok(found.height)
     }
 
+    /// The value that a key had at a height, with the height of the block that wrote it.
+    #[doc(hidden)]
+    pub async fn get_with_height(&self, key: &str, at: u64) -> Result<(u64, Vec<u8>), ClientError> {
+        let answer = self
+            .send(&self.question(&format!("/v1/kv/{}", encoded(key)), [("at", Some(at.to_string()))]))
+            .await?;
+        Ok((answer.written.ok_or_else(|| self.unintelligible(&answer))?, answer.body))
+    }
+
     /// Like [`history`](Self::history), with times. The page ends with the block in which it reaches `limit`
     /// operations, or earlier at the node's own limits.
     pub async fn timed_history(

@@ -11,7 +11,7 @@ use crate::endpoint::Endpoint;
 use crate::wire::{CLIENT_ID_HEADER, IDEMPOTENCY_KEY_HEADER, Problem, SEQUENCE_HEADER};
 
 /// The routes that can act on one shard, by their first segment after `/v1/`.
-const SHARD_ROUTES: &str = "add audit batch batches begin blocks codebook conflict contract-check drift height history kv nearest proof similar usage vectors";
+const SHARD_ROUTES: &str = "add audit batch batches begin blocks codebook collections conflict contract-check drift height history kv nearest proof similar usage vectors";
 
 /// What is asked.
 #[derive(Debug, Clone)]
@@ -57,9 +57,10 @@ impl Request {
     /// The same request for one shard. `None` if it concerns the whole cluster.
     pub(crate) fn in_shard(&self, shard: u16) -> Option<Self> {
         let route = self.target.strip_prefix("/v1/")?.split(['/', '?']).next()?;
-        let installs_codebook = route == "codebook" && self.method == Method::PUT;
+        let is_for_all =
+            route == "codebook" && self.method == Method::PUT || route == "collections" && !self.is_read;
         let mark = if self.target.contains('?') { '&' } else { '?' };
-        (SHARD_ROUTES.split(' ').any(|name| name == route) && !installs_codebook)
+        (SHARD_ROUTES.split(' ').any(|name| name == route) && !is_for_all)
             .then(|| Self { target: format!("{}{mark}shard={shard}", self.target), ..self.clone() })
     }
 

@@ -20,7 +20,22 @@ impl Admin {
         name: &str,
         role: AccessRole,
     ) -> Result<wire::CreatedToken, ClientError> {
-        self.client.json(&self.request("tokens", &json!({ "name": name, "role": role.to_string() }))).await
+        self.create_limited_token(name, role, &wire::TokenLimits::default()).await
+    }
+
+    /// Like [`create_token`](Self::create_token), for a token with a scope or an expiry.
+    ///
+    /// # Errors
+    /// The same, or the limits are invalid.
+    pub async fn create_limited_token(
+        &self,
+        name: &str,
+        role: AccessRole,
+        limits: &wire::TokenLimits,
+    ) -> Result<wire::CreatedToken, ClientError> {
+        let mut body = json!(limits);
+        (body["name"], body["role"]) = (name.into(), role.to_string().into());
+        self.client.json(&self.request("tokens", &body)).await
     }
 
     /// Lists the tokens by name, without their secrets.

@@ -11,7 +11,7 @@ use crate::endpoint::{Endpoint, with_query};
 use crate::error::{AttemptError, ClientError};
 use crate::exchange::{Exchange, FIRST_PAUSE, LONGEST_PAUSE};
 use crate::request::Request;
-use crate::wire::{BlockSeen, Problem, ProblemBody};
+use crate::wire::{BlockSeen, Problem, ProblemBody, Refused};
 
 /// Most bytes of one event: the keys of a block of 1 MiB, escaped.
 const MAX_EVENT_BYTES: usize = 16 << 20;
@@ -55,7 +55,18 @@ impl Watch {
                     let target =
                         with_query("/v1/watch", &[("from", Some(from.to_string())), ("shard", shard)]);
                     let failed = self.failing.as_ref().map(|(endpoint, _)| endpoint);
-                    let (endpoint, body) = self.exchange.open_stream(&Request::read(target), failed).await?;
+                    let (endpoint, body) =
+                        match self.exchange.open_stream(&Request::read(target), failed).await {
+                            // Only the block that is requested again is gone.
+                            Err(error)
+                                if from < self.next
+                                    && error.refused() == Some(Refused::Pruned { horizon: self.next }) =>
+                            {
+                                self.last_hash = None;
+                                continue;
+                            }
+                            opened => opened?,
+                        };
                     self.stream.insert(Stream {
                         endpoint,
                         opened: Instant::now(),

@@ -123,7 +123,7 @@ impl Workspace {
 
 /// The value an operation leaves behind.
 fn written(operation: &WriteOperation) -> Result<Option<Vec<u8>>, ClientError> {
-    use WriteOperation::{Add, Cas, Delete, Embed, Put, Update};
+    use WriteOperation::{Add, Cas, Delete, Document, Embed, Put, Update};
     let invalid = |reason| ClientError::Refused(Problem::InvalidRequest { what: "key".to_owned(), reason });
     let bytes = match operation {
         Put { value, .. } | Update { value, .. } | Cas { new: value, .. } => {
@@ -135,6 +135,10 @@ fn written(operation: &WriteOperation) -> Result<Option<Vec<u8>>, ClientError> {
         Embed { vector, .. } => fixed_point(vector.clone()).map_err(ClientError::Refused)?.to_bytes(),
         Add { .. } => {
             return Err(invalid("the sum of an addition is known only after the commit".to_owned()));
+        }
+        Document { key, document } => {
+            let operation = document.clone().into_operation(key.clone()).map_err(ClientError::Refused)?;
+            return Ok(operation.written().map(Into::into));
         }
         Delete { .. } => return Ok(None),
     };

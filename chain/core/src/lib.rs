@@ -28,6 +28,7 @@
 
 pub mod audit;
 pub mod contract;
+pub mod document;
 pub mod replicated;
 
 mod apply;

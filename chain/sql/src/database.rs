@@ -4,11 +4,12 @@ use std::ops::RangeInclusive;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+use serde_json::Map;
 use tensor_chain::{Changeset, Operation};
 use tensor_kernels::Metric;
 
 use crate::error::{Error, Result, SqlState};
-use crate::value::{Row, Value};
+use crate::value::{Row, Value, json};
 
 /// An embedded chain or a cluster, as one user sees it. An implementation checks that user's role in every call.
 ///
@@ -43,6 +44,18 @@ pub trait Database: Send + Sync {
 
     /// The exact nearest keys, nearest first and ties by key.
     async fn nearest(&self, search: &Search, view: &View) -> Result<Vec<Neighbor>>;
+
+    /// The names of the collections, ascending.
+    #[doc(hidden)]
+    async fn collections(&self, _view: &View) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Rows of `documents` from one of those collections.
+    #[doc(hidden)]
+    async fn documents(&self, _scan: &DocumentScan, _view: &View) -> Result<DocumentRows> {
+        Ok(DocumentRows { rows: Vec::new(), next: None })
+    }
 
     /// Names the kernel and the device that would run a search, for `EXPLAIN`.
     async fn explain_search(&self, search: &Search) -> Result<SearchMethod>;
@@ -169,6 +182,46 @@ pub struct Search {
     pub k: usize,
     /// Only keys with this prefix.
     pub prefix: String,
+}
+
+/// Which documents to read.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct DocumentScan {
+    pub collection: String,
+    pub filter: serde_json::Value,
+    pub limit: usize,
+    /// The nearest to this vector, or else those after an id.
+    pub nearest: Option<(Vec<f32>, Metric)>,
+    pub after: Option<String>,
+}
+
+impl DocumentScan {
+    #[must_use]
+    pub fn row(
+        &self,
+        (id, text, metadata): (String, String, &Map<String, serde_json::Value>),
+        vector: Vec<f32>,
+        height: u64,
+    ) -> Row {
+        let [id, text] = [id, text].map(|text| Value::text_of(text.into_bytes()));
+        vec![
+            self.collection.as_str().into(),
+            id,
+            text,
+            json::object_text(metadata).into(),
+            Value::Vector(vector),
+            height.into(),
+        ]
+    }
+}
+
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DocumentRows {
+    pub rows: Vec<Row>,
+    /// The id after which more follow.
+    pub next: Option<String>,
 }
 
 /// One result of a search.

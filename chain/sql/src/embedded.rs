@@ -4,11 +4,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use tensor_chain::{Changeset, TensorChain};
+use tensor_chain::{Changeset, Height, TensorChain};
 
 use crate::database::{
-    BlockSummary, Database, Entry, HistoryPage, KeyPage, KeyRange, Member, Neighbor, Receipt, Report, Search,
-    SearchMethod, Snapshot, View,
+    BlockSummary, Database, DocumentRows, DocumentScan, Entry, HistoryPage, KeyPage, KeyRange, Member,
+    Neighbor, Receipt, Report, Search, SearchMethod, Snapshot, View,
 };
 use crate::error::{Error, Result, SqlState};
 use crate::local;
@@ -82,6 +82,19 @@ impl Database for Embedded {
     async fn nearest(&self, search: &Search, view: &View) -> Result<Vec<Neighbor>> {
         let (search, height) = (search.clone(), self.height(view));
         self.run(move |chain| local::nearest(chain, &search, height)).await
+    }
+
+    async fn collections(&self, view: &View) -> Result<Vec<String>> {
+        let at = Some(Height(self.height(view)));
+        self.run(move |chain| {
+            Ok(chain.collections(at)?.iter().map(|found| found.name().to_owned()).collect())
+        })
+        .await
+    }
+
+    async fn documents(&self, scan: &DocumentScan, view: &View) -> Result<DocumentRows> {
+        let (scan, height) = (scan.clone(), self.height(view));
+        self.run(move |chain| local::documents(chain, &scan, height)).await
     }
 
     async fn explain_search(&self, _: &Search) -> Result<SearchMethod> {

@@ -1,4 +1,4 @@
-//! The four tables.
+//! The five tables.
 
 use crate::value::{Column, Type};
 
@@ -21,16 +21,23 @@ pub enum Table {
     History,
     /// The block headers. Read-only.
     Blocks,
+    /// The documents of all collections. Read-only.
+    Documents,
 }
 
 impl Table {
-    /// All tables, by name.
+    /// The tables of keys and blocks, by name. [`all`](Self::all) also has `documents`.
     pub const ALL: [Self; 4] = [Self::Blocks, Self::History, Self::Kv, Self::Vectors];
+
+    /// All tables.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::Documents])
+    }
 
     /// The table with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|table| table.name() == name)
+        Self::all().find(|table| table.name() == name)
     }
 
     /// Its name.
@@ -41,6 +48,7 @@ impl Table {
             Self::Vectors => "vectors",
             Self::History => "history",
             Self::Blocks => "blocks",
+            Self::Documents => "documents",
         }
     }
 
@@ -61,6 +69,7 @@ impl Table {
             Self::Kv | Self::Vectors => HEIGHT,
             Self::History => 1,
             Self::Blocks => 0,
+            Self::Documents => 5,
         }
     }
 
@@ -75,6 +84,15 @@ impl Table {
                 ("operation", Type::Text),
                 ("value", Type::Text),
                 ("embedding", Type::Vector),
+            ],
+            // The released `Type` has no jsonb, so the metadata is its text.
+            Self::Documents => &[
+                ("collection", Type::Text),
+                ("id", Type::Text),
+                ("content", Type::Text),
+                ("metadata", Type::Text),
+                ("embedding", Type::Vector),
+                ("height", Type::Int8),
             ],
             Self::Blocks => &[
                 ("height", Type::Int8),

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 
 use tensor_chain::addition::Merge;
 use tensor_chain::contract::Contract;
+use tensor_chain::document::Document;
 use tensor_chain::encoding::{Decode, Encode};
 use tensor_chain::log::{LOG_FILE_NAME, LogReader};
 use tensor_chain::replicated::two_phase::{Ended, ShardStatus, StepOutcome};
@@ -67,6 +68,7 @@ pub fn changesets(bytes: &[u8]) -> bool {
         | canonical::<Merge>(bytes)
         | canonical::<Refusal>(bytes)
         | canonical::<Contract>(bytes)
+        | canonical::<Document>(bytes)
         | canonical::<LogEntry>(bytes)
         | canonical::<StepOutcome>(bytes)
         | canonical::<ShardStatus>(bytes)

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use tensor_chain::addition::Addition;
 use tensor_chain::contract::{Contract, Rule, Shape, Subject};
+use tensor_chain::document::Document;
 use tensor_chain::encoding::Decode;
 use tensor_chain::encoding::Encode;
 use tensor_chain::log::{FileLog, Frame, LOG_FILE_NAME};
@@ -84,7 +85,8 @@ pub fn all(fixtures: &Path) -> Result<Vec<Seeds>, Box<dyn Error>> {
 
     let mut contract = Contract::default();
     contract.insert(Rule::new("rule", "key", Subject::Step, Shape::half_space(&[1.0, -1.0], 0.5)?)?)?;
-    let changesets = vec![changeset.to_bytes(), genesis.to_bytes(), batch.to_bytes(), contract.to_bytes()];
+    let document = Document::new(&[1.0, -1.0], "text", r#"{"a": [1, 0.5, null], "b": {"c": "d"}}"#.parse()?)?;
+    let changesets = vec![changeset.to_bytes(), genesis.to_bytes(), batch.to_bytes(), contract.to_bytes(), document.to_bytes()];
 
     let peer = Peer { node, peer_address: "a.example:1".to_owned(), http_address: "a.example:2".to_owned() };
     let ticket = Ticket::issue(<ChainId as Decode>::from_bytes(&[2; 32])?, vec![peer], 1)?;

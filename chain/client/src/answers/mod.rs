@@ -2,6 +2,7 @@
 //! so both give the same results.
 
 mod contract;
+pub mod documents;
 
 use std::num::NonZeroUsize;
 

@@ -102,6 +102,7 @@ impl LedgerError {
         match self {
             Self::Cluster { cause, .. } => cause.clone(),
             Self::Commit(CommitError::Refused(refusal)) => Refused::from_refusal(refusal),
+            Self::Vector(VectorError::Collection(fault)) => Refused::from_refusal(&fault.clone().into()),
             Self::NotAVector => Some(Refused::NotAVector),
             Self::Codebook(codebooks::Error::NoCodebook) => Some(Refused::NoCodebook),
             Self::Contract(QueryError::NoSuchRule(_)) => Some(Refused::NoSuchRule),
@@ -153,7 +154,9 @@ impl From<ClientError> for LedgerError {
 fn of_cluster(error: &ClientError, cause: Option<&Refused>) -> Kind {
     use Problem as P;
     match (error, cause) {
-        (_, Some(Refused::Unauthenticated | Refused::Forbidden { .. })) => Kind::Denied,
+        (_, Some(Refused::Unauthenticated | Refused::Forbidden { .. } | Refused::OutOfScope { .. })) => {
+            Kind::Denied
+        }
         (_, Some(Refused::Aborted { .. } | Refused::AdditionConflict { .. })) => Kind::Conflict,
         (ClientError::Refused(problem), _) => match problem {
             P::KeyConflict { .. } | P::DeltaConflict { .. } | P::BeginOutOfRange { .. } => Kind::Conflict,

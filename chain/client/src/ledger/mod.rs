@@ -1,5 +1,6 @@
 //! [`Ledger`]: one blocking handle for a chain in this process and for a cluster.
 
+mod documents;
 mod error;
 mod reads;
 mod rules;

@@ -132,13 +132,7 @@ impl Ledger {
     pub fn nearest(&self, query: &wire::NearestQuery) -> Result<wire::MergedNearest> {
         let local = |chain| {
             let wire::NearestQuery { vector, k, metric, prefix, at } = query;
-            let at = match at {
-                None => None,
-                Some(When::Height(height)) => Some(Height(*height)),
-                Some(When::Time(text)) => Some(
-                    text.parse::<At>().map_err(|error| LedgerError::invalid("at", error))?.height(chain)?,
-                ),
-            };
+            let at = Some(height_of(chain, at.as_ref())?);
             let found = answers::nearest(chain, &sparse(vector)?, *k, (*metric).into(), prefix, at)?;
             Ok(wire::MergedNearest { height: found.height, token: None, results: unsharded(found.results) })
         };
@@ -190,6 +184,24 @@ impl Ledger {
         self.either(local, |client| client.prove_value(key))
     }
 
+    /// Like [`prove`](Self::prove), for an earlier state. It discloses no other value, and takes time in proportion to
+    /// the size of that state.
+    pub fn prove_at(&self, key: &str, at: &When) -> Result<BlockProof> {
+        let local = |chain: &TensorChain| {
+            let (proof, identity) = (
+                chain.prove_at(key, height_of(chain, Some(at))?)?,
+                chain.store().identity().map_err(ChainError::from)?,
+            );
+            Ok(self
+                .tree
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .include(chain, key, proof)?
+                .sign(identity))
+        };
+        self.either(local, |client| client.prove_value_at(key, at))
+    }
+
     /// Returns the keys that sign proofs: the directory's, or one for each voter.
     pub fn public_keys(&self) -> Result<wire::SignerKeys> {
         let local = |chain: &TensorChain| {
@@ -203,6 +215,16 @@ impl Ledger {
         };
         self.either(local, |client| client.voter_keys())
     }
+}
+
+pub(super) fn height_of(chain: &TensorChain, at: Option<&When>) -> Result<Height> {
+    Ok(match at {
+        None => chain.height(),
+        Some(When::Height(height)) => Height(*height),
+        Some(When::Time(text)) => {
+            text.parse::<At>().map_err(|error| LedgerError::invalid("at", error))?.height(chain)?
+        }
+    })
 }
 
 pub(super) fn sparse(vector: &wire::Vector) -> Result<SparseVec> {

@@ -114,12 +114,12 @@ pub(super) fn commit(chain: &TensorChain, changeset: Changeset) -> Result<TxComm
     Ok(TxCommit::new(answers::commit(chain.commit_changeset_detailed(changeset)?), None))
 }
 
-fn commit_one(chain: &TensorChain, operation: Operation) -> Result<TxCommit> {
+pub(super) fn commit_one(chain: &TensorChain, operation: Operation) -> Result<TxCommit> {
     commit(chain, Changeset::new(None, [].into(), vec![operation], None).map_err(ChainError::from)?)
 }
 
 /// The request for a changeset. Its vectors are already rounded, so the node stores exactly these values.
-fn batch(changeset: &Changeset) -> WriteBatch {
+pub(super) fn batch(changeset: &Changeset) -> WriteBatch {
     let dense = |vector: &DeltaVector| Vector::Dense(vector.to_sparse().to_dense());
     let operation = |operation: &Operation| {
         let key = operation.key().to_owned();

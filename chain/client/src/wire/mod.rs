@@ -13,6 +13,7 @@ mod crdt;
 mod crdt_search;
 mod crdt_status;
 mod device;
+mod documents;
 mod drift;
 mod local_codebook;
 mod members;
@@ -48,6 +49,10 @@ pub use crdt::{CrdtKey, CrdtKeys, CrdtReceipt, CrdtValue, CrdtWrite, Pattern, Pa
 pub use crdt_search::{Duplicate, Duplicates, NearPattern, NearestPatterns, PatternQuery};
 pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use device::DeviceUse;
+pub use documents::{
+    Collection, Collections, Deleted, Document, DocumentCount, DocumentDeletion, DocumentPage,
+    DocumentSearch, DocumentSelection, DropCollection, NearDocuments, NewCollection, NewDocument,
+};
 pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
 pub use local_codebook::{LocalCodebook, LocalEntry};
 pub use members::{GossipMember, MemberState, Members, Partition};
@@ -69,7 +74,7 @@ pub use search::{
 };
 pub use shards::{LeftKey, RepairedKeys, Route, RouteQuery, ShardInfo, ShardMap, ShardedGenesis};
 pub use sql::{SqlColumn, SqlError, SqlEvent, SqlRequest, SqlResponse, SqlResult};
-pub use tokens::{CreatedToken, TokenInfo, TokenList};
+pub use tokens::{CreatedToken, TokenInfo, TokenLimits, TokenList};
 pub use transactions::{Begin, PendingTx, PendingTxs, Tx, TxCommit};
 pub use vector::{InvalidVector, SparseVector, Vector};
 pub use version::{MemberVersion, Versions};

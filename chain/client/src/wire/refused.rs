@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use tensor_chain::addition::Fault;
+use tensor_chain::document::DocumentFault;
 use tensor_chain::replicated::two_phase::AbortCause;
 use tensor_chain::verdict::Refusal;
 
@@ -91,6 +92,24 @@ pub enum Refused {
         /// The lowest height that can be read.
         horizon: u64,
     },
+    /// The node has started from a base. Other nodes have the height that was asked for.
+    #[error("this node is still fetching the blocks below height {first}: ask another, or retry later")]
+    Fetching {
+        /// The lowest height that it can read.
+        first: u64,
+    },
+    /// The collection does not exist.
+    #[error("there is no collection {name:?}")]
+    NoCollection {
+        /// Its name.
+        name: String,
+    },
+    /// The token is limited to some collections or key prefixes, and the request reaches beyond them.
+    #[error("{what} is outside the scope of this token")]
+    OutOfScope {
+        /// The key, prefix or kind of request.
+        what: String,
+    },
 }
 
 /// A margin is finite.
@@ -111,6 +130,9 @@ impl Refused {
                 let margin = violation.margin().and_then(|margin| (margin as f32).to_string().parse().ok());
                 let margin = margin.filter(|margin: &f64| margin.is_finite());
                 Some(Self::ContractViolated { rule: violation.rule.clone(), margin, reason })
+            }
+            Refusal::Document(DocumentFault::NoCollection { name }) => {
+                Some(Self::NoCollection { name: name.clone() })
             }
             Refusal::Addition(Fault::Conflict { with, .. }) => {
                 Some(Self::AdditionConflict { with: with.0, reason })
@@ -141,9 +163,10 @@ impl Refused {
     pub const fn status(&self) -> u16 {
         match self {
             Self::Unauthenticated => 401,
-            Self::Forbidden { .. } => 403,
-            Self::NoCodebook | Self::NoSuchRule | Self::NoSuchCrdt => 404,
+            Self::Forbidden { .. } | Self::OutOfScope { .. } => 403,
+            Self::NoCodebook | Self::NoSuchRule | Self::NoSuchCrdt | Self::NoCollection { .. } => 404,
             Self::Pruned { .. } => 410,
+            Self::Fetching { .. } => 503,
             Self::PreconditionFailed => 412,
             Self::SequenceReused { .. } | Self::IdempotencyKeyReused => 422,
             Self::NotAVector
@@ -160,11 +183,13 @@ impl Refused {
         let reason = self.to_string();
         let what = match self {
             Self::Unauthenticated => return Problem::Unauthorized,
+            Self::Fetching { .. } => return Problem::Busy,
             Self::PreconditionFailed
             | Self::ContractViolated { .. }
             | Self::AdditionConflict { .. }
             | Self::Aborted { .. } => return Problem::TransactionFailed { reason },
-            Self::Forbidden { .. } => "authorization",
+            Self::Forbidden { .. } | Self::OutOfScope { .. } => "authorization",
+            Self::NoCollection { .. } => "collection",
             Self::NoCodebook => "codebook",
             Self::NoSuchRule => "rule",
             Self::Pruned { .. } => "height",
@@ -184,14 +209,15 @@ impl Refused {
             return Some(verdict);
         }
         // Otherwise a variant's field is the last word of its message.
-        let field = match problem {
-            Problem::InvalidRequest { reason, .. } | Problem::TransactionFailed { reason } => {
-                reason.rsplit(' ').next()?
-            }
+        let reason = match problem {
+            Problem::InvalidRequest { reason, .. } | Problem::TransactionFailed { reason } => reason,
             Problem::Unauthorized => "",
             _ => return None,
         };
+        let field = reason.rsplit(' ').next()?;
         let candidates = [
+            Some(Self::NoCollection { name: field.trim_matches('"').to_owned() }),
+            reason.rsplit_once(" is outside ").map(|(what, _)| Self::OutOfScope { what: what.to_owned() }),
             Some(Self::Unauthenticated),
             Some(Self::Forbidden { needs: field.to_owned() }),
             Some(Self::PreconditionFailed),

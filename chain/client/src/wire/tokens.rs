@@ -15,13 +15,38 @@ pub struct TokenInfo {
     pub role: String,
     /// When it was created, in milliseconds since 1970.
     pub created_ms: u64,
+    /// Its limits.
+    #[serde(flatten)]
+    pub limits: TokenLimits,
+}
+
+/// What limits a token beyond its role. With neither collections nor prefixes, it may use all keys.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TokenLimits {
+    /// The collections that it may use, create and drop.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub collections: Vec<String>,
+    /// The key prefixes that it may use.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub prefixes: Vec<String>,
+    /// The time from which it is refused, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_ms: Option<u64>,
 }
 
 impl TokenInfo {
     /// Describes a token.
     #[must_use]
     pub const fn new(name: String, role: String, created_ms: u64) -> Self {
-        Self { name, role, created_ms }
+        Self {
+            name,
+            role,
+            created_ms,
+            limits: TokenLimits { collections: Vec::new(), prefixes: Vec::new(), expires_ms: None },
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use tensor_chain::addition::{Addition, Step};
 use tensor_chain::{Changeset, Height, Operation};
 use tensor_kernels::DeltaVector;
 
+use super::documents::NewDocument;
 use super::problem::Problem;
 use super::vector::Vector;
 use crate::text::Data;
@@ -93,6 +94,13 @@ pub enum WriteOperation {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         deduplicate: bool,
     },
+    /// Writes a document.
+    Document {
+        /// Its key: `_document:COLLECTION/ID`.
+        key: String,
+        /// Its vector, text and metadata.
+        document: NewDocument,
+    },
 }
 
 impl WriteBatch {
@@ -129,6 +137,7 @@ impl WriteOperation {
             | Self::Delete { key }
             | Self::Cas { key, .. }
             | Self::Embed { key, .. }
+            | Self::Document { key, .. }
             | Self::Add { key, .. } => key,
         }
     }
@@ -144,6 +153,7 @@ impl WriteOperation {
                 return Ok(Addition::new(key, fixed_point(vector)?).deduplicate(deduplicate).into());
             }
             Self::Embed { key, vector } => Operation::Embed { key, vector: fixed_point(vector)? },
+            Self::Document { key, document } => document.into_operation(key)?,
             Self::Put { key, value } => Operation::Put { key, data: bytes(value)? },
             Self::Update { key, value } => Operation::Update { key, data: bytes(value)? },
             Self::Delete { key } => Operation::Delete { key },

@@ -3,12 +3,22 @@
 use tensor_kernels::{ConsensusCodebook, DeltaBatch, DeltaSum, DeltaVector, KernelError, Kernels, Metric};
 
 use crate::codebook::{CodebookError, GlobalCodebook};
+use crate::contract::CONTRACT_KEY;
 use crate::model::block::Block;
 use crate::model::operation::Operation;
 use crate::primitives::encoding::{Decode, DecodeError};
 use crate::primitives::kernels::kernel_span;
 use crate::storage::error::StoreError;
 use crate::storage::tables::state::{Entry, State};
+
+impl Operation {
+    /// Whether it changes the codebook, the contract or a collection, which every shard holds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_for_all_shards(&self) -> bool {
+        [CODEBOOK_KEY, CONTRACT_KEY].contains(&self.key()) || self.writes_collection()
+    }
+}
 
 /// The key under which the global codebook is stored.
 pub const CODEBOOK_KEY: &str = "_codebook:global";

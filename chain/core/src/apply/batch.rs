@@ -9,8 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tensor_kernels::{KernelError, independent_set};
 
-use crate::apply::active_codebook::CODEBOOK_KEY;
-use crate::contract::CONTRACT_KEY;
 use crate::delta::conflict_detector::DeltaConflictDetector;
 use crate::model::changeset::Changeset;
 use crate::model::operation::{MAX_BLOCK_BYTES, Operation};
@@ -127,11 +125,10 @@ fn accesses(changeset: &Changeset) -> impl Iterator<Item = (&str, Access)> {
     changeset.reads().iter().map(|key| (key.as_str(), Access::Read)).chain(writes)
 }
 
-/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook or a contract: of two the
+/// Whether it is an auto-commit that may share a block with any other such. Not so a codebook, a contract or a collection: of two the
 /// second follows the first, and has to see it.
 fn goes_in_order(changeset: &Changeset) -> bool {
-    let mut keys = changeset.transactions().iter().map(Operation::key);
-    changeset.begin_height().is_none() && !keys.any(|key| key == CODEBOOK_KEY || key == CONTRACT_KEY)
+    changeset.begin_height().is_none() && !changeset.transactions().iter().any(Operation::is_for_all_shards)
 }
 
 /// Positions of those that no earlier one keeps from going by a key.
@@ -227,7 +224,7 @@ mod tests {
         assert_eq!(chosen(&many, LIMITS).len(), 1_000);
         assert_eq!(chosen(&[free.clone(), based.clone(), free.clone()], LIMITS), [0]);
         assert_eq!(chosen(&[based, free.clone(), free], LIMITS), [0]);
-        for key in [CODEBOOK_KEY, CONTRACT_KEY] {
+        for key in [crate::CODEBOOK_KEY, crate::contract::CONTRACT_KEY] {
             let record = changeset(None, &[], &[key], None);
             assert_eq!(chosen(&[record.clone(), record], LIMITS), [0], "the second has to see the first");
         }

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tensor_kernels::{DeltaVector, KernelError, RecentEntries};
+use tensor_kernels::{KernelError, RecentEntries};
 
 use crate::apply::abort::Abort;
 use crate::apply::active_codebook::CODEBOOK_KEY;
@@ -142,23 +142,23 @@ pub(crate) fn change<'c, E>(
     let (mut writes, mut staged) = (Vec::new(), BTreeMap::new());
     for (operation, addition) in changeset.operations() {
         let key = operation.key();
-        if is_reserved(key) || addition.is_some_and(|addition| addition.is_left_out()) {
+        if is_reserved(key)
+            || operation.writes_collection()
+            || addition.is_some_and(|addition| addition.is_left_out())
+        {
             continue;
         }
         let old = match constrains_steps(rules, key).then(|| staged.insert(key, operation)) {
             None => None,
-            Some(Some(earlier)) => vector_of(earlier).map(Cow::Borrowed),
+            Some(Some(earlier)) => earlier.vector(),
             Some(None) => match old(key)? {
                 Held::Vector(vector) => Some(Cow::Owned(vector)),
                 Held::Nothing | Held::Bytes => None,
             },
         };
         let new = match operation {
-            Operation::Embed { vector, .. } => Written::Vector(vector),
             Operation::Delete { .. } => Written::Nothing,
-            Operation::Put { .. } | Operation::Update { .. } | Operation::CompareAndSwap { .. } => {
-                Written::Bytes
-            }
+            _ => operation.vector().map_or(Written::Bytes, Written::Vector),
         };
         writes.push(Write { key, old, new });
     }
@@ -172,9 +172,4 @@ fn is_reserved(key: &str) -> bool {
 
 pub(crate) fn constrains_steps(rules: &[Rule], key: &str) -> bool {
     rules.iter().any(|rule| rule.subject() == Subject::Step && rule.covers(key))
-}
-
-/// The vector that an operation leaves, if it leaves one.
-pub(crate) const fn vector_of(operation: &Operation) -> Option<&DeltaVector> {
-    if let Operation::Embed { vector, .. } = operation { Some(vector) } else { None }
 }

@@ -12,6 +12,7 @@ mod codebook_rules;
 pub(crate) mod contract_record;
 pub(crate) mod contracts;
 mod delta_conflicts;
+mod documents;
 mod effects;
 pub(crate) mod head;
 pub(crate) mod recent_deltas;
@@ -100,6 +101,7 @@ pub(crate) fn validate(
             let left_out = duplicates == resolved.transactions().len();
             if !left_out {
                 conflicts.check(row, &is_accepted, height)?;
+                documents::check(&resolved, (rules, head), &mut effects, state)?;
                 contracts.check(row, &resolved, &mut effects, state)?;
                 effects.run(&resolved, state)?;
                 classes.accept(row, &merges);

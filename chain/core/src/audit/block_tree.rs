@@ -15,6 +15,7 @@ use crate::primitives::hash::Hash;
 use crate::primitives::identity::Identity;
 use crate::primitives::ids::{BlockHash, Height};
 use crate::primitives::merkle::leaf_hash;
+use crate::query::proof::KeyProof;
 
 /// The RFC 6962 tree over the block hashes of one chain. Always pass it the same chain.
 ///
@@ -100,7 +101,19 @@ impl BlockTree {
         chain: &TensorChain,
         key: &str,
     ) -> Result<Unsigned<BlockProof>, AuditError> {
-        let proof = chain.prove(key)?;
+        self.include(chain, key, chain.prove(key)?)
+    }
+
+    /// Puts a proof of [`TensorChain::prove_at`] under the checkpoint that ends with its block.
+    ///
+    /// # Errors
+    /// As [`extend`](Self::extend).
+    pub fn include(
+        &mut self,
+        chain: &TensorChain,
+        key: &str,
+        proof: KeyProof,
+    ) -> Result<Unsigned<BlockProof>, AuditError> {
         let size = proof.header().height.0.saturating_add(1);
         self.prove_block(chain, size, Evidence::Value { key: key.to_owned(), proof })
     }

@@ -4,10 +4,11 @@ use std::io;
 use std::path::Path;
 
 use crate::chain::TensorChain;
+use crate::document::COLLECTION_KEY_PREFIX;
 use crate::error::ChainError;
 use crate::ledger::log_copy::LogCopy;
 use crate::primitives::ids::Height;
-use crate::storage::dir::{DataDir, SEGMENTS_FORMAT, format_of_block, holds_chain};
+use crate::storage::dir::{DOCUMENTS_FORMAT, DataDir, SEGMENTS_FORMAT, format_of_block, holds_chain};
 use crate::storage::error::StoreError;
 use crate::storage::log::segments::{fits_one_segment, place_frames};
 use crate::storage::log::{CleanMarker, Frame, LogError, MARKER_FILE_NAME, Scan};
@@ -50,7 +51,8 @@ impl TensorChain {
         let (store, tip) = (ledger.store(), ledger.tip().height);
         let end = self.log_end(tip)?;
         // The format comes first, so that no older program finds blocks there that it must not open.
-        let mut format = SEGMENTS_FORMAT;
+        let has_collections = !self.list(COLLECTION_KEY_PREFIX, None, 1)?.is_empty();
+        let mut format = if has_collections { DOCUMENTS_FORMAT } else { SEGMENTS_FORMAT };
         if copy.held().len == 0 && store.base().is_none() && fits_one_segment(end.log_len) {
             format = 1;
             for block in store.blocks() {

@@ -6,6 +6,7 @@ pub(crate) mod block_builder;
 mod bulk;
 mod codebooks;
 mod contracts;
+mod documents;
 mod large_swap;
 pub(crate) mod prune;
 mod transition_check;
@@ -32,6 +33,7 @@ use crate::model::operation::{MAX_BLOCK_TRANSACTIONS, Operation};
 use crate::model::verdict::Commit;
 use crate::primitives::ids::{BlockHash, Height, StateRoot};
 use crate::primitives::kernels::shared_kernels;
+use crate::storage::state_tree::PastNode;
 use crate::transaction::manager::TransactionManager;
 use crate::transaction::workspace::TransactionWorkspace;
 use crate::vectors::VectorIndex;
@@ -69,6 +71,8 @@ pub(crate) struct Running {
     pub(crate) codebooks: Codebooks,
     pub(crate) vectors: VectorIndex,
     count: Mutex<Option<prune::Count>>,
+    /// The sectors of the state tree at the earlier height that was proved last.
+    pub(crate) past_sectors: Mutex<Option<(Height, Vec<PastNode>)>>,
 }
 
 impl TensorChain {
@@ -361,6 +365,7 @@ impl TensorChain {
             codebooks,
             vectors: VectorIndex::new(&self.store),
             count: Mutex::default(),
+            past_sectors: Mutex::default(),
         })
     }
 }

@@ -29,9 +29,9 @@ pub(crate) struct Write<'a> {
 }
 
 /// What an operation leaves under its key.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) enum Written<'a> {
-    Vector(&'a DeltaVector),
+    Vector(Cow<'a, DeltaVector>),
     Bytes,
     Nothing,
 }
@@ -83,7 +83,7 @@ pub(crate) fn evaluate(
 
 /// The point that a rule constrains in a write; `None` if the write is allowed without one.
 fn subject<'a>(rule: &Rule, change: &Change<'a>, write: &'a Write<'a>) -> Result<Option<Point<'a>>, Cause> {
-    match (rule.subject(), write.new, write.old.as_deref()) {
+    match (rule.subject(), &write.new, write.old.as_deref()) {
         (Subject::Delta, ..) => Ok(Some(Point::at(change.delta.ok_or(Cause::MissingDelta)?))),
         (_, Written::Bytes, _) => Err(Cause::NotAVector),
         (Subject::Vector, Written::Vector(new), _) => Ok(Some(Point::at(new))),

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tensor_kernels::DeltaVector;
 
+use crate::document::{Document, is_collection_record, is_document};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 
 /// Maximum key length in bytes of UTF-8.
@@ -124,6 +125,34 @@ impl Operation {
             }
             Self::Embed { vector, .. } => Some(Cow::Owned(vector.to_bytes())),
             Self::Delete { .. } => None,
+        }
+    }
+
+    /// The bytes that it writes, unless they are a vector's.
+    fn data(&self) -> Option<&[u8]> {
+        match self {
+            Self::Put { data, .. } | Self::Update { data, .. } | Self::CompareAndSwap { new: data, .. } => {
+                Some(data)
+            }
+            Self::Embed { .. } | Self::Delete { .. } => None,
+        }
+    }
+
+    /// Whether it writes the record of a collection, valid or not.
+    pub(crate) fn writes_collection(&self) -> bool {
+        self.data().is_some_and(|data| is_collection_record(self.key(), data))
+    }
+
+    /// Whether it writes a document, valid or not.
+    pub(crate) fn writes_document(&self) -> bool {
+        self.data().is_some_and(|data| is_document(self.key(), data))
+    }
+
+    /// The vector that it leaves: the value itself, or that of a document.
+    pub(crate) fn vector(&self) -> Option<Cow<'_, DeltaVector>> {
+        match self {
+            Self::Embed { vector, .. } => Some(Cow::Borrowed(vector)),
+            _ => Some(Cow::Owned(Document::stored_in(self.key(), self.data()?)?.into_vector())),
         }
     }
 

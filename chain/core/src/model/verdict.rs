@@ -4,6 +4,7 @@
 //! return the types of this module instead.
 
 use crate::contract::{RecordFault, Violation};
+use crate::document::DocumentFault;
 use crate::model::addition::{Fault, Merge};
 use crate::model::block::CommitReceipt;
 use crate::model::rejection::Rejection;
@@ -84,6 +85,9 @@ pub enum Refusal {
         /// The key.
         key: String,
     },
+    /// A document or a rule does not fit its collection, or a collection cannot be created or dropped.
+    #[error(transparent)]
+    Document(#[from] DocumentFault),
 }
 
 fn locked(key: Option<&str>) -> String {
@@ -144,6 +148,7 @@ impl Refusal {
             | Self::ClusterTooOld { .. }
             | Self::Locked { .. }
             | Self::ImportKey { .. }
+            | Self::Document(_)
             | Self::Aborted(_) => Rejection::DetailsForgotten,
         }
     }
@@ -156,6 +161,7 @@ const ADDITION: u8 = 66;
 const CLUSTER_TOO_OLD: u8 = 67;
 const LOCKED: u8 = 68;
 const ABORTED: u8 = 69;
+const DOCUMENT: u8 = 70;
 
 impl Encode for Refusal {
     fn encode(&self, writer: &mut Writer) {
@@ -187,6 +193,10 @@ impl Encode for Refusal {
                 writer.u8(ABORTED);
                 cause.encode(writer);
             }
+            Self::Document(fault) => {
+                writer.u8(DOCUMENT);
+                fault.encode(writer);
+            }
             // No session stores it, and only an older member forwards such a write.
             Self::ImportKey { .. } => self.to_rejection().encode(writer),
         }
@@ -206,6 +216,7 @@ impl Decode for Refusal {
             LOCKED => {
                 Ok(Self::Locked { key: reader.bool()?.then(|| reader.str().map(str::to_owned)).transpose()? })
             }
+            DOCUMENT => DocumentFault::decode(reader).map(Self::Document),
             ABORTED => AbortCause::decode(reader).map(Self::Aborted),
             got => Err(DecodeError::UnknownTag { what: "refusal", got }),
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tensor_kernels::{DeltaVector, RecentEntries};
 
 use crate::apply::active_codebook::ActiveCodebook;
-use crate::apply::contracts::{change, constrains_steps, vector_of};
+use crate::apply::contracts::{change, constrains_steps};
 use crate::chain::TensorChain;
 use crate::contract::evaluate::{Change, evaluate};
 use crate::contract::{Finding, HistoryCheck, MAX_FINDINGS, Rule, RuleTally};
@@ -101,11 +101,12 @@ impl LatestVectors {
             changes.push(change(rules, changeset, old)?);
             for write in changeset.transactions().iter().filter(|write| constrains_steps(rules, write.key()))
             {
-                let vector = vector_of(write);
+                let vector = write.vector().map(std::borrow::Cow::into_owned);
                 // An index takes four bytes and a code two.
-                self.bytes +=
-                    size_of::<DeltaVector>() + write.key().len() + 6 * vector.map_or(0, DeltaVector::nnz);
-                self.vectors.insert(write.key().to_owned(), vector.cloned());
+                self.bytes += size_of::<DeltaVector>()
+                    + write.key().len()
+                    + 6 * vector.as_ref().map_or(0, DeltaVector::nnz);
+                self.vectors.insert(write.key().to_owned(), vector);
             }
         }
         Ok(changes)

@@ -4,6 +4,7 @@ pub mod codebooks;
 pub(crate) mod conflict;
 pub(crate) mod contracts;
 pub(crate) mod dir_watch;
+mod documents;
 pub(crate) mod drift;
 mod list;
 pub(crate) mod nearest;

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use tensor_kernels::{DeltaVector, Metric};
 
 use crate::chain::TensorChain;
+use crate::document::{DocumentFault, MAX_QUERIES};
 use crate::error::ChainError;
 use crate::primitives::encoding::Decode;
 use crate::primitives::ids::Height;
@@ -164,6 +165,26 @@ pub enum VectorError {
         /// Height of the tip.
         tip: Height,
     },
+    /// The collection does not exist, or has another dimension.
+    #[error(transparent)]
+    Collection(#[from] DocumentFault),
+    /// A search of documents has too many vectors or results.
+    #[error(
+        "{queries} queries with k = {k}: at most {MAX_QUERIES} queries and {MAX_NEAREST} results in all are allowed"
+    )]
+    TooManyResults {
+        /// The number of vectors.
+        queries: usize,
+        /// The results for each.
+        k: usize,
+    },
+}
+
+pub(super) fn check_finite(vector: &[f32]) -> Result<(), VectorError> {
+    vector
+        .iter()
+        .position(|value| !value.is_finite())
+        .map_or(Ok(()), |index| Err(VectorError::NotFinite { index }))
 }
 
 impl TensorChain {
@@ -177,7 +198,7 @@ impl TensorChain {
     pub fn nearest(&self, query: &NearestQuery) -> Result<Nearest, VectorError> {
         self.check_query(&query.vector, query.k)?;
         let height = self.height_to_read(query.at)?;
-        let filter = Filter { prefix: &query.prefix, heights: Height::GENESIS..=height };
+        let filter = Filter { prefix: &query.prefix, heights: Height::GENESIS..=height, condition: None };
         let found = self.search_vectors(Kind::Keys, &query.vector, query.metric, query.k, &filter)?;
         let results = found.into_iter().filter_map(|(label, score)| match label {
             Label::Key { key, height } => Some(NearKey { key: key.into(), score, height }),
@@ -195,7 +216,7 @@ impl TensorChain {
         self.check_query(&query.vector, query.k)?;
         let from = self.store().start_at(*query.heights.start()).map_err(ChainError::from)?;
         let heights = from..=self.height().min(*query.heights.end());
-        let filter = Filter { prefix: &query.prefix, heights };
+        let filter = Filter { prefix: &query.prefix, heights, condition: None };
         let found = self.search_vectors(Kind::Deltas, &query.vector, Metric::Cosine, query.k, &filter)?;
         let results = found.into_iter().filter_map(|(label, score)| match label {
             Label::Delta { height, position, keys } => {
@@ -250,13 +271,11 @@ impl TensorChain {
         if got != expected {
             return Err(VectorError::Dimension { got, expected });
         }
-        if let Some(index) = vector.iter().position(|value| !value.is_finite()) {
-            return Err(VectorError::NotFinite { index });
-        }
+        check_finite(vector)?;
         if k > MAX_NEAREST { Err(VectorError::TooMany { k }) } else { Ok(()) }
     }
 
-    fn height_to_read(&self, at: Option<Height>) -> Result<Height, VectorError> {
+    pub(super) fn height_to_read(&self, at: Option<Height>) -> Result<Height, VectorError> {
         let tip = self.height();
         match at {
             Some(at) if at > tip => Err(VectorError::AboveTip { at, tip }),

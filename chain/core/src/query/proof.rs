@@ -1,11 +1,15 @@
 //! Inclusion and exclusion proofs for a key, verifiable with only a block hash.
 
+use std::sync::PoisonError;
+
 use crate::chain::TensorChain;
 use crate::error::ChainError;
+use crate::ledger::{past, read_limits};
 use crate::model::block::BlockHeader;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::{BlockHash, Height};
-use crate::storage::state_tree::{ProofError, StateProof};
+use crate::storage::error::StoreError;
+use crate::storage::state_tree::{PastNode, ProofError, StateProof};
 
 /// A block header, with a proof of one key's value or absence in the state after that block.
 ///
@@ -49,6 +53,49 @@ impl TensorChain {
     /// The chain is not initialized, or storage cannot be read.
     pub fn prove(&self, key: &str) -> Result<KeyProof, ChainError> {
         let (header, state) = self.ledger()?.prove(key)?;
+        Ok(KeyProof { header, state })
+    }
+
+    /// Proves the value or absence of a key after the block at `height`, and discloses no other value.
+    ///
+    /// Only the tip's state tree is kept. So the first proof of an earlier height reads all values of that state, and each
+    /// further one a 256th of them. Commits do not wait for it.
+    ///
+    /// # Errors
+    /// The height is above the tip or below the horizon, or storage cannot be read.
+    pub fn prove_at(&self, key: &str, height: Height) -> Result<KeyProof, ChainError> {
+        let at_tip = (height == self.height()).then(|| self.prove(key)).transpose()?;
+        if let Some(proof) = at_tip.filter(|proof| proof.header.height == height) {
+            return Ok(proof);
+        }
+        let (running, sector) = (self.running()?, PastNode::sector_of(key));
+        let (store, sectors) =
+            (running.ledger.store(), || running.past_sectors.lock().unwrap_or_else(PoisonError::into_inner));
+        let header = self.get_block(height)?.ok_or(ChainError::BlockNotFound(height))?.header;
+        let present = self.get_with_height(key, height)?;
+        let known = sectors().clone().filter(|(known, _)| *known == height).map(|(_, nodes)| nodes);
+        let leaves = || {
+            let mut leaves = Vec::new();
+            for page in past::last_writes(store, height) {
+                let mut writes = page?.writes;
+                writes.retain(|(key, _)| known.is_none() || PastNode::sector_of(key) == sector);
+                for row in past::rows(store, writes)? {
+                    let row = read_limits::check().and(row)?;
+                    leaves.extend(row.value.map(|value| PastNode::leaf(&row.key, row.height, &value)));
+                }
+            }
+            Ok::<_, ChainError>(leaves)
+        };
+        let mut nodes = store.read_from(height, leaves)?;
+        nodes.sort_unstable();
+        let all = known.unwrap_or_else(|| PastNode::sectors(&nodes));
+        nodes.retain(|leaf| leaf.sector() == sector);
+        nodes.extend(all.iter().filter(|node| node.sector() != sector));
+        nodes.sort_unstable();
+        let state = PastNode::prove(&nodes, key, present)
+            .filter(|state| state.verify(&header.state_root, key.as_bytes()).is_ok());
+        let state = state.ok_or(StoreError::Misplaced { height })?;
+        *sectors() = Some((height, all));
         Ok(KeyProof { header, state })
     }
 }

@@ -43,8 +43,11 @@ impl TensorChain {
     /// The query's dimension differs from the chain's, the chain is not initialized, or storage cannot be read.
     pub fn similar(&self, query: &SparseVec, k: usize) -> Result<Vec<SimilarBlock>, ChainError> {
         let query = self.dense_query(query)?;
-        let filter =
-            Filter { prefix: "", heights: self.ledger()?.store().start_at(Height::GENESIS)?..=self.height() };
+        let filter = Filter {
+            prefix: "",
+            heights: self.ledger()?.store().start_at(Height::GENESIS)?..=self.height(),
+            condition: None,
+        };
         let found = self.search_vectors(Kind::Blocks, &query, Metric::Cosine, k, &filter)?;
         let blocks = found.into_iter().filter_map(|(label, score)| match label {
             Label::Block { height, hash } => Some(SimilarBlock { height, hash: *hash, score }),

@@ -18,7 +18,7 @@ use super::sessions;
 use super::shard::{ShardInfo, Sharding};
 use super::tokens::{TokenChange, TokenRecord, TokenRefusal, Tokens};
 use super::two_phase::{ShardId, TwoPhaseEntry};
-use super::version::{self, BASES, FIRST_VERSION, SHARDS};
+use super::version::{self, BASES, DOCUMENTS, FIRST_VERSION, SHARDS};
 use crate::error::ChainError;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::storage::error::StoreError;
@@ -96,6 +96,7 @@ impl ControlEntry {
     pub const fn since(&self) -> u32 {
         match self {
             Self::Version(_) => FIRST_VERSION,
+            Self::Token(TokenChange::Create(record)) if record.is_limited() => DOCUMENTS,
             Self::Session { .. } | Self::Token(_) => 2,
             Self::Shard { .. } | Self::ShardMap { .. } => SHARDS,
             Self::Prune(_) => BASES,

@@ -45,11 +45,12 @@ pub use sessions::{MAX_SESSIONS, REMEMBERED_PER_SESSION};
 pub use shard::{MAX_SHARD_MAP_BYTES, ShardInfo};
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotDraft, SnapshotError, SnapshotHeader, SnapshotTip};
 pub use tokens::{
-    AccessRole, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal, Tokens, UnknownRole,
+    AccessRole, MAX_SCOPE_BYTES, MAX_TOKEN_NAME_BYTES, MAX_TOKENS, TokenChange, TokenRecord, TokenRefusal,
+    TokenScope, Tokens, UnknownRole,
 };
 pub use version::{
-    BASES, FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES, check_proposal,
-    check_supported,
+    BASES, DOCUMENTS, FIRST_VERSION, LONG_TRANSACTIONS, NODE_VERSION, RESTARTS, SHARDS, VECTOR_RULES,
+    check_proposal, check_supported,
 };
 
 #[expect(deprecated, reason = "its released path")]

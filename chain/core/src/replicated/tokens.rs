@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
+use crate::document::{COLLECTION_KEY_PREFIX, Collection};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::{Hash, sha256};
 
@@ -11,6 +13,11 @@ use crate::primitives::hash::{Hash, sha256};
 pub const MAX_TOKENS: usize = 1_000;
 /// Maximum length of a token's name in bytes.
 pub const MAX_TOKEN_NAME_BYTES: usize = 64;
+
+/// Maximum bytes of a token's prefixes, with two more for each. All tokens together must fit a row of a snapshot.
+pub const MAX_SCOPE_BYTES: usize = 900;
+/// In the byte of a role: a scope and an expiry follow the record.
+const LIMITED: u8 = 0x80;
 
 /// What a token permits. Each role includes the lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -64,13 +71,67 @@ pub struct TokenRecord {
     pub hash: Hash,
     /// Creation time in milliseconds since the Unix epoch.
     pub created_ms: u64,
+    /// The keys that it may use; `None` for all.
+    pub scope: Option<TokenScope>,
+    /// The time from which it is refused, in milliseconds since the Unix epoch. Each node asks its own clock.
+    pub expires_ms: Option<u64>,
+}
+
+/// The key prefixes to which a token is limited. That of a [collection](Collection::prefix_of) gives the collection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TokenScope(Arc<[String]>);
+
+impl TokenScope {
+    /// `None` if there is no prefix, one is empty, or together they exceed [`MAX_SCOPE_BYTES`].
+    #[must_use]
+    pub fn new(mut prefixes: Vec<String>) -> Option<Self> {
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|longer, shorter| longer.starts_with(&**shorter));
+        let fits = prefixes.iter().map(|prefix| prefix.len() + 2).sum::<usize>() <= MAX_SCOPE_BYTES;
+        (fits && !prefixes.first()?.is_empty()).then(|| Self(prefixes.into()))
+    }
+
+    /// Ascending. None starts with another.
+    #[must_use]
+    pub fn prefixes(&self) -> &[String] {
+        &self.0
+    }
+
+    /// Whether a key is within it. The record of a collection is, if all its documents are.
+    #[must_use]
+    pub fn covers(&self, key: &str) -> bool {
+        let documents =
+            key.strip_prefix(COLLECTION_KEY_PREFIX).and_then(|name| Collection::prefix_of(name).ok());
+        self.0.iter().any(|prefix| documents.as_deref().unwrap_or(key).starts_with(prefix))
+    }
+
+    /// The prefixes of the keys that are within it and start with `prefix`, ascending.
+    #[must_use]
+    pub fn narrow(&self, prefix: &str) -> Vec<String> {
+        let longer = |own: &String| match own.starts_with(prefix) {
+            true => Some(own.clone()),
+            false => prefix.starts_with(own).then(|| prefix.to_owned()),
+        };
+        self.0.iter().filter_map(longer).collect()
+    }
 }
 
 impl TokenRecord {
     /// Creates the record of a secret. The hash is fast and unsalted, so the secret must be random, not a password.
     #[must_use]
     pub fn new(name: impl Into<String>, role: AccessRole, secret: &str, created_ms: u64) -> Self {
-        Self { name: name.into(), role, hash: sha256(&[secret.as_bytes()]), created_ms }
+        Self {
+            name: name.into(),
+            role,
+            hash: sha256(&[secret.as_bytes()]),
+            created_ms,
+            scope: None,
+            expires_ms: None,
+        }
+    }
+
+    pub(super) const fn is_limited(&self) -> bool {
+        self.scope.is_some() || self.expires_ms.is_some()
     }
 }
 
@@ -201,26 +262,52 @@ impl Tokens {
 impl Encode for TokenRecord {
     fn encode(&self, writer: &mut Writer) {
         writer.str(&self.name);
-        writer.u8(match self.role {
+        let role = match self.role {
             AccessRole::Read => 0,
             AccessRole::Write => 1,
             AccessRole::Admin => 2,
-        });
+        };
+        writer.u8(if self.is_limited() { role | LIMITED } else { role });
         writer.raw(&self.hash);
         writer.u64(self.created_ms);
+        if self.is_limited() {
+            let prefixes = self.scope.as_ref().map_or(&[][..], TokenScope::prefixes);
+            writer.varint(prefixes.len() as u64);
+            prefixes.iter().for_each(|prefix| writer.str(prefix));
+            writer.bool(self.expires_ms.is_some());
+            self.expires_ms.iter().for_each(|time| writer.u64(*time));
+        }
     }
 }
 
 impl Decode for TokenRecord {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let name = reader.str()?.to_owned();
-        let role = match reader.u8()? {
+        let (name, flags) = (reader.str()?.to_owned(), reader.u8()?);
+        let role = match flags & !LIMITED {
             0 => AccessRole::Read,
             1 => AccessRole::Write,
             2 => AccessRole::Admin,
             got => return Err(DecodeError::UnknownTag { what: "role", got }),
         };
-        Ok(Self { name, role, hash: reader.array()?, created_ms: reader.u64()? })
+        let mut record = Self {
+            name,
+            role,
+            hash: reader.array()?,
+            created_ms: reader.u64()?,
+            scope: None,
+            expires_ms: None,
+        };
+        if flags & LIMITED != 0 {
+            let prefixes = (0..reader.count(1)?).map(|_| reader.str().map(str::to_owned));
+            let prefixes = prefixes.collect::<Result<Vec<_>, _>>()?;
+            record.scope = TokenScope::new(prefixes.clone());
+            record.expires_ms = reader.bool()?.then(|| reader.u64()).transpose()?;
+            if !record.is_limited() || record.scope.as_ref().map_or(&[][..], TokenScope::prefixes) != prefixes
+            {
+                return Err(DecodeError::Invalid { what: "scope of a token" });
+            }
+        }
+        Ok(record)
     }
 }
 
@@ -258,7 +345,13 @@ mod tests {
 
     #[test]
     fn the_longest_list_fits_a_snapshot_row_and_cannot_grow() {
-        let record = |n| TokenRecord::new(format!("{n:064}"), AccessRole::Read, &format!("{n}"), 0);
+        let scope = |bytes| TokenScope::new(vec!["p".repeat(bytes - 2)]);
+        assert_eq!(scope(MAX_SCOPE_BYTES + 1), None);
+        let record = |n| TokenRecord {
+            scope: scope(MAX_SCOPE_BYTES),
+            expires_ms: Some(1),
+            ..TokenRecord::new(format!("{n:064}"), AccessRole::Read, &format!("{n}"), 0)
+        };
         let full = Tokens::of((0..MAX_TOKENS).map(record).collect());
         assert_eq!(full.changed(&create("a", "one")), Err(TokenRefusal::TooMany));
         assert!(full.to_row().len() < 1 << 20);

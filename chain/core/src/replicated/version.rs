@@ -9,11 +9,12 @@ use crate::model::changeset::Changeset;
 use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{DecodeError, Reader};
 use crate::storage::dir::{
-    LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, SEGMENTS_FORMAT, VECTOR_RULES_FORMAT, format_for,
+    DOCUMENTS_FORMAT, LONG_TRANSACTIONS_FORMAT, NEWEST_FORMAT, SEGMENTS_FORMAT, VECTOR_RULES_FORMAT,
+    format_for,
 };
 
 /// The highest cluster version that this program supports.
-pub const NODE_VERSION: u32 = 7;
+pub const NODE_VERSION: u32 = 8;
 /// The version of release 0.1.0, and of every cluster until an entry raises it.
 pub const FIRST_VERSION: u32 = 1;
 /// From this version on, a session remembers a digest of each request.
@@ -28,6 +29,8 @@ pub const LONG_TRANSACTIONS: u32 = 5;
 pub const RESTARTS: u32 = 6;
 /// From this version on, logs have segments, a node can start from a base, and a cluster can be pruned.
 pub const BASES: u32 = 7;
+/// From this version on, a cluster accepts collections and documents, and tokens with a scope or an expiry.
+pub const DOCUMENTS: u32 = DOCUMENTS_FORMAT;
 
 // A node's directory has its cluster version as its format, which keeps older programs out.
 const _: () = assert!(NEWEST_FORMAT >= NODE_VERSION && VECTOR_RULES_FORMAT == VECTOR_RULES);
@@ -39,12 +42,12 @@ pub(super) const fn window(cluster: u32) -> Window {
 }
 
 /// Checks that a cluster of this version supports a changeset. Call it before proposing or forwarding one: an older
-/// member cannot decode an addition, and takes a contract for an ordinary value.
+/// member cannot decode an addition, and takes a contract or a document for an ordinary value.
 ///
 /// # Errors
 /// [`ClusterTooOld`](Refusal::ClusterTooOld).
 pub fn check_supported(changeset: &Changeset, cluster: u32) -> Result<(), Refusal> {
-    if cluster >= VECTOR_RULES {
+    if cluster >= DOCUMENTS {
         return Ok(());
     }
     match format_for(std::slice::from_ref(changeset)) {

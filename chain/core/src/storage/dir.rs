@@ -31,13 +31,15 @@ use crate::storage::log::{LOG_FILE_NAME, MARKER_FILE_NAME, synced};
 pub const FORMAT_FILE: &str = "FORMAT";
 /// The highest format that this program opens. A directory starts at format 1 and is raised before it gets a block
 /// that [needs more](format_of_block). On a cluster node it follows the cluster version.
-pub(crate) const NEWEST_FORMAT: u32 = 7;
+pub(crate) const NEWEST_FORMAT: u32 = 8;
 /// From this format on, blocks may hold additions and contracts.
 pub(crate) const VECTOR_RULES_FORMAT: u32 = 3;
 /// From this format on, blocks may hold transactions that began before the window.
 pub(crate) const LONG_TRANSACTIONS_FORMAT: u32 = 5;
 /// From this format on, the log may have several segments and a base.
 pub(crate) const SEGMENTS_FORMAT: u32 = 7;
+/// From this format on, blocks may hold collections and documents.
+pub(crate) const DOCUMENTS_FORMAT: u32 = 8;
 const INDEX: &str = "index";
 pub(crate) const VECTORS: &str = "vectors";
 pub(crate) const IDENTITY_FILE: &str = "identity.key";
@@ -185,8 +187,12 @@ pub fn holds_chain(path: impl AsRef<Path>) -> bool {
 }
 
 /// The lowest format of a directory that holds these changesets. An older program cannot decode an addition, and would
-/// write past a contract.
+/// write past a contract or a collection.
 pub(crate) fn format_for(changesets: &[Changeset]) -> u32 {
+    let mut operations = changesets.iter().flat_map(Changeset::transactions);
+    if operations.any(|operation| operation.writes_collection() || operation.writes_document()) {
+        return DOCUMENTS_FORMAT;
+    }
     let uses_vector_rules = |changeset: &Changeset| changeset.has_additions() || changeset.writes_contract();
     if changesets.iter().any(uses_vector_rules) { VECTOR_RULES_FORMAT } else { 1 }
 }
@@ -196,11 +202,8 @@ pub(crate) fn format_for(changesets: &[Changeset]) -> u32 {
 pub(crate) fn format_of_block(block: &Block) -> u32 {
     let tip = block.header.height.previous();
     let is_long = |changeset: &Changeset| tip.is_some_and(|tip| changeset.began_before_window(tip));
-    if block.changesets.iter().any(is_long) {
-        LONG_TRANSACTIONS_FORMAT
-    } else {
-        format_for(&block.changesets)
-    }
+    let by_age = if block.changesets.iter().any(is_long) { LONG_TRANSACTIONS_FORMAT } else { 1 };
+    by_age.max(format_for(&block.changesets))
 }
 
 /// Refuses a directory in another format, without writing or locking.

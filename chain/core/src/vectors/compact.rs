@@ -85,9 +85,8 @@ impl Track {
     ) -> Result<(), ChainError> {
         let (earlier, old) = (&parts[..run.start], &parts[run.clone()]);
         let lowest = if self.kind == Kind::Keys { Height::GENESIS } else { store.horizon() };
-        let (rows, dropped): (Vec<Row<'_>>, Vec<Row<'_>>) = old
-            .iter()
-            .flat_map(|part| part.rows())
+        let (rows, dropped): (Vec<Row<'_>>, Vec<Row<'_>>) = Part::rows_of(old.iter().map(Arc::as_ref))?
+            .into_iter()
             .partition(|row| row.ended_at > settled.0 && row.label.height() >= lowest);
         let ends = dropped.iter().filter(|row| row.ended_at != NEVER).map(|row| Height(row.ended_at));
         let dropped_to = old.iter().map(|part| part.dropped_to.0).chain(ends).max().unwrap_or_default();

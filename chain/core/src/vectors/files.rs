@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use crc32c::crc32c;
 use tensor_kernels::{Index, SparseVec};
 
+use super::columns::Columns;
 use super::label::{Kind, Label};
 use super::part::{End, Part, Span};
 use crate::primitives::atomic_io::atomic_write;
@@ -77,7 +78,7 @@ impl Files {
         drop(fs::remove_dir(&self.dir));
     }
 
-    /// Writes a part and replaces its dense rows by a mapping of their file.
+    /// Writes a part and replaces its dense rows by a mapping of their file. Long terms of its columns stay in theirs.
     pub(super) fn save(&self, part: &mut Part) -> Result<(), Failure> {
         fs::create_dir_all(&self.dir)?;
         let (mut rows_header, path) = (Vec::new(), self.path(part.span, ROWS));
@@ -90,12 +91,21 @@ impl Files {
             let (dense, saved) = open_rows(path)?;
             (part.dense, part.saved) = (dense, Some(saved));
         }
-        Ok(atomic_write(self.path(part.span, LABELS), &encode(self.kind, part, &rows_header))?)
+        let (mut writer, path) = (encode(self.kind, part, &rows_header), self.path(part.span, LABELS));
+        let start = writer.as_bytes().len();
+        part.columns.encode(&mut writer)?;
+        let (end, checksum) = (writer.as_bytes().len(), crc32c(writer.as_bytes()));
+        writer.raw(&checksum.to_le_bytes());
+        atomic_write(&path, writer.as_bytes())?;
+        let reader = &mut Reader::new(&writer.as_bytes()[start..end]);
+        part.columns = Columns::decode(reader, part.labels.len(), (File::open(path)?, end))?;
+        Ok(())
     }
 
     /// Reads and verifies the part of `span`. Its ends are not applied.
     pub(super) fn load(&self, span: Span, dim: usize) -> Result<Part, Failure> {
-        let bytes = fs::read(self.path(span, LABELS))?;
+        let (mut file, mut bytes) = (File::open(self.path(span, LABELS))?, Vec::new());
+        file.read_to_end(&mut bytes)?;
         let (content, checksum) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
         if crc32c(content) != u32::from_le_bytes(*checksum) {
             return Err("the checksum does not match".into());
@@ -119,8 +129,9 @@ impl Files {
         })?;
         let ends =
             list(reader, |reader| Ok(End { key: reader.str()?.into(), height: Height::decode(reader)? }))?;
-        let dropped_to = if version > 1 {
-            (Height::decode(reader)?, BlockHash::decode(reader)?)
+        let (dropped_to, columns) = if version > 1 {
+            let dropped_to = (Height::decode(reader)?, BlockHash::decode(reader)?);
+            (dropped_to, Columns::decode(reader, labels.len(), (file, content.len()))?)
         } else {
             Default::default()
         };
@@ -134,7 +145,7 @@ impl Files {
             let (dense, saved) = open_rows(path)?;
             (dense, Some(saved))
         };
-        let mut part = Part::new(span, labels, dense, sparse, ends);
+        let mut part = Part::new(span, labels, dense, (sparse, columns), ends);
         let rows = part.labels.len();
         let is_complete =
             part.dense.len() + part.sparse.len() == rows && (0..rows).all(|row| part.values(row).is_some());
@@ -154,7 +165,8 @@ impl Files {
     }
 }
 
-fn encode(kind: Kind, part: &Part, rows_header: &[u8]) -> Vec<u8> {
+/// All before the columns.
+fn encode(kind: Kind, part: &Part, rows_header: &[u8]) -> Writer {
     let mut writer = Writer::new();
     writer.raw(MAGIC);
     writer.u32(VERSION);
@@ -181,9 +193,7 @@ fn encode(kind: Kind, part: &Part, rows_header: &[u8]) -> Vec<u8> {
     }
     part.dropped_to.0.encode(&mut writer);
     part.dropped_to.1.encode(&mut writer);
-    let checksum = crc32c(writer.as_bytes());
-    writer.raw(&checksum.to_le_bytes());
-    writer.into_bytes()
+    writer
 }
 
 fn list<T>(

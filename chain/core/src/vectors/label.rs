@@ -6,7 +6,7 @@ use crate::primitives::ids::{BlockHash, Height};
 /// What the rows of an index are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Every vector of the chain's dimension that a key has held.
+    /// The vectors of the chain's dimension that keys hold, or the documents of a collection.
     Keys,
     /// The deltas that callers supplied.
     Deltas,

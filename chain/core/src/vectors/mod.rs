@@ -1,23 +1,28 @@
 //! The vector index: derived from the block log, outside `apply`, by whoever searches.
 //!
-//! There is one [`Track`] for each [`Kind`] of row. It is a list of parts, each holding the rows of a run of blocks.
+//! There is one [`Track`] for each [`Kind`] of row, and one for each collection. It is a list of parts, each holding the rows of a run of blocks.
 //! New blocks make a small part on the heap. Small parts are merged, and once they are large enough they are sealed:
 //! saved and memory-mapped. A replaced row gets an end height, and is dropped once its part has many such. A search of
 //! an earlier height restores the dropped rows that it needs from the log.
 
 mod batch;
+mod columns;
 mod compact;
+mod documents;
 mod files;
 pub(crate) mod label;
+mod mask;
 pub(crate) mod part;
 pub(crate) mod rank;
 mod restored;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tensor_kernels::KernelError;
 
 use self::batch::{Batch, end_vector};
+pub(crate) use self::documents::Documents;
 use self::files::{Files, Saved};
 use self::label::{Kind, Label};
 use self::part::{Filter, Part, Span};
@@ -49,22 +54,22 @@ const RANKED_AT_ONCE: usize = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct VectorIndex {
     tracks: [Track; 3],
+    collections: Mutex<documents::Tracks>,
+    /// Where the files are, and whether they may be written.
+    dir: Option<(PathBuf, bool)>,
 }
 
 impl VectorIndex {
     pub(crate) fn new(store: &TensorStore) -> Self {
-        let track = |kind: Kind| Track {
-            kind,
-            files: store.vectors_dir().map(|(dir, is_writable)| Files {
-                kind,
-                dir: dir.join(kind.name()),
-                is_writable,
-            }),
-            parts: RwLock::default(),
-            unsealed_bytes: Mutex::default(),
-            restored: Mutex::default(),
+        let dir = store.vectors_dir();
+        let track = |kind: Kind| {
+            Track::new(kind, None, dir.clone().map(|(dir, is_writable)| (dir.join(kind.name()), is_writable)))
         };
-        Self { tracks: [Kind::Keys, Kind::Deltas, Kind::Blocks].map(track) }
+        Self {
+            tracks: [Kind::Keys, Kind::Deltas, Kind::Blocks].map(track),
+            collections: Mutex::default(),
+            dir,
+        }
     }
 
     /// Brings the index of keys up to the tip, and the others if they have ever been searched.
@@ -80,9 +85,10 @@ impl VectorIndex {
     fn update_where(&self, ledger: &Ledger, is_wanted: impl Fn(&Track) -> bool) -> Result<(), ChainError> {
         // Deltas need the blocks that a new node is still fetching.
         let has_history = ledger.store().start_at(Height::GENESIS).is_ok();
-        for track in
-            self.tracks.iter().filter(|track| is_wanted(track) && (has_history || track.kind == Kind::Keys))
-        {
+        let collections = self.used_collections(ledger)?;
+        let wanted =
+            self.tracks.iter().filter(|track| is_wanted(track) && (has_history || track.kind == Kind::Keys));
+        for track in wanted.chain(collections.iter().map(Arc::as_ref)) {
             track.forget_restored();
             track.advance(ledger, &mut track.lock_updates(), ledger.tip().height)?;
         }
@@ -91,11 +97,8 @@ impl VectorIndex {
 
     /// Frees their memory and their files.
     pub(crate) fn clear(&self) {
-        for track in &self.tracks {
-            let _no_update = track.lock_updates();
-            *track.parts.write().unwrap_or_else(PoisonError::into_inner) = Parts::default();
-            track.files.iter().for_each(Files::remove_all);
-        }
+        self.tracks.iter().for_each(Track::clear);
+        self.clear_collections();
     }
 
     /// The nearest rows that pass the filter, nearest first, ties by label. The filter must end at or below the tip.
@@ -106,28 +109,7 @@ impl VectorIndex {
         query: &Query<'_>,
         filter: &Filter<'_>,
     ) -> Result<Vec<(Label, f64)>, ChainError> {
-        if query.k == 0 || filter.heights.is_empty() {
-            return Ok(Vec::new());
-        }
-        let (track, height) = (&self.tracks[kind as usize], *filter.heights.end());
-        let parts = track.up_to(ledger, height)?;
-        let dropped = track.dropped_at(ledger, &parts, height)?;
-        let _span = kernel_span("search", parts.iter().map(|part| part.labels.len()).sum());
-        let at_once = (RANKED_AT_ONCE / query.vector.len()).max(query.k.saturating_mul(2));
-        let mut found = Vec::new();
-        for part in parts.iter().chain(dropped.iter()) {
-            read_limits::check()?;
-            for row in part.candidates(query, filter)? {
-                found.extend(part.values(row).map(|values| (&part.labels[row], values)));
-                if found.len() > at_once {
-                    read_limits::check()?;
-                    found = rank(query, &mut found)?.into_iter().map(|(at, _)| found[at]).collect();
-                }
-            }
-        }
-        let ranked = rank(query, &mut found)?;
-        read_limits::charge(|| ranked.iter().map(|&(at, _)| found[at].0.result_bytes()).sum())?;
-        Ok(ranked.into_iter().map(|(at, score)| (found[at].0.clone(), score)).collect())
+        Ok(self.tracks[kind as usize].search(ledger, &[*query], filter)?.pop().unwrap_or_default())
     }
 }
 
@@ -144,6 +126,8 @@ type Parts = Arc<Vec<Arc<Part>>>;
 #[derive(Debug)]
 struct Track {
     kind: Kind,
+    /// The collection whose documents are its keys.
+    documents: Option<Documents>,
     files: Option<Files>,
     /// Locked only to copy or replace the pointer.
     parts: RwLock<Parts>,
@@ -153,6 +137,75 @@ struct Track {
 }
 
 impl Track {
+    fn new(kind: Kind, documents: Option<Documents>, dir: Option<(PathBuf, bool)>) -> Self {
+        let files = dir.map(|(dir, is_writable)| Files { kind, dir, is_writable });
+        Self {
+            kind,
+            documents,
+            files,
+            parts: RwLock::default(),
+            unsealed_bytes: Mutex::default(),
+            restored: Mutex::default(),
+        }
+    }
+
+    fn dim(&self, ledger: &Ledger) -> usize {
+        self.documents.as_ref().map_or_else(|| ledger.embedding_dim(), |documents| documents.collection.dim())
+            as usize
+    }
+
+    fn batch<'a>(&'a self, ledger: &Ledger, earlier: &'a [Arc<Part>]) -> Batch<'a> {
+        Batch::new((self.kind, self.documents.as_ref()), self.dim(ledger), earlier)
+    }
+
+    fn clear(&self) {
+        let _no_update = self.lock_updates();
+        *self.parts.write().unwrap_or_else(PoisonError::into_inner) = Parts::default();
+        self.files.iter().for_each(Files::remove_all);
+    }
+
+    /// Parts with every row that a height has.
+    fn parts_at(&self, ledger: &Ledger, height: Height) -> Result<Vec<Arc<Part>>, ChainError> {
+        let parts = self.up_to(ledger, height)?;
+        let dropped = self.dropped_at(ledger, &parts, height)?;
+        Ok([&parts[..], &dropped[..]].concat())
+    }
+
+    /// The results of each query. They differ only in their vectors.
+    fn search(
+        &self,
+        ledger: &Ledger,
+        queries: &[Query<'_>],
+        filter: &Filter<'_>,
+    ) -> Result<Vec<Vec<(Label, f64)>>, ChainError> {
+        let Some(first) = queries.first().filter(|first| first.k > 0 && !filter.heights.is_empty()) else {
+            return Ok(vec![Vec::new(); queries.len()]);
+        };
+        let parts = self.parts_at(ledger, *filter.heights.end())?;
+        let _span = kernel_span("search", parts.iter().map(|part| part.labels.len()).sum());
+        let at_once = (RANKED_AT_ONCE / first.vector.len()).max(first.k.saturating_mul(2));
+        let mut all = vec![Vec::new(); queries.len()];
+        for part in &parts {
+            read_limits::check()?;
+            for ((query, found), rows) in queries.iter().zip(&mut all).zip(part.candidates(queries, filter)?)
+            {
+                for row in rows {
+                    found.extend(part.values(row).map(|values| (&part.labels[row], values)));
+                    if found.len() > at_once {
+                        read_limits::check()?;
+                        *found = rank(query, found)?.into_iter().map(|(at, _)| found[at]).collect();
+                    }
+                }
+            }
+        }
+        let results = |(query, mut found): (&Query<'_>, Vec<(&Label, Values<'_>)>)| {
+            let ranked = rank(query, &mut found)?;
+            read_limits::charge(|| ranked.iter().map(|&(at, _)| found[at].0.result_bytes()).sum())?;
+            Ok(ranked.into_iter().map(|(at, score)| (found[at].0.clone(), score)).collect())
+        };
+        queries.iter().zip(all).map(results).collect()
+    }
+
     fn published(&self) -> Parts {
         Arc::clone(&self.parts.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -191,6 +244,11 @@ impl Track {
         if is_first {
             (parts, seal_bytes, *unsealed_bytes) = (self.load(ledger)?, FIRST_SEAL_BYTES, 0);
         }
+        let before = self.documents.as_ref().and_then(|documents| documents.created.previous());
+        if let Some(last) = before.filter(|_| parts.is_empty()) {
+            let span = Span { first: Height::GENESIS, last, hash: store.hash(last)? };
+            parts.push(Arc::new(self.batch(ledger, &[]).finish(span)?));
+        }
         if let Some(base) = store.base().filter(|base| next_height(&parts) < base.height()) {
             store.require(tip)?;
             (parts, *unsealed_bytes) = (self.parts_of_base(ledger, &base)?, 0);
@@ -227,7 +285,7 @@ impl Track {
                 height == Height::GENESIS
                     || height <= ledger.tip().height && ledger.store().hash(height).ok() == Some(hash)
             };
-            let part = files.load(span, ledger.embedding_dim() as usize);
+            let part = files.load(span, self.dim(ledger));
             match part.and_then(|part| {
                 if is_ours(part.dropped_to) {
                     Ok(part)
@@ -258,7 +316,7 @@ impl Track {
         parts: &[Arc<Part>],
         tip: Height,
     ) -> Result<(Part, usize), ChainError> {
-        let mut batch = Batch::new(self.kind, ledger.embedding_dim() as usize, parts);
+        let mut batch = self.batch(ledger, parts);
         let first = next_height(parts);
         let (mut height, mut bytes) = (first, 0);
         loop {
@@ -278,7 +336,7 @@ impl Track {
         parts: &mut Vec<Arc<Part>>,
         mut part: Part,
         must_seal: bool,
-    ) -> Result<bool, KernelError> {
+    ) -> Result<bool, ChainError> {
         let sealed = parts.partition_point(|part| part.is_sealed);
         let unsealed_weight = part.weight + parts[sealed..].iter().map(|part| part.weight).sum::<usize>();
         let seals = must_seal || unsealed_weight >= SEAL_WEIGHT;
@@ -292,7 +350,7 @@ impl Track {
         if let Some(oldest) = parts.get(first) {
             let span = Span { first: oldest.span.first, ..part.span };
             let merged: Vec<&Part> = parts[first..].iter().map(|part| &**part).chain([&part]).collect();
-            let rows = merged.iter().flat_map(|part| part.rows()).collect();
+            let rows = Part::rows_of(merged.iter().copied())?;
             let ends = merged.iter().flat_map(|part| part.ends.iter().cloned()).collect();
             let dropped_to = merged.iter().map(|part| part.dropped_to).max().unwrap_or_default();
             part = Part::build(part.dense.dim(), span, rows, ends)?;

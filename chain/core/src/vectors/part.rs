@@ -3,12 +3,18 @@
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use tensor_kernels::{DenseView, Index, IndexError, KernelError, SparseVec, Wanted};
+use tensor_kernels::{DenseView, Hit, Index, IndexError, KernelError, SparseVec, Wanted};
 
+use super::columns::{Columns, Terms};
 use super::files::Saved;
 use super::label::Label;
+use super::mask::Mask;
 use super::rank::{Query, Values};
+use crate::document::filter::Condition;
+use crate::error::ChainError;
 use crate::primitives::ids::{BlockHash, Height};
+use crate::storage::dir::VECTORS;
+use crate::storage::log::LogError;
 
 /// The end height of a row that its key still holds.
 pub(super) const NEVER: u64 = u64::MAX;
@@ -40,6 +46,8 @@ pub(crate) struct Filter<'a> {
     pub(crate) prefix: &'a str,
     /// The row was written at one of these heights, and had not ended at the last of them.
     pub(crate) heights: RangeInclusive<Height>,
+    /// The row is a document that satisfies this.
+    pub(crate) condition: Option<&'a Condition>,
 }
 
 /// Rows in the order of their labels. A row's number is its id in `dense`, so the kernels break ties by label.
@@ -53,6 +61,7 @@ pub(super) struct Part {
     pub(super) dense: Index,
     /// The rows that `dense` lacks, ascending.
     pub(super) sparse: Vec<(u32, SparseVec)>,
+    pub(super) columns: Columns,
     /// The writes in `span` that ended a row, of this part or an earlier one.
     pub(super) ends: Vec<End>,
     /// The last block that ended a row which was then removed, and its hash. Below it the part may lack rows.
@@ -74,6 +83,7 @@ pub(super) struct Row<'a> {
     pub(super) label: Label,
     pub(super) values: Values<'a>,
     pub(super) ended_at: u64,
+    pub(super) terms: Terms,
 }
 
 impl Part {
@@ -82,7 +92,7 @@ impl Part {
         span: Span,
         labels: Vec<Label>,
         mut dense: Index,
-        sparse: Vec<(u32, SparseVec)>,
+        (sparse, columns): (Vec<(u32, SparseVec)>, Columns),
         ends: Vec<End>,
     ) -> Self {
         // Preparing would stall one read for as long as thousands take, and double the memory of the codes.
@@ -94,7 +104,9 @@ impl Part {
         by_key.sort_by_key(|&entry| key_of(&labels, entry));
         let stored = dense.len() * dense.dim() + sparse.iter().map(|(_, row)| row.nnz()).sum::<usize>();
         Self {
-            weight: stored + ROW_WEIGHT * (labels.len().max(by_key.len()) + ends.len()),
+            weight: stored
+                + columns.bytes() / size_of::<f32>()
+                + ROW_WEIGHT * (labels.len().max(by_key.len()) + ends.len()),
             ended_at: labels.iter().map(|_| AtomicU64::new(NEVER)).collect(),
             first_end: AtomicU64::new(NEVER),
             ended: AtomicUsize::new(0),
@@ -105,6 +117,7 @@ impl Part {
             labels,
             dense,
             sparse,
+            columns,
             ends,
             by_key,
         }
@@ -137,19 +150,29 @@ impl Part {
         };
         let mut dense = Index::new(dim).map_err(refused)?;
         dense.upsert(&ids, DenseView::new(&values, dense_rows, dim)?).map_err(refused)?;
+        let columns = Columns::of(rows.iter().map(|row| &row.terms));
         let (labels, ended_at): (Vec<Label>, Vec<u64>) =
             rows.into_iter().map(|row| (row.label, row.ended_at)).unzip();
-        let part = Self::new(span, labels, dense, sparse, ends);
+        let part = Self::new(span, labels, dense, (sparse, columns), ends);
         ended_at.into_iter().enumerate().for_each(|(row, height)| part.end_row(row, height));
         Ok(part)
     }
 
-    /// Every row, for a merge.
-    pub(super) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        self.labels.iter().enumerate().filter_map(|(row, label)| {
-            let values = self.values(row)?;
-            Some(Row { label: label.clone(), values, ended_at: self.ended_at[row].load(Relaxed) })
-        })
+    /// Every row of some parts, for a merge.
+    pub(super) fn rows_of<'p>(parts: impl Iterator<Item = &'p Self>) -> Result<Vec<Row<'p>>, ChainError> {
+        let mut rows = Vec::new();
+        for part in parts {
+            let terms = part.columns.by_row(part.labels.len()).map_err(unreadable)?;
+            rows.extend(part.labels.iter().zip(terms).enumerate().filter_map(|(row, (label, terms))| {
+                Some(Row {
+                    label: label.clone(),
+                    values: part.values(row)?,
+                    ended_at: part.ended_at[row].load(Relaxed),
+                    terms,
+                })
+            }));
+        }
+        Ok(rows)
     }
 
     /// The values of a row; `None` if there is no such row.
@@ -195,55 +218,68 @@ impl Part {
         self.ended_at[row].load(Relaxed) >= height.0
     }
 
-    /// Rows that pass the filter and include the `k` nearest of those that do; at most `2 k`, in any order.
-    pub(super) fn candidates(
-        &self,
-        query: &Query<'_>,
-        filter: &Filter<'_>,
-    ) -> Result<Vec<usize>, KernelError> {
-        let (from, to) = (*filter.heights.start(), *filter.heights.end());
-        if self.labels.is_empty() || self.span.last < from || self.span.first > to {
-            return Ok(Vec::new());
+    /// The rows that pass a filter.
+    pub(super) fn passing(&self, filter: &Filter<'_>) -> Result<Mask, ChainError> {
+        let (from, to, rows) = (*filter.heights.start(), *filter.heights.end(), self.labels.len());
+        if self.span.last < from || self.span.first > to {
+            return Ok(Mask::none(rows));
         }
-        let all_written = from <= self.span.first && self.span.last <= to;
-        let none_ended = self.first_end.load(Relaxed) > to.0;
-        let passes = |row: usize| {
-            (none_ended || self.ended_at[row].load(Relaxed) > to.0)
-                && (all_written || filter.heights.contains(&self.labels[row].height()))
-        };
-        let (kernels, wanted) = (query.kernels, Wanted::Top(query.k));
-        let sparse = self.sparse.iter();
-        let (hits, sparse): (_, Vec<_>) = if filter.prefix.is_empty() && all_written && none_ended {
-            (self.dense.search(kernels, query.view()?, query.metric, wanted)?, sparse.collect())
-        } else {
-            let mut rows = self.rows_with(filter.prefix);
-            rows.retain(|&row| passes(row));
-            if rows.len() <= self.labels.len() / GATHER_BELOW {
-                return self.nearest_of(query, rows);
-            }
-            let mut allowed = vec![false; self.labels.len()];
-            rows.into_iter().for_each(|row| allowed[row] = true);
-            let is_allowed = |id: u64| allowed[id as usize];
-            let hits =
-                self.dense.search_filtered(kernels, query.view()?, query.metric, wanted, is_allowed)?;
-            (hits, sparse.filter(|entry| allowed[entry.0 as usize]).collect())
-        };
-        let mut found = self.nearest_of(query, query.shortlist(&sparse))?;
-        found.extend(hits.value.into_iter().flatten().map(|hit| hit.id as usize));
-        Ok(found)
+        let mut mask = self.rows_with(filter.prefix);
+        if let Some(condition) = filter.condition {
+            mask = mask.and(&self.columns.mask(condition, rows).map_err(unreadable)?);
+        }
+        if self.first_end.load(Relaxed) <= to.0 {
+            mask.retain(|row| self.ended_at[row].load(Relaxed) > to.0);
+        }
+        if self.span.first < from || to < self.span.last {
+            mask.retain(|row| filter.heights.contains(&self.labels[row].height()));
+        }
+        Ok(mask)
     }
 
-    /// The rows that have a key with this prefix, ascending. Every row has the empty prefix.
-    fn rows_with(&self, prefix: &str) -> Vec<usize> {
+    /// For each query, rows that pass the filter and include the `k` nearest of those that do; at most `2 k`, in any order.
+    pub(super) fn candidates(
+        &self,
+        queries: &[Query<'_>],
+        filter: &Filter<'_>,
+    ) -> Result<Vec<Vec<usize>>, ChainError> {
+        let passing = self.passing(filter)?;
+        let (count, Some(&Query { kernels, metric, k, .. })) = (passing.len(), queries.first()) else {
+            return Ok(Vec::new());
+        };
+        if count * queries.len() <= self.labels.len() / GATHER_BELOW {
+            return queries
+                .iter()
+                .map(|query| Ok(self.nearest_of(query, passing.rows().collect())?))
+                .collect();
+        }
+        let values: Vec<f32> = queries.iter().flat_map(|query| query.vector).copied().collect();
+        let (view, wanted) = (DenseView::new(&values, queries.len(), self.dense.dim())?, Wanted::Top(k));
+        let hits = match count == self.labels.len() {
+            true => self.dense.search(kernels, view, metric, wanted)?,
+            false => {
+                self.dense.search_filtered(kernels, view, metric, wanted, |id| passing.has(id as usize))?
+            }
+        };
+        let sparse: Vec<_> = self.sparse.iter().filter(|entry| passing.has(entry.0 as usize)).collect();
+        let with_sparse = |(query, hits): (&Query<'_>, Vec<Hit>)| {
+            let mut found = self.nearest_of(query, query.shortlist(&sparse))?;
+            found.extend(hits.iter().map(|hit| hit.id as usize));
+            Ok(found)
+        };
+        queries.iter().zip(hits.value).map(with_sparse).collect()
+    }
+
+    /// The rows that have a key with this prefix. Every row has the empty prefix.
+    fn rows_with(&self, prefix: &str) -> Mask {
+        let mut rows = Mask::none(self.labels.len());
         if prefix.is_empty() {
-            return (0..self.labels.len()).collect();
+            return rows.not();
         }
         let key = |entry: &(u32, u32)| key_of(&self.labels, *entry);
         let rest = &self.by_key[self.by_key.partition_point(|entry| key(entry) < prefix)..];
         let matching = &rest[..rest.partition_point(|entry| key(entry).starts_with(prefix))];
-        let mut rows: Vec<usize> = matching.iter().map(|entry| entry.0 as usize).collect();
-        rows.sort_unstable();
-        rows.dedup();
+        matching.iter().for_each(|entry| rows.set(entry.0 as usize));
         rows
     }
 
@@ -256,6 +292,10 @@ impl Part {
             rows.into_iter().filter_map(|row| Some((row, self.values(row)?))).unzip();
         Ok(query.rank(&values)?.into_iter().map(|(at, _)| rows[at]).collect())
     }
+}
+
+fn unreadable(error: std::io::Error) -> ChainError {
+    LogError::io(VECTORS.as_ref(), error).into()
 }
 
 fn key_of(labels: &[Label], (row, nth): (u32, u32)) -> &str {

@@ -24,7 +24,7 @@ impl Values<'_> {
     }
 }
 
-/// One query. `vector` is finite and has the chain's dimension.
+/// One query. `vector` is finite and has the dimension of the rows.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Query<'a> {
     pub(crate) kernels: &'a Kernels,
@@ -34,7 +34,7 @@ pub(crate) struct Query<'a> {
 }
 
 impl Query<'_> {
-    pub(super) fn view(&self) -> Result<DenseView<'_>, KernelError> {
+    fn view(&self) -> Result<DenseView<'_>, KernelError> {
         DenseView::new(self.vector, 1, self.vector.len())
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::batch::Batch;
 use super::label::Kind;
 use super::part::{Part, Span};
 use super::{BATCH_WEIGHT, Parts, Track};
@@ -19,7 +18,7 @@ use crate::storage::tables::history;
 use crate::storage::tables::position::OpPosition;
 
 /// How long the rows of an earlier height stay in memory after their last search.
-const KEPT_FOR: Duration = Duration::from_secs(60);
+pub(super) const KEPT_FOR: Duration = Duration::from_secs(60);
 
 /// The dropped rows of the height that was searched last.
 #[derive(Debug)]
@@ -34,12 +33,16 @@ pub(super) struct Restored {
 impl Track {
     /// Sealed parts that stand for the blocks below a base.
     pub(super) fn parts_of_base(&self, ledger: &Ledger, base: &Base) -> Result<Vec<Arc<Part>>, ChainError> {
-        let (dim, mut parts) = (ledger.embedding_dim() as usize, Vec::new());
-        let (mut keys, mut last) = (Vec::new(), base.height());
+        let (mut parts, mut keys, mut last) = (Vec::new(), Vec::new(), base.height());
         if self.kind == Kind::Keys {
             for row in base.all_rows() {
                 let row = row?;
-                keys.extend(row.is_vector.then_some((row.height, row.key)));
+                let is_row = if self.documents.is_some() {
+                    self.may_have(&row.key, row.height)
+                } else {
+                    row.is_vector
+                };
+                keys.extend(is_row.then_some((row.height, row.key)));
             }
             keys.sort_unstable();
         } else {
@@ -48,7 +51,7 @@ impl Track {
         }
         let mut blocks = keys.chunk_by(|a, b| a.0 == b.0).peekable();
         while super::next_height(&parts) <= last {
-            let (mut batch, mut end) = (Batch::new(self.kind, dim, &[]), last);
+            let (mut batch, mut end) = (self.batch(ledger, &[]), last);
             while let Some(block) = blocks.next_if(|_| batch.weight < BATCH_WEIGHT) {
                 for (_, key) in block {
                     base.get(key)?.iter().try_for_each(|row| batch.add_row(row))?;
@@ -94,11 +97,11 @@ impl Track {
                 part.last_row_of(key, Height(height.0 + 1))
                     .is_some_and(|row| part.labels[row].height() == place.height)
             };
-            part.is_some_and(|part| !has(part))
+            self.may_have(key, place.height) && part.is_some_and(|part| !has(part))
         };
         let (store, mut built) = (ledger.store(), Vec::new());
         let span = Span { first: Height::GENESIS, last: height, hash: Default::default() };
-        let new_batch = || Batch::new(self.kind, ledger.embedding_dim() as usize, &[]);
+        let new_batch = || self.batch(ledger, &[]);
         let mut batch = new_batch();
         for writes in candidates(store, height, dropped_to)? {
             for row in past::rows(store, writes?.into_iter().filter(is_dropped).collect())? {
@@ -114,6 +117,12 @@ impl Track {
         *restored =
             Some(Restored { height, lacking: sizes, parts: Arc::clone(&parts), used: Instant::now() });
         Ok(parts)
+    }
+
+    fn may_have(&self, key: &str, written: Height) -> bool {
+        self.documents
+            .as_ref()
+            .is_none_or(|documents| written >= documents.created && key.starts_with(&documents.prefix))
     }
 
     /// Frees the rows of an earlier height that nobody searches any more.

@@ -342,7 +342,7 @@ fn the_labels_file_has_the_documented_bytes() {
         bytes.raw(b"\x01\x01\x01k"); // "k" at height 1
         bytes.raw(b"\x01\0\0\0\0\x01\x07\0\0\0\0\0\xc0\x3f"); // row 0 has 1.5 at index 7
         bytes.raw(b"\x01\x01k\x02"); // "k" ends at height 2
-        bytes.raw(&vec![0; if version == 1 { 0 } else { 33 }]); // no rows are dropped
+        bytes.raw(&vec![0; if version == 1 { 0 } else { 34 }]); // no dropped rows, no columns
         bytes.u32(crc32c::crc32c(bytes.as_bytes()));
         bytes.into_bytes()
     };

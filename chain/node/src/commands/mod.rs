@@ -16,6 +16,7 @@ mod contract;
 mod crdt;
 mod data;
 mod demo;
+mod documents;
 mod drift;
 mod export;
 mod files;
@@ -63,6 +64,7 @@ pub use conflicts::ConflictsArgs;
 pub use contract::{CheckArgs, ContractAction, RuleArgs};
 pub use crdt::{CrdtAction, CrdtConflictsArgs, CrdtNearestArgs, CrdtValueArgs, PatternArgs, RetryArgs};
 pub use demo::DemoArgs;
+pub use documents::{CollectionAction, DocumentAction, SelectionArgs, StateArgs};
 pub use drift::DriftArgs;
 pub use export::{ExportArgs, ExportKind};
 pub use files::FileCommand;
@@ -141,6 +143,8 @@ pub fn run_any(command: AnyCommand, config: &Config) -> Result<(), Failure> {
         AnyCommand::Keys => checkpoint::keys(config),
         AnyCommand::Checkpoint => checkpoint::checkpoint(config),
         AnyCommand::Nearest(args) => nearest::run(config, args),
+        AnyCommand::Collection(action) => documents::collection(config, action),
+        AnyCommand::Document(action) => documents::document(config, action),
         AnyCommand::Similar(args) => search::similar(config, args),
         AnyCommand::Drift(args) => drift::run(config, args),
         AnyCommand::Codebook(action) => codebook::run(config, &action),
@@ -183,6 +187,8 @@ fn refuse_other_source(command: &AnyCommand, config: &Config) -> Result<(), Fail
         | AnyCommand::Similar(SimilarArgs { freshness, .. })
         | AnyCommand::Drift(DriftArgs { freshness, .. }) => freshness.stale,
         AnyCommand::Codebook(action) => action.is_stale(),
+        AnyCommand::Collection(CollectionAction::List(state)) => state.freshness.stale,
+        AnyCommand::Document(action) => action.state().is_some_and(|state| state.freshness.stale),
         _ => false,
     };
     let message = match config.endpoints.is_empty() {

@@ -1,6 +1,5 @@
 //! `nearest`: the keys whose vectors are nearest to a query.
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use tensor_client::wire::{NearestQuery, When};
 use tensor_kernels::Metric;
@@ -29,7 +28,7 @@ pub struct NearestArgs {
     pub k: usize,
     /// The metric. Higher is nearer, except for l2, the Euclidean distance.
     #[arg(long, default_value = "cosine",
-        value_parser = PossibleValuesParser::new(["cosine", "dot", "l2"]).try_map(|name| name.parse::<Metric>()))]
+        value_parser = super::documents::metric())]
     pub metric: Metric,
     /// Search only keys with this prefix.
     #[arg(long)]

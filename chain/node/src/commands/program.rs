@@ -8,11 +8,11 @@ use tensor_datasets::Name;
 use tensor_shards::map::MAX_SHARDS;
 
 use super::{
-    AddArgs, BackupArgs, CasArgs, CertArgs, ClusterAction, CodebookAction, ConflictsArgs, ContractAction,
-    CrdtAction, DeleteArgs, DemoArgs, DriftArgs, DumpArgs, ExportArgs, FileCommand, GetArgs, HistoryArgs,
-    ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, ProveArgs, PruneArgs, PutArgs, ReadyArgs,
-    ReportArgs, RunNodeArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs, TokenAction, TxArgs,
-    VerifyArgs, VerifyProofArgs, WatchArgs, add, contract, crdt, sql, tx,
+    AddArgs, BackupArgs, CasArgs, CertArgs, ClusterAction, CodebookAction, CollectionAction, ConflictsArgs,
+    ContractAction, CrdtAction, DeleteArgs, DemoArgs, DocumentAction, DriftArgs, DumpArgs, ExportArgs,
+    FileCommand, GetArgs, HistoryArgs, ImportArgs, InitArgs, ListArgs, MigrateArgs, NearestArgs, ProveArgs,
+    PruneArgs, PutArgs, ReadyArgs, ReportArgs, RunNodeArgs, ShardsArgs, SimilarArgs, SnapshotAction, SqlArgs,
+    TokenAction, TxArgs, VerifyArgs, VerifyProofArgs, WatchArgs, add, contract, crdt, documents, sql, tx,
 };
 use crate::chain_dir::SHARDS_DIR;
 use crate::config::{ApiArgs, Config, ConnectionArgs, GlobalArgs, GpuArgs};
@@ -159,9 +159,10 @@ pub enum AnyCommand {
     #[command(after_help = "Examples:
   tensorchain import embeddings.npy --prefix doc/
   tensorchain import docs.parquet --key-column url --column embedding --value-column title
+  tensorchain import docs.parquet --collection docs --key-column url --column embedding --value-column text
   tensorchain import rates.csv --key-column date --series --log-returns")]
     Import(ImportArgs),
-    /// Write the state, the history or the vectors to a Parquet, CSV or JSON Lines file.
+    /// Write the state, the history, the vectors or a collection to a Parquet, CSV or JSON Lines file.
     ///
     /// All rows are from one height. The file appears only when it is complete.
     #[command(after_help = "Examples:
@@ -202,6 +203,12 @@ pub enum AnyCommand {
   tensorchain nearest --vector query.npy --prefix docs/ --metric l2
   tensorchain nearest --key docs/17 --at 2026-01-31")]
     Nearest(NearestArgs),
+    /// Create, list and drop collections of documents, each with its own dimension and metric.
+    #[command(subcommand)]
+    Collection(CollectionAction),
+    /// Write, search, list, count and delete documents: a vector, a text and JSON metadata under one id.
+    #[command(subcommand, after_help = documents::HELP)]
+    Document(DocumentAction),
     /// Find the blocks or transactions whose deltas are most similar to a query.
     Similar(SimilarArgs),
     /// Show how far the history is from the codebook, and where that changes for good.

@@ -3,8 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tensor_chain::Height;
-use tensor_client::wire::Problem;
+use tensor_chain::audit::BlockTree;
+use tensor_chain::document::document_key;
+use tensor_chain::{Height, TensorChain};
+use tensor_client::at::At;
+use tensor_client::wire::{Problem, When};
 
 use super::checkpoint::{check_owner, print, signed};
 use super::source::{self, Freshness};
@@ -29,6 +32,12 @@ pub struct ProveArgs {
     /// Prove that the chain extends the checkpoint in this file. Implies --signed.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["key", "write"])]
     pub extends: Option<PathBuf>,
+    /// Prove the value as of a block height, a time, a date or a token. Reveals no other value. Implies --signed.
+    #[arg(long, value_name = "WHEN", value_parser = super::documents::when, conflicts_with_all = ["write", "extends"])]
+    pub at: Option<When>,
+    /// Take KEY for the id of a document in this collection.
+    #[arg(long, value_name = "NAME", conflicts_with = "extends")]
+    pub collection: Option<String>,
 }
 
 pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
@@ -37,8 +46,24 @@ pub(super) fn prove(config: &Config, args: ProveArgs) -> Result<(), Failure> {
         (Some(key), None) => key.as_str(),
         (None, None) => return Err(Failure::new(Exit::Usage, "give a key or --extends")),
     };
+    let document = args.collection.as_ref().map(|name| document_key(name, key)).transpose();
+    let document = document.map_err(|error| Failure::new(Exit::Usage, error))?;
+    let key = document.as_deref().unwrap_or(key);
     check_owner(config, key)?;
     let proof = match args.write {
+        None if let Some(at) = &args.at => {
+            // Only a cluster reads a token.
+            let point = match at.to_string().parse::<At>() {
+                Err(expected) if config.endpoints.is_empty() => {
+                    return Err(Failure::new(Exit::Usage, format!("--at: {expected}")));
+                }
+                point => point.unwrap_or(At::Height(0)),
+            };
+            let from_dir = |tree: &mut BlockTree, chain: &TensorChain| {
+                tree.include(chain, key, chain.prove_at(key, point.height(chain)?)?)
+            };
+            signed(config, from_dir, async |client| client.prove_value_at(key, at).await)??
+        }
         Some(height) => signed(
             config,
             |tree, chain| tree.prove_write(chain, key, Height(height)),

@@ -144,7 +144,7 @@ pub(super) fn run(config: &Config, command: SnapshotAction) -> Result<(), Failur
             Ok(output::field(
                 config.output,
                 "removed",
-                &removed,
+                removed,
                 format_args!("removed {}", counted(removed as u64, "backup")),
             )?)
         }

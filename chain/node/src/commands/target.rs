@@ -4,7 +4,7 @@
 
 use tensor_chain::dir::holds_chain;
 
-use super::{AnyCommand, ContractAction, SnapshotAction};
+use super::{AnyCommand, CollectionAction, ContractAction, SnapshotAction};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 
@@ -101,6 +101,9 @@ pub(super) fn check_shard(command: &AnyCommand, config: &Config) -> Result<(), F
         C::Get(_) | C::List(_) | C::History(_) | C::Nearest(_) | C::Similar(_) | C::Export(_) => true,
         C::Watch(_) | C::Drift(_) | C::Conflicts(_) | C::Report(_) | C::Backup(_) | C::Verify(_) => true,
         C::Contract(action) => matches!(action, ContractAction::Check(_)),
+        C::Collection(action) => matches!(action, CollectionAction::List(_)),
+        C::Document(action) => action.state().is_some(),
+        C::Prune(_) => on_cluster,
         C::Dump(args) => args.dir.is_none(),
         C::Info => !on_cluster,
         C::Tx(args) => on_cluster && !args.is_list(),

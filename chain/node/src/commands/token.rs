@@ -4,6 +4,8 @@ use chrono::{DateTime, SecondsFormat};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use tensor_chain::replicated::AccessRole;
+use tensor_chain::{Clock, SystemClock};
+use tensor_client::at::{At, rfc3339};
 use tensor_client::{Admin, ClientConfig, LedgerErrorKind, wire};
 
 use super::source;
@@ -24,6 +26,15 @@ pub enum TokenAction {
         #[arg(long, value_parser = PossibleValuesParser::new(["read", "write", "admin"])
             .try_map(|role| role.parse::<AccessRole>().map_err(|error| error.to_string())))]
         role: AccessRole,
+        /// Limit it to this collection. Repeat it, or add --prefix, for more.
+        #[arg(long, value_name = "NAME")]
+        collection: Vec<String>,
+        /// Limit it to the keys with this prefix. Repeat it, or add --collection, for more.
+        #[arg(long, value_name = "TEXT")]
+        prefix: Vec<String>,
+        /// Let it expire after a period (90m, 12h, 30d), at an RFC 3339 time, or at the end of a date in UTC.
+        #[arg(long, value_name = "WHEN", value_parser = expiry)]
+        expires: Option<u64>,
     },
     /// List the tokens, without their secrets.
     List,
@@ -43,9 +54,12 @@ pub(super) fn run(config: &Config, action: TokenAction) -> Result<(), Failure> {
     let ledger =
         source::admin(config, &source::connect(config, &config.endpoints, ClientConfig::default())?)?;
     match action {
-        TokenAction::Create { name, role } => {
-            let created =
-                ledger.administer(|admin| admin.create_token(&name, role)).inspect_err(|error| {
+        TokenAction::Create { name, role, collection, prefix, expires } => {
+            let mut limits = wire::TokenLimits::default();
+            (limits.collections, limits.prefixes, limits.expires_ms) = (collection, prefix, expires);
+            let created = ledger
+                .administer(|admin| admin.create_limited_token(&name, role, &limits))
+                .inspect_err(|error| {
                     if error.kind() == LedgerErrorKind::Unknown {
                         tracing::warn!(
                             "if `token list` shows {name:?}, its secret is lost: revoke it and retry"
@@ -71,13 +85,26 @@ pub(super) fn run(config: &Config, action: TokenAction) -> Result<(), Failure> {
     }
 }
 
+fn expiry(text: &str) -> Result<u64, &'static str> {
+    match (crate::config::period(text), text.parse()) {
+        (Some(period), _) => Ok(SystemClock.now_ms().saturating_add(period.as_secs().saturating_mul(1_000))),
+        (None, Ok(At::Time(unix_ms))) => Ok(unix_ms),
+        _ => Err("expected a period such as 30d, a date or an RFC 3339 time"),
+    }
+}
+
 fn table(tokens: &[wire::TokenInfo]) -> String {
     let width = tokens.iter().map(|token| token.name.len()).fold("name".len(), usize::max);
     let mut table = format!("{:width$}  {:5}  created\n", "name", "role");
     for token in tokens {
         let time = token.created_ms.try_into().ok().and_then(DateTime::from_timestamp_millis);
         let time = time.map_or("-".to_owned(), |time| time.to_rfc3339_opts(SecondsFormat::Secs, true));
-        table += &format!("{:width$}  {:5}  {time}\n", token.name, token.role);
+        table += &format!("{:width$}  {:5}  {time}", token.name, token.role);
+        let wire::TokenLimits { collections, prefixes, expires_ms, .. } = &token.limits;
+        table.extend(collections.iter().map(|name| format!("  collection {name}")));
+        table.extend(prefixes.iter().map(|prefix| format!("  prefix {prefix:?}")));
+        table.extend(expires_ms.map(|end| format!("  expires {}", rfc3339(end))));
+        table.push('\n');
     }
     table
 }

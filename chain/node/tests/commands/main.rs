@@ -12,6 +12,7 @@ mod data;
 mod demo;
 mod deploy;
 mod directory;
+mod documents;
 mod files;
 mod import;
 mod import_values;

@@ -71,8 +71,14 @@ fn needs(path: &str, method: &str) -> usize {
         | ("/v1/codebook/train" | "/v1/contract/{name}" | "/v1/crdt-checkpoint", _) => 3,
         _ if path.starts_with("/v1/admin/") => 3,
         (_, "get") | ("/v1/similar" | "/v1/nearest", _) => 1,
+        _ if queries_documents(path) => 1,
         _ => 2,
     }
+}
+
+/// Whether it is a route that reads documents, and takes its filter in a body.
+pub fn queries_documents(path: &str) -> bool {
+    matches!(path.strip_prefix("/v1/collections/{name}/"), Some("search" | "list" | "count"))
 }
 
 #[test]

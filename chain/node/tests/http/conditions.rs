@@ -124,6 +124,7 @@ fn every_write_refuses_what_it_would_ignore() {
         let methods = operations.as_object().unwrap().keys();
         for method in methods.filter(|method| {
             *method != "get"
+                && !crate::access::queries_documents(path)
                 && !["/v1/similar", "/v1/nearest", "/v1/conflict", "/v1/contract-check"]
                     .contains(&path.as_str())
         }) {

@@ -1,6 +1,7 @@
 //! Calls whose arguments and results cross to Python as the JSON of the HTTP API.
 
 use serde::{Deserialize, Serialize};
+use tensor_client::text::hex;
 use tensor_client::wire::{self, Refused};
 use tensor_client::{Ledger, LedgerError};
 
@@ -16,6 +17,18 @@ pub(super) enum Call {
     Codebook(String, Option<wire::VectorKind>),
     TrainCodebook(wire::TrainQuery),
     InstallCodebook(wire::CodebookFile),
+    CreateCollection(String, wire::NewCollection),
+    Collection(String, Option<wire::When>),
+    Collections(Option<wire::When>),
+    DropCollection(String),
+    PutDocuments(String, Vec<(String, wire::NewDocument)>),
+    SearchDocuments(String, wire::DocumentSearch),
+    ListDocuments(String, wire::DocumentSelection),
+    CountDocuments(String, wire::DocumentSelection),
+    DeleteDocuments(String, serde_json::Map<String, serde_json::Value>),
+    /// A key and a document. It returns the value in hexadecimal, for a transaction.
+    EncodeDocument(String, wire::NewDocument),
+    ProveAt(String, wire::When),
     /// The key, the write and its idempotency key.
     CrdtWrite(String, wire::CrdtWrite, String),
     CrdtGet(String),
@@ -42,6 +55,22 @@ impl Call {
             }
             Self::TrainCodebook(query) => json(ledger.train_codebook(&query)),
             Self::InstallCodebook(codebook) => json(ledger.install_codebook(&codebook)),
+            Self::CreateCollection(name, new) => json(ledger.create_collection(&name, new)),
+            Self::Collection(name, at) => match ledger.collection(&name, at.as_ref()) {
+                Err(error) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => json(Ok(())),
+                collection => json(collection),
+            },
+            Self::Collections(at) => json(ledger.collections(at.as_ref())),
+            Self::DropCollection(name) => json(ledger.drop_collection(&name)),
+            Self::PutDocuments(name, documents) => json(ledger.put_documents(&name, documents)),
+            Self::SearchDocuments(name, search) => json(ledger.search_documents(&name, &search)),
+            Self::ListDocuments(name, selection) => json(ledger.list_documents(&name, &selection)),
+            Self::CountDocuments(name, selection) => json(ledger.count_documents(&name, &selection)),
+            Self::DeleteDocuments(name, filter) => json(ledger.delete_documents(&name, &filter)),
+            Self::EncodeDocument(key, document) => {
+                json(Ok(hex(&document.into_operation(key)?.written().unwrap_or_default())))
+            }
+            Self::ProveAt(key, at) => json(ledger.prove_at(&key, &at).map(|proof| proof.to_string())),
             Self::CrdtWrite(key, write, id) => {
                 json(ledger.ask(|client| client.crdt_write(&key, &write, Some(&id))))
             }

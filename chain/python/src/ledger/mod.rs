@@ -39,6 +39,7 @@ pub(crate) fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("UnknownOutcomeError", module.py().get_type::<UnknownOutcomeError>())?;
     module.add_function(wrap_pyfunction!(encode_vector, module)?)?;
     module.add_function(wrap_pyfunction!(decode_vector, module)?)?;
+    module.add_function(wrap_pyfunction!(decode_document, module)?)?;
     module.add_function(wrap_pyfunction!(verify_proof, module)?)
 }
 
@@ -294,6 +295,14 @@ fn encode_vector(vector: Floats<'_>) -> PyResult<Vec<u8>> {
 fn decode_vector<'py>(py: Python<'py>, value: &[u8], dim: u32) -> Option<Bound<'py, PyArray1<f32>>> {
     let vector = DeltaVector::from_bytes(value).ok().filter(|vector| vector.dim() == dim)?;
     Some(vector.to_sparse().to_dense().into_pyarray(py))
+}
+
+/// The text, the metadata as JSON, and the vector in a key's value; `None` unless that is a document.
+#[pyfunction]
+fn decode_document(key: &str, value: &[u8]) -> Option<(String, String, Vec<f32>)> {
+    let document = tensor_chain::document::Document::stored_in(key, value)?;
+    let metadata = serde_json::to_string(document.metadata()).ok()?;
+    Some((document.text().to_owned(), metadata, document.vector().to_sparse().to_dense()))
 }
 
 /// The value that a signed proof shows for `key`, and the height of the state that it was proven in.

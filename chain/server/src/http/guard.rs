@@ -8,16 +8,16 @@ use axum::http::header::{ALLOW, AUTHORIZATION, EXPECT};
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
-use tensor_chain::replicated::AccessRole;
+use tensor_chain::replicated::{AccessRole, TokenScope};
 use tensor_client::wire::{Problem, Refused};
 use tokio::time::timeout;
 
-use super::request::check_host;
+use super::request::{Segment, check_host};
 use super::revocation;
-use super::route::{Need, Route};
-use crate::service::Service;
+use super::route::{Need, Route, Scope};
 use crate::service::access::{as_writer, forbidden};
 use crate::service::refusal::Refusal;
+use crate::service::{Service, scope};
 
 /// How long the body of a refused request is read and discarded.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,6 +62,11 @@ pub(super) async fn guard<F: Future<Output = Response>>(
             Err(refusal) => return after_body(request, refusal.into_response()).await,
         },
     };
+    let limited = match service.scope(secret).and_then(|limited| admit(limited, route, &request)) {
+        Ok(limited) => limited,
+        Err(refusal) => return after_body(request, refusal.into_response()).await,
+    };
+    let handle = |request| scope::within(limited, handle(request));
     // A search is posted, but only reads.
     if needed > AccessRole::Read && !request.method().is_safe() {
         let caller = service.caller(secret);
@@ -73,6 +78,24 @@ pub(super) async fn guard<F: Future<Output = Response>>(
     if grant.holds() { revocation::until_revoked(response, grant) } else { unauthenticated() }
 }
 
+/// Refuses a limited token the routes that cannot be narrowed to its scope, and the keys outside it.
+fn admit(
+    limited: Option<TokenScope>,
+    route: Option<&Route>,
+    request: &Request<Body>,
+) -> Result<Option<TokenScope>, Refusal> {
+    let Some((own, route)) = limited.as_ref().zip(route) else { return Ok(limited) };
+    if !route.is_narrowed(request.method()) {
+        return Err(scope::outside(route.path));
+    }
+    let is_of_key = matches!(route.scope(request.method()), Scope::Key | Scope::OnKeyShard);
+    let key = request.extensions().get::<Segment>().and_then(Segment::text).filter(|_| is_of_key);
+    match key.filter(|key| !own.covers(key)) {
+        Some(key) => Err(scope::outside(format_args!("the key {key:?}"))),
+        None => Ok(limited),
+    }
+}
+
 /// What allowed a read, so that it can be checked again.
 pub(super) struct Grant {
     pub(super) service: Arc<Service>,
@@ -81,6 +104,11 @@ pub(super) struct Grant {
 }
 
 impl Grant {
+    /// When its token expires, in milliseconds since 1970.
+    pub(super) fn expires_ms(&self) -> Option<u64> {
+        self.service.upstream.token_store()?.limits(self.secret.as_deref()?)?.1
+    }
+
     pub(super) fn holds(&self) -> bool {
         self.service.role(self.secret.as_deref()) >= Some(self.needed)
     }

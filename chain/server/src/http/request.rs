@@ -76,11 +76,11 @@ impl FromRequestParts<Api> for Key {
     }
 }
 
-/// A rule's name in the address.
+/// The name of a rule or a collection in the address.
 #[derive(Debug)]
-pub(super) struct RuleName(pub(super) String);
+pub(super) struct Name(pub(super) String);
 
-impl FromRequestParts<Api> for RuleName {
+impl FromRequestParts<Api> for Name {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Refusal> {

@@ -1,11 +1,15 @@
-//! Ends a streamed response, such as a watch or a snapshot download, when its token is revoked.
+//! Ends a streamed response, such as a watch or a snapshot download, when its token is revoked or expires.
+
+use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, unfold};
+use tensor_chain::{Clock, SystemClock};
 use tensor_client::wire::{Refused, RefusedBody};
+use tokio::time::timeout;
 
 use super::guard::Grant;
 
@@ -34,7 +38,9 @@ pub(super) fn until_revoked(response: Response, grant: Grant) -> Response {
 
 async fn revoked(grant: Grant, mut changes: BoxStream<'static, ()>) {
     while grant.holds() {
-        if changes.next().await.is_none() {
+        // At most a minute, as the wall clock may jump.
+        let left = grant.expires_ms().map_or(u64::MAX, |end| end.saturating_sub(SystemClock.now_ms()));
+        if timeout(Duration::from_millis(left.clamp(1, 60_000)), changes.next()).await == Ok(None) {
             // The replica has stopped, and the stream ends for that reason.
             std::future::pending::<()>().await;
         }

@@ -30,6 +30,8 @@ pub(super) enum Scope {
     Ledger,
     /// Its handler deals with all shards, or with the one that is named.
     AnyShard,
+    /// As `AnyShard` for reads. Its writes concern all shards.
+    Collection,
     /// Its handler deals with the shard that must be named.
     NamedShard,
     /// Its handler deals with the shard of the key.
@@ -65,6 +67,8 @@ pub(super) struct Route {
     needs: Vec<(Method, Need)>,
     handlers: MethodRouter<Api>,
     lane: Option<Lane>,
+    /// The methods that serve a token with a scope.
+    narrowed: Vec<Method>,
     /// It is posted only for the size of its vectors, and takes parameters like a read.
     pub(super) is_query: bool,
     /// Its writes evaluate `If-Match` and `If-None-Match`.
@@ -85,6 +89,7 @@ impl Route {
             needs: Vec::new(),
             handlers: MethodRouter::new(),
             lane: Some(Lane::Main),
+            narrowed: Vec::new(),
             is_query: false,
             is_conditional: false,
             no_session: None,
@@ -123,6 +128,15 @@ impl Route {
     /// Its reads always cost little, or its handler has limits of its own.
     pub(super) fn unqueued(self) -> Self {
         Self { lane: None, ..self }
+    }
+
+    /// The methods so far keep a limited token within its scope, or say nothing about keys. Any other refuses it.
+    pub(super) fn narrowed(self) -> Self {
+        Self { narrowed: self.needs.iter().map(|(method, _)| method.clone()).collect(), ..self }
+    }
+
+    pub(super) fn is_narrowed(&self, method: &Method) -> bool {
+        self.narrowed.contains(if method == Method::HEAD { &Method::GET } else { method })
     }
 
     pub(super) fn query(self) -> Self {
@@ -179,7 +193,11 @@ impl Route {
     /// A replica serves only reads. If such a route also writes, those methods concern the whole ledger.
     pub(super) fn scope(&self, method: &Method) -> Scope {
         let writes = || !method.is_safe() && self.needs.iter().any(|(method, _)| !self.only_reads(method));
-        if self.scope.runs_on_replica() && writes() { Scope::Ledger } else { self.scope }
+        if (self.scope.runs_on_replica() || self.scope == Scope::Collection) && writes() {
+            Scope::Ledger
+        } else {
+            self.scope
+        }
     }
 }
 

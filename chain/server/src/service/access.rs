@@ -1,6 +1,6 @@
 //! Who asks, and what their role allows.
 
-use tensor_chain::replicated::AccessRole;
+use tensor_chain::replicated::{AccessRole, TokenScope};
 use tensor_client::wire::{Problem, Refused};
 use tensor_cluster::forward::Caller;
 
@@ -53,6 +53,15 @@ impl Service {
             _ => self.upstream.token_store()?.role(secret),
         });
         of_token.or_else(|| (!self.requires_token()).then_some(AccessRole::Write))
+    }
+
+    /// The scope of a request whose role has been checked. A token that was revoked since must not pass for an unlimited one.
+    pub(crate) fn scope(&self, secret: Option<&str>) -> Result<Option<TokenScope>, Refusal> {
+        match secret.and_then(|secret| self.upstream.token_store()?.limits(secret)) {
+            Some((scope, _)) => Ok(scope),
+            None if secret.is_none() || self.role(secret).is_some() => Ok(None),
+            None => Err(Refused::Unauthenticated.into()),
+        }
     }
 
     /// What the leader checks again before a write. It cannot check this node's configured admin token.

@@ -1,12 +1,12 @@
-//! The only way from a request to a commit. It reserves the chain's own keys for the admin role, and has the leader
-//! check the token again.
+//! The only way from a request to a commit. It reserves the chain's own keys for the admin role, keeps a limited
+//! token within its scope, and has the leader check the token again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use tensor_chain::contract::CONTRACT_KEY;
 use tensor_chain::replicated::AccessRole;
-use tensor_chain::{CODEBOOK_KEY, Changeset};
+use tensor_chain::{CODEBOOK_KEY, Changeset, Operation};
 use tensor_client::wire::{CRDT_CHECKPOINT_KEY, Kind, Problem};
 use tensor_cluster::api::{Applied, SessionRequest, SubmitError, Write, WriteError, WriteResult};
 use tensor_shards::cut::Cut;
@@ -14,9 +14,9 @@ use tensor_shards::driver::{CommitError, Transaction};
 use tensor_shards::map::{ROOT, ShardId};
 use tokio::time::Instant;
 
-use super::Service;
 use super::access::{caller, forbidden, is_admin};
 use super::refusal::{Refusal, invalid, of_write};
+use super::{Service, scope};
 use crate::upstream::Sharding;
 
 /// The keys whose values change how the chain itself works, or that speak for the whole cluster.
@@ -218,9 +218,9 @@ impl Service {
     }
 }
 
-/// Whether a changeset installs a codebook or a contract, which every shard has.
+/// Whether a changeset changes the codebook, the contract or a collection, which every shard has.
 fn writes_everywhere(changeset: &Changeset) -> bool {
-    changeset.transactions().iter().any(|operation| [CODEBOOK_KEY, CONTRACT_KEY].contains(&operation.key()))
+    changeset.transactions().iter().any(Operation::is_for_all_shards)
 }
 
 /// The shard of all keys of a changeset, if they are in one.
@@ -231,6 +231,7 @@ fn only_shard(sharding: &Sharding, changeset: &Changeset) -> Option<ShardId> {
 }
 
 fn authorise(write: &Write) -> Result<(), Refusal> {
+    scope::check_write(&write.changeset)?;
     let is_reserved =
         write.changeset.transactions().iter().any(|operation| RESERVED.contains(&operation.key()));
     if is_reserved && !is_admin() { Err(forbidden(AccessRole::Admin)) } else { Ok(()) }

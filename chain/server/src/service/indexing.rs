@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use tensor_chain::document::DOCUMENT_KEY_PREFIX;
 use tensor_chain::{ChainError, Operation, TensorChain};
 use tokio::time::sleep;
 
@@ -48,9 +49,11 @@ pub(crate) async fn keep_current(service: Arc<Service>) {
     }
 }
 
-/// Updates the index if it is used or the last block stores a vector, and returns whether it did.
+/// Updates the index if it is used or the last block stores a vector or a document, and returns whether it did.
 fn update(chain: &TensorChain, is_used: bool) -> Result<bool, ChainError> {
-    let is_vector = |operation: &Operation| matches!(operation, Operation::Embed { .. });
+    let is_vector = |operation: &Operation| {
+        matches!(operation, Operation::Embed { .. }) || operation.key().starts_with(DOCUMENT_KEY_PREFIX)
+    };
     if !is_used && !chain.get_block(chain.height())?.is_some_and(|block| block.transactions().any(is_vector))
     {
         return Ok(false);

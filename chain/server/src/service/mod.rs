@@ -11,6 +11,7 @@ pub(crate) mod local_codebooks;
 pub(crate) mod peers;
 pub(crate) mod refusal;
 pub(crate) mod replicas;
+pub(crate) mod scope;
 pub(crate) mod shards;
 pub(crate) mod status;
 pub(crate) mod threads;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use tensor_chain::replicated::AccessRole;
 use tensor_client::wire::{Problem, Refused};
 
-use super::Service;
 use super::access::{as_writer, forbidden};
 use super::refusal::Refusal;
+use super::{Service, scope};
 
 /// Somebody with a token, or without one.
 pub(crate) struct User {
@@ -39,7 +39,7 @@ impl User {
         read: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         self.require(AccessRole::Read).await?;
-        let result = read.await;
+        let result = scope::within(self.service.scope(self.secret.as_deref())?, read).await;
         self.require(AccessRole::Read).await?;
         result
     }
@@ -50,6 +50,7 @@ impl User {
         write: impl Future<Output = Result<T, Refusal>>,
     ) -> Result<T, Refusal> {
         let role = self.require(AccessRole::Write).await?;
+        let write = scope::within(self.service.scope(self.secret.as_deref())?, write);
         as_writer(role, self.service.caller(self.secret.as_deref()), write).await
     }
 }

@@ -14,8 +14,8 @@ use tensor_kernels::SparseVec;
 use tensor_shards::cut::Cut;
 use tensor_shards::map::ROOT;
 use tensor_sql::database::{
-    BlockSummary, Content, Entry, HistoryPage, KeyPage, KeyRange, Member, Neighbor, Receipt, Report, Search,
-    SearchMethod, Snapshot, View,
+    BlockSummary, Content, DocumentRows, DocumentScan, Entry, HistoryPage, KeyPage, KeyRange, Member,
+    Neighbor, Receipt, Report, Search, SearchMethod, Snapshot, View,
 };
 use tensor_sql::{Database, Error, Result, Row, Session, SqlState, async_trait, local};
 use tokio::runtime::Handle;
@@ -26,11 +26,11 @@ use super::{Sessions, errors};
 use crate::monitor::metrics::SqlMetrics;
 use crate::service::commit::Written;
 use crate::service::ledger::sql_calls::{ShardCall, ShardReply, call};
-use crate::service::ledger::{self, Past, keys, search};
+use crate::service::ledger::{self, Past, documents, keys, search};
 use crate::service::shards::await_map;
 use crate::service::threads::as_part_of;
 use crate::service::user::User;
-use crate::service::{Consistency, Service, status};
+use crate::service::{Consistency, Service, scope, status};
 
 /// Keys that are read from the shards at once.
 const CONCURRENT_READS: usize = 16;
@@ -94,7 +94,11 @@ impl Cluster {
     }
 
     async fn call(&self, shard: u16, question: ShardCall) -> Result<ShardReply> {
-        self.read(call(&self.service, shard, question)).await
+        let limited = async {
+            scope::require_all("this statement")?;
+            call(&self.service, shard, question).await
+        };
+        self.read(limited).await
     }
 
     /// A view as the routes name it.
@@ -177,8 +181,14 @@ impl Database for Cluster {
     }
 
     async fn get_page(&self, keys: &[String], view: &View) -> Result<Vec<Option<Entry>>> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
         let get = async {
+            // A key outside the token's scope has no row.
+            let keys = &keys[..keys.iter().take_while(|key| scope::covers(key)).count()];
             match self.service.sharded() {
+                _ if keys.is_empty() => Ok(vec![None]),
                 None => self.get_here(keys, view).await,
                 // Boxed, to keep the future of a point read small.
                 Some(_) => Box::pin(self.get_from_shards(keys, view)).await,
@@ -210,6 +220,35 @@ impl Database for Cluster {
         self.read(nearest).await
     }
 
+    async fn collections(&self, view: &View) -> Result<Vec<String>> {
+        let all =
+            self.read(async { Ok(documents::collections(&self.service, false, &self.view(view)).await?) });
+        Ok(all.await?.into_iter().map(|collection| collection.name).collect())
+    }
+
+    async fn documents(&self, scan: &DocumentScan, view: &View) -> Result<DocumentRows> {
+        let (service, name, view) = (&self.service, &scan.collection, &self.view(view));
+        let read = async {
+            let (found, next) = if let Some((vector, metric)) = &scan.nearest {
+                let mut search = wire::DocumentSearch::new([vector], scan.limit);
+                (search.filter, search.metric, search.with_vectors) =
+                    (scan.filter.clone(), Some((*metric).into()), true);
+                (documents::search(service, name, &search, view).await?.results.concat(), None)
+            } else {
+                let mut selection = wire::DocumentSelection::new(scan.filter.clone());
+                (selection.after, selection.limit, selection.with_vectors) =
+                    (scan.after.clone(), Some(scan.limit), true);
+                let page = documents::list(service, name, &selection, view).await?;
+                (page.documents, page.next)
+            };
+            let row = |wire::Document { id, text, metadata, vector, height, .. }| {
+                scan.row((id, text, &metadata), vector.unwrap_or_default(), height)
+            };
+            Ok(DocumentRows { rows: found.into_iter().map(row).collect(), next })
+        };
+        self.read_page(1, Box::pin(read)).await
+    }
+
     async fn explain_search(&self, _: &Search) -> Result<SearchMethod> {
         self.read(async { local::search_method(&self.service.upstream.chain()) }).await
     }
@@ -218,6 +257,7 @@ impl Database for Cluster {
         let question = ShardCall::History { key: key.to_owned(), from };
         match self
             .read_page(self.history_weight(), async {
+                scope::check(key)?;
                 call(&self.service, self.shard_of(key), question).await
             })
             .await?
@@ -234,10 +274,11 @@ impl Database for Cluster {
         with_changes: bool,
     ) -> Result<Vec<BlockSummary>> {
         let weight = if with_changes { self.history_weight() } else { 1 };
-        match self
-            .read_page(weight, call(&self.service, shard, ShardCall::Blocks { heights, with_changes }))
-            .await?
-        {
+        let blocks = async {
+            scope::require_all("reading whole blocks")?;
+            call(&self.service, shard, ShardCall::Blocks { heights, with_changes }).await
+        };
+        match self.read_page(weight, blocks).await? {
             ShardReply::Blocks(blocks) => Ok(blocks),
             _ => Err(wrong_reply()),
         }
@@ -277,7 +318,7 @@ impl Database for Cluster {
 
     /// It needs no quorum: it is asked for when there is none.
     async fn members(&self) -> Result<Vec<Member>> {
-        self.require(AccessRole::Read).await?;
+        as_part_of(&self.node, self.user.read(async { scope::require_all("the cluster's status") })).await?;
         let view = as_part_of(&self.node, status::of_cluster(&self.service)).await;
         let latest_term = view.members.iter().filter_map(|member| Some(member.status.as_ref()?.term)).max();
         let role = |status: wire::Status| match status.role == "leader" && Some(status.term) < latest_term {

@@ -33,6 +33,7 @@ fn of_refused(refused: &Refused) -> Error {
         Refused::Aborted { .. } | Refused::AdditionConflict { .. } => {
             error(SqlState::SERIALIZATION_FAILURE).with_hint(RUN_AGAIN)
         }
+        Refused::OutOfScope { .. } => error(SqlState::INSUFFICIENT_PRIVILEGE),
         Refused::Pruned { .. } => error(SqlState::INVALID_PARAMETER_VALUE),
         Refused::ContractViolated { .. } => error(SqlState::CHECK_VIOLATION),
         _ => error(SqlState::DATA_EXCEPTION),

@@ -4,6 +4,7 @@
 //! write to shard 0.
 
 use tensor_chain::contract::CONTRACT_KEY;
+use tensor_chain::document::COLLECTION_KEY_PREFIX;
 use tensor_chain::replicated::ReplicatedChain;
 use tensor_chain::{CODEBOOK_KEY, ChainError, Changeset, Operation, TensorChain};
 use tensor_shards::map::{ShardId, shard_of};
@@ -13,7 +14,9 @@ const PAGE: usize = 1_000;
 
 fn is_foreign(key: &str, shard: ShardId, count: ShardId) -> bool {
     // Every shard has these two.
-    ![CODEBOOK_KEY, CONTRACT_KEY].contains(&key) && shard_of(key, count) != shard
+    ![CODEBOOK_KEY, CONTRACT_KEY].contains(&key)
+        && !key.starts_with(COLLECTION_KEY_PREFIX)
+        && shard_of(key, count) != shard
 }
 
 /// The foreign keys that have a value in the chain of `shard`, in order.

@@ -3,7 +3,8 @@
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, unfold};
-use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
+use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord, TokenScope};
+use tensor_chain::{Clock, SystemClock};
 use tensor_cluster::Replica;
 use tensor_cluster::TokenError;
 
@@ -12,8 +13,13 @@ pub trait TokenStore: Send + Sync {
     /// Whether a token was ever created. From then on every request needs one.
     fn required(&self) -> bool;
 
-    /// The role of the token with this secret. Called on every request.
+    /// The role of the token with this secret, unless it has expired. Called on every request.
     fn role(&self, secret: &str) -> Option<AccessRole>;
+
+    /// The scope and the expiry of the token with this secret, if there is such a token.
+    fn limits(&self, _secret: &str) -> Option<(Option<TokenScope>, Option<u64>)> {
+        None
+    }
 
     /// All tokens, by name.
     fn list(&self) -> Vec<TokenRecord>;
@@ -31,7 +37,12 @@ impl TokenStore for Replica {
     }
 
     fn role(&self, secret: &str) -> Option<AccessRole> {
-        self.tokens().find(secret).map(|token| token.role)
+        let is_valid = |token: &&TokenRecord| token.expires_ms.is_none_or(|end| SystemClock.now_ms() < end);
+        self.tokens().find(secret).filter(is_valid).map(|token| token.role)
+    }
+
+    fn limits(&self, secret: &str) -> Option<(Option<TokenScope>, Option<u64>)> {
+        self.tokens().find(secret).map(|token| (token.scope.clone(), token.expires_ms))
     }
 
     fn list(&self) -> Vec<TokenRecord> {

@@ -112,18 +112,21 @@ impl Transaction {
             _ => (step.key(), None),
         });
         check_import_keys(operations, self.delta.is_some()).map_err(WriteError::from)?;
-        let is_everywhere = |key: &str| key == CODEBOOK_KEY || key == CONTRACT_KEY;
+        let is_everywhere = |step: &Step| match step {
+            Step::Write(operation) => operation.is_for_all_shards(),
+            _ => [CODEBOOK_KEY, CONTRACT_KEY].contains(&step.key()),
+        };
         let mut contents = BTreeMap::<ShardId, (BTreeSet<String>, Vec<Step>)>::new();
         for key in self.reads {
             contents.entry(shard_of(&key, count)).or_default().0.insert(key);
         }
         let mut additions = Vec::new();
         for step in self.steps {
-            let shard = if is_everywhere(step.key()) { ROOT } else { shard_of(step.key(), count) };
+            let shard = if is_everywhere(&step) { ROOT } else { shard_of(step.key(), count) };
             if matches!(step, Step::Add(_)) {
                 additions.push(shard);
             }
-            if is_everywhere(step.key()) {
+            if is_everywhere(&step) {
                 (ROOT + 1..count).for_each(|other| contents.entry(other).or_default().1.push(step.clone()));
             }
             contents.entry(shard).or_default().1.push(step);

@@ -210,7 +210,7 @@ async fn a_shard_survives_a_restart_moves_to_another_node_and_is_deleted() {
     assert_eq!(host.shards.set_map(&moved).await, Ok(true));
     old.remove(host.peer.node).await.unwrap();
     host.shards.delete(1).await.unwrap();
-    assert_eq!(shards_in(&host.machine.dir.path().join("data")).unwrap(), []);
+    assert!(shards_in(&host.machine.dir.path().join("data")).unwrap().is_empty());
     assert!(
         matches!(host.shards.open(1).await, Err(HostError::NotReady(1))),
         "the old replica is still held"

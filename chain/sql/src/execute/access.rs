@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 
 use tensor_chain::MAX_KEY_BYTES;
 
+use super::documents::Documents;
 use crate::expr::{Comparison, Expr, Operator, like};
 use crate::table::{KEY, Table};
 use crate::value::Value;
@@ -24,6 +25,8 @@ pub(super) enum Access {
     HistoryOf(BTreeSet<String>, RangeInclusive<u64>),
     /// `blocks` or `history`, by height in either direction.
     Blocks(Table, RangeInclusive<u64>),
+    /// `documents`, by ascending collection and id.
+    Documents(Documents),
 }
 
 /// Some keys.
@@ -52,6 +55,7 @@ impl Access {
                 Keys::Range(_) => Self::Blocks(table, heights(filter, table)),
             },
             Table::Blocks => Self::Blocks(table, heights(filter, table)),
+            Table::Documents => Self::Documents(Documents::allowed_by(filter)),
         }
     }
 }
@@ -97,7 +101,7 @@ fn shortened(text: &str) -> String {
 }
 
 /// The values that a condition lets a column have, if it names them.
-fn allowed_values<'e>(condition: &'e Expr, column: &Expr) -> Option<Vec<&'e Value>> {
+pub(super) fn allowed_values<'e>(condition: &'e Expr, column: &Expr) -> Option<Vec<&'e Value>> {
     match condition {
         Expr::Constant(Value::Null | Value::Bool(false)) => Some(Vec::new()),
         Expr::Among(tested, values) if **tested == *column => Some(values.iter().collect()),

@@ -5,11 +5,13 @@ use std::ops::RangeInclusive;
 use tensor_chain::MAX_NEAREST;
 
 use super::access::{Access, Bounds, Keys};
+use super::search::MAX_DOCUMENTS;
 use super::select::Strategy;
 use crate::database::{Database, SearchMethod};
 use crate::error::Result;
 use crate::expr::Expr;
 use crate::plan::{Action, Query, Select, Write};
+use crate::table::Table;
 use crate::value::{Row, Value};
 
 /// A step, followed by its details.
@@ -47,17 +49,23 @@ async fn select_steps(select: &Select, parameters: &[Value], database: &dyn Data
     );
     let mut step = access_step(&strategy.access, strategy.is_descending);
     if let Some(index) = &strategy.search {
-        Value::check_dimension(&index.search.vector, database.dimension().await?)?;
+        let table =
+            if matches!(strategy.access, Access::Documents(_)) { Table::Documents } else { Table::Vectors };
+        if table == Table::Vectors {
+            Value::check_dimension(&index.search.vector, database.dimension().await?)?;
+        }
         let SearchMethod { kernel, device } = database.explain_search(&index.search).await?;
         step[0] = format!(
-            "Vector Index Search on vectors (exact, {}, k = {})",
+            "Vector Index Search on {} (exact, {}, k = {})",
+            table.name(),
             index.metric_name(),
             index.search.k
         );
         step.extend([format!("Kernel: {kernel}"), format!("Device: {device}")]);
         if strategy.filter != Expr::TRUE {
+            let most = if table == Table::Vectors { MAX_NEAREST } else { MAX_DOCUMENTS };
             step.push(format!(
-                "Filter: while too few rows pass, k grows to {MAX_NEAREST}; then the table is scanned"
+                "Filter: while too few rows pass, k grows to {most}; then the table is scanned"
             ));
         }
     }
@@ -98,6 +106,14 @@ fn access_step(access: &Access, is_descending: bool) -> Step {
             let details =
                 bounds.map(|(name, key)| key.map(|key| format!("{name}: '{}'", key.replace('\'', "''"))));
             (format!("Key Scan on {}", table.name()), details.to_vec())
+        }
+        Access::Documents(documents) => {
+            let names = documents.collections.as_ref().map(|names| format!("Collections: {}", names.len()));
+            let filter = Some(&documents.filter).filter(|filter| !filter.is_null());
+            (
+                "Document Scan on documents".to_owned(),
+                vec![names, filter.map(|filter| format!("Index Filter: {filter}"))],
+            )
         }
         Access::HistoryOf(keys, heights) => (
             "Key Lookup on history".to_owned(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
 use tensor_chain::contract::CONTRACT_KEY;
+use tensor_chain::document::{is_collection_record, is_document};
 use tensor_chain::{CODEBOOK_KEY, IMPORT_KEY_PREFIX};
 
 use super::access::{Bounds, Keys, is_key};
@@ -37,6 +38,10 @@ pub(super) struct State {
 /// A key's row, and the table that it is in. The height is NULL while the write is not committed.
 pub(super) fn row_of(key: &str, content: Content, height: Option<u64>) -> (Table, Row) {
     let (table, content) = match content {
+        // No scan of `kv` is to show these.
+        Content::Bytes(bytes) if is_document(key, &bytes) || is_collection_record(key, &bytes) => {
+            (Table::Documents, Value::Bytes(bytes))
+        }
         Content::Bytes(bytes) => (Table::Kv, Value::Bytes(bytes)),
         Content::Vector(components) => (Table::Vectors, Value::Vector(components)),
     };

@@ -2,6 +2,7 @@
 
 mod access;
 mod blocks;
+mod documents;
 mod explain;
 mod keys;
 mod pending;

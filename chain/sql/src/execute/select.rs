@@ -123,6 +123,7 @@ impl Strategy {
         let pages = match &self.access {
             Access::OneRow | Access::Subquery => inner.unwrap_or_else(|| one_page(vec![Vec::new()])),
             Access::Keys(table, keys) => state.scan(*table, keys.clone())?,
+            Access::Documents(documents) => documents.clone().scan(state.clone()),
             Access::HistoryOf(keys, heights) => {
                 let keys = keys.iter().map(|key| (key.clone(), visible(heights, database.shard_of(key))));
                 history_of(database.clone(), keys.filter(|(_, heights)| !heights.is_empty()).collect())
@@ -166,6 +167,10 @@ fn natural_order(access: &Access, order: &[SortKey]) -> Option<bool> {
     match access {
         Access::OneRow => Some(false),
         Access::Subquery => order.is_empty().then_some(false),
+        Access::Documents(documents) => {
+            let is_one = documents.collections.as_ref().is_some_and(|names| names.len() == 1);
+            (is_ascending && (is_by(&[0, 1]) || is_one && is_by(&[1]))).then_some(false)
+        }
         Access::Keys(..) => (is_ascending && is_by(&[KEY])).then_some(false),
         Access::HistoryOf(keys, _) => {
             (is_ascending && (is_by(&[KEY, height]) || keys.len() == 1 && is_by(&[height]))).then_some(false)

@@ -15,7 +15,7 @@ use crate::table::Table;
 use crate::value::{Column, Type, Value};
 
 const SUPPORTED: &str = "Expressions have comparisons, AND, OR, NOT, IS NULL, IN, = ANY, BETWEEN, LIKE, ILIKE, arithmetic, \
-    ||, casts, the distances <=>, <-> and <#>, and the functions coalesce, length, lower, upper, vector_dims, \
+    ||, ->, ->>, @>, casts, the distances <=>, <-> and <#>, and the functions coalesce, length, lower, upper, vector_dims, \
     cosine_distance, l2_distance and inner_product. count(*) must be the only output column.";
 
 /// The memory of a node of an expression, with those that conversions add. Making it takes as many steps.
@@ -272,6 +272,22 @@ impl<'s> Binder<'s> {
             Binary::Custom(symbol) if symbol == "<=>" => return self.distance(Metric::Cosine, pair),
             Binary::Custom(symbol) if symbol == "<->" => return self.distance(Metric::L2, pair),
             Binary::Custom(symbol) if symbol == "<#>" => return self.distance(Metric::Dot, pair),
+            Binary::Arrow | Binary::LongArrow => {
+                let at = start_of(&pair);
+                let types =
+                    [Type::Text, if pair[1].ty.is_some_and(is_number) { Type::Int8 } else { Type::Text }];
+                let operands = pair
+                    .into_iter()
+                    .zip(types)
+                    .map(|(operand, ty)| self.coerce(operand, ty, Context::Operand));
+                let operator = if *op == Binary::Arrow { Operator::Member } else { Operator::MemberText };
+                return Ok(Typed {
+                    expr: Expr::Call(operator, operands.collect::<Result<_>>()?),
+                    ty: Some(Type::Text),
+                    at,
+                });
+            }
+            Binary::AtArrow => return self.call(Operator::Contains, pair, Type::Text, Type::Bool),
             Binary::Plus => Arithmetic::Add,
             Binary::Minus => Arithmetic::Subtract,
             Binary::Multiply => Arithmetic::Multiply,

@@ -192,6 +192,9 @@ impl Binder<'_> {
     /// `operand::name`
     pub(super) fn cast(&mut self, operand: Typed, name: &ast::DataType) -> Result<Typed> {
         let at = operand.at;
+        if matches!(name, ast::DataType::JSON | ast::DataType::JSONB) {
+            return self.call(Operator::Json, vec![operand], Type::Text, Type::Text);
+        }
         let (to, dimension) = type_named(name).ok_or_else(|| {
             let hint = "The types are boolean, smallint, integer, bigint, real, double precision, text, bytea, \
                 timestamptz, vector, and arrays of text and numbers.";

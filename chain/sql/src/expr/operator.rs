@@ -5,9 +5,9 @@ use std::cmp::Ordering;
 use tensor_kernels::Metric;
 
 use super::{compare, like, numeric};
-use crate::budget::{hold, step};
+use crate::budget::{Reservation, hold, step};
 use crate::error::{Error, Result, SqlState};
-use crate::value::{Real, Type, Value, check_elements, decimal, out_of_range};
+use crate::value::{Real, Type, Value, check_elements, decimal, json, out_of_range};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
@@ -74,6 +74,14 @@ pub(crate) enum Operator {
     Length,
     /// pgvector's `<=>`, `<->` or `<#>`.
     Distance(Metric),
+    /// `->` on the text of some JSON.
+    Member,
+    /// `->>`
+    MemberText,
+    /// `@>`
+    Contains,
+    /// `::jsonb`, which checks the text and gives it one form.
+    Json,
     Cast(Type),
     /// Checks that a vector has this dimension.
     Dimension(usize),
@@ -136,6 +144,13 @@ impl Operator {
             (Self::Length, [Bytes(bytes)]) => bytes.len().into(),
             (Self::Length, [Vector(components)]) => components.len().into(),
             (Self::Distance(metric), [Vector(left), Vector(right)]) => Float(distance(metric, left, right)?),
+            (Self::Member | Self::MemberText, [Text(text), name]) => {
+                json::member(&parsed(text)?.0, name, self == Self::MemberText)
+            }
+            (Self::Contains, [Text(whole), Text(part)]) => {
+                Bool(json::contains(&parsed(whole)?.0, &parsed(part)?.0, &|| step(8))?)
+            }
+            (Self::Json, [Text(text)]) => Text(json::text(&parsed(text)?.0)),
             (Self::Cast(ty), [value]) => cast(value, ty)?,
             (Self::Dimension(expected), [Vector(components)]) => {
                 Value::check_dimension(components, expected)?;
@@ -216,6 +231,12 @@ fn each_number(value: &Value, convert: &impl Fn(&str) -> Result<Value>) -> Resul
         }
         number => convert(&number.to_string()),
     }
+}
+
+/// JSON with the memory that it may take: a value of two bytes becomes 32, and an object of a few becomes a node of a tree.
+fn parsed(text: &str) -> Result<(serde_json::Value, Reservation)> {
+    let held = hold(32 * text.len() + 640 * text.bytes().filter(|&byte| byte == b'{').count())?;
+    Ok((json::parse(text)?, held))
 }
 
 fn exact_text(bytes: &[u8]) -> Result<Value> {

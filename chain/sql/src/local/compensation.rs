@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use tensor_chain::contract::CONTRACT_KEY;
+use tensor_chain::document::{COLLECTION_KEY_PREFIX, is_collection_record};
 use tensor_chain::encoding::Decode;
 use tensor_chain::{
     CODEBOOK_KEY, Changeset, ChangesetError, Height, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, Operation,
@@ -31,7 +32,11 @@ pub fn compensation(chain: &TensorChain, to: u64, from: u64) -> Result<Option<Ch
     // Newest first, so that a rollback that is too large stops early.
     for height in (to..from).rev().map(|below| below + 1) {
         for key in super::block(chain, height)?.transactions().map(Operation::key) {
-            if KEPT.contains(&key) || restored.contains_key(key) || unchanged.contains(key) {
+            if KEPT.contains(&key)
+                || is_collection(chain, key)?
+                || restored.contains_key(key)
+                || unchanged.contains(key)
+            {
                 continue;
             }
             let operation = restore(chain, key, Height(to))?;
@@ -77,4 +82,10 @@ fn too_large(to: u64) -> Error {
     );
     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
         .with_hint("Nothing was written. Roll back in steps, starting with a greater height.")
+}
+
+/// Collections stay as they are, like the contract.
+fn is_collection(chain: &TensorChain, key: &str) -> Result<bool> {
+    Ok(key.starts_with(COLLECTION_KEY_PREFIX)
+        && chain.get(key)?.is_some_and(|value| is_collection_record(key, &value)))
 }

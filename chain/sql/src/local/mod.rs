@@ -6,6 +6,7 @@ mod compensation;
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 
+use tensor_chain::document::{DocumentQuery, Filter, FoundDocument};
 use tensor_chain::encoding::Decode;
 use tensor_chain::{Block, ChainError, Height, MAX_BLOCK_BYTES, NearestQuery, Operation, TensorChain};
 use tensor_kernels::DeltaVector;
@@ -13,7 +14,8 @@ use tensor_kernels::DeltaVector;
 pub use compensation::compensation;
 
 use crate::database::{
-    BlockSummary, Change, Content, Entry, HistoryPage, KeyPage, KeyRange, Neighbor, Search, SearchMethod,
+    BlockSummary, Change, Content, DocumentRows, DocumentScan, Entry, HistoryPage, KeyPage, KeyRange,
+    Neighbor, Search, SearchMethod,
 };
 use crate::error::{Error, Result, SqlState};
 
@@ -57,6 +59,28 @@ fn entry(chain: &TensorChain, key: &str, at: Height) -> Result<Option<Entry>> {
         if DeltaVector::from_bytes(&bytes).is_ok() { chain.get_vector(key, Some(at))? } else { None };
     let content = vector.map_or(Content::Bytes(bytes), |vector| Content::Vector(vector.values));
     Ok(Some(Entry { height: height.0, content }))
+}
+
+/// Rows of `documents` at a height.
+pub(crate) fn documents(chain: &TensorChain, scan: &DocumentScan, height: u64) -> Result<DocumentRows> {
+    let filter =
+        Filter::new(&scan.filter).map_err(|error| Error::new(SqlState::INTERNAL_ERROR, error.to_string()))?;
+    let query = DocumentQuery::new(&*scan.collection, scan.limit).filter(filter).at(Height(height));
+    let (found, next) = if let Some((vector, metric)) = &scan.nearest {
+        (chain.search_documents(&query.metric(*metric), std::slice::from_ref(vector))?.concat(), None)
+    } else {
+        let page = chain.list_documents(&query, scan.after.as_deref())?;
+        let next = page.documents.last().filter(|_| page.more).map(|last| last.id.clone());
+        (page.documents, next)
+    };
+    let row = |FoundDocument { id, document, height, .. }| {
+        scan.row(
+            (id, document.text().to_owned(), document.metadata()),
+            document.vector().to_sparse().to_dense(),
+            height.0,
+        )
+    };
+    Ok(DocumentRows { rows: found.into_iter().map(row).collect(), next })
 }
 
 /// One page of the keys at a height.

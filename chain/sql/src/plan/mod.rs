@@ -214,7 +214,7 @@ impl TableName {
                 message,
                 self.schema.as_ref().unwrap_or(&self.name).at,
             );
-            return Err(error.with_hint("The tables are kv, vectors, history and blocks."));
+            return Err(error.with_hint("The tables are kv, vectors, documents, history and blocks."));
         };
         binder.add_table(&self.alias.as_ref().unwrap_or(&self.name).text, table);
         Ok(table)

@@ -213,6 +213,10 @@ fn bind_value(table: Table, target: usize, expr: &ast::Expr, binder: &mut Binder
 pub(crate) fn writable(table: Table) -> Result<()> {
     match table.is_writable() {
         true => Ok(()),
+        false if table == Table::Documents => Err(Error::unsupported(
+            "writing to documents",
+            "Use `tensorchain import`, `tensorchain document`, Python or the HTTP API.",
+        )),
         false => Err(Error::unsupported(format!("writing to {}", table.name()), "Write to kv or vectors.")),
     }
 }

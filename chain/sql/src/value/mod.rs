@@ -1,6 +1,7 @@
 //! Types, values and columns.
 
 pub(crate) mod decimal;
+pub(crate) mod json;
 mod parse;
 mod print;
 

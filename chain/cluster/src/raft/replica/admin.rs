@@ -192,9 +192,7 @@ impl Replica {
         if voter {
             membership_checks::check_removal(&seen, removed, self.peer_timeout())?;
         }
-        if self.cluster_version() >= BASES
-            && let Some(fetching) = self.inner.history.fetching_voter(node, self.peer_timeout()).await
-        {
+        if let Some(fetching) = self.fetching_voter(node).await {
             tracing::warn!(%node, %fetching, "a removal has to wait until a voter has fetched the older blocks");
             return Err(AdminError::MembershipChangeInProgress { log_index: None });
         }
@@ -203,6 +201,15 @@ impl Replica {
             self.change_voters(&seen, ChangeMembers::RemoveVoters(nodes), false).await
         } else {
             self.change(&seen, ChangeMembers::RemoveNodes(nodes), false).await
+        }
+    }
+
+    /// A voter other than `leaving` that does not have the whole history yet.
+    #[doc(hidden)]
+    pub async fn fetching_voter(&self, leaving: NodeId) -> Option<NodeId> {
+        match self.cluster_version() >= BASES {
+            true => self.inner.history.fetching_voter(leaving, self.peer_timeout()).await,
+            false => None,
         }
     }
 

@@ -18,8 +18,7 @@ impl Held {
     pub(crate) fn after(operation: &Operation) -> Self {
         match operation {
             Operation::Delete { .. } => Self::Nothing,
-            Operation::Embed { vector, .. } => Self::Vector(vector.clone()),
-            _ => Self::Bytes,
+            _ => operation.vector().map_or(Self::Bytes, |vector| Self::Vector(vector.into_owned())),
         }
     }
 

@@ -9,9 +9,7 @@ use tensor_kernels::KernelError;
 
 use super::query::{Pending, PendingState};
 use super::tx::{Part, Tx, TxId};
-use crate::apply::active_codebook::CODEBOOK_KEY;
 use crate::apply::head::Rules;
-use crate::contract::CONTRACT_KEY;
 use crate::model::addition::Merge;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Operation;
@@ -220,7 +218,8 @@ impl Blocked {
 
 /// Whether a part needs the whole shard.
 pub(super) fn is_exclusive(part: &Part) -> bool {
-    matches!(part, Part::Exclusive) || written(part).any(|key| key == CONTRACT_KEY || key == CODEBOOK_KEY)
+    let mut operations = part.changeset().into_iter().flat_map(Changeset::transactions);
+    matches!(part, Part::Exclusive) || operations.any(Operation::is_for_all_shards)
 }
 
 /// Number of keys that a part locks.

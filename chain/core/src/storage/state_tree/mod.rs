@@ -16,6 +16,7 @@
 
 mod nodes;
 mod page;
+mod past;
 mod path;
 mod proof;
 mod segments;
@@ -26,6 +27,7 @@ mod update;
 pub use nodes::value_hash;
 use nodes::{Node, Nodes, Slot};
 use page::corrupt;
+pub(crate) use past::PastNode;
 use path::{Path, bit};
 pub use proof::{ProofError, StateProof};
 pub(crate) use update::Change;

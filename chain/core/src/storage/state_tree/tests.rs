@@ -118,7 +118,7 @@ fn pages(state: &State) -> usize {
 fn crowded_keys() -> &'static [Vec<u8>] {
     static KEYS: std::sync::LazyLock<Vec<Vec<u8>>> = std::sync::LazyLock::new(|| {
         let keys = (0_u32..).map(|number| number.to_string().into_bytes());
-        keys.filter(|key| sha256(&[key])[0] % 128 == 0).take(64).collect()
+        keys.filter(|key| sha256(&[key])[0].is_multiple_of(128)).take(64).collect()
     });
     &KEYS
 }

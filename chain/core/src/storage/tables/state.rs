@@ -5,6 +5,7 @@ use std::ops::{ControlFlow, Range};
 
 use tensor_kernels::DeltaVector;
 
+use crate::document::Document;
 use crate::model::addition::Held;
 use crate::model::operation::{Operation, is_key};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
@@ -40,11 +41,12 @@ impl Value {
     }
 }
 
-/// The value of a key, for an addition.
+/// The value of a key, for an addition or a rule.
 pub(crate) fn held(key: &str, value: Option<Value>) -> Result<Held, StoreError> {
     match value {
         None => Ok(Held::Nothing),
-        Some(Value { is_vector: false, .. }) => Ok(Held::Bytes),
+        Some(Value { is_vector: false, bytes }) => Ok(Document::stored_in(key, &bytes)
+            .map_or(Held::Bytes, |document| Held::Vector(document.into_vector()))),
         Some(Value { bytes, .. }) => DeltaVector::from_bytes(&bytes)
             .map(Held::Vector)
             .map_err(|source| StoreError::State { key: key.to_owned(), source }),

@@ -3,6 +3,7 @@
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use tensor_chain::contract::{Rule, Shape, Subject};
+use tensor_chain::document::Collection;
 use tensor_client::wire;
 use tensor_kernels::{Decimal, DeltaVector};
 
@@ -20,6 +21,9 @@ pub struct RuleArgs {
     /// Cover only keys with this prefix [default: all keys].
     #[arg(long)]
     pub prefix: Option<String>,
+    /// Cover only the documents of this collection.
+    #[arg(long, value_name = "NAME", conflicts_with = "prefix", value_parser = Collection::prefix_of)]
+    collection: Option<String>,
     /// The vector to constrain: the transaction's supplied delta, the key's new vector, or the step from its old one
     /// [default: vector; step with --max-step].
     #[arg(long, value_parser = PossibleValuesParser::new(["delta", "vector", "step"])
@@ -64,7 +68,7 @@ impl RuleArgs {
             return Ok(None);
         }
         let implied = if self.max_step.is_some() { Subject::Step } else { Subject::Vector };
-        let prefix = self.prefix.as_deref().unwrap_or_default();
+        let prefix = self.prefix.as_deref().or(self.collection.as_deref()).unwrap_or_default();
         let rule = Rule::new(name, prefix, self.subject.unwrap_or(implied), self.shape()?);
         let rule = rule.map_err(|error| Failure::new(Exit::Usage, error))?;
         wire::Rule::try_from(&rule).map(Some).map_err(|error| Failure::new(Exit::Failed, error))

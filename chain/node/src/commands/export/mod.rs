@@ -1,21 +1,25 @@
 //! `export`: writes a chain's state, history or vectors to a table file.
 //!
-//! All three come from the blocks up to one height in each shard, which never change, so writes during an export do not affect it.
+//! All but `documents` come from the blocks up to one height in each shard, and from the state at the horizon of a pruned chain.
+//! Those never change, so writes during an export do not affect it.
 //! `writes` reads the blocks and `rows` formats the table.
 
+mod documents;
 mod rows;
 mod writes;
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tensor_chain::{ChainError, Height};
 use tensor_client::Ledger;
-use tensor_client::wire::OperationName;
+use tensor_client::wire::{OperationName, Refused, When};
 use tensor_datasets::files::write::FileFormat;
+use tensor_shards::cut::Cut;
 
 use self::rows::Rows;
 use self::writes::{Write, Writes};
@@ -42,6 +46,12 @@ pub struct ExportArgs {
     /// Export only keys that start with this.
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
+    /// The collection of `documents`.
+    #[arg(long, value_name = "NAME", required_if_eq("kind", "documents"), conflicts_with = "prefix")]
+    pub collection: Option<String>,
+    /// Export only the documents that pass this filter.
+    #[arg(long, value_name = "JSON", value_parser = super::documents::object, requires = "collection")]
+    pub filter: Option<serde_json::Map<String, serde_json::Value>>,
     /// Export as of a block height, an RFC 3339 time, or the end of a date (YYYY-MM-DD) in UTC [default: the latest].
     #[arg(long, value_name = "WHEN")]
     pub at: Option<At>,
@@ -60,6 +70,8 @@ pub enum ExportKind {
     History,
     /// Every key that holds a vector, in a form that `import` reads.
     Vectors,
+    /// The documents of --collection, in a form that `import` reads.
+    Documents,
 }
 
 #[derive(Serialize)]
@@ -105,6 +117,18 @@ fn write(
     ledger: &Ledger,
     destination: &Destination,
 ) -> Result<(u64, Vec<u64>), Failure> {
+    if args.kind == ExportKind::Documents {
+        let (rows, at) = documents::write(config, args, ledger, destination)?;
+        let heights =
+            |token: &str| token.parse::<Cut>().iter().flat_map(Cut::heights).map(|height| height.0).collect();
+        return Ok((
+            rows,
+            if let When::Height(height) = at { vec![height] } else { heights(&at.to_string()) },
+        ));
+    }
+    if args.collection.is_some() {
+        return Err(Failure::new(Exit::Usage, "--collection belongs to `export documents`"));
+    }
     let heights = if config.client.shard.is_none() && is_sharded(ledger)? {
         if args.at.is_some() || args.freshness.stale {
             return Err(Failure::new(Exit::Usage, "on a sharded cluster, --at and --stale need --shard"));
@@ -132,10 +156,20 @@ fn write_chain(
     height: u64,
     mut add: impl FnMut(Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    if kind == ExportKind::History {
-        return writes.read(1..=height, true, &Progress::new(config, "exporting", height as usize), add);
+    let horizon = writes.horizon()?;
+    if height < horizon {
+        return Err(Failure::new(Exit::Failed, Refused::Pruned { horizon }));
     }
-    let live = live_writes(config, writes, height, kind)?;
+    if kind == ExportKind::History {
+        let progress = Progress::new(config, "exporting", (height - horizon) as usize);
+        return writes.read(horizon.max(1)..=height, true, &progress, add);
+    }
+    let mut older = writes.keys_at(horizon)?;
+    let live = live_writes(config, writes, horizon + 1..=height, kind, &mut older)?;
+    let is_wanted = |write: &Write| kind != ExportKind::Vectors || write.operation == OperationName::Embed;
+    writes.read_state(older, horizon, &Progress::spinner(config, "exporting"), |write| {
+        if is_wanted(&write) { add(write) } else { Ok(()) }
+    })?;
     let heights: BTreeSet<u64> = live.iter().map(|&(height, _)| height).collect();
     let progress = Progress::new(config, "exporting", heights.len());
     writes.read(heights, true, &progress, |write| match live.contains(&(write.height, write.position)) {
@@ -154,15 +188,17 @@ fn height(ledger: &Ledger, args: &ExportArgs) -> Result<u64, Failure> {
     }
 }
 
-/// The height and position of the last write of each key that exists at `height`.
+/// The height and position of the last write of each key that exists after these blocks. Keys that they write leave `older`.
 fn live_writes(
     config: &Config,
     writes: &Writes<'_>,
-    height: u64,
+    heights: RangeInclusive<u64>,
     kind: ExportKind,
+    older: &mut BTreeSet<String>,
 ) -> Result<BTreeSet<(u64, usize)>, Failure> {
-    let (progress, mut last) = (Progress::new(config, "reading", height as usize), HashMap::new());
-    writes.read(1..=height, false, &progress, |write| {
+    let (progress, mut last) = (Progress::new(config, "reading", heights.clone().count()), HashMap::new());
+    writes.read(heights, false, &progress, |write| {
+        older.remove(&write.key);
         let is_wanted = match kind {
             ExportKind::Vectors => write.operation == OperationName::Embed,
             _ => write.operation != OperationName::Delete,

@@ -122,7 +122,7 @@ impl<'a> Rows<'a> {
 
     fn start(&self) -> Result<TableWriter, Failure> {
         let mut columns = match self.kind {
-            ExportKind::State => vec![KEY, HEIGHT, ENCODING, VALUE],
+            ExportKind::State | ExportKind::Documents => vec![KEY, HEIGHT, ENCODING, VALUE],
             ExportKind::History => vec![HEIGHT, TIME, KEY, OPERATION, ENCODING, VALUE],
             // No height: in CSV, `import` would take it for a component.
             ExportKind::Vectors => vec![KEY, Column::new("vector", ColumnType::Vector(self.dim))],

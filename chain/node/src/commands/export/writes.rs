@@ -1,9 +1,11 @@
 //! Reads the writes in the blocks of a directory or a cluster.
 
+use std::collections::BTreeSet;
+
 use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
-use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Operation};
-use tensor_client::wire::{self, OperationName};
+use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Operation, TensorChain};
+use tensor_client::wire::{self, OperationName, Refused};
 use tensor_client::{Client, Ledger};
 use tensor_kernels::DeltaVector;
 
@@ -51,6 +53,62 @@ impl Writes<'_> {
             let some: Vec<u64> = heights.by_ref().take(IN_FLIGHT).collect();
             self.of_blocks(&some, with_values)?.into_iter().filter(is_wanted).try_for_each(&mut take)?;
             progress.advance(some.len());
+        }
+        Ok(())
+    }
+
+    /// The first height whose state can be read.
+    pub(super) fn horizon(&self) -> Result<u64, Failure> {
+        match self.ledger.either(|chain| Ok(chain.usage()?.into()), |client| client.usage()) {
+            Err(error) if error.is_old_node() => Ok(0),
+            usage => Ok(usage?.horizon),
+        }
+    }
+
+    pub(super) fn keys_at(&self, height: u64) -> Result<BTreeSet<String>, Failure> {
+        let keys = if height == 0 { Vec::new() } else { self.ledger.keys(self.prefix, Some(height))?.keys };
+        Ok(keys.into_iter().filter(|key| !key.starts_with(IMPORT_KEY_PREFIX)).collect())
+    }
+
+    /// Calls `take` with what these keys held at a height, as the writes that a block may no longer have. They lack a time.
+    pub(super) fn read_state(
+        &self,
+        keys: BTreeSet<String>,
+        at: u64,
+        progress: &Progress,
+        mut take: impl FnMut(Write) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        for keys in Vec::from_iter(keys).chunks(IN_FLIGHT) {
+            let local = |chain: &TensorChain| {
+                let read = |key: &String| {
+                    let (height, bytes) = chain
+                        .get_with_height(key, Height(at))?
+                        .ok_or(ChainError::BlockNotFound(Height(at)))?;
+                    let is_vector = DeltaVector::from_bytes(&bytes).is_ok()
+                        && chain.get_vector(key, Some(Height(at)))?.is_some();
+                    Ok((height.0, bytes, is_vector))
+                };
+                keys.iter().map(read).collect()
+            };
+            let read = async |client: &Client, key: &String| {
+                let (height, bytes) = client.get_with_height(key, at).await?;
+                // Most values do not decode as a vector, and need no second request.
+                let is_vector = DeltaVector::from_bytes(&bytes).is_ok()
+                    && match client.get_vector(key, Some(at)).await {
+                        Err(error) if error.refused() == Some(Refused::NotAVector) => false,
+                        found => found?.is_some(),
+                    };
+                Ok((height, bytes, is_vector))
+            };
+            let values: Vec<_> =
+                self.ledger.either(local, |client| try_join_all(keys.iter().map(|key| read(client, key))))?;
+            for (key, (height, bytes, is_vector)) in keys.iter().cloned().zip(values) {
+                let vector = DeltaVector::from_bytes(&bytes).ok().filter(|_| is_vector);
+                let operation = if is_vector { OperationName::Embed } else { OperationName::Put };
+                let value = Some(vector.map_or(Value::Bytes(bytes), Value::Vector));
+                take(Write { height, timestamp_ms: 0, position: 0, key, operation, value })?;
+            }
+            progress.advance(keys.len());
         }
         Ok(())
     }

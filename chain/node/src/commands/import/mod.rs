@@ -4,6 +4,7 @@
 //! advances the `marker` that makes the import resumable. `spread` finds their shards.
 
 mod batches;
+mod documents;
 mod marker;
 mod spread;
 mod table;
@@ -64,6 +65,10 @@ pub struct ImportArgs {
     /// --key-column and --value-column then name its columns.
     #[arg(long, value_name = "FILE")]
     pub texts: Option<PathBuf>,
+    /// Write documents to this collection, which is created if needed. The keys become their ids, the values their texts,
+    /// and all other columns their metadata.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["kind", "series", "value_columns"])]
+    pub collection: Option<String>,
     /// What the vectors become.
     #[arg(long = "as", value_name = "KIND", value_enum, default_value_t)]
     pub kind: ImportKind,
@@ -127,9 +132,13 @@ impl fmt::Display for Imported {
 }
 
 pub(super) fn run(config: &Config, args: &ImportArgs) -> Result<(), Failure> {
-    let table = Table::load(config, args)?;
-    let fingerprint = table.check(config)?;
+    let mut table = Table::load(config, args)?;
+    let mut fingerprint = table.check(config)?;
     let (ledger, spread) = spread::open(config, &table, args.prefix.as_deref().unwrap_or_default())?;
+    if let Some(name) = &args.collection {
+        // An import into a collection that has been dropped since counts for nothing.
+        fingerprint ^= u128::from(spread::open_collection(config, &ledger, &table, name)?);
+    }
     let marker = Marker::new(fingerprint, table.rows(), &spread);
     let start = marker.read(&ledger, args.again)?;
     let rules = match ledger.contract() {

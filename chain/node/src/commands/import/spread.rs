@@ -1,6 +1,7 @@
 //! Opens the ledger that an import writes to, and finds the shards of its rows.
 
 use tensor_chain::{DEFAULT_EMBEDDING_DIM, MAX_IMPORT_TAG_BYTES, Parameters};
+use tensor_client::wire::{MetricName, NewCollection, Refused};
 use tensor_client::{Ledger, State};
 use tensor_shards::map::tag_of;
 
@@ -55,7 +56,7 @@ pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(
         Err(error) if error.is_old_node() => DEFAULT_EMBEDDING_DIM.get(),
         parameters => parameters?.dim,
     };
-    if let Err(failure) = table.check_dim(dim, other) {
+    if let Err(failure) = if table.has_documents() { Ok(()) } else { table.check_dim(dim, other) } {
         ledger.close()?;
         return Err(failure);
     }
@@ -69,4 +70,31 @@ pub(super) fn open(config: &Config, table: &Table<'_>, prefix: &str) -> Result<(
     let spread = Spread::of(&ledger, table, prefix)?;
     ledger.open_session(if let Spread::OneShard { shard, .. } = spread { Some(shard) } else { None })?;
     Ok((ledger, spread))
+}
+
+/// Creates the collection if there is none, and returns the height of its creation.
+pub(super) fn open_collection(
+    config: &Config,
+    ledger: &Ledger,
+    table: &Table<'_>,
+    name: &str,
+) -> Result<u64, Failure> {
+    let (whole, dim) = (ledger.on_shard(None), table.dim().get());
+    let collection = match whole.collection(name, None) {
+        Err(error) if matches!(error.refused(), Some(Refused::NoCollection { .. })) => {
+            notice::info(
+                config,
+                format_args!("creating the collection {name} with dimension {dim} and the metric cosine"),
+            );
+            whole.create_collection(name, NewCollection::new(dim, MetricName::Cosine))
+        }
+        found => found,
+    }?;
+    let other = || {
+        format!(
+            "the rows have dimension {dim}, but the collection {name} has {}; nothing was written",
+            collection.dim
+        )
+    };
+    if collection.dim == dim { Ok(collection.created) } else { Err(Failure::new(Exit::Failed, other())) }
 }

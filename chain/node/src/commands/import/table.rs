@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::num::NonZeroU32;
 
 use tensor_chain::contract::CONTRACT_KEY;
+use tensor_chain::document::{DOCUMENT_KEY_PREFIX, Document, MAX_COLLECTION_NAME_BYTES};
 use tensor_chain::{
     CODEBOOK_KEY, IMPORT_KEY_PREFIX, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS, MAX_EMBEDDING_DIM,
     MAX_KEY_BYTES, MAX_VALUE_BYTES, Operation,
@@ -16,6 +17,7 @@ use tensor_datasets::fixed_point_warnings;
 use tensor_kernels::{DeltaVector, KernelError, SparseVec};
 use xxhash_rust::xxh3::Xxh3Default;
 
+use super::documents::Metadata;
 use super::{ImportArgs, ImportKind, marker, texts};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -52,6 +54,10 @@ pub(super) struct Table<'a> {
     dim: NonZeroU32,
     /// In a series with named columns, the key of each column.
     column_keys: Vec<String>,
+    /// If the rows become documents.
+    metadata: Option<Metadata>,
+    /// The stored length of each document without its vector, once it is checked.
+    lengths: Vec<usize>,
 }
 
 impl<'a> Table<'a> {
@@ -73,7 +79,9 @@ impl<'a> Table<'a> {
                 format!("the column `{name}` would also be part of the vectors: name theirs with --columns");
             return Err(untouched(&Failure::new(Exit::Usage, message)));
         }
-        texts::add(config, args, &mut loaded).map_err(|failure| untouched(&failure))?;
+        let texts = texts::add(config, args, &mut loaded).map_err(|failure| untouched(&failure))?;
+        let metadata = args.collection.as_ref().map(|_| Metadata::read(args, &loaded, texts));
+        let metadata = metadata.transpose().map_err(|failure| untouched(&failure))?;
 
         let (file, rows, dim) = (args.file.display(), loaded.rows.rows(), loaded.rows.dim());
         let source = loaded.source.as_ref().map(|source| format!(", from {source}")).unwrap_or_default();
@@ -93,7 +101,11 @@ impl<'a> Table<'a> {
         let prefix = args.prefix.as_deref().unwrap_or_default();
         let columns = loaded.columns.iter().filter(|_| args.series);
         let column_keys = columns.map(|name| format!("{prefix}{name}")).collect();
-        Ok(Self { args, loaded, dim, column_keys })
+        Ok(Self { args, loaded, dim, column_keys, metadata, lengths: Vec::new() })
+    }
+
+    pub(super) const fn has_documents(&self) -> bool {
+        self.metadata.is_some()
     }
 
     pub(super) fn rows(&self) -> usize {
@@ -127,7 +139,9 @@ impl<'a> Table<'a> {
 
     /// Refuses the rows from `first` on if one writes plain bytes to a key that a rule wants a vector in.
     pub(super) fn check_rules(&self, rules: &[Rule], first: usize) -> Result<(), Failure> {
-        for Rule { name, prefix, .. } in rules.iter().filter(|rule| rule.subject != Subject::Delta) {
+        for Rule { name, prefix, .. } in
+            rules.iter().filter(|rule| rule.subject != Subject::Delta && !self.has_documents())
+        {
             let value_key = |row| match self.mode() {
                 Mode::Deltas => Some((row, self.key(row))),
                 _ => self.value(row).map(|_| (row, format!("{VALUE_PREFIX}{}", self.key(row)))),
@@ -149,7 +163,7 @@ impl<'a> Table<'a> {
     /// Checks every row, and returns a fingerprint of everything that the import writes.
     ///
     /// An unfinished import is found by its fingerprint, so later versions have to compute the same one.
-    pub(super) fn check(&self, config: &Config) -> Result<u128, Failure> {
+    pub(super) fn check(&mut self, config: &Config) -> Result<u128, Failure> {
         let progress = Progress::new(config, "checking", self.rows());
         let (mut hash, mut bytes) = (Xxh3Default::new(), Vec::new());
         let mut add = |part: &[u8]| {
@@ -163,7 +177,15 @@ impl<'a> Table<'a> {
                 .map_err(|reason| untouched(&self.failure(0, format!("a column name: {reason}"))))?;
             add(key.as_bytes());
         }
+        self.args.collection.iter().for_each(|name| add(name.as_bytes()));
         for row in 0..self.rows() {
+            if let Some(document) =
+                self.document(row, || Ok(DeltaVector::zero(0))).map_err(|failure| untouched(&failure))?
+            {
+                let stored = document.written().unwrap_or_default();
+                add(&stored);
+                self.lengths.push(stored.len());
+            }
             let (key, (indices, values)) = (self.key(row), self.stored(row));
             self.check_row(row, &key).map_err(|failure| untouched(&failure))?;
             add(key.as_bytes());
@@ -220,7 +242,7 @@ impl<'a> Table<'a> {
     /// Refuses a row whose vector would share its key with a column of a series or with another row's value.
     fn check_overwrites(&self) -> Result<(), Failure> {
         let mut taken: HashSet<String> = self.column_keys.iter().cloned().collect();
-        if self.loaded.values.is_some() && self.mode() != Mode::Deltas {
+        if self.loaded.values.is_some() && self.mode() != Mode::Deltas && !self.has_documents() {
             taken.extend((0..self.rows()).map(|row| format!("{VALUE_PREFIX}{}", self.key(row))));
         }
         if !taken.is_empty()
@@ -257,7 +279,11 @@ impl<'a> Table<'a> {
         let (mut operations, mut keys, mut vectors) = (1, key, 1);
         let mut values = self.value(row).map_or(0, <[u8]>::len);
         let mut vector_bytes = vector(self.stored(row).1.len());
-        if self.loaded.values.is_some() && self.mode() != Mode::Deltas {
+        if let Some(length) = self.lengths.get(row) {
+            keys += DOCUMENT_KEY_PREFIX.len() + MAX_COLLECTION_NAME_BYTES + 1;
+            (values, vectors, vector_bytes) = (length + vector_bytes, 0, 0);
+        }
+        if self.loaded.values.is_some() && self.mode() != Mode::Deltas && !self.has_documents() {
             operations += 1;
             keys += VALUE_PREFIX.len() + key;
         }
@@ -281,6 +307,10 @@ impl<'a> Table<'a> {
 
     /// Adds the writes of a row.
     pub(super) fn add_operations(&self, row: usize, operations: &mut Vec<Operation>) -> Result<(), Failure> {
+        if let Some(document) = self.document(row, || self.vector(row))? {
+            operations.push(document);
+            return Ok(());
+        }
         let (key, value) = (self.key(row), self.value(row));
         if self.mode() == Mode::Deltas {
             operations.push(Operation::Put { key, data: value.unwrap_or_default().to_vec() });
@@ -295,6 +325,24 @@ impl<'a> Table<'a> {
             operations.push(Operation::Put { key: key.clone(), data: format!("{number:?}").into_bytes() });
         }
         Ok(())
+    }
+
+    /// The write of a row, if it becomes a document.
+    fn document(
+        &self,
+        row: usize,
+        vector: impl FnOnce() -> Result<DeltaVector, Failure>,
+    ) -> Result<Option<Operation>, Failure> {
+        let Some((name, metadata)) = self.args.collection.as_ref().zip(self.metadata.as_ref()) else {
+            return Ok(None);
+        };
+        let text = str::from_utf8(self.value(row).unwrap_or_default())
+            .map_err(|_| self.failure(row, "the text is not UTF-8"))?;
+        let document = Document::with_vector(vector()?, text, metadata.of(row));
+        document
+            .and_then(|document| document.to_operation(name, &self.key(row)))
+            .map(Some)
+            .map_err(|error| self.failure(row, error))
     }
 
     /// The delta of a row's transaction; `None` if rows share transactions.

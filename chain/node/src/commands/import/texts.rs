@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Map, Value};
-use tensor_datasets::files::{Loaded, TextOptions, Texts, load_texts};
+use tensor_datasets::files::{Loaded, Table, TextOptions, Texts, load_texts};
 
 use super::ImportArgs;
 use crate::config::Config;
@@ -11,10 +11,14 @@ use crate::exit::{Exit, Failure};
 use crate::format::counted;
 use crate::notice;
 
-/// Gives the rows what `--texts` and `--value-columns` name.
-pub(super) fn add(config: &Config, args: &ImportArgs, loaded: &mut Loaded) -> Result<(), Failure> {
+/// Gives the rows what `--texts` and `--value-columns` name. Returns the table that they are from, and their column.
+pub(super) fn add(
+    config: &Config,
+    args: &ImportArgs,
+    loaded: &mut Loaded,
+) -> Result<Option<(Table, Option<String>)>, Failure> {
     if args.texts.is_none() && args.value_columns.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     let (file, rows) = (args.texts.as_deref().unwrap_or(&args.file), loaded.rows.rows());
     let read = |column: Option<&String>| {
@@ -47,7 +51,8 @@ pub(super) fn add(config: &Config, args: &ImportArgs, loaded: &mut Loaded) -> Re
         Value::Object(Map::from_iter(fields)).to_string().into_bytes()
     };
     loaded.values = Some((0..rows).map(value).collect());
-    Ok(())
+    // Lines have no other column.
+    Ok(first.table.filter(|_| first.column.is_some()).map(|table| (table, first.column)))
 }
 
 fn load(args: &ImportArgs, file: &Path, column: Option<&String>) -> Result<Texts, Failure> {

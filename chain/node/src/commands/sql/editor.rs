@@ -85,8 +85,8 @@ fn completions(start: &str) -> Vec<String> {
     let is_lower = start.chars().any(|c| c.is_ascii_lowercase());
     let keywords =
         KEYWORDS.split_whitespace().map(|word| if is_lower { word.to_lowercase() } else { word.to_owned() });
-    let tables = Table::ALL.into_iter().map(|table| table.name().to_owned());
-    let columns = Table::ALL.into_iter().flat_map(Table::columns).map(|column| column.name);
+    let tables = Table::all().map(|table| table.name().to_owned());
+    let columns = Table::all().flat_map(Table::columns).map(|column| column.name);
     let mut words: Vec<_> = keywords.chain(tables).chain(columns).collect();
     let start = if is_lower { start.to_lowercase() } else { start.to_owned() };
     words.retain(|word| word.starts_with(&start));

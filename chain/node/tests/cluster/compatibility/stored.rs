@@ -1,5 +1,5 @@
 //! What commit 861618f stored: a chain, a sharded cluster and its snapshot. The Python tests open its indexes. And the same
-//! kinds of data in format 7, after pruning.
+//! kinds of data in formats 7 and 8, with documents and after pruning.
 
 use super::cluster::{Addresses, DIRS, Process, move_to_addresses, prune, restore, wait_for};
 use super::{Fixture, assert_includes, text};
@@ -18,7 +18,7 @@ fn repeat_commands(fixture: &Fixture, flags: &[&str]) {
 
 #[test]
 fn a_pruned_chain_its_archive_and_a_pruned_clusters_backups_give_the_recorded_answers() {
-    let fixture = Fixture::unpack_of("v7", "pruned");
+    let fixture = Fixture::unpack_of("v8", "pruned");
     repeat_commands(&fixture, &[]);
     let addresses = restore(&fixture);
     let _node = Process::start(&fixture, "restored", &addresses);

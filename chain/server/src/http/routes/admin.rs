@@ -209,6 +209,16 @@ pub(super) async fn remove(
     if let Some(sharding) = service.upstream.sharding().filter(|_| removed.as_ref().is_err_and(is_refused)) {
         sharding.placement.cancel_evacuation(node).await;
     }
+    // With shards, waiting for replicas is part of every removal.
+    if removed.as_ref().is_err_and(|refusal| refusal.problem == Problem::MembershipChangeInProgress)
+        && let Some(sharding) = service.upstream.sharding().filter(|_| service.sharded().is_none())
+        && let Some(voter) = sharding.shards.root().replica().fetching_voter(node).await
+    {
+        let reason = format!(
+            "node {voter} is still fetching the history; repeat this when `tensorchain info` shows that it has all"
+        );
+        return Err(Problem::AdminRefused { reason }.into());
+    }
     removed
 }
 

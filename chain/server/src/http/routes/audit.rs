@@ -8,11 +8,14 @@ use axum::extract::State;
 use serde::Deserialize;
 use tensor_chain::audit::{AuditError, BlockTree, Unsigned};
 use tensor_chain::{Height, TensorChain};
+use tensor_client::at::At;
 use tensor_client::wire::{self, Problem};
 use tensor_cluster::audit::Auditor;
+use tensor_shards::map::shard_of;
 
 use crate::http::request::{Key, Params};
-use crate::service::refusal::Refusal;
+use crate::service::ledger::Past;
+use crate::service::refusal::{Refusal, invalid};
 use crate::service::{Consistency, Service};
 
 #[derive(Debug, Deserialize)]
@@ -52,6 +55,9 @@ pub(super) async fn checkpoint(
 pub(super) struct ProofParams {
     /// Proves that the block at this height wrote the key, instead of the key's current value.
     write: Option<u64>,
+    /// Prove the value in an earlier state: at a height, a token of `/v1/begin`, an RFC 3339 time, or the end of a date.
+    #[param(value_type = Option<String>)]
+    at: Option<Past>,
 }
 
 /// Returns a proof of a key's value, its absence or a write, under a signed checkpoint (c2sp.org/tlog-proof).
@@ -66,8 +72,25 @@ pub(super) struct ProofParams {
 pub(super) async fn proof(
     State(service): State<Arc<Service>>,
     Key(key): Key,
-    Params(ProofParams { write }): Params<ProofParams>,
+    Params(ProofParams { write, at }): Params<ProofParams>,
 ) -> Result<String, Refusal> {
+    if let Some(at) = at {
+        write.map_or(Ok(()), |_| Err(invalid("at", "give either at or write")))?;
+        // This may run on a shard's replica, which knows no other shard.
+        let at = match at {
+            Past::At(at) => at,
+            Past::Token(cut) => At::Height(
+                cut.heights()
+                    .get(usize::from(shard_of(&key, cut.heights().len() as u16)))
+                    .map_or(0, |height| height.0),
+            ),
+        };
+        auditor(&service).await?;
+        let prove =
+            move |chain: &TensorChain| chain.prove_at(&key, at.height(chain)?).map(|proof| (key, proof));
+        let (key, proof) = service.search(prove).await?;
+        return signed(&service, move |tree, chain| tree.include(chain, &key, proof)).await;
+    }
     let make = move |tree: &mut BlockTree, chain: &TensorChain| match write {
         Some(height) => tree.prove_write(chain, &key, Height(height)),
         None => tree.prove_value(chain, &key),

@@ -13,7 +13,7 @@ use tensor_cluster::api::{Write, WriteError};
 use super::kv;
 use super::search::{ReadParams, as_of};
 use crate::http::body::Json;
-use crate::http::request::{Params, RuleName};
+use crate::http::request::{Name, Params};
 use crate::service::refusal::{Refusal, of_write};
 use crate::service::{Consistency, Service};
 
@@ -40,7 +40,7 @@ pub(super) async fn list(
 ))]
 pub(super) async fn put(
     State(service): State<Arc<Service>>,
-    RuleName(name): RuleName,
+    Name(name): Name,
     Json(body): Json<wire::RuleBody>,
 ) -> Result<Response, Refusal> {
     let rule = body.named(name);
@@ -54,7 +54,7 @@ pub(super) async fn put(
 ))]
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
-    RuleName(name): RuleName,
+    Name(name): Name,
 ) -> Result<Response, Refusal> {
     change(&service, move |chain| answers::remove_rule(chain, &name)).await
 }

@@ -11,6 +11,7 @@ mod codebook;
 mod conflict;
 mod contract;
 mod crdt;
+mod documents;
 mod export;
 mod foreign_keys;
 mod kv;
@@ -28,7 +29,9 @@ mod watch;
 
 use tensor_chain::replicated::AccessRole;
 
-use super::route::Scope::{AnyShard, Key, Ledger, NamedShard, Node, OnAnyShard, OnKeyShard, OnShard};
+use super::route::Scope::{
+    AnyShard, Collection, Key, Ledger, NamedShard, Node, OnAnyShard, OnKeyShard, OnShard,
+};
 use super::route::{Need, Route};
 use crate::service::lanes::Lane::{Local, Scans, Searches, Surveys};
 
@@ -38,6 +41,7 @@ const ADMIN: Need = Need::Role(AccessRole::Admin);
 
 /// These writes carry the next epoch, so a retry is not the same changeset.
 const NEXT_EPOCH: &str = "changes of the codebook and the contract take no session";
+const REPEATABLE: &str = "this request takes no session; it can be repeated without one";
 const NOT_THE_LEDGER: &str = "the CRDT store takes no session; a write can send idempotency-key";
 
 pub(super) fn all() -> Vec<Route> {
@@ -48,40 +52,79 @@ pub(super) fn all() -> Vec<Route> {
         Route::new("/health", Node).get(READ, health::health).unqueued(),
         Route::new("/metrics", Node).get(READ, health::metrics).queued_in(Local),
         Route::new("/status", Node).get(READ, parameters::status).unqueued(),
-        Route::new("/version", Node).get(READ, version::version).unqueued(),
+        Route::new("/version", Node).get(READ, version::version).narrowed().unqueued(),
         Route::new("/leader", Node).get(READ, health::leader).unqueued(),
         Route::new("/openapi.json", Node).get(READ, openapi::serve).queued_in(Local),
         Route::new("/v1/cluster", Node).get(READ, cluster::view).queued_in(Surveys),
-        Route::new("/v1/parameters", Node).get(READ, parameters::parameters).unqueued(),
+        Route::new("/v1/parameters", Node).get(READ, parameters::parameters).narrowed().unqueued(),
         Route::new("/v1/usage", OnShard).get(READ, retention::usage).queued_in(Scans),
         Route::new("/v1/conflict", OnShard).post(READ, conflict::explain).query(),
-        Route::new("/v1/kv", AnyShard).get(READ, kv::list),
+        Route::new("/v1/kv", AnyShard).get(READ, kv::list).narrowed(),
         Route::new("/v1/kv/{key}", Key)
             .get(READ, kv::get)
             .put(WRITE, kv::put)
             .delete(WRITE, kv::delete)
+            .narrowed()
             .conditional()
             .unqueued(),
-        Route::new("/v1/kv/{key}/cas", Key).post(WRITE, kv::cas),
-        Route::new("/v1/vectors/{key}", Key).get(READ, vectors::get).put(WRITE, vectors::put).conditional(),
-        Route::new("/v1/add/{key}", Key).post(WRITE, vectors::add),
-        Route::new("/v1/nearest", AnyShard).post(READ, vectors::nearest).query().queued_in(Searches),
-        Route::new("/v1/session", Node).post(WRITE, batch::session).needing_cluster(),
-        Route::new("/v1/begin", AnyShard).get(READ, batch::begin).unqueued(),
-        Route::new("/v1/batch", AnyShard).post(WRITE, batch::batch),
-        Route::new("/v1/batches", AnyShard).post(WRITE, batch::batches),
+        Route::new("/v1/kv/{key}/cas", Key).post(WRITE, kv::cas).narrowed(),
+        Route::new("/v1/vectors/{key}", Key)
+            .get(READ, vectors::get)
+            .put(WRITE, vectors::put)
+            .narrowed()
+            .conditional(),
+        Route::new("/v1/add/{key}", Key).post(WRITE, vectors::add).narrowed(),
+        Route::new("/v1/nearest", AnyShard)
+            .post(READ, vectors::nearest)
+            .narrowed()
+            .query()
+            .queued_in(Searches),
+        Route::new("/v1/collections", AnyShard)
+            .get(READ, documents::collections)
+            .narrowed()
+            .queued_in(Searches),
+        Route::new("/v1/collections/{name}", Collection)
+            .get(READ, documents::collection)
+            .put(WRITE, documents::create)
+            .narrowed()
+            .without_session(REPEATABLE),
+        Route::new("/v1/collections/{name}/drop", Ledger)
+            .post(WRITE, documents::drop)
+            .narrowed()
+            .without_session(REPEATABLE),
+        Route::new("/v1/collections/{name}/search", AnyShard)
+            .post(READ, documents::search)
+            .narrowed()
+            .query()
+            .queued_in(Searches),
+        Route::new("/v1/collections/{name}/list", AnyShard).post(READ, documents::list).narrowed().query(),
+        Route::new("/v1/collections/{name}/count", AnyShard).post(READ, documents::count).narrowed().query(),
+        Route::new("/v1/collections/{name}/delete", Ledger)
+            .post(WRITE, documents::delete_many)
+            .narrowed()
+            .without_session(REPEATABLE),
+        Route::new("/v1/documents/{key}", Ledger)
+            .get(READ, documents::get)
+            .put(WRITE, documents::put)
+            .delete(WRITE, documents::delete)
+            .narrowed(),
+        Route::new("/v1/session", Node).post(WRITE, batch::session).narrowed().needing_cluster(),
+        Route::new("/v1/begin", AnyShard).get(READ, batch::begin).narrowed().unqueued(),
+        Route::new("/v1/batch", AnyShard).post(WRITE, batch::batch).narrowed(),
+        Route::new("/v1/batches", AnyShard).post(WRITE, batch::batches).narrowed(),
         Route::new("/v1/tx", Ledger)
-            .get(READ, transactions::list)
             .post(WRITE, transactions::commit)
+            .narrowed()
+            .get(READ, transactions::list)
             .queued_in(Surveys),
         // Each statement checks its own role, and names its shard.
-        Route::new("/v1/sql", Node).post(READ, sql::run).local().unqueued(),
+        Route::new("/v1/sql", Node).post(READ, sql::run).narrowed().local().unqueued(),
         Route::new("/v1/route", Ledger).post(READ, shards::route),
         Route::new("/v1/shards", Node).get(READ, shards::list).needing_cluster().queued_in(Surveys),
-        Route::new("/v1/watch", NamedShard).get(READ, watch::watch).unqueued(),
+        Route::new("/v1/watch", NamedShard).get(READ, watch::watch).narrowed().unqueued(),
         Route::new("/v1/proof/{key}", OnKeyShard).get(READ, search::proof),
-        Route::new("/v1/history/{key}", OnKeyShard).get(READ, search::history),
-        Route::new("/v1/height", OnShard).get(READ, search::height_at_time),
+        Route::new("/v1/history/{key}", OnKeyShard).get(READ, search::history).narrowed(),
+        Route::new("/v1/height", OnShard).get(READ, search::height_at_time).narrowed(),
         Route::new("/v1/similar", AnyShard)
             .get(READ, search::similar_to_block)
             .post(READ, search::similar_to_vector)

@@ -9,12 +9,13 @@ use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use tensor_chain::replicated::{AccessRole, TokenChange, TokenRecord};
+use tensor_chain::document::{Collection, split_key};
+use tensor_chain::replicated::{AccessRole, MAX_SCOPE_BYTES, TokenChange, TokenRecord, TokenScope};
 use tensor_client::wire::{self, Problem};
 
 use crate::http::body::Json;
 use crate::service::access::new_secret;
-use crate::service::refusal::Refusal;
+use crate::service::refusal::{Refusal, invalid};
 use crate::service::{Consistency, Service};
 use crate::upstream::TokenStore;
 
@@ -26,6 +27,14 @@ pub(super) struct CreateTokenBody {
     name: String,
     /// `read`, `write` or `admin`.
     role: String,
+    /// Limit it to these collections, beside `prefixes`.
+    #[serde(default)]
+    collections: Vec<String>,
+    /// Limit it to the keys with these prefixes, beside `collections`.
+    #[serde(default)]
+    prefixes: Vec<String>,
+    /// The time from which it is refused, in milliseconds since 1970.
+    expires_ms: Option<u64>,
 }
 
 /// A request to revoke a token.
@@ -43,14 +52,22 @@ pub(super) struct RevokeTokenBody {
     (status = 409, description = "The name is taken, there are too many tokens, or a member is too old", body = wire::ProblemBody)))]
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
-    Json(CreateTokenBody { name, role }): Json<CreateTokenBody>,
+    Json(CreateTokenBody { name, role, collections, mut prefixes, expires_ms }): Json<CreateTokenBody>,
 ) -> Result<Response, Refusal> {
     let role = role
         .parse::<AccessRole>()
         .map_err(|error| Problem::InvalidRequest { what: "role".to_owned(), reason: error.to_string() })?;
     let (tokens, secret) = (store(&service)?, new_secret()?);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let record = TokenRecord::new(name, role, &secret, now.as_millis().try_into().unwrap_or(u64::MAX));
+    let mut record = TokenRecord::new(name, role, &secret, now.as_millis().try_into().unwrap_or(u64::MAX));
+    for name in collections {
+        prefixes.push(Collection::prefix_of(&name).map_err(|error| invalid("collections", error))?);
+    }
+    record.scope = (!prefixes.is_empty()).then(|| scope_of(role, prefixes)).transpose()?;
+    record.expires_ms = expires_ms;
+    if expires_ms.is_some_and(|end| end <= record.created_ms) {
+        return Err(invalid("expires_ms", "that time has passed"));
+    }
     let created = wire::CreatedToken::new(described(&record), secret, !tokens.required());
     tokens.change(TokenChange::Create(record)).await?;
     tracing::info!(name = created.token.name.as_str(), %role, "created a token");
@@ -85,5 +102,25 @@ fn store(service: &Service) -> Result<&dyn TokenStore, Refusal> {
 }
 
 fn described(record: &TokenRecord) -> wire::TokenInfo {
-    wire::TokenInfo::new(record.name.clone(), record.role.to_string(), record.created_ms)
+    let mut info = wire::TokenInfo::new(record.name.clone(), record.role.to_string(), record.created_ms);
+    for prefix in record.scope.iter().flat_map(TokenScope::prefixes) {
+        match split_key(prefix) {
+            Some((name, "")) => info.limits.collections.push(name.to_owned()),
+            _ => info.limits.prefixes.push(prefix.clone()),
+        }
+    }
+    info.limits.expires_ms = record.expires_ms;
+    info
+}
+
+fn scope_of(role: AccessRole, prefixes: Vec<String>) -> Result<TokenScope, Refusal> {
+    if role == AccessRole::Admin {
+        return Err(invalid(
+            "role",
+            "an admin can create other tokens, so it cannot be limited to some keys",
+        ));
+    }
+    let expected =
+        || format!("none may be empty, and with the collections they may take {MAX_SCOPE_BYTES} bytes");
+    TokenScope::new(prefixes).ok_or_else(|| invalid("prefixes", expected()))
 }

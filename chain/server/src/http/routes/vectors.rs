@@ -123,7 +123,7 @@ pub(super) fn validated(service: &Service, vector: wire::Vector) -> Result<Spars
     Ok(vector)
 }
 
-fn point_in_past(when: When) -> Result<Past, Refusal> {
+pub(super) fn point_in_past(when: When) -> Result<Past, Refusal> {
     match when {
         When::Height(height) => Ok(Past::At(At::Height(height))),
         When::Time(text) => Past::try_from(text).map_err(|reason| invalid("at", reason)),

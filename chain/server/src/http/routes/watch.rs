@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
 use serde::Deserialize;
 use tensor_chain::Height;
-use tensor_client::wire::{self, Problem, ProblemBody};
+use tensor_client::wire::{self, Problem, ProblemBody, Refused};
 use tensor_shards::map::ShardId;
 use tokio::sync::watch::Receiver;
 use tokio::time::timeout;
@@ -25,7 +25,7 @@ use crate::http::request::Params;
 use crate::monitor::leader::{ALONE, is_led};
 use crate::service::ledger::blocks::{latest, reached, read_block, shard_block};
 use crate::service::refusal::{Refusal, invalid};
-use crate::service::{Service, stopped};
+use crate::service::{Service, scope, stopped};
 
 /// How often a silent stream sends a comment, so that both sides notice a broken connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -82,7 +82,20 @@ pub(super) async fn watch(
         Some(last) => format!("id: {last}\n\n"),
         None => ": \n\n".to_owned(),
     };
-    let watcher = Watcher { stop: service.stop.clone(), api, shard, prefix: prefix.into(), next: Some(next) };
+    let watcher = Watcher {
+        stop: service.stop.clone(),
+        api,
+        shard,
+        prefixes: scope::narrow(prefix)?.into(),
+        next: Some(next),
+    };
+    // History that is missing gets a status, so that clients give up or ask another node.
+    if next <= tip
+        && let Err(refusal) = watcher.event(next).await
+        && matches!(refusal.cause.as_deref(), Some(Refused::Pruned { .. } | Refused::Fetching { .. }))
+    {
+        return Err(refusal);
+    }
     let events = iter([Bytes::from(first)]).chain(unfold(watcher, Watcher::step)).boxed();
     let kept_alive = unfold(events, async |mut events| {
         let event = timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(Bytes::from_static(b":\n\n")))?;
@@ -93,10 +106,10 @@ pub(super) async fn watch(
     Ok(([("content-type", "text/event-stream")], unbuffered, Body::from_stream(kept_alive)).into_response())
 }
 
-/// The event for a block. It has only an id if the prefix leaves no operation.
-fn block_event(mut seen: wire::BlockSeen, prefix: &str) -> Result<String, Problem> {
-    seen.operations.retain(|operation| operation.key.starts_with(prefix));
-    if seen.operations.is_empty() && !prefix.is_empty() {
+/// The event for a block. It has only an id if the prefixes leave no operation.
+fn block_event(mut seen: wire::BlockSeen, prefixes: &[String]) -> Result<String, Problem> {
+    seen.operations.retain(|operation| prefixes.iter().any(|prefix| operation.key.starts_with(prefix)));
+    if seen.operations.is_empty() && prefixes != [""] {
         return Ok(format!("id: {}\n\n", seen.height));
     }
     let data =
@@ -119,7 +132,7 @@ struct Watcher {
     api: Api,
     shard: Option<ShardId>,
     stop: Receiver<bool>,
-    prefix: Arc<str>,
+    prefixes: Arc<[String]>,
     /// The next block to be sent; none after a problem or the last height there can be.
     next: Option<Height>,
 }
@@ -160,11 +173,11 @@ impl Watcher {
 
     /// Waits for a block. `None` if the chain has stopped.
     async fn event(&self, height: Height) -> Result<Option<Bytes>, Refusal> {
-        let (service, prefix) = (&self.api.service, Arc::clone(&self.prefix));
+        let (service, prefixes) = (&self.api.service, Arc::clone(&self.prefixes));
         let event = match service.sharded().and(self.shard) {
             Some(shard) => {
                 let fetched = shard_block(&self.api.shared.blocks, service, shard, height).await?;
-                service.look_up(move |_| Ok(block_event(fetched.0.clone(), &prefix))).await?
+                service.look_up(move |_| Ok(block_event(fetched.0.clone(), &prefixes))).await?
             }
             None => {
                 tokio::select! {
@@ -172,7 +185,7 @@ impl Watcher {
                     // Others may have blocks that this node will not get.
                     () = cut_off(service) => return Err(Problem::NoLeader.into()),
                 }
-                service.look_up(move |chain| Ok(block_event(read_block(chain, height)?, &prefix))).await?
+                service.look_up(move |chain| Ok(block_event(read_block(chain, height)?, &prefixes))).await?
             }
         };
         Ok(Some(event?.into()))

@@ -14,6 +14,7 @@ use tensor_shards::groups::Topic;
 use tensor_shards::map::ShardId;
 
 use super::Row;
+use super::documents::Read;
 use super::keys::{KeyQuery, KeyRange};
 use super::search::ShardSearch;
 use super::sql_calls::ShardCall;
@@ -50,6 +51,12 @@ pub(crate) enum Question {
     Train(wire::TrainQuery),
     Http(Relayed),
     Sql(ShardCall),
+    Documents {
+        read: Read,
+        #[serde(with = "at")]
+        at: Option<At>,
+        consistency: Consistency,
+    },
 }
 
 /// A request to a route whose handler knows only one chain.
@@ -118,7 +125,7 @@ pub(crate) async fn ask_with_bytes<T: DeserializeOwned>(
     let scans = match question {
         Question::Http(relayed) => relayed.waits_for.is_none(),
         Question::Sql(call) => call.is_scan(),
-        other => matches!(other, Question::Search(_) | Question::Train(_)),
+        other => matches!(other, Question::Search(_) | Question::Train(_) | Question::Documents { .. }),
     };
     let timeout = if scans { SCAN_TIMEOUT } else { TIMEOUT };
     let response = sharding.shards.call(shard, Topic::Http, encode(question, bytes)?, timeout).await?;

@@ -13,7 +13,7 @@ use super::{View, shards_of};
 use crate::service::access::is_writer;
 use crate::service::lanes::Lane;
 use crate::service::refusal::Refusal;
-use crate::service::{Consistency, ReadPoint, Service};
+use crate::service::{Consistency, ReadPoint, Service, scope};
 
 /// Most keys of one page.
 pub(crate) const MAX_PAGE: usize = 1_000;
@@ -57,6 +57,7 @@ pub(crate) async fn read(
     view: &View,
     as_vector: bool,
 ) -> Result<KeyRead, Refusal> {
+    scope::check(key)?;
     let shard = service.shard_of(key);
     let at = view.at_in(service, shard.unwrap_or(ROOT))?;
     let query = KeyQuery { key: key.to_owned(), at, consistency: view.consistency, as_vector };
@@ -102,8 +103,24 @@ pub(crate) struct KeyRange {
     pub(crate) limit: usize,
 }
 
-/// Lists one page of keys in ascending order. The point is `None` if they are from all shards.
+/// Lists one page of the keys that the token may see, ascending. The point is `None` if they are from all shards.
 pub(crate) async fn list(
+    service: &Service,
+    range: KeyRange,
+    view: &View,
+) -> Result<(Option<ReadPoint>, wire::KeyPage), Refusal> {
+    let mut prefixes = scope::narrow(range.prefix.clone())?.into_iter().peekable();
+    loop {
+        let range = KeyRange { prefix: prefixes.next().unwrap_or_default(), ..range.clone() };
+        let (point, mut found) = list_prefix(service, range, view).await?;
+        found.page.more |= prefixes.peek().is_some();
+        if !found.page.keys.is_empty() || prefixes.peek().is_none() {
+            return Ok((point, found));
+        }
+    }
+}
+
+async fn list_prefix(
     service: &Service,
     range: KeyRange,
     view: &View,

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tensor_chain::document::Document;
 use tensor_chain::{ChainError, Height, TensorChain, VectorError};
 use tensor_client::wire::{self, InShard, Problem};
 use tensor_kernels::{DenseView, Metric, Wanted};
@@ -37,7 +38,12 @@ impl Row {
     /// Its components, as the chain searches them.
     fn values(&self, chain: &TensorChain, at: Height) -> Result<Vec<f32>, VectorError> {
         let values = match *self {
-            Self::Key(ref key) => chain.get_vector(key, Some(at))?.map(|stored| stored.values),
+            Self::Key(ref key) => match chain.get_vector(key, Some(at))? {
+                Some(stored) => Some(stored.values),
+                None => chain.get_at(key, at)?.and_then(|value| {
+                    Some(Document::stored_in(key, &value)?.vector().to_sparse().to_dense())
+                }),
+            },
             Self::Block(height) => {
                 let delta = chain.get_block(Height(height))?.map(|block| block.header.delta.to_sparse());
                 delta.transpose().map_err(ChainError::from)?.map(|delta| delta.to_dense())
@@ -99,6 +105,12 @@ pub(crate) trait Scored {
 impl Scored for wire::NearKey {
     fn score(&mut self) -> &mut f64 {
         &mut self.score
+    }
+}
+
+impl Scored for wire::Document {
+    fn score(&mut self) -> &mut f64 {
+        self.score.get_or_insert_default()
     }
 }
 

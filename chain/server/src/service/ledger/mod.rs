@@ -3,6 +3,7 @@
 
 pub(crate) mod blocks;
 pub(crate) mod calls;
+pub(crate) mod documents;
 pub(crate) mod keys;
 pub(crate) mod search;
 pub(crate) mod sql_calls;

@@ -3,6 +3,7 @@
 use futures_util::future::try_join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tensor_chain::document::DOCUMENT_KEY_PREFIX;
 use tensor_chain::{ChainError, Height, TensorChain, VectorError};
 use tensor_client::answers;
 use tensor_client::at::At;
@@ -15,7 +16,7 @@ use super::calls::{self, Question};
 use super::merge::{self, Candidate, Ranking, Row, Scored};
 use super::{View, shards_of};
 use crate::service::refusal::{Refusal, invalid};
-use crate::service::{Consistency, ReadPoint, Service};
+use crate::service::{Consistency, ReadPoint, Service, scope};
 use crate::upstream::Sharding;
 
 /// What a search looks for.
@@ -73,6 +74,13 @@ pub(crate) async fn nearest(
     (metric, prefix): (MetricName, String),
     view: &View,
 ) -> Result<Found<wire::NearKey>, Refusal> {
+    let mut prefixes = scope::narrow(prefix)?;
+    if prefixes.len() > 1 {
+        // Documents are no results of this search.
+        prefixes.retain(|prefix| !prefix.starts_with(DOCUMENT_KEY_PREFIX));
+    }
+    let [prefix] =
+        prefixes.try_into().map_err(|_| invalid("prefix", "this token has several prefixes: name one"))?;
     if let Some(sharding) = service.sharded() {
         let among = Among::Keys { prefix, metric };
         return Box::pin(in_shards((service, sharding), vector.to_dense(), k, among, view)).await;

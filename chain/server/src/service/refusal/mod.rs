@@ -192,8 +192,9 @@ impl From<ChainError> for Refusal {
             _ if let Some(MissingHistory::Pruned { horizon }) = error.history() => {
                 return Refused::Pruned { horizon: horizon.0 }.into();
             }
-            // Clients try another node.
-            _ if error.history().is_some() => Problem::Busy,
+            _ if let Some(MissingHistory::Fetching { first }) = error.history() => {
+                return Refused::Fetching { first: first.0 }.into();
+            }
             // A node that is new has no chain before a leader sends it one.
             ChainError::NotInitialized => Problem::NoLeader,
             ChainError::BlockNotFound(height) => Problem::NoBlock { height: height.0 },

@@ -3,7 +3,8 @@
 use tensor_chain::VectorError;
 use tensor_chain::audit::AuditError;
 use tensor_chain::codebooks::Error;
-use tensor_client::answers::QueryError;
+use tensor_chain::document::DocumentFault;
+use tensor_client::answers::{QueryError, documents};
 use tensor_client::wire::{InvalidVector, Problem, Refused};
 use tensor_cluster::TokenError;
 use tensor_cluster::audit::AuditorError;
@@ -34,9 +35,21 @@ impl From<VectorError> for Refusal {
         Self::from(match error {
             VectorError::Chain(error) => return error.into(),
             VectorError::AboveTip { at, .. } => Problem::NoBlock { height: at.0 },
-            VectorError::TooMany { .. } => return invalid("k", error),
+            VectorError::TooMany { .. } | VectorError::TooManyResults { .. } => return invalid("k", error),
+            VectorError::Collection(DocumentFault::NoCollection { name }) => {
+                return Refused::NoCollection { name }.into();
+            }
             _ => return invalid("vector", error),
         })
+    }
+}
+
+impl From<documents::Error> for Refusal {
+    fn from(error: documents::Error) -> Self {
+        match error {
+            documents::Error::Invalid(problem) => problem.into(),
+            documents::Error::Query(error) => error.into(),
+        }
     }
 }
 

@@ -50,7 +50,7 @@ async fn try_answer(host: &Host<'_>, message: &Bytes) -> Result<Bytes, Refusal> 
         Question::Search(search) => 1 + places_for_search(service, search.k),
         // Two scans with large bodies must leave room for others.
         Question::Http(_) => 1 + places_for_body(bytes.len()).min(5),
-        Question::List { .. } | Question::Rows { .. } => 1,
+        Question::List { .. } | Question::Rows { .. } | Question::Documents { .. } => 1,
         _ => return answer_now(host, question, bytes).await,
     };
     service.lanes.run(Lane::Relayed, places, Box::pin(answer_now(host, question, bytes))).await?
@@ -77,6 +77,9 @@ async fn answer_now(host: &Host<'_>, question: Question, bytes: Bytes) -> Result
         Question::Rows { rows, at } => {
             reach(service, Some(At::Height(at)), Consistency::Linearizable).await?;
             reply((), &service.look_up(move |chain| Ok(rows_here(chain, &rows, Height(at)))).await??)
+        }
+        Question::Documents { read, at, consistency } => {
+            reply(read.answer_here(service, reach(service, at, consistency).await?, at).await?, &[])
         }
         Question::Tip => reply(service.read_point(Consistency::Linearizable).await?, &[]),
         Question::NextBlock(height) => reply(next_block_here(service, Height(height)).await?, &[]),

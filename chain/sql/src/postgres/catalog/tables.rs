@@ -117,7 +117,7 @@ pub(super) fn index_definition(oid: &Value) -> Option<String> {
 }
 
 pub(super) fn tables() -> impl Iterator<Item = (u32, Table)> {
-    (FIRST_TABLE..).zip(Table::ALL)
+    (FIRST_TABLE..).zip(Table::all())
 }
 
 fn keyed() -> impl Iterator<Item = (u32, Table)> {
@@ -133,7 +133,7 @@ fn is_nullable(table: Table, column: &Column) -> bool {
     match table {
         Table::Kv | Table::Vectors => column.name == "height",
         Table::History => ["value", "embedding"].contains(&column.name.as_str()),
-        Table::Blocks => false,
+        Table::Blocks | Table::Documents => false,
     }
 }
 

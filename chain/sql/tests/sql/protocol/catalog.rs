@@ -31,7 +31,7 @@ async fn catalogue_queries_are_evaluated_or_refused() {
         ("SELECT count(*) FROM pg_policy", "T D(0) C(SELECT 1)"),
         (
             "SELECT relkind, count(*), min(relname) FROM pg_class GROUP BY relkind ORDER BY 1",
-            "T D(i|2|kv_pkey) D(r|4|blocks) C(SELECT 2)",
+            "T D(i|2|kv_pkey) D(r|5|blocks) C(SELECT 2)",
         ),
         ("SELECT sum(1) FROM pg_policy", "E(0A000)"),
         ("SELECT 10 > '9' AS version, 1 + 1 AS current_user", "T D(t|2) C(SELECT 1)"),

@@ -15,7 +15,8 @@ use utoipa::OpenApi;
 
 use self::roles::Roles;
 use super::{
-    admin, audit, batch, cluster, codebook, contract, crdt, export, health, kv, search, vectors, watch,
+    admin, audit, batch, cluster, codebook, contract, crdt, documents, export, health, kv, search, vectors,
+    watch,
 };
 use crate::http::route::Scope;
 use crate::http::routes;
@@ -33,6 +34,8 @@ use crate::service::refusal::Refusal;
         audit::keys, audit::checkpoint, audit::proof, audit::consistency,
         health::live, health::ready, health::health, health::metrics, health::leader, serve,
         kv::list, kv::get, kv::put, kv::delete, kv::cas, batch::session, batch::begin, batch::batch, batch::batches, watch::watch,
+        documents::collections, documents::collection, documents::create, documents::drop, documents::search, documents::list,
+        documents::count, documents::delete_many, documents::get, documents::put, documents::delete,
         vectors::get, vectors::put, vectors::add, vectors::nearest,
         codebook::show, codebook::install, codebook::train, codebook::analysis, codebook::drift_series,
         contract::list, contract::put, contract::delete, contract::check,

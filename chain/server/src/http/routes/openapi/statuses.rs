@@ -26,7 +26,7 @@ fn statuses(route: &Route, method: &Method, operation: &Value) -> [(u16, bool, &
         (307, needs_leader, "Nothing was done; send the request to the leader in the location header"),
         (400, true, "A header, a parameter or the body is invalid, or would be ignored"),
         (401, has_token, "The token is missing, wrong or revoked"),
-        (403, has_token, "The token's role does not allow the request"),
+        (403, has_token, "The token's role or scope does not allow the request"),
         (404, names_a_height, "A height is above the tip"),
         (408, has_body, "The body did not arrive in time"),
         (409, commits || administers, "The request conflicts with the current state; see the error code"),

@@ -1,0 +1,65 @@
+//! The documents of a collection, page by page.
+
+use tensor_client::Ledger;
+use tensor_client::wire::{self, When};
+use tensor_datasets::files::write::{Cell, Column, ColumnType, FileFormat, TableWriter, looks_like_formula};
+
+use super::ExportArgs;
+use crate::commands::documents::when_of;
+use crate::commands::files::Destination;
+use crate::config::Config;
+use crate::exit::Failure;
+use crate::format::counted;
+use crate::notice;
+use crate::progress::Progress;
+
+/// Writes the table, and returns its number of rows and the state that they are from.
+pub(super) fn write(
+    config: &Config,
+    args: &ExportArgs,
+    ledger: &Ledger,
+    destination: &Destination,
+) -> Result<(u64, When), Failure> {
+    let (name, mut selection) = (
+        args.collection.as_deref().unwrap_or_default(),
+        wire::DocumentSelection::new(args.filter.clone().into()),
+    );
+    selection.at = args.at.map(when_of);
+    let wire::DocumentCount { at, count, .. } = ledger.count_documents(name, &selection)?;
+    let dim = ledger.collection(name, Some(&at))?.dim as usize;
+    let text = |name| Column::new(name, ColumnType::Text);
+    // One cell, so that `--column vector` reads every format.
+    let is_csv = matches!(destination.format(), FileFormat::Csv | FileFormat::Tsv);
+    let vectors = if is_csv { text("vector") } else { Column::new("vector", ColumnType::Vector(dim)) };
+    let columns = [text("id"), text("text"), text("metadata"), vectors];
+    let mut table = destination.write(|file| TableWriter::new(file, destination.format(), &columns))?;
+    let (progress, mut altered) = (Progress::new(config, "exporting", count as usize), 0);
+    (selection.at, selection.with_vectors) = (Some(at.clone()), true);
+    loop {
+        let page = ledger.list_documents(name, &selection)?;
+        progress.advance(page.documents.len());
+        for wire::Document { id, text, metadata, vector, .. } in page.documents {
+            altered +=
+                u64::from([&id, &text].iter().any(|cell| looks_like_formula(cell) || cell.trim() != *cell));
+            let (metadata, vector) =
+                (serde_json::Value::from(metadata).to_string(), vector.unwrap_or_default());
+            let listed = is_csv.then(|| format!("{vector:?}"));
+            let vector = listed.as_deref().map_or(Cell::Vector(&vector), Cell::Text);
+            let row = [Cell::Text(&id), Cell::Text(&text), Cell::Text(&metadata), vector];
+            table.row(&row).map_err(|error| destination.failure(error))?;
+        }
+        selection.after = page.next;
+        if selection.after.is_none() {
+            break;
+        }
+    }
+    table.finish().map_err(|error| destination.failure(error))?;
+    if altered > 0 && is_csv {
+        let why = "CSV gets a ' before text that looks like a formula, and readers trim spaces; .parquet and .jsonl keep all";
+        notice::warning(
+            config,
+            format_args!("{} will not read back unchanged: {why}", counted(altered, "document")),
+        );
+    }
+    Ok((count, at))
+}
