@@ -1,14 +1,17 @@
-"""The examples of docs/python.md run, in order."""
+"""The Python examples of the manual run, in order."""
 
 import re
 import runpy
 from pathlib import Path
 
-PAGE = Path(__file__).parents[3] / "docs/python.md"
+import pytest
+
+DOCS = Path(__file__).parents[3] / "docs"
 
 
-def test_the_examples_print_what_their_comments_say(tmp_path, monkeypatch, capsys):
-    code = "".join(re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL))
+@pytest.mark.parametrize("page", ["python.md", "documents.md"])
+def test_the_examples_print_what_their_comments_say(page, tmp_path, monkeypatch, capsys):
+    code = "".join(re.findall(r"```python\n(.*?)```", (DOCS / page).read_text(), re.DOTALL))
     monkeypatch.chdir(tmp_path)
     Path("page.py").write_text(code)
     runpy.run_path("page.py")

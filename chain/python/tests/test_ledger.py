@@ -17,70 +17,14 @@ from pathlib import Path
 import numpy as np
 import pytest
 import scipy.sparse as sp
+from nodes import TOKEN, everywhere, node, run, unsharded
 
 import tensorchain as tc
-
-PROGRAM = Path(os.environ.get("TENSORCHAIN_BIN", Path(__file__).parents[3] / "target/debug/tensorchain"))
-TOKEN = "a-token-for-the-tests"
-ENVIRONMENT = {"TENSORCHAIN_ADMIN_TOKEN": TOKEN}
-
-
-def program():
-    if not PROGRAM.exists():
-        pytest.skip(f"SKIPPED: no {PROGRAM}; run `cargo build` or set TENSORCHAIN_BIN")
-    return PROGRAM
-
-
-def run(*arguments, cwd=None):
-    return subprocess.check_output([program(), *arguments], env=ENVIRONMENT, cwd=cwd, text=True)
-
-
-@contextlib.contextmanager
-def node(directory, shards, node_flags=(), client_flags=()):
-    listen = ["--listen-peer", "127.0.0.1:0", "--listen-http", "127.0.0.1:0"]
-    command = [program(), "node", "--data-dir", directory, *listen, *node_flags]
-    with subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            url = next(line.split()[1] for line in process.stdout if line.startswith("clients"))
-            parameters = ["--dim", "4", "--preset", "dense", "--shards", str(shards)]
-            run("cluster", "init", "--endpoint", url, *parameters, *client_flags)
-            yield url
-        finally:
-            process.kill()
-
-
-@pytest.fixture(scope="module")
-def url(tmp_path_factory):
-    with node(tmp_path_factory.mktemp("node"), 1) as url:
-        yield url
-
-
-@pytest.fixture(scope="module")
-def sharded_url(tmp_path_factory):
-    with node(tmp_path_factory.mktemp("shards"), 2) as url:
-        yield url
-
-
-@pytest.fixture(scope="module")
-def directory(tmp_path_factory):
-    with tc.Ledger(tmp_path_factory.mktemp("chain"), dim=4, preset="dense") as ledger:
-        yield ledger
-
-
-@pytest.fixture
-def ledger(request):
-    kind = getattr(request, "param", "directory")
-    source = request.getfixturevalue(kind)
-    return source if kind == "directory" else tc.connect(source, token=TOKEN)
 
 
 @pytest.fixture
 def prefix():
     return f"{uuid.uuid4().hex}/"
-
-
-unsharded = pytest.mark.parametrize("ledger", ["directory", "url"], indirect=True)
-everywhere = pytest.mark.parametrize("ledger", ["directory", "url", "sharded_url"], indirect=True)
 
 
 @everywhere

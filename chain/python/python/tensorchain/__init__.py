@@ -11,6 +11,7 @@ another thread during a call.
 
 from ._conflicts import Conflicts, conflicts
 from ._crdt import CrdtStore, Pattern
+from ._documents import Collection, Document, verify_document
 from ._engine import RunInfo, last_run, show_config
 from ._index import ApproximateNeighbors, Index, Training
 from ._int8 import Int8Rows, dequantize_int8, quantize_int8
@@ -29,10 +30,12 @@ __all__ = [
     "ApproximateNeighbors",
     "Change",
     "Codebook",
+    "Collection",
     "ConflictError",
     "Conflicts",
     "CrdtStore",
     "Deduplicated",
+    "Document",
     "Index",
     "Int8Rows",
     "KMeansResult",
@@ -66,5 +69,6 @@ __all__ = [
     "search",
     "show_config",
     "top_n",
+    "verify_document",
     "verify_proof",
 ]

@@ -11,6 +11,7 @@ import numpy as np
 
 from . import _native
 from ._crdt import CrdtStore
+from ._documents import Collection, When, as_when
 from ._engine import engine
 from ._inputs import Matrix, as_dense, choice, column_names, integer, warn
 from ._requests import Addition, Codebook, Rule, RuleCheck, Violation, receipt, request
@@ -207,6 +208,25 @@ class Ledger:
         )
         return [NearKey(*near) for near in found]
 
+    def create_collection(self, name: str, dim: int, metric: Literal["cosine", "dot", "l2"] = "cosine") -> Collection:
+        """Creates a collection of documents, or returns the one that has this name, dimension and metric."""
+        new = {"dim": integer("dim", dim, 1, 65536), "metric": choice("metric", metric, ("cosine", "dot", "l2"))}
+        return Collection(self._store, self, request(self._store, "create_collection", [name, new]))
+
+    def collection(self, name: str, *, at: When | None = None) -> Collection | None:
+        """Returns the collection that has this name, or had it in an earlier state. None if there is none."""
+        found = request(self._store, "collection", [name, as_when(at)])
+        return None if found is None else Collection(self._store, self, found)
+
+    def collections(self, *, at: When | None = None) -> dict[str, int]:
+        """Returns the name of each collection, with the number of its documents."""
+        found = request(self._store, "collections", as_when(at))["collections"]
+        return {collection["name"]: collection["documents"] for collection in found}
+
+    def drop_collection(self, name: str) -> int:
+        """Drops a collection, and returns the number of documents that it deleted. Their history remains."""
+        return int(request(self._store, "drop_collection", name))
+
     def similar(self, delta: ArrayLike, k: int = 10, *, prefix: str = "") -> list[SimilarTransaction]:
         """Returns the `k` transactions whose deltas, given by `set_delta`, have the highest cosine with `delta`."""
         found = self._store.similar(as_vector(delta, self.dim), _count(k), prefix)
@@ -271,8 +291,10 @@ class Ledger:
         """The CRDT store of a cluster. On a directory, its calls raise `ValueError`."""
         return CrdtStore(self._store, self)
 
-    def prove(self, key: str) -> str:
-        """Returns a signed proof of the value or absence of `key`, as text for `verify_proof`."""
+    def prove(self, key: str, *, at: When | None = None) -> str:
+        """Returns a signed proof of the value or absence of `key`, now or earlier, as text for `verify_proof`."""
+        if at is not None:
+            return str(request(self._store, "prove_at", [as_key(key), as_when(at)]))
         return self._store.prove(as_key(key))
 
     def public_keys(self) -> list[str]:

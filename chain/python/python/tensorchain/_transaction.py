@@ -41,7 +41,7 @@ def as_value(value: object) -> bytes:
     raise TypeError(f"value: got {type(value).__name__}, expected bytes or str; for a vector, use put_vector")
 
 
-def as_vector(vector: ArrayLike, dim: int) -> NDArray[np.float32]:
+def as_vector(vector: ArrayLike, dim: int, owner: str = "ledger") -> NDArray[np.float32]:
     """Returns a float32 copy, so that the caller may reuse its array before the commit."""
     array = unmasked(vector)
     if array.dtype.kind not in "biuf":
@@ -49,7 +49,7 @@ def as_vector(vector: ArrayLike, dim: int) -> NDArray[np.float32]:
     # A model gives a matrix of one row for one text.
     array = array[0] if array.shape == (1, dim) else array
     if array.shape != (dim,):
-        raise ValueError(f"vector: got shape {array.shape}, expected ({dim},), the ledger's dimension")
+        raise ValueError(f"vector: got shape {array.shape}, expected ({dim},), the {owner}'s dimension")
     with np.errstate(over="ignore"):
         copy = array.astype(np.float32)
     if not (fits := np.abs(copy) <= MAX_COMPONENT).all():
