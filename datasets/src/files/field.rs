@@ -274,6 +274,12 @@ impl Heading {
         }
     }
 
+    /// One of its cells as JSON of the column's type; null if it is no such value.
+    #[must_use]
+    pub fn json_of(&self, cell: &str) -> serde_json::Value {
+        serde_json::to_value(Typed(self.kind, Some(cell))).unwrap_or_default()
+    }
+
     /// A column of f32.
     #[must_use]
     pub fn of_f32(name: &str) -> Self {
