@@ -20,7 +20,7 @@ use crate::storage::log::LogError;
 pub(super) const NEVER: u64 = u64::MAX;
 /// What a label or an end weighs, in stored values.
 pub(super) const ROW_WEIGHT: usize = 16;
-/// If at most one row in this many passes a filter, copying them out is faster than a masked scan.
+/// If at most one row in this many passes a filter, reading just those is faster than a masked scan.
 const GATHER_BELOW: usize = 16;
 
 /// A run of blocks.
@@ -261,9 +261,10 @@ impl Part {
                 self.dense.search_filtered(kernels, view, metric, wanted, |id| passing.has(id as usize))?
             }
         };
-        let sparse: Vec<_> = self.sparse.iter().filter(|entry| passing.has(entry.0 as usize)).collect();
+        let sparse: Vec<_> =
+            self.sparse.iter().map(|entry| entry.0 as usize).filter(|&row| passing.has(row)).collect();
         let with_sparse = |(query, hits): (&Query<'_>, Vec<Hit>)| {
-            let mut found = self.nearest_of(query, query.shortlist(&sparse))?;
+            let mut found = self.nearest_of(query, sparse.clone())?;
             found.extend(hits.iter().map(|hit| hit.id as usize));
             Ok(found)
         };
@@ -290,7 +291,12 @@ impl Part {
         }
         let (rows, values): (Vec<usize>, Vec<Values<'_>>) =
             rows.into_iter().filter_map(|row| Some((row, self.values(row)?))).unzip();
-        Ok(query.rank(&values)?.into_iter().map(|(at, _)| rows[at]).collect())
+        let mut kept = query.shortlist(&values);
+        // Only rows that nearly tie need the kernels here.
+        if kept.len() > query.k {
+            kept = query.rank(&values)?.into_iter().map(|(at, _)| at).collect();
+        }
+        Ok(kept.into_iter().map(|at| rows[at]).collect())
     }
 }
 

@@ -38,17 +38,22 @@ impl Query<'_> {
         DenseView::new(self.vector, 1, self.vector.len())
     }
 
-    /// Drops sparse rows that cannot be among the `k` nearest, in time linear in their non-zero components.
+    /// The positions of the rows that may be among the `k` nearest. It copies none, and reads only stored components.
     ///
     /// Each row's nearness is computed in f64 with an error bound. A row is dropped only if its upper bound is below
     /// the lower bounds of `k` others.
-    pub(super) fn shortlist(&self, rows: &[&(u32, SparseVec)]) -> Vec<usize> {
+    pub(super) fn shortlist(&self, rows: &[Values<'_>]) -> Vec<usize> {
+        if rows.len() <= self.k {
+            return (0..rows.len()).collect();
+        }
         let query_norm = self.vector.iter().map(|&value| f64::from(value).powi(2)).sum::<f64>().sqrt();
-        let bounds = |row: &SparseVec| {
-            let (dot, squares) = row.iter().fold((0.0, 0.0), |(dot, squares): (f64, f64), (index, value)| {
-                let value = f64::from(value);
-                (dot + value * f64::from(self.vector[index as usize]), squares + value * value)
-            });
+        let bounds = |row: &Values<'_>| {
+            let (dot, squares) = match row {
+                Values::Dense(row) => dense_sums(row, self.vector),
+                Values::Sparse(row) => {
+                    sums(row.iter().map(|(index, value)| (value, self.vector[index as usize])))
+                }
+            };
             // The terms of the dot product add up to at most the product of the norms, in magnitude.
             let norms = squares.sqrt() * query_norm;
             let (nearness, scale) = match self.metric {
@@ -58,16 +63,22 @@ impl Query<'_> {
             };
             (nearness - SUM_ERROR * scale, nearness + SUM_ERROR * scale)
         };
-        let (mut lower, upper): (Vec<f64>, Vec<f64>) = rows.iter().map(|row| bounds(&row.1)).unzip();
+        let (mut lower, upper): (Vec<f64>, Vec<f64>) = rows.iter().map(bounds).unzip();
         let cutoff = match lower.len().checked_sub(self.k) {
             Some(nth) if nth < lower.len() => *lower.select_nth_unstable_by(nth, f64::total_cmp).1,
             _ => f64::NEG_INFINITY,
         };
-        rows.iter().zip(upper).filter(|&(_, upper)| upper >= cutoff).map(|(row, _)| row.0 as usize).collect()
+        (0..rows.len()).filter(|&at| upper[at] >= cutoff).collect()
     }
 
     /// The positions and scores of the `k` nearest of `rows`, nearest first, ties by the lower position.
     pub(super) fn rank(&self, rows: &[Values<'_>]) -> Result<Vec<(usize, f64)>, KernelError> {
+        let kept = self.shortlist(rows);
+        let ranked = self.rank_all(&kept.iter().map(|&at| rows[at]).collect::<Vec<_>>())?;
+        Ok(ranked.into_iter().map(|(at, score)| (kept[at], score)).collect())
+    }
+
+    fn rank_all(&self, rows: &[Values<'_>]) -> Result<Vec<(usize, f64)>, KernelError> {
         if rows.is_empty() {
             return Ok(Vec::new());
         }
@@ -91,6 +102,29 @@ impl Query<'_> {
         };
         Ok(found.value.into_iter().flatten().map(|near| (near.row as usize, near.score)).collect())
     }
+}
+
+/// Σ x·q and Σ x² of pairs (x, q).
+fn sums(pairs: impl Iterator<Item = (f32, f32)>) -> (f64, f64) {
+    pairs.fold((0.0, 0.0), |(dot, squares), (x, q)| {
+        (dot + f64::from(x) * f64::from(q), squares + f64::from(x) * f64::from(x))
+    })
+}
+
+/// The same in independent lanes, which the compiler can vectorise.
+fn dense_sums(row: &[f32], query: &[f32]) -> (f64, f64) {
+    const LANES: usize = 8;
+    let ((row, row_tail), (query, query_tail)) = (row.as_chunks::<LANES>(), query.as_chunks::<LANES>());
+    let (mut dots, mut squares) = ([0.0; LANES], [0.0; LANES]);
+    for (row, query) in row.iter().zip(query) {
+        for lane in 0..LANES {
+            let x = f64::from(row[lane]);
+            dots[lane] += x * f64::from(query[lane]);
+            squares[lane] += x * x;
+        }
+    }
+    let tail = sums(row_tail.iter().copied().zip(query_tail.iter().copied()));
+    (tail.0 + dots.iter().sum::<f64>(), tail.1 + squares.iter().sum::<f64>())
 }
 
 fn sparse_batch(dim: usize, rows: &[Values<'_>]) -> Result<SparseBatch<'static>, KernelError> {
