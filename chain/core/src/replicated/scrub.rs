@@ -41,6 +41,10 @@ impl ReplicatedChain {
         let least = STEP_BYTES.start / store.memory_shares().max(1) as u64;
         let budget = (store.log_len() / STEPS).clamp(least, STEP_BYTES.end);
         let first = store.first_height();
+        // While a base is being installed, the files have it before the index does.
+        if first > tip {
+            return Ok((Height::GENESIS, 0));
+        }
         let mut height = if from > tip { first } else { from.max(first) };
         let start = self.offset_of(height)?;
         records.evict(start, budget);
@@ -145,7 +149,7 @@ impl ReplicatedChain {
     }
 
     pub(super) fn records(&self) -> Result<Records, StoreError> {
-        Ok(Records::of(self.chain().store().files()?))
+        Ok(Records::of(self.chain().store().files()?)?)
     }
 
     fn damaged(&self) -> Option<&DamagedRecords> {

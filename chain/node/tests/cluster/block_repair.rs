@@ -14,7 +14,10 @@ use crate::process::{Cluster, Setup, TOKEN, await_that, client, tensorchain};
 
 /// The block log of one replica, as it was before any damage.
 struct Log {
+    /// The first segment.
     path: PathBuf,
+    /// All of them, with the offsets at which they start.
+    segments: Vec<(usize, PathBuf)>,
     sound: Vec<u8>,
     /// Where each block starts, and where the last one ends.
     offsets: Vec<usize>,
@@ -25,11 +28,24 @@ impl Log {
         let (reader, path) = (LogReader::open_read_only(dir).unwrap(), dir.join(LOG_FILE_NAME));
         let ends = reader.frames().map(|frame| frame.unwrap().end);
         let offsets = [reader.start()].into_iter().chain(ends).map(|offset| offset as usize).collect();
-        Self { sound: fs::read(&path).unwrap(), path, offsets }
+        let later = dir.read_dir().unwrap().filter_map(|entry| {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            let (_, offset) = name.strip_prefix("blocks-")?.strip_suffix(".log")?.split_once('-')?;
+            Some((offset.parse().unwrap(), dir.join(&name)))
+        });
+        let mut segments: Vec<_> = [(0, path.clone())].into_iter().chain(later).collect();
+        segments.sort();
+        let log = Self { path, segments, sound: Vec::new(), offsets };
+        Self { sound: log.read(), ..log }
+    }
+
+    fn read(&self) -> Vec<u8> {
+        self.segments.iter().flat_map(|(_, path)| fs::read(path).unwrap()).collect()
     }
 
     fn write(&self, at: usize, bytes: &[u8]) {
-        OpenOptions::new().write(true).open(&self.path).unwrap().write_all_at(bytes, at as u64).unwrap();
+        let (start, path) = self.segments.iter().rfind(|(start, _)| *start <= at).unwrap();
+        OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, (at - start) as u64).unwrap();
     }
 
     fn flip(&self, at: usize) {
@@ -42,7 +58,7 @@ impl Log {
     }
 
     fn is_sound(&self) -> bool {
-        fs::read(&self.path).unwrap().starts_with(&self.sound)
+        self.read().starts_with(&self.sound)
     }
 }
 

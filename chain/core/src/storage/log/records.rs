@@ -74,8 +74,9 @@ impl Records {
     }
 
     /// Those of an open log, whose files may change.
-    pub(crate) fn of(log: &FileLog) -> Self {
-        Self { segments: Arc::clone(&log.segments) }
+    pub(crate) fn of(log: &FileLog) -> Result<Self, LogError> {
+        log.segments.check_last()?;
+        Ok(Self { segments: Arc::clone(&log.segments) })
     }
 
     pub(crate) fn base(&self) -> Option<Arc<Base>> {

@@ -244,6 +244,13 @@ impl Segments {
         })
     }
 
+    /// Checks that the last file is still there. Through an open handle it would read well, and be gone at the next start.
+    pub(super) fn check_last(&self) -> Result<(), LogError> {
+        let listing = self.read();
+        let Some(Segment { path, .. }) = listing.segments.last() else { return Ok(()) };
+        fs::metadata(path).map(drop).map_err(|error| LogError::io(path, error))
+    }
+
     /// The open file that has an offset, the position in it, and how many bytes lie before the next segment.
     pub(super) fn locate(&self, offset: u64) -> io::Result<(Arc<File>, u64, u64)> {
         let place = |listing: &Listing, number: usize, file: Arc<File>| {
