@@ -77,8 +77,10 @@ impl Watch {
             };
             let others_may = match stream.event().await {
                 // A node may be behind the one before: it begins where it was asked to, all the same.
-                Some(Event::Block(block)) if block.height == self.next => {
-                    (self.next, self.pause) = (self.next.saturating_add(1), FIRST_PAUSE);
+                Some(Event::Block(block))
+                    if block.height == self.next || stream.events.skip_to(self.next, block.height) =>
+                {
+                    (self.next, self.pause) = (block.height.saturating_add(1), FIRST_PAUSE);
                     self.failing = None;
                     self.last_hash = Some(block.hash.clone());
                     return Ok(block);
@@ -162,9 +164,16 @@ struct Events {
     bytes: Vec<u8>,
     /// How far there is no end of an event.
     searched: usize,
+    /// The last id without data: a block that has nothing within the token's scope.
+    skipped: Option<u64>,
 }
 
 impl Events {
+    /// Whether the node has left out the blocks from `next` up to this height on purpose.
+    fn skip_to(&self, next: u64, height: u64) -> bool {
+        height > next && self.skipped == Some(height - 1)
+    }
+
     /// The data of the next whole event that has any.
     fn pop(&mut self) -> Option<String> {
         loop {
@@ -178,6 +187,7 @@ impl Events {
             if !data.is_empty() {
                 return Some(data.join("\n").trim_start().to_owned());
             }
+            self.skipped = event.strip_prefix("id:").and_then(|id| id.trim().parse().ok()).or(self.skipped);
         }
     }
 }

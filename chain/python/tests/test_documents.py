@@ -5,10 +5,13 @@ import json
 import operator
 import random
 import re
+import subprocess
 import uuid
 from datetime import datetime, timezone
 
 import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from nodes import everywhere, node, run, unsharded
 
@@ -186,7 +189,7 @@ def test_a_dropped_collection_is_gone_and_its_name_is_free_for_another_model(led
     new.put("0", [3, 4, 0], "new")
     assert [(found.text, found.score) for found in new.search([0, 0, 0])] == [("new", 5)]
     assert ledger.collection(name, at=then).dim == 2
-    assert [found.id for found in old.search([1, 1], 2, at=then)] == ["0", "1"]
+    assert [found.id for found in new.search([1, 1], 2, at=then)] == ["0", "1"]
     with pytest.raises((ValueError, tc.ConflictError), match="dimension"):
         old.put("late", [1, 1])
 
@@ -239,6 +242,22 @@ def test_a_time_names_a_state(ledger, name):
         pass
     notes.put("a", [1, 0], "now")
     assert [notes.search([1, 0], at=at)[0].text for at in (then, None)] == ["then", "now"]
+
+
+def test_parquet_keeps_its_structs_and_its_times_compare_with_iso_8601(tmp_path):
+    time, file = datetime(2020, 1, 2, 3, tzinfo=timezone.utc), tmp_path / "rows.parquet"
+    fields = {"time": time, "one": {"a": 1}, "two": {"a": {"b": [1, 2]}, "c": "x"}}
+    row = {"id": "a", "v": [1.0], "metadata": {"year": 2020}} | fields
+    command = ["import", file, "--data-dir", tmp_path / "chain", "--collection", "c", "--key-column", "id", "--column", "v"]
+    for unfit in [pa.array([[{"a": 1}]]), pa.array([[("k", 1)]], pa.map_(pa.string(), pa.int64()))]:
+        pq.write_table(pa.Table.from_pylist([row]).append_column("unfit", unfit), file)
+        with pytest.raises(subprocess.CalledProcessError):
+            run(*command)
+    pq.write_table(pa.Table.from_pylist([row]), file)
+    run(*command)
+    with tc.Ledger(tmp_path / "chain") as ledger:
+        [found] = ledger.collection("c").list({"time": {"$gte": "2020-01-02T00:00"}})
+        assert found.metadata == fields | {"time": time.isoformat(), "year": 2020}
 
 
 def nested(depth):

@@ -191,6 +191,8 @@ pub struct DocumentScan {
     pub collection: String,
     pub filter: serde_json::Value,
     pub limit: usize,
+    /// Whether the statement reads the vectors. They are most of a row.
+    pub with_vectors: bool,
     /// The nearest to this vector, or else those after an id.
     pub nearest: Option<(Vec<f32>, Metric)>,
     pub after: Option<String>,

@@ -274,9 +274,12 @@ impl Heading {
         }
     }
 
-    /// One of its cells as JSON of the column's type; null if it is no such value.
+    /// One of its cells as JSON of the column's type; null if it is no such value. A time is in ISO 8601.
     #[must_use]
     pub fn json_of(&self, cell: &str) -> serde_json::Value {
+        if let Type { scalar: Scalar::Timestamp | Scalar::UtcTimestamp, is_list: false } = self.kind {
+            return cell.replacen(' ', "T", 1).into();
+        }
         serde_json::to_value(Typed(self.kind, Some(cell))).unwrap_or_default()
     }
 

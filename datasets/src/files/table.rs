@@ -146,6 +146,17 @@ impl Table {
         self.all_names().map_err(|fault| self.error(fault))
     }
 
+    /// For each of the [names](Self::names), its place in a row. Parquet has a column for each field of a struct, whose
+    /// path starts with the struct's name. A part of a map or of a list of structs has none.
+    #[doc(hidden)]
+    pub fn paths(&self) -> Result<Vec<Option<Vec<String>>>, LoadError> {
+        #[cfg(feature = "parquet")]
+        if let Part { source, encoding: Encoding::Parquet } = &self.parts[0] {
+            return super::parquet_file::paths(source).map_err(|fault| self.error(fault));
+        }
+        Ok(self.names()?.into_iter().map(|name| Some(vec![name])).collect())
+    }
+
     /// Reads columns by name. `flag` is named in the error for one that does not exist.
     pub fn read(&self, flag: &str, columns: &[String]) -> Result<Cells, LoadError> {
         let read = || {

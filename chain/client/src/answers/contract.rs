@@ -78,7 +78,7 @@ pub fn check_contract(
             format!("at most {MAX_FINDINGS} violations can be listed, not {limit}"),
         ));
     }
-    let (from, to) = (query.from.unwrap_or(0), query.to.unwrap_or(chain.height().0));
+    let (from, to) = (super::first_height(chain, query.from), query.to.unwrap_or(chain.height().0));
     if from > to {
         return Err(invalid("from", format!("the first height, {from}, is greater than the last, {to}")));
     }

@@ -189,6 +189,12 @@ fn near(
     Ok(wire::Similar { blocks: others.map(near).collect() })
 }
 
+/// Where a range of blocks starts. No height, or 0, stands for all history that is kept.
+#[must_use]
+pub fn first_height(chain: &TensorChain, from: Option<u64>) -> u64 {
+    from.filter(|from| *from > 0).unwrap_or_else(|| chain.horizon().0)
+}
+
 /// How much the codebook misses of the changes of a range of blocks: the chain's own, or one that was trained. Without
 /// bounds the range is the whole chain.
 ///
@@ -200,7 +206,7 @@ pub fn drift(
     to: Option<u64>,
     trained: Option<&GlobalCodebook>,
 ) -> Result<wire::Drift, ChainError> {
-    let (from, to) = (Height(from.unwrap_or(0)), to.map_or(chain.height(), Height));
+    let (from, to) = (Height(first_height(chain, from)), to.map_or(chain.height(), Height));
     let (codebook, drift) = match trained {
         None => (CodebookUsed::Chain, chain.drift(from, to)?),
         Some(trained) => (CodebookUsed::Trained, chain.drift_from(trained, from, to)?),

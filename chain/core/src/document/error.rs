@@ -64,7 +64,9 @@ pub enum DocumentFault {
         expected: u32,
     },
     /// A collection's own key, or one of its documents', is given another kind of value.
-    #[error("the key {key:?} belongs to a collection, and this is no valid value for it")]
+    #[error(
+        "the key {key:?} belongs to a collection, and this is no valid value for it: write a document, or drop the collection"
+    )]
     Malformed {
         /// The key.
         key: String,

@@ -148,17 +148,19 @@ impl LogCopy {
         Ok((len + log_len - from, Box::new(bytes.chain(log.bytes_from(from).take(log_len - from)))))
     }
 
-    /// Removes the bases below this one, and the segments that only those need.
+    /// Removes the bases below this one, and the blocks that only those need.
     ///
     /// # Errors
     /// It lacks that base, or a file cannot be removed.
     pub fn forget_below(&self, base: Height) -> Result<(), ChainError> {
         let Some((log, ..)) = self.log.as_ref().filter(|_| base > Height::GENESIS) else { return Ok(()) };
         let base = Base::open(&Base::path_in(&self.dir, base))?;
-        let first = log.segment_start(base.block.offset);
-        if first > 0 {
-            write_segments::<LogError>(&self.dir, log.params(), [Ok(base.genesis_frame())])?;
+        let (first, end) = (base.block.offset, log.segment_end(base.block.offset));
+        if log.segment_start(first) < first {
+            let is_kept = |frame: &Result<Frame, _>| !frame.as_ref().is_ok_and(|frame| frame.offset >= end);
+            write_segments(&self.dir, log.params(), log.frames_from(first).take_while(is_kept))?;
         }
+        write_segments::<LogError>(&self.dir, log.params(), [Ok(base.genesis_frame())])?;
         Base::remove_in(&self.dir, |height| height >= base.height())?;
         Ok(remove_below(&self.dir, first)?)
     }

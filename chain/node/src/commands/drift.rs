@@ -121,7 +121,7 @@ fn on_directory(
         None => None,
         Some(k) if scope.kind.is_none() && scope.prefix.is_empty() => {
             scope.kind = Some(codebooks::VectorKind::Blocks);
-            Some(trained_on_blocks(chain, from.unwrap_or(0)..=to.unwrap_or(tip.0), k)?)
+            Some(trained_on_blocks(chain, answers::first_height(chain, from)..=to.unwrap_or(tip.0), k)?)
         }
         Some(k) => Some(chain.train_codebook(&scope, &TrainOptions::new(k.get()))?.codebook),
     };

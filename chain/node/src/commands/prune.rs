@@ -97,6 +97,10 @@ fn of_cluster(config: &Config, args: &PruneArgs) -> Result<Pruned, Failure> {
         None => 0..count,
         Some(shard) => shard..shard.saturating_add(1),
     };
+    // Nor a quorum, unless another shard's might be the one that is missing.
+    if shards.len() == usize::from(count) {
+        cluster.height()?;
+    }
     let timeouts = ClientConfig { attempt_timeout: TIMEOUT, deadline: TIMEOUT };
     let ledger = source::admin(config, &source::connect(config, &config.endpoints, timeouts)?)?;
     let prune = |shard, before, dry_run| {

@@ -21,7 +21,7 @@ use crate::format::counted;
 use crate::node::backup_folder;
 use crate::node::crdt_files::SnapshotFile;
 use crate::node::in_shard;
-use crate::{device, output};
+use crate::{device, notice, output};
 use tensor_client::answers;
 
 #[derive(Serialize)]
@@ -150,10 +150,22 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, "--quorum needs --checkpoint: a block has only one signer"));
     }
     let (trusted, checkpoint) = (keys.load()?, checkpoint.as_deref().map(read_checkpoint).transpose()?);
+    if let Some(archive) = archive.as_ref().filter(|archive| !archive.is_dir()) {
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("--archive: there is no folder {}", archive.display()),
+        ));
+    }
     let joined = dir.as_deref().map(backup_folder::join).transpose()?.flatten();
     if let Some(file) =
         joined.as_ref().map(backup_folder::Joined::path).or(dir.as_deref()).filter(|path| path.is_file())
     {
+        if archive.is_some() {
+            return Err(Failure::new(
+                Exit::Usage,
+                "--archive needs a data directory: restore this backup first",
+            ));
+        }
         let (kernels, trusted, checkpoint) = (device::open(config)?, trusted.as_ref(), checkpoint.as_ref());
         let snapshot = SnapshotFile::open(file)?;
         let verify_shard = |shard| {
@@ -176,6 +188,13 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
             }
             None => audit_dir(dir, depth, kernels, keys, signed)?,
         };
+        if archive.is_some() && audit.first_height.0 > 0 {
+            let first = audit.first_height;
+            notice::warning(
+                config,
+                format_args!("the archive lacks blocks below height {first}, so none of those were verified"),
+            );
+        }
         Ok(summarize(
             &audit,
             says,

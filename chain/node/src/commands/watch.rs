@@ -10,7 +10,7 @@ use tensor_chain::dir::holds_chain;
 use tensor_chain::{ChainError, DirWatch, Height};
 use tensor_client::Ledger;
 use tensor_client::text::Data;
-use tensor_client::wire::BlockSeen;
+use tensor_client::wire::{BlockSeen, Refused};
 
 use super::source;
 use crate::config::{Config, Format};
@@ -60,7 +60,10 @@ fn watch_cluster(config: &Config, ledger: &Ledger, printer: &mut Printer<'_>) ->
     notice::info(config, format_args!("watching from block {next}"));
     let mut watch = ledger.ask(|client| async move { Ok(client.watch(next)) })?;
     while !printer.is_done() {
-        let mut block = ledger.ask(|_| watch.next()).map_err(|error| resumable(error.into(), next))?;
+        let mut block = ledger.ask(|_| watch.next()).map_err(|error| match error.refused() {
+            Some(Refused::Pruned { .. }) => error.into(),
+            _ => resumable(error.into(), next),
+        })?;
         // Events carry no values.
         if printer.args.values && block.operations.iter().any(|operation| printer.matches(&operation.key)) {
             let whole = ledger.ask(|client| client.block(block.height));

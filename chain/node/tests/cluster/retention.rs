@@ -250,6 +250,25 @@ fn a_folder_of_backups_gets_only_what_is_new_and_each_backup_restores() {
 }
 
 #[test]
+fn expiring_the_backups_from_before_a_pruning_erases_what_it_erased() {
+    let (cluster, dir, secret) = (Cluster::of(1, setup()), tempfile::tempdir().unwrap(), "hK3v9Qx7Lm2Zp8Wc");
+    let folder = format!("{}/", dir.path().display());
+    for command in [&["put", "a", secret][..], &["delete", "a"], &["put", "b", "1"], &["put", "b", "2"]] {
+        cluster.run(command);
+    }
+    cluster.run(&["snapshot", "save", &folder]);
+    cluster.run(&["prune", "--before", "3"]);
+    await_horizon(&cluster, 3);
+    cluster.run(&["snapshot", "save", &folder]);
+    assert_eq!(files_with(dir.path(), secret).len(), 1);
+    cluster.run(&["snapshot", "expire", &folder, "--keep", "1"]);
+    assert_eq!(files_with(dir.path(), secret), [""; 0].map(PathBuf::from));
+    cluster.run(&["put", "b", "3"]);
+    cluster.run(&["snapshot", "save", &folder]);
+    assert_eq!(verify(dir.path(), &[])["height"], 5);
+}
+
+#[test]
 fn an_archive_is_never_expired() {
     let (cluster, dir) = (Cluster::of(1, setup()), tempfile::tempdir().unwrap());
     let archive = dir.path().to_str().unwrap();

@@ -7,7 +7,7 @@ use tensor_client::wire::Refused;
 use tensor_client::{Client, ClientConfig, Credentials};
 
 use crate::http::send;
-use crate::process::{Cluster, Setup, TOKEN, await_that, client};
+use crate::process::{Cluster, Setup, TOKEN, await_that, client, tensorchain};
 
 #[test]
 fn a_token_made_on_any_node_works_on_all_until_it_is_revoked() {
@@ -119,6 +119,18 @@ fn a_limited_token_learns_nothing_outside_its_scope(shards: &str) {
         ask("POST /v1/sql", &json!({ "sql": text }));
     }
     assert_eq!(ask("POST /v1/sql", &json!({"sql": "DELETE FROM kv"})).0, 200);
+    if shards == "1" {
+        // Blocks outside the scope lie between these six.
+        let mut watch =
+            tensorchain(&["watch", "--from", "1", "--count", "6", "--endpoint", &cluster.endpoint(0)]);
+        let seen = watch
+            .env("TENSORCHAIN_TOKEN", token.trim())
+            .env_remove("TENSORCHAIN_ADMIN_TOKEN")
+            .output()
+            .unwrap();
+        let seen = String::from_utf8(seen.stdout).unwrap();
+        assert!(seen.contains("own/new") && !seen.contains(HIDDEN), "{seen}");
+    }
     assert_eq!(run("get other/text").trim(), HIDDEN);
     assert_eq!(run("document count other").trim(), "1");
 }

@@ -89,6 +89,16 @@ fn sql_gives_the_same_rows_whether_a_condition_is_pushed_down_or_not() {
             assert_eq!(ids, expected, "{condition}");
         }
     }
+    for text in [
+        "SELECT id FROM documents WHERE metadata->'year' > '9'",
+        "SELECT id FROM documents ORDER BY metadata->'year'",
+    ] {
+        let refused = dir.command("sql -c").arg(text).output().unwrap();
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains("comparing or sorting JSON"),
+            "{refused:?}"
+        );
+    }
     let nearest = r#"SELECT content FROM documents WHERE collection = 'notes' AND metadata @> '{"tags": ["y"]}'
         ORDER BY embedding <=> '[0,1,1]' LIMIT 1"#;
     assert_eq!(sql(&dir, nearest), json!([["north"]]));

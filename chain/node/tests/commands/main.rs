@@ -21,6 +21,7 @@ mod inputs;
 mod ledger;
 mod matching;
 mod parameters;
+mod retention;
 mod shards;
 mod sql;
 mod tx;

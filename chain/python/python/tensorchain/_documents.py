@@ -154,7 +154,7 @@ class Collection:
         with_vectors: bool = False,
     ) -> builtins.list[Document]:
         """Returns exactly the `k` nearest of the documents that pass the filter. Ties go by id."""
-        return self._search([self._vector(vector)], k, filter, at, with_vectors)[0]
+        return self._search([_query(vector)], k, filter, at, with_vectors)[0]
 
     def search_many(
         self,
@@ -166,7 +166,7 @@ class Collection:
         with_vectors: bool = False,
     ) -> builtins.list[builtins.list[Document]]:
         """Like `search` for each row of `vectors`, in one state, and faster."""
-        queries = [self._vector(row) for row in as_dense("vectors", vectors).values]
+        queries = [_query(row) for row in as_dense("vectors", vectors).values]
         return self._search(queries, k, filter, at, with_vectors)
 
     def list(
@@ -207,15 +207,12 @@ class Collection:
     def _ask(self, call: str, argument: object) -> Any:
         return request(self._store, call, [self.name, argument])
 
-    def _vector(self, vector: ArrayLike) -> str:
-        return base64.b64encode(as_vector(vector, self.dim, "collection").astype("<f4").tobytes()).decode()
-
     def _new(self, vector: ArrayLike, text: str, metadata: Mapping[str, Any] | None) -> dict[str, object]:
         if not isinstance(text, str):
             raise TypeError(f"text: got {type(text).__name__}, expected str")
         if not isinstance(metadata, Mapping | None):
             raise TypeError(f"metadata: got {type(metadata).__name__}, expected a dict")
-        return {"vector": self._vector(vector), "text": text, "metadata": dict(metadata or {})}
+        return {"vector": _encoded(vector, self.dim), "text": text, "metadata": dict(metadata or {})}
 
     def _search(
         self, queries: Sequence[str], k: int, filter: Filter | None, at: When | None, with_vectors: bool
@@ -247,6 +244,15 @@ def as_when(at: When | None) -> int | str | None:
     if isinstance(at, date):
         return at.isoformat()
     return at if at is None or isinstance(at, str) else integer("at", at, 0, 2**64 - 1)
+
+
+def _encoded(vector: ArrayLike, dim: int) -> str:
+    return base64.b64encode(as_vector(vector, dim, "collection").astype("<f4").tobytes()).decode()
+
+
+def _query(vector: ArrayLike) -> str:
+    """The ledger checks its dimension, since another state may have another collection of this name."""
+    return _encoded(vector, max(np.shape(vector), default=0))
 
 
 def _key(collection: str, id: str) -> str:

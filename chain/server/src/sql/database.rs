@@ -237,7 +237,7 @@ impl Database for Cluster {
             } else {
                 let mut selection = wire::DocumentSelection::new(scan.filter.clone());
                 (selection.after, selection.limit, selection.with_vectors) =
-                    (scan.after.clone(), Some(scan.limit), true);
+                    (scan.after.clone(), Some(scan.limit), scan.with_vectors);
                 let page = documents::list(service, name, &selection, view).await?;
                 (page.documents, page.next)
             };

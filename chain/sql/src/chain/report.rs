@@ -51,7 +51,8 @@ impl Report {
             Question::Verify => {
                 let report = chain.verify()?;
                 let (height, hash) = (report.height.0, report.tip_hash.to_string());
-                vec![report.blocks.into(), report.transactions.into(), height.into(), hash.into()]
+                let verified = report.blocks.saturating_sub(chain.horizon().0);
+                vec![verified.into(), report.transactions.into(), height.into(), hash.into()]
             }
             Question::SimilarBlocks { vector, k } => return similar_blocks(chain, vector, limit(*k)?),
             Question::SimilarTransactions { vector, k } => {

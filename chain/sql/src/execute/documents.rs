@@ -31,6 +31,7 @@ pub(super) struct Documents {
     pub(super) collections: Option<BTreeSet<String>>,
     /// Null for none.
     pub(super) filter: Json,
+    pub(super) with_vectors: bool,
 }
 
 impl Documents {
@@ -40,6 +41,7 @@ impl Documents {
         Self {
             collections: names.map(|names| texts(&names).map(str::to_owned).collect()),
             filter: filter.unwrap_or_default(),
+            with_vectors: true,
         }
     }
 
@@ -51,6 +53,7 @@ impl Documents {
             collection,
             filter: self.filter.clone(),
             limit: PAGE.0,
+            with_vectors: self.with_vectors,
             nearest: None,
             after: None,
         };

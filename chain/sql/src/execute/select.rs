@@ -47,13 +47,17 @@ impl Strategy {
         let wanted = limit.map_or(usize::MAX, |limit| offset.saturating_add(limit as usize));
 
         let filter = select.source.filter.fold_filter(parameters)?;
-        let access = if select.inner.is_some() {
+        let mut access = if select.inner.is_some() {
             Access::Subquery
         } else {
             Access::choose(select.source.table, &filter)
         };
         let order = select.order.iter().map(|key| Ok(SortKey { expr: key.expr.fold(parameters)?, ..*key }));
         let mut order = order.collect::<Result<Vec<_>>>()?;
+        if let Access::Documents(documents) = &mut access {
+            let mut exprs = order.iter().map(|key| &key.expr).chain(&select.output.exprs).chain([&filter]);
+            documents.with_vectors = exprs.any(|expr| expr.reads(super::documents::EMBEDDING));
+        }
         let natural = natural_order(&access, &order);
         if natural.is_some() {
             order.clear();

@@ -181,6 +181,9 @@ impl Binder<'_> {
 
     /// Converts operands into one type in which they compare as in PostgreSQL.
     pub(super) fn comparable(&mut self, operands: Vec<Typed>) -> Result<Vec<Expr>> {
+        for operand in &operands {
+            operand.expr.check_not_json().map_err(|error| self.text.locate(error, operand.at))?;
+        }
         let ty = self.common_type(&operands)?;
         if !are_decimal(&operands) {
             return self.coerce_all(operands, ty);

@@ -55,6 +55,25 @@ impl Expr {
             }
     }
 
+    pub(crate) fn reads(&self, column: usize) -> bool {
+        match self {
+            Self::Column(read) => *read == column,
+            Self::Among(tested, _) => tested.reads(column),
+            other => other.operands().iter().any(|operand| operand.reads(column)),
+        }
+    }
+
+    /// JSON is held as text, whose order and equality are not those of `jsonb`.
+    pub(crate) fn check_not_json(&self) -> Result<()> {
+        match self {
+            Self::Call(Operator::Member | Operator::Json, _) => Err(Error::unsupported(
+                "comparing or sorting JSON",
+                "Use @>, or ->> with a cast, as in (metadata->>'year')::int.",
+            )),
+            _ => Ok(()),
+        }
+    }
+
     fn operands(&self) -> &[Self] {
         match self {
             Self::Call(_, operands) | Self::And(operands) | Self::Or(operands) | Self::Coalesce(operands) => {

@@ -169,6 +169,7 @@ impl Select {
         }
         let order = clauses.order.iter().map(|&SortKey { ref expr, is_descending, has_nulls_first }| {
             let expr = sort_expr(expr, &output, binder)?.for_sorting();
+            expr.check_not_json()?;
             binder.memory.grow(expr.size()).map(|()| SortKey { expr, is_descending, has_nulls_first })
         });
         let order = order.collect::<Result<_>>()?;

@@ -177,6 +177,20 @@ pub(super) fn names(source: &Source) -> Result<Vec<String>, Fault> {
     without_panic(|| Ok(schema::columns(&open(source)?).into_iter().map(|column| column.name).collect()))
 }
 
+pub(super) fn paths(source: &Source) -> Result<Vec<Option<Vec<String>>>, Fault> {
+    without_panic(|| {
+        let file = open(source)?;
+        Ok(file
+            .metadata()
+            .file_metadata()
+            .schema_descr()
+            .columns()
+            .iter()
+            .map(|leaf| schema::path(leaf))
+            .collect())
+    })
+}
+
 pub(super) fn scan(
     source: &Source,
     wanted: &[usize],

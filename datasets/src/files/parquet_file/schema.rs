@@ -1,6 +1,6 @@
 //! What the leaf columns of a Parquet file hold, from its schema and from pandas' metadata.
 
-use ::parquet::basic::{ConvertedType, LogicalType, Type};
+use ::parquet::basic::{ConvertedType, LogicalType, Repetition, Type};
 use ::parquet::file::reader::FileReader;
 use ::parquet::schema::types::ColumnDescriptor;
 use serde_json::Value;
@@ -104,6 +104,20 @@ pub(super) fn columns(file: &Reader) -> Vec<Column> {
         Column { on_request: in_struct || index.contains(&name), ..Column::new(name, kind) }
     };
     schema.columns().iter().enumerate().map(column).collect()
+}
+
+/// The names of the structs around a leaf, and its own. `None` within a map or a list of structs.
+pub(super) fn path(leaf: &ColumnDescriptor) -> Option<Vec<String>> {
+    let is_repeated = leaf.self_type().get_basic_info().repetition() == Repetition::REPEATED;
+    let path = match leaf.path().parts() {
+        path if leaf.max_rep_level() == 0 => path,
+        [path @ .., list, _] if list == "list" && !path.is_empty() => path,
+        // Older writers have one level less, or none.
+        [path @ .., item] if is_repeated && item == "array" && !path.is_empty() => path,
+        path if is_repeated => path,
+        _ => return None,
+    };
+    Some(path.to_vec())
 }
 
 pub(super) fn pandas_metadata(file: &Reader) -> Value {

@@ -146,7 +146,10 @@ impl TensorChain {
     }
 
     fn vector_before(&self, key: &str, height: Height) -> Result<Option<DeltaVector>, ChainError> {
-        let value = self.ledger()?.value_at(key, Height(height.0.saturating_sub(1)))?;
+        let Some(before) = height.previous().filter(|before| *before >= self.horizon()) else {
+            return Ok(None);
+        };
+        let value = self.ledger()?.value_at(key, before)?;
         let vector = value.filter(|value| value.is_vector).map(|value| DeltaVector::from_bytes(&value.bytes));
         Ok(vector.transpose().map_err(|source| StoreError::State { key: key.to_owned(), source })?)
     }

@@ -6,6 +6,7 @@ use std::fmt;
 use tensor_kernels::DeltaVector;
 
 use super::Error;
+use crate::MissingHistory;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::model::block::Block;
@@ -98,6 +99,9 @@ impl TensorChain {
         );
         if from.max(to) > tip {
             return Err(Error::AboveTip { at: from.max(to), tip });
+        }
+        if to < self.horizon() {
+            return Err(Error::Invalid(MissingHistory::Pruned { horizon: self.horizon() }.to_string()));
         }
         if from > to {
             return Err(Error::Invalid(format!("the first height, {from}, is greater than the last, {to}")));

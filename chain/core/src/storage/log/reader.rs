@@ -125,6 +125,11 @@ impl LogReader {
         self.segments.at(offset).bytes.start
     }
 
+    /// Where that segment ends.
+    pub(crate) fn segment_end(&self, offset: u64) -> u64 {
+        self.segments.at(offset).bytes.end
+    }
+
     /// Its bytes from an offset on, unchecked.
     pub(crate) fn bytes_from(&self, offset: u64) -> impl Read + Send + use<> {
         BytesFrom { segments: Arc::clone(&self.segments), offset }
@@ -220,7 +225,8 @@ impl LogReader {
         // What cannot be read is read again as the first frame, and named.
         let read = self.segments.read_at(&mut header, offset).ok();
         let first = read.and_then(|()| FrameHeader::parse(&header, offset));
-        self.frames_at(offset, first.map_or(Height::GENESIS, |first| first.height))
+        let after_last = || self.marker.filter(|marker| marker.log_len == offset)?.tip.next();
+        self.frames_at(offset, first.map(|first| first.height).or_else(after_last).unwrap_or(Height::GENESIS))
     }
 
     fn frames_at(&self, offset: u64, height: Height) -> Frames<'_> {

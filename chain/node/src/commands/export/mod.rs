@@ -29,8 +29,8 @@ use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
-use crate::output;
 use crate::progress::Progress;
+use crate::{notice, output};
 use tensor_client::at::At;
 
 /// Arguments of `export`.
@@ -161,6 +161,12 @@ fn write_chain(
         return Err(Failure::new(Exit::Failed, Refused::Pruned { horizon }));
     }
     if kind == ExportKind::History {
+        if horizon > 0 {
+            notice::warning(
+                config,
+                format_args!("the history below height {horizon} has been pruned, and is missing"),
+            );
+        }
         let progress = Progress::new(config, "exporting", (height - horizon) as usize);
         return writes.read(horizon.max(1)..=height, true, &progress, add);
     }

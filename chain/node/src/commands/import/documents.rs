@@ -9,7 +9,8 @@ use crate::exit::{Exit, Failure};
 /// A column of this name that holds JSON objects, as `export documents` writes one, gives its fields.
 const NESTED: &str = "metadata";
 
-pub(super) struct Metadata(Option<Cells>);
+/// The cells, and the field of each column.
+pub(super) struct Metadata(Option<(Cells, Vec<Vec<String>>)>);
 
 impl Metadata {
     /// `texts` is the table of `--texts` with its column of texts, which then has the metadata too.
@@ -30,25 +31,49 @@ impl Metadata {
             let message = "name the vectors with --column or --columns: all other columns become metadata";
             return Err(Failure::new(Exit::Usage, message));
         }
-        let mut names = table.names()?;
-        names.retain(|name| !taken.contains(&name));
-        Ok(Self((!names.is_empty()).then(|| table.read("--collection", &names)).transpose()?))
+        let (mut names, mut paths) = (Vec::new(), Vec::new());
+        for (name, path) in
+            table.names()?.into_iter().zip(table.paths()?).filter(|(name, _)| !taken.contains(&name))
+        {
+            let why = "is in a map or a list of structs, which only JSON Lines can bring as metadata";
+            paths.push(path.ok_or_else(|| Failure::new(Exit::Usage, format!("the column `{name}` {why}")))?);
+            names.push(name);
+        }
+        let cells = (!names.is_empty()).then(|| table.read("--collection", &names)).transpose()?;
+        Ok(Self(cells.map(|cells| (cells, paths))))
     }
 
     /// An empty cell gives no field.
     pub(super) fn of(&self, row: usize) -> Value {
-        let mut fields = Map::new();
-        for (heading, cell) in self.0.iter().flat_map(|cells| cells.headings().iter().zip(cells.row(row))) {
+        let (mut fields, Some((cells, paths))) = (Map::new(), &self.0) else { return Value::Null };
+        for ((heading, cell), path) in cells.headings().iter().zip(cells.row(row)).zip(paths) {
             let Some(cell) = cell else { continue };
-            match (heading.name == NESTED).then(|| serde_json::from_str::<Map<_, _>>(cell).ok()).flatten() {
-                Some(nested) => fields.extend(nested),
-                None => fields.extend(
-                    Some(heading.json_of(cell))
-                        .filter(|value| !value.is_null())
-                        .map(|value| (heading.name.clone(), value)),
-                ),
+            match path.as_slice() {
+                [name]
+                    if name == NESTED
+                        && let Ok(nested) = serde_json::from_str::<Map<_, _>>(cell) =>
+                {
+                    fields.extend(nested)
+                }
+                [name, inner @ ..] if name == NESTED && !inner.is_empty() => {
+                    insert(&mut fields, inner, heading.json_of(cell))
+                }
+                path => insert(&mut fields, path, heading.json_of(cell)),
             }
         }
         fields.into()
+    }
+}
+
+fn insert(fields: &mut Map<String, Value>, path: &[String], value: Value) {
+    match path {
+        _ if value.is_null() => {}
+        [] => {}
+        [name] => drop(fields.insert(name.clone(), value)),
+        [name, inner @ ..] => match fields.entry(name).or_insert_with(|| Map::new().into()) {
+            Value::Object(object) => insert(object, inner, value),
+            // Another column has that name. Filters read a dot as nesting too.
+            _ => drop(fields.insert(path.join("."), value)),
+        },
     }
 }
