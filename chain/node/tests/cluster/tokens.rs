@@ -120,9 +120,9 @@ fn a_limited_token_learns_nothing_outside_its_scope(shards: &str) {
     }
     assert_eq!(ask("POST /v1/sql", &json!({"sql": "DELETE FROM kv"})).0, 200);
     if shards == "1" {
-        // Blocks outside the scope lie between these six.
+        // Blocks outside the scope lie between these five.
         let mut watch =
-            tensorchain(&["watch", "--from", "1", "--count", "6", "--endpoint", &cluster.endpoint(0)]);
+            tensorchain(&["watch", "--from", "1", "--count", "5", "--endpoint", &cluster.endpoint(0)]);
         let seen = watch
             .env("TENSORCHAIN_TOKEN", token.trim())
             .env_remove("TENSORCHAIN_ADMIN_TOKEN")

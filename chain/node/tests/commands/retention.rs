@@ -24,7 +24,8 @@ fn a_chain_that_is_pruned_to_its_tip_migrates() {
 #[test]
 fn a_range_starts_at_the_horizon() {
     let dir = pruned(3);
-    for command in ["codebook analyze", "drift --train 2", "contract check --max-norm 9"] {
+    assert_eq!(dir.json("codebook analyze")["scanned"]["from"], 3);
+    for command in ["drift --train 2", "contract check --max-norm 9"] {
         assert_eq!(dir.json(command)["from"], 3, "{command}");
     }
     dir.fails("drift --to 2", 1, "pruned");

@@ -6,13 +6,13 @@ use std::fmt;
 use tensor_kernels::DeltaVector;
 
 use super::Error;
-use crate::MissingHistory;
 use crate::chain::TensorChain;
 use crate::error::ChainError;
 use crate::model::block::Block;
 use crate::model::changeset::Changeset;
 use crate::model::operation::Operation;
 use crate::primitives::ids::Height;
+use crate::storage::error::MissingHistory;
 
 /// The default kind is chosen from this many of the latest vectors.
 const KIND_SAMPLE: usize = 1_000;
