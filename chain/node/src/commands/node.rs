@@ -201,10 +201,18 @@ async fn serve(
     // It may have the whole chain to apply again, on a thread of its own, and can be cut short at any moment.
     let runtime = tokio::runtime::Handle::current();
     let join_client = options.join.as_ref().map(|ticket| join::client(config, ticket)).transpose()?;
-    let (detector, transactions, sql) =
-        (config.failure_detector, config.transactions.clone(), config.sql.clone());
+    let (detector, transactions, sql, limits) =
+        (config.failure_detector, config.transactions.clone(), config.sql.clone(), config.limits.clone());
     let starting = tokio::task::spawn_blocking(move || {
-        runtime.block_on(Node::start_joining(options, security, join_client, detector, transactions, sql))
+        runtime.block_on(Node::start_joining(
+            options,
+            security,
+            join_client,
+            detector,
+            transactions,
+            sql,
+            limits,
+        ))
     });
     let mut node = tokio::select! {
         started = starting => started.map_err(|error| Failure::new(Exit::Failed, error.to_string()))??,

@@ -3,6 +3,7 @@
 mod connect;
 mod flags;
 mod layers;
+mod limits;
 mod secret;
 mod sql;
 mod variables;
@@ -25,6 +26,7 @@ use tensor_shards::driver::DriverConfig;
 pub use self::connect::ClientSettings;
 pub use self::flags::{ApiArgs, ConnectionArgs, GlobalArgs, GpuArgs};
 use self::layers::{AsWritten, Named, check_keys, defaults, in_words, origin, read_file};
+pub(crate) use self::limits::Limits;
 use self::secret::secret;
 use crate::exit::{Exit, Failure};
 use crate::home;
@@ -109,6 +111,17 @@ struct Raw {
     sql_memory_mib: usize,
     sql_statement_timeout_ms: u64,
     sql_transaction_timeout_ms: u64,
+    batch_max_writes: u32,
+    snapshot_entries: u32,
+    snapshot_mib: u32,
+    snapshot_keep_entries: u32,
+    heal_probes: u32,
+    push_interval_ms: u32,
+    repair_interval_ms: u32,
+    http_max_connections: u32,
+    http_incoming_mib: u32,
+    http_outgoing_mib: u32,
+    peer_mib_per_s: u32,
 }
 
 impl Default for Raw {
@@ -150,6 +163,17 @@ impl Default for Raw {
             sql_memory_mib: sql.limits.memory.total() >> 20,
             sql_statement_timeout_ms: sql.limits.statement_timeout.as_millis() as u64,
             sql_transaction_timeout_ms: sql.limits.transaction_timeout.as_millis() as u64,
+            batch_max_writes: 1_000,
+            snapshot_entries: 10_000,
+            snapshot_mib: 32,
+            snapshot_keep_entries: 1_000,
+            heal_probes: 3,
+            push_interval_ms: 50,
+            repair_interval_ms: 1_000,
+            http_max_connections: 2_048,
+            http_incoming_mib: 64,
+            http_outgoing_mib: 128,
+            peer_mib_per_s: 1_024,
         }
     }
 }
@@ -195,6 +219,7 @@ pub struct Config {
     pub(crate) sql: SqlConfig,
     /// The period that a node prunes to by itself.
     pub(crate) keep_history: Option<Duration>,
+    pub(crate) limits: Limits,
     settings: Vec<Setting>,
     warnings: Vec<String>,
 }
@@ -347,6 +372,8 @@ impl Config {
             transactions: transactions(&raw)
                 .map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
             sql: sql::checked(&raw).map_err(|(key, value, expected)| parse_error(key, &value, expected))?,
+            limits: Limits::checked(&raw)
+                .map_err(|(key, value, expected)| parse_error(key, &value, &expected))?,
             keep_history: match raw.keep_history.as_str() {
                 "all" => None,
                 text => Some(period(text).ok_or_else(|| {
@@ -535,8 +562,10 @@ fn settings(figment: &Figment, raw: &Raw) -> Vec<Setting> {
     ];
     let mut settings: Vec<_> = values
         .into_iter()
+        .chain(limits::listed(raw).map(|(key, value, _)| (key, value.to_string())))
         .map(|(key, value)| Setting { key: key.to_owned(), value, origin: origin(figment, key) })
         .collect();
+    settings.sort_by(|a, b| a.key.cmp(&b.key));
     if let Some(value) = std::env::var_os(ISA_ENV).filter(|value| !value.is_empty()) {
         let (value, origin) = (value.to_string_lossy().into_owned(), format!("environment {ISA_ENV}"));
         settings.push(Setting { key: "isa".to_owned(), value, origin });

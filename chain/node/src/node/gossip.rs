@@ -19,6 +19,7 @@ use tokio::time::sleep;
 use super::advertised::Advertised;
 use super::crdt_files;
 use super::{relocation, standing};
+use crate::config::Limits;
 use crate::exit::{Exit, Failure};
 
 /// Pause between checks for a new codebook. Until then vectors are rounded against the previous one.
@@ -49,6 +50,7 @@ impl ReplicaHost {
         identity: Arc<Identity>,
         store: Store,
         detector: members::Config,
+        limits: &Limits,
         kernels: Kernels,
     ) -> Result<Gossip, Failure> {
         let replica = &self.replica;
@@ -56,6 +58,7 @@ impl ReplicaHost {
         config.kernels = Some(kernels);
         config.probe_interval = detector.probe_interval();
         config.suspicion_timeout = Some(detector.suspicion_timeout());
+        limits.set_gossip(&mut config);
         let links =
             Links { gossip: replica.link(ServiceId::Gossip), repair: replica.link(ServiceId::Repair) };
         let gossip =

@@ -35,7 +35,7 @@ use tensor_cluster::api::Peer;
 use tensor_cluster::audit::Auditor;
 use tensor_cluster::forward::Forwarder;
 use tensor_cluster::ticket::Ticket;
-use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
+use tensor_cluster::transport::{KnownNodes, Transport};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
 use tensor_gossip::members;
 use tensor_gossip::service::Gossip;
@@ -45,6 +45,7 @@ use tensor_shards::groups::Shards;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use crate::config::Limits;
 use crate::exit::{Exit, Failure};
 use crate::logging;
 use advertised::Advertised;
@@ -115,7 +116,16 @@ impl Node {
     /// As [`start`](Self::start), or other machines could reach the API and it lacks TLS or a token.
     pub async fn start_with(options: NodeOptions, security: Security) -> Result<Self, Failure> {
         let (detector, transactions) = (members::Config::default(), DriverConfig::default());
-        Self::start_joining(options, security, None, detector, transactions, SqlConfig::default()).await
+        Self::start_joining(
+            options,
+            security,
+            None,
+            detector,
+            transactions,
+            SqlConfig::default(),
+            Limits::default(),
+        )
+        .await
     }
 
     /// `join_client` presents the ticket. Without one, its members are asked over plain HTTP.
@@ -126,12 +136,13 @@ impl Node {
         detector: members::Config,
         transactions: DriverConfig,
         mut sql: SqlConfig,
+        limits: Limits,
     ) -> Result<Self, Failure> {
         let exposure = Exposure::check(&options, &security, &sql)?;
         let NodeOptions { data_dir, listen_peer, advertise_peer, advertise_http, join, kernels, .. } =
             options;
         let (cluster, identity) = prepare(&data_dir, join.as_ref())?;
-        let defaults = HttpConfig::default();
+        let defaults = limits.http();
         let mut http_config = HttpConfig {
             listen: options.listen_http,
             admin_token: options.admin_token,
@@ -172,24 +183,25 @@ impl Node {
         let store = crdt_files::open(&data_dir)?;
         let hosts: Vec<Peer> = join.iter().flat_map(|ticket| ticket.peers.clone()).collect();
         let known = KnownNodes::new(hosts.iter().map(|peer| peer.node));
-        let transport =
-            Transport::new(Arc::clone(&identity), cluster, known.clone(), TransportConfig::default());
+        let transport = Transport::new(Arc::clone(&identity), cluster, known.clone(), limits.transport());
         let chain = ChainConfig {
             chain_id: Some(cluster),
             kernels: Some(kernels.clone()),
             ..ChainConfig::new("tensorchain")
         };
-        let config = ReplicaConfig {
+        let mut config = ReplicaConfig {
             timing: options.timing,
             checkpoint_every: options.checkpoint_every,
             disk_limit_percent: options.disk_limit_percent,
             ..ReplicaConfig::new(data_dir.clone(), chain)
         };
+        limits.set_replica(&mut config);
         let replica = Replica::start(config.clone(), Arc::new(transport.clone())).await?;
         let advertised = Advertised::load(&data_dir, &me, &replica).await;
         let host = Arc::new(ReplicaHost::new(&replica, &known, &advertised));
-        let started =
-            exposure.check_tokens(&replica).and_then(|()| host.start(identity, store, detector, kernels));
+        let started = exposure
+            .check_tokens(&replica)
+            .and_then(|()| host.start(identity, store, detector, &limits, kernels));
         let gossip = match started {
             Ok(gossip) => gossip,
             Err(refused) => {
