@@ -1,6 +1,7 @@
 //! Gossip's view of the members, and the CRDT store beside the ledger. Only a checkpoint needs a quorum.
 
 use http::Method;
+use serde::de::DeserializeOwned;
 
 use crate::admin::Admin;
 use crate::client::{Client, json_body};
@@ -15,6 +16,14 @@ impl Client {
     /// # Errors
     /// No node responds. Each is tried once.
     pub async fn members(&self) -> Result<wire::Members, ClientError> {
+        self.json(&Request { once_per_node: true, ..Request::read("/v1/members".to_owned()) }).await
+    }
+
+    /// Like [`members`](Self::members), with whether each has been heard from and how far its clock is off.
+    ///
+    /// # Errors
+    /// No node responds. Each is tried once.
+    pub async fn detailed_members(&self) -> Result<wire::DetailedMembers, ClientError> {
         self.json(&Request { once_per_node: true, ..Request::read("/v1/members".to_owned()) }).await
     }
 
@@ -59,11 +68,42 @@ impl Client {
         self.crdt_value(with_query(&path(key), &[("type", Some(kind.to_owned()))])).await
     }
 
-    async fn crdt_value(&self, target: String) -> Result<Option<wire::CrdtValue>, ClientError> {
+    /// Reads up to `limit` entries of a log (default 1,000) that follow the one with the id `after`, each with its origin
+    /// and time. `None` if the responding node has no such log.
+    pub async fn crdt_log(
+        &self,
+        key: &str,
+        after: Option<&str>,
+        limit: Option<usize>,
+    ) -> Result<Option<wire::CrdtLog>, ClientError> {
+        let params = [("after", after.map(str::to_owned)), ("limit", limit.map(|limit| limit.to_string()))];
+        self.crdt_value(with_query(&format!("/v1/crdt-log/{}", encoded(key)), &params)).await
+    }
+
+    async fn crdt_value<T: DeserializeOwned>(&self, target: String) -> Result<Option<T>, ClientError> {
         match with_cause(self.json(&Request::read(target))).await {
             (_, Some(Refused::NoSuchCrdt)) => Ok(None),
             (result, _) => result.map(Some),
         }
+    }
+
+    /// Removes the oldest entries that the responding node has of a log.
+    ///
+    /// # Errors
+    /// [`Refused::WrongCrdtType`]; [`ClientError::Unknown`] if they may have been removed.
+    pub async fn crdt_trim(&self, key: &str, trim: &wire::CrdtTrim) -> Result<CrdtReceipt, ClientError> {
+        self.json(&json_body(format!("/v1/crdt-trim/{}", encoded(key)), trim)).await
+    }
+
+    /// Lists up to 1,000 changes of keys with a prefix since `after`, which is `next` of an earlier response. Without it
+    /// there are none.
+    pub async fn crdt_changes(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<wire::CrdtChanges, ClientError> {
+        let params = [("prefix", Some(prefix.to_owned())), ("after", after.map(str::to_owned))];
+        self.json(&Request::read(with_query("/v1/crdt-changes", &params))).await
     }
 
     /// Deletes the updates of a key that the responding node has received. Concurrent updates survive.

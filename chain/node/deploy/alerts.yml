@@ -48,6 +48,11 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} keeps refusing what a member sends; check the clocks" }
+      - alert: TensorchainClocksDiffer
+        expr: abs(tensorchain_gossip_clock_offset_seconds) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "the clock of {{ $labels.peer }} is {{ $value }} s ahead of {{ $labels.instance }}" }
       - alert: TensorchainHealingStalls
         expr: tensorchain_crdt_healing == 1
         for: 10m

@@ -1,10 +1,14 @@
 //! Writes and values of the CRDT store. It is not the ledger: a write is durable on the responding node and reaches
 //! the others later, and a read returns what the responding node has received so far.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tensor_chain::hash::sha256;
 
 use super::vector::Vector;
+use crate::text::hex;
 
 /// Body of `POST /v1/crdt/{key}`. The first write sets the key's type.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -45,6 +49,20 @@ pub enum CrdtWrite {
 
 const fn certain() -> f64 {
     1.0
+}
+
+/// A key for the pattern that has these citations, in any order, so that nodes that find it apart write the same key.
+///
+/// It is 32 hexadecimal digits: the start of the SHA-256 of the sorted, distinct citations, each as a netstring.
+///
+/// ```
+/// use tensor_client::wire::pattern_key;
+/// assert_eq!(pattern_key(["run-4", "run-12"]), "9ad25a18f656ac6e9b8452f22a2c17a9"); // of "6:run-12,5:run-4,"
+/// ```
+pub fn pattern_key<'a>(citations: impl IntoIterator<Item = &'a str>) -> String {
+    let sorted: BTreeSet<&str> = citations.into_iter().collect();
+    let text: String = sorted.iter().map(|citation| format!("{}:{citation},", citation.len())).collect();
+    hex(&sha256(&[text.as_bytes()])[..16])
 }
 
 /// Response to a write or a deletion in the CRDT store.

@@ -10,6 +10,7 @@ mod cluster;
 mod codebook;
 mod contract;
 mod crdt;
+mod crdt_log;
 mod crdt_search;
 mod crdt_status;
 mod device;
@@ -45,7 +46,10 @@ pub use audit::{SignerKey, SignerKeys};
 pub use cluster::{ClusterView, MemberView};
 pub use codebook::{Codebook, CodebookEntry, CodebookFile, Installed, TrainQuery, Trained};
 pub use contract::{Contract, ContractCheck, ContractQuery, Finding, RuleTally};
-pub use crdt::{CrdtKey, CrdtKeys, CrdtReceipt, CrdtValue, CrdtWrite, Pattern, PatternVersion, Resolution};
+pub use crdt::{
+    CrdtKey, CrdtKeys, CrdtReceipt, CrdtValue, CrdtWrite, Pattern, PatternVersion, Resolution, pattern_key,
+};
+pub use crdt_log::{CrdtChange, CrdtChanges, CrdtLog, CrdtLogEntry, CrdtTrim};
 pub use crdt_search::{Duplicate, Duplicates, NearPattern, NearestPatterns, PatternQuery};
 pub use crdt_status::{CRDT_CHECKPOINT_KEY, CrdtCheckpoint, CrdtStatus, Healing};
 pub use device::DeviceUse;
@@ -55,7 +59,7 @@ pub use documents::{
 };
 pub use drift::{Analysis, DriftChange, DriftPoint, DriftSeries, InvalidTransition};
 pub use local_codebook::{LocalCodebook, LocalEntry};
-pub use members::{GossipMember, MemberState, Members, Partition};
+pub use members::{DetailedMember, DetailedMembers, GossipMember, MemberState, Members, Partition};
 pub use merged::{InShard, KeyPage, MergedNearest, MergedSimilar, MergedTransactions};
 pub use node::{
     Band, Check, Finalized, Health, IssuedTicket, Leader, Member, Peer, Status, TicketInfo, TicketList,

@@ -22,6 +22,7 @@ mod encoding;
 mod entry;
 mod error;
 mod limits;
+mod log;
 mod operation;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,7 @@ pub use limits::{
     MAX_CITATION_BYTES, MAX_CITATIONS_BYTES, MAX_DIM, MAX_KEY_BYTES, MAX_LOG_BYTES, MAX_SEQUENCE,
     MAX_VALUE_BYTES, check_key,
 };
+pub use log::{LogPosition, Trim};
 pub use operation::Operation;
 pub use value::{CONFLICT_BELOW_COSINE, Kind, LogItem, Pattern, Value, Version};
 pub use vector::{Basis, Vector};

@@ -61,7 +61,7 @@ impl Entry {
     /// # Errors
     /// The key holds another type, an argument is invalid, or a limit is exceeded.
     pub fn write(&self, operation: &Operation, dot: Dot, stamp: Stamp) -> Result<Self, CrdtError> {
-        self.check_write(operation, dot)?;
+        self.check_write(operation.kind(), dot)?;
         // An update sorts after those that it has seen. But peers refuse a stamp from a clock that ran far ahead, so only
         // a log carries one on: the other types replace those updates, or have no order.
         let stamp = match (operation, self.latest_stamp()) {
@@ -108,12 +108,12 @@ impl Entry {
         })
     }
 
-    fn check_write(&self, operation: &Operation, dot: Dot) -> Result<(), CrdtError> {
+    pub(super) fn check_write(&self, kind: Option<Kind>, dot: Dot) -> Result<(), CrdtError> {
         let is_later = |seen: Dot| seen.replica == dot.replica && seen.sequence >= dot.sequence;
         if !(1..=MAX_SEQUENCE).contains(&dot.sequence) || self.dots().any(is_later) {
             return Err(CrdtError::OutOfSequence(dot));
         }
-        match (self.kind(), operation.kind()) {
+        match (self.kind(), kind) {
             (Some(holds), Some(wanted)) if self.live(wanted).next().is_none() => {
                 Err(CrdtError::WrongType { holds, wanted })
             }
@@ -171,6 +171,6 @@ fn bytes(value: &[u8]) -> Result<Content, CrdtError> {
     Ok(Content::Bytes(value.into()))
 }
 
-fn removal_of<'a>(cells: impl Iterator<Item = &'a (CellId, Cell)>, by: Dot) -> Entry {
+pub(super) fn removal_of<'a>(cells: impl Iterator<Item = &'a (CellId, Cell)>, by: Dot) -> Entry {
     Entry { cells: cells.map(|(id, cell)| (*id, cell.removed(by))).collect() }
 }

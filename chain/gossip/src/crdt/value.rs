@@ -211,7 +211,7 @@ impl Entry {
                 Some(LogItem { dot, stamp: update.stamp, value: update.bytes()?.to_vec() })
             })
             .collect();
-        items.sort_by_key(|item| (item.stamp, item.dot));
+        items.sort_by_key(LogItem::position);
         (!items.is_empty()).then_some(items)
     }
 }

@@ -110,9 +110,7 @@ impl Membership {
             let addresses = hash_addresses(&peer);
             let other = self.others.entry(node).or_insert_with(|| {
                 self.prober.apply(Id { node, incarnation: 0 }, foca::State::Alive, false);
-                let state = State::Healthy;
-                let member =
-                    Member { node, state, incarnation: 0, rtt: None, voter, gossips: true, root: None };
+                let member = Member::listed(node, voter);
                 Other { member, addresses, record: None, refused_at: Duration::ZERO }
             });
             (other.member.voter, other.addresses) = (voter, addresses);
@@ -159,12 +157,20 @@ impl Membership {
     pub fn refused(&mut self, now: Duration, node: NodeId) {
         self.advance(now);
         let Some(other) = self.others.get_mut(&node) else { return };
-        other.refused_at = self.clock.now();
+        (other.refused_at, other.member.heard) = (self.clock.now(), true);
         // A node that is shutting down refuses too.
         if other.member.state != State::Left {
             other.member.gossips = false;
             self.prober.forget(other.id());
             self.set_state(node, State::Healthy);
+        }
+    }
+
+    /// Notes the wall time that a member gave at some moment within `during`, on this node's wall clock.
+    pub(crate) fn told_time(&mut self, node: NodeId, theirs_ms: u64, during: [u64; 2]) {
+        let nearest = theirs_ms.max(during[0]).min(during[1]);
+        if let Some(other) = self.others.get_mut(&node) {
+            other.member.clock_offset_ms = theirs_ms.checked_signed_diff(nearest);
         }
     }
 
@@ -192,13 +198,11 @@ impl Membership {
     /// The members as this node sees them.
     pub fn view(&self) -> View {
         let own = self.listed.as_ref().map(|&(_, voter)| Member {
-            node: self.own.node,
             state: if self.has_left() { State::Left } else { State::Healthy },
             incarnation: self.prober.id().incarnation,
-            rtt: None,
-            voter,
-            gossips: true,
             root: Some(self.root),
+            heard: true,
+            ..Member::listed(self.own.node, voter)
         });
         let mut members: Vec<_> = self.others.values().map(|other| other.member.clone()).chain(own).collect();
         members.sort_by_key(|member| member.node);

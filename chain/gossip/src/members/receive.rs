@@ -77,6 +77,7 @@ impl Membership {
             }
             return;
         };
+        sender.member.heard = true;
         if sender.id() != src || !sender.member.state.is_live() {
             // The answer tells it what to refute. One that has just left needs none.
             if sender.id() != src || sender.member.state != State::Left {

@@ -86,6 +86,18 @@ pub struct Member {
     pub gossips: bool,
     /// The root of its CRDT store, as last heard.
     pub root: Option<Hash>,
+    /// Whether this node has heard from it since it started. Until then `Healthy` only means that no probe has failed.
+    pub heard: bool,
+    /// The least by which its wall clock is ahead of this node's; negative if it is behind. `None` until it has told.
+    pub clock_offset_ms: Option<i64>,
+}
+
+impl Member {
+    /// A member of which only the roster has told.
+    pub(super) const fn listed(node: NodeId, voter: bool) -> Self {
+        let (state, rtt, root, clock_offset_ms) = (State::Healthy, None, None, None);
+        Self { node, state, incarnation: 0, rtt, voter, gossips: true, root, heard: false, clock_offset_ms }
+    }
 }
 
 /// All members, as one node sees them.

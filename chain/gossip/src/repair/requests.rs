@@ -39,8 +39,9 @@ impl Replicator {
             if shared.queue_epoch != view.0 {
                 return Vec::new();
             }
-            let rounds =
-                shared.peers.len().checked_ilog(self.config.fanout.saturating_add(1)).unwrap_or(0).max(1);
+            // About 2 log2 n pushes by each of n nodes: one of a hundred is then missed by one write in a thousand.
+            let pushes = 2 * shared.peers.len().checked_ilog2().unwrap_or(0);
+            let rounds = (pushes as usize / self.config.fanout.max(1)).max(1) as u32;
             while let Some(batch) = shared.queue.take_batch(self.config.batch_entries) {
                 shared.spreading.push((rounds, batch));
             }

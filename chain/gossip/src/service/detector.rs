@@ -144,10 +144,20 @@ impl Shared {
     /// Sends a packet as a datagram: an answer comes as a packet of its own, and a loss is for the probes to find.
     async fn send(self: Arc<Self>, to: NodeId, packet: Vec<u8>) {
         let Some(peer) = self.peer(to) else { return };
-        let sent = self.links.gossip.call(&peer, Channel::Urgent, packet.into());
-        if let Ok(Err(LinkError::Refused { .. })) = timeout(self.config.request_timeout, sent).await {
-            lock(&self.detector.membership).refused(self.detector.origin.elapsed(), to);
-            self.detector.changed.notify_one();
+        let (sent_ms, sent) =
+            (self.host.now_ms(), self.links.gossip.call(&peer, Channel::Urgent, packet.into()));
+        match timeout(self.config.request_timeout, sent).await {
+            Ok(Ok(time)) => {
+                if let Ok(theirs_ms) = time[..].try_into().map(u64::from_le_bytes) {
+                    let during = [sent_ms, self.host.now_ms()];
+                    lock(&self.detector.membership).told_time(to, theirs_ms, during);
+                }
+            }
+            Ok(Err(LinkError::Refused { .. })) => {
+                lock(&self.detector.membership).refused(self.detector.origin.elapsed(), to);
+                self.detector.changed.notify_one();
+            }
+            _ => {}
         }
     }
 

@@ -10,7 +10,7 @@ use super::{Gossip, GossipError};
 use crate::crdt::{Entry, Pattern, ReplicaId};
 use crate::members;
 use crate::repair::{self, Healing, Phase};
-use crate::store::{self, Checkpoint, Duplicate, Neighbor};
+use crate::store::{self, Changes, Checkpoint, Duplicate, FeedPosition, Neighbor};
 
 /// The state of this node's store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,6 +79,12 @@ impl Gossip {
         let state = self.shared.store.read();
         let live = state.range(prefix, after).filter(|(_, entry)| entry.is_live());
         live.take(limit).map(|(key, entry)| (key.to_owned(), entry.clone())).collect()
+    }
+
+    /// See [`State::changes`](store::State::changes).
+    #[must_use]
+    pub fn changes(&self, after: Option<FeedPosition>, prefix: &str, limit: usize) -> Changes {
+        self.shared.store.read().changes(after, prefix, limit)
     }
 
     /// The `k` patterns nearest to `query`, among those of its dimension.

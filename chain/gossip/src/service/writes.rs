@@ -7,8 +7,8 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Gossip, GossipError, Shared};
-use crate::crdt::{Dot, Operation, Vector};
-use crate::store::{Write, Written};
+use crate::crdt::{Dot, Operation, Trim, Vector};
+use crate::store::{Change, Write, Written};
 
 /// Most writes that share one fsync. As many may be queued; further callers wait.
 const MAX_BATCH: usize = 256;
@@ -16,7 +16,7 @@ const MAX_BATCH: usize = 256;
 /// Longest time that a checkpoint may delay writes, also if its coordinator fails.
 const MAX_HOLD: Duration = Duration::from_secs(2);
 
-pub(super) type Queued = (Write, oneshot::Sender<Result<Written, GossipError>>);
+pub(super) type Queued = (Change, oneshot::Sender<Result<Written, GossipError>>);
 
 /// The way in for local writes.
 #[derive(Debug)]
@@ -82,17 +82,17 @@ pub(super) async fn run(shared: Arc<Shared>, mut queued: mpsc::Receiver<Queued>)
 impl Shared {
     async fn commit(
         self: &Arc<Self>,
-        writes: Vec<Write>,
+        writes: Vec<Change>,
     ) -> Result<Vec<Result<Written, GossipError>>, GossipError> {
         if self.is_draining() {
             return Err(GossipError::Draining);
         }
         self.check_membership()?;
         self.blocking(|shared| {
-            let keys: Vec<_> = writes.iter().map(|write| write.key.clone()).collect();
+            let keys: Vec<_> = writes.iter().map(|write| write.key().to_owned()).collect();
             // Read first: a delta must never claim a later epoch than the one that it was written in.
             let epoch = shared.store.epoch();
-            let outcomes = shared.store.write_all(writes, shared.host.now_ms());
+            let outcomes = shared.store.change_all(writes, shared.host.now_ms());
             for (key, outcome) in keys.iter().zip(&outcomes) {
                 if let Ok(Written { delta: Some(delta), .. }) = outcome {
                     // If the queue is full, a walk delivers the write.
@@ -119,8 +119,20 @@ impl Gossip {
     ) -> Result<Written, GossipError> {
         let write =
             Write { key: key.to_owned(), operation, idempotency_key: idempotency_key.map(Into::into) };
+        self.change(Change::Write(write)).await
+    }
+
+    /// Removes the oldest items that this node has of the log at `key`, and returns whether there were any.
+    ///
+    /// # Errors
+    /// As for [`write`](Self::write).
+    pub async fn trim(&self, key: &str, trim: Trim) -> Result<bool, GossipError> {
+        Ok(self.change(Change::Trim(key.to_owned(), trim)).await?.delta.is_some())
+    }
+
+    async fn change(&self, change: Change) -> Result<Written, GossipError> {
         let (caller, outcome) = oneshot::channel();
-        self.shared.writes.queue.send((write, caller)).await.map_err(|_| GossipError::Stopped)?;
+        self.shared.writes.queue.send((change, caller)).await.map_err(|_| GossipError::Stopped)?;
         // A shutdown waits for the batch in flight, so a write without an outcome was never started.
         let lost =
             || if self.shared.tasks.is_stopped() { GossipError::Stopped } else { GossipError::Interrupted };

@@ -9,7 +9,7 @@ use tensor_chain::encoding::{Encode, Writer};
 
 use super::log::Log;
 use super::record::Record;
-use super::{State, Store, StoreError, Write, Written};
+use super::{Change, State, Store, StoreError, Written};
 use crate::clock::Clock;
 use crate::crdt::ReplicaId;
 
@@ -42,7 +42,7 @@ impl Committer {
 }
 
 /// A write that waits for the next commit, and where its outcome goes.
-pub(super) type Queued = (Write, mpsc::SyncSender<Result<Written, StoreError>>);
+pub(super) type Queued = (Change, mpsc::SyncSender<Result<Written, StoreError>>);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -77,7 +77,7 @@ impl Store {
     }
 
     /// Group commit: the first thread to get the lock commits every write that was queued meanwhile.
-    pub(super) fn enqueue(&self, write: Write, now_ms: u64) -> Result<Written, StoreError> {
+    pub(super) fn enqueue(&self, write: Change, now_ms: u64) -> Result<Written, StoreError> {
         let (sender, outcome) = mpsc::sync_channel(1);
         let is_first = {
             let mut queue = lock(&self.queue);

@@ -24,6 +24,7 @@ mod backup;
 mod checkpoint;
 mod commit;
 mod error;
+mod feed;
 mod frames;
 mod log;
 mod patterns;
@@ -44,8 +45,10 @@ use tensor_chain::hash::{Hash, sha256};
 pub use backup::{check_export, export_dir};
 pub use checkpoint::{Adopted, Checkpoint};
 pub use error::StoreError;
+pub use feed::{Changed, Changes, FeedPosition};
 pub use search::{Duplicate, MAX_COMPARED, MAX_RESULTS, Neighbor, SearchError};
 pub use state::{State, Statistics};
+pub(crate) use write::Change;
 pub use write::{Merged, Write, Written};
 
 use crate::crdt::{Entry, ReplicaId};
@@ -120,7 +123,8 @@ impl Store {
         Self::new(committer, state)
     }
 
-    fn new(committer: Committer, state: State) -> Self {
+    fn new(committer: Committer, mut state: State) -> Self {
+        state.feed = feed::Feed::new(state.last_dot.replica);
         Self {
             committer: Mutex::new(committer),
             queue: Mutex::default(),

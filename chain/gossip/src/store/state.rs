@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tensor_chain::encoding::{Decode, Encode, Reader, Writer};
 use tensor_chain::hash::Hash;
 
+use super::feed::Feed;
 use super::frames::{self, Image};
 use super::patterns::Patterns;
 use super::receipts::{Receipt, Receipts};
@@ -77,6 +78,7 @@ pub struct State {
     /// The last local write; its sequence number is 0 before the first.
     pub(super) last_dot: Dot,
     pub(super) receipts: Receipts,
+    pub(super) feed: Feed,
     pub(super) statistics: Statistics,
     /// Shared, so that a search does not hold up commits.
     pub(super) patterns: Arc<Patterns>,
@@ -152,6 +154,7 @@ impl State {
         Self {
             last_dot: Dot { replica, sequence: 0 },
             receipts: Receipts::default(),
+            feed: Feed::new(replica),
             statistics: Statistics::default(),
             patterns: Arc::default(),
             slots: BTreeMap::new(),
@@ -179,6 +182,7 @@ impl State {
                 let known = self.slots.get_key_value(key.as_str()).map(|(key, _)| Arc::clone(key));
                 let key = known.unwrap_or_else(|| key.into());
                 self.slots.entry(Arc::clone(&key)).or_default().entry.join(&delta);
+                self.feed.push(&key);
                 self.unhashed.insert(key);
             }
             Record::Receipt(receipt) => self.receipts.insert(receipt),
@@ -191,10 +195,13 @@ impl State {
             Record::Collected(checkpoint) => {
                 self.adopt(checkpoint, |entry, checkpoint| entry.collect(&checkpoint.frontier));
             }
-            Record::Resynchronised(checkpoint) => self.adopt(checkpoint, |entry, checkpoint| {
-                *entry = std::mem::take(entry).above(&checkpoint.frontier);
-                true
-            }),
+            Record::Resynchronised(checkpoint) => {
+                self.feed.interrupt();
+                self.adopt(checkpoint, |entry, checkpoint| {
+                    *entry = std::mem::take(entry).above(&checkpoint.frontier);
+                    true
+                });
+            }
         }
     }
 

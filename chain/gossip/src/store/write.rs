@@ -10,7 +10,7 @@ use super::receipts::Receipt;
 use super::record::Record;
 use super::{MAX_IDEMPOTENCY_KEY_BYTES, State, Store, StoreError};
 use crate::clock::Stamp;
-use crate::crdt::{Dot, Entry, Operation, check_key};
+use crate::crdt::{Dot, Entry, Operation, Trim, check_key};
 
 /// One local write.
 #[derive(Debug, Clone, PartialEq)]
@@ -21,6 +21,21 @@ pub struct Write {
     pub operation: Operation,
     /// Makes a retry at this store count once.
     pub idempotency_key: Option<String>,
+}
+
+/// A write or a trim, which the released [`Operation`] has no variant for.
+#[derive(Debug)]
+pub(crate) enum Change {
+    Write(Write),
+    Trim(String, Trim),
+}
+
+impl Change {
+    pub(crate) fn key(&self) -> &str {
+        match self {
+            Self::Write(Write { key, .. }) | Self::Trim(key, _) => key,
+        }
+    }
 }
 
 /// The outcome of a write, which is on disk.
@@ -56,7 +71,7 @@ impl Store {
         now_ms: u64,
     ) -> Result<Written, StoreError> {
         let idempotency_key = idempotency_key.map(str::to_owned);
-        self.enqueue(Write { key: key.to_owned(), operation, idempotency_key }, now_ms)
+        self.enqueue(Change::Write(Write { key: key.to_owned(), operation, idempotency_key }), now_ms)
     }
 
     /// Removes the updates of `key` that this store has seen.
@@ -67,16 +82,28 @@ impl Store {
         self.write(key, Operation::Delete, None, now_ms)
     }
 
+    /// Removes the oldest items that this store has of the log at `key`.
+    ///
+    /// # Errors
+    /// As for [`write`](Self::write).
+    pub fn trim(&self, key: &str, trim: Trim, now_ms: u64) -> Result<Written, StoreError> {
+        self.enqueue(Change::Trim(key.to_owned(), trim), now_ms)
+    }
+
     /// Applies `writes` in order with one fsync. Each has its own outcome.
     #[must_use]
     pub fn write_all(&self, writes: Vec<Write>, now_ms: u64) -> Vec<Result<Written, StoreError>> {
-        self.commit_writes(self.committer(), writes, now_ms)
+        self.change_all(writes.into_iter().map(Change::Write).collect(), now_ms)
+    }
+
+    pub(crate) fn change_all(&self, changes: Vec<Change>, now_ms: u64) -> Vec<Result<Written, StoreError>> {
+        self.commit_writes(self.committer(), changes, now_ms)
     }
 
     pub(super) fn commit_writes(
         &self,
         committer: Result<MutexGuard<'_, Committer>, StoreError>,
-        writes: Vec<Write>,
+        writes: Vec<Change>,
         now_ms: u64,
     ) -> Vec<Result<Written, StoreError>> {
         let count = writes.len();
@@ -214,9 +241,9 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    fn write(&mut self, write: Write, stamp: Stamp) -> Result<Written, StoreError> {
-        check_key(&write.key).map_err(StoreError::InvalidKey)?;
-        let receipt = write.receipt()?;
+    fn write(&mut self, change: Change, stamp: Stamp) -> Result<Written, StoreError> {
+        check_key(change.key()).map_err(StoreError::InvalidKey)?;
+        let receipt = if let Change::Write(write) = &change { write.receipt()? } else { None };
         if let Some(new) = receipt
             && let Some(old) = self.receipts.get(&new.id).copied().or_else(|| self.state.receipts.get(new.id))
         {
@@ -227,9 +254,14 @@ impl<'a> Batch<'a> {
             };
         }
         let dot = Dot { sequence: self.last_dot.sequence + 1, ..self.last_dot };
-        let delta = self.entry(&write.key).write(&write.operation, dot, stamp)?;
+        let (delta, key) = match change {
+            Change::Write(Write { key, operation, .. }) => {
+                (self.entry(&key).write(&operation, dot, stamp)?, key)
+            }
+            Change::Trim(key, trim) => (self.entry(&key).trim(trim, dot)?, key),
+        };
         if !delta.is_empty() {
-            self.join(write.key, &delta)?;
+            self.join(key, &delta)?;
             self.last_dot = dot;
         }
         if let Some(receipt) = receipt {

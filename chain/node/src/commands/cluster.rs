@@ -160,7 +160,7 @@ pub(super) fn run(config: &Config, command: ClusterAction) -> Result<(), Failure
         ClusterAction::RepairKeys { discard } => shards::repair_keys(config, &admin()?, discard),
         ClusterAction::Status => cluster_status::run(config, ledger),
         ClusterAction::Members => {
-            let members = status_client(config)?.ask(Client::members).map_err(crdt::failure)?;
+            let members = status_client(config)?.ask(Client::detailed_members).map_err(crdt::failure)?;
             Ok(output::answer(config.output, &members)?)
         }
         ClusterAction::Ticket { valid_for } => tickets::issue(config, &admin()?, valid_for),

@@ -1,5 +1,8 @@
 //! `crdt` and `cluster members` against real nodes.
 
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
 use serde_json::{Value, json};
 use tensor_client::wire::CrdtWrite;
 
@@ -67,6 +70,54 @@ fn each_type_is_written_read_listed_and_deleted() {
     let root = checkpoint["root"].as_str().unwrap();
     assert!(ok(&cluster, 0, "get _crdt:checkpoint").contains(root));
     assert!(ok(&cluster, 0, "crdt status").contains("\nkeys        3\n"));
+}
+
+#[test]
+fn a_log_is_paged_trimmed_and_watched_and_a_key_is_derived() {
+    let cluster = Cluster::of(1, Setup::default());
+    let mut watch =
+        tensorchain(&["crdt", "watch", "fault/", "--count", "2", "--endpoint", &cluster.endpoint(0)]);
+    let mut watch = watch.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    assert!(
+        BufReader::new(watch.stderr.as_mut().unwrap()).lines().any(|line| line.unwrap().contains("watching"))
+    );
+
+    let node = client(&cluster.endpoints());
+    for n in 0..1_003 {
+        node.wait(node.client().crdt_write("events", &CrdtWrite::Log { append: n.into() }, None)).unwrap();
+    }
+    let all = json(&cluster, 0, "crdt log events");
+    assert_eq!((&all["count"], &all["origins"], all.get("next")), (&json!(1_003), &json!(1), None));
+    let last = &all["entries"][1_002];
+    assert_eq!((&last["value"], &last["sequence"]), (&json!(1_002), &json!(1_003)));
+    assert_eq!(last["origin"], json(&cluster, 0, "crdt status")["replica"]);
+    let id = all["entries"][999]["id"].as_str().unwrap();
+    assert!(ok(&cluster, 0, &format!("crdt trim events --through {id}")).starts_with("trimmed"));
+    let page = json(&cluster, 0, &format!("crdt log events --after {id} --limit 2"));
+    assert_eq!((&page["entries"][0]["value"], &page["next"]), (&json!(1_000), &all["entries"][1_001]["id"]));
+    ok(&cluster, 0, "crdt trim events --keep 1");
+    assert_eq!(ok(&cluster, 0, "crdt get events"), "1002\n");
+    for (line, code) in [("log none", 8), ("log events --after 7", 1), ("trim events", 2)] {
+        assert_eq!(run(&cluster, 0, &format!("crdt {line}")).0, code, "{line}");
+    }
+
+    let key = "fault/9ad25a18f656ac6e9b8452f22a2c17a9";
+    let derive = "crdt pattern fault/ --derive-key --vector [1] --cite run-4 --cite run-12";
+    assert_eq!(ok(&cluster, 0, derive).trim(), key);
+    assert_eq!(json(&cluster, 0, &format!("{derive} --cite run-4"))["key"], key);
+    let seen = String::from_utf8(watch.wait_with_output().unwrap().stdout).unwrap();
+    assert_eq!(seen, format!("1006      pattern   {key}\n1007      pattern   {key}\n"));
+}
+
+#[test]
+fn a_node_batches_as_it_is_told() {
+    let cluster =
+        Cluster::of(1, Setup { env: vec![("TENSORCHAIN_BATCH_MAX_WRITES", "1")], ..Setup::default() });
+    let node = client(&cluster.endpoints());
+    let keys: Vec<_> = (0..32).map(|n| format!("{n}")).collect();
+    let puts = keys.iter().map(|key| node.client().put(key, vec![1]));
+    let receipts = node.wait(futures_util::future::try_join_all(puts)).unwrap();
+    assert_eq!(receipts.iter().map(|receipt| receipt.height).max(), Some(32));
 }
 
 #[test]

@@ -424,6 +424,7 @@ fn the_description_is_true() {
                 "/v1/kv/{key}/cas" => json!({"new": {"text": "v"}}),
                 "/v1/similar" | "/v1/nearest" | "/v1/vectors/{key}" => json!({"vector": vec![1.0; 128]}),
                 "/v1/crdt/{key}" => json!({"type": "counter", "add": 1}),
+                "/v1/crdt-trim/{key}" => json!({"keep": 1}),
                 "/v1/crdt-search" => json!({"vector": [1.0]}),
                 "/v1/admin/learners" => member,
                 "/v1/admin/tickets" => json!({"valid_for_s": 60}),

@@ -3,6 +3,7 @@
 mod checkpoints;
 mod clocks;
 mod files;
+mod logs;
 mod search;
 mod writes;
 

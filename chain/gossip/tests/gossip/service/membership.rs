@@ -11,10 +11,11 @@ use tensor_chain::NodeId;
 use tensor_cluster::link::PeerService;
 use tensor_gossip::members::{Partition, State};
 use tensor_gossip::service::GossipError;
+use tensor_gossip::service::{Gossip, Host};
 use tensor_gossip::store::Store;
 use tokio::time::sleep;
 
-use super::cluster::{Cluster, until};
+use super::cluster::{Cluster, World, until};
 
 /// Node 2, as node `n` sees it.
 fn last_seen_by(cluster: &Cluster, n: usize) -> State {
@@ -96,4 +97,34 @@ async fn a_member_of_an_older_release_is_healthy_and_catches_up_once_upgraded() 
     cluster.nodes.push(launch(&cluster, 2));
     cluster.converged().await;
     assert_eq!(cluster.nodes[1].checkpoint().await.unwrap().epoch, 1);
+}
+
+/// A node whose wall clock is seven seconds ahead.
+struct Ahead(Arc<World>);
+
+impl Host for Ahead {
+    fn members(&self) -> Vec<tensor_cluster::api::Member> {
+        self.0.members()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.0.now_ms() + 7_000
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_is_not_heard_from_until_it_starts_and_then_its_clock_is_compared() {
+    let cluster = Cluster::stopped(2);
+    let first = cluster.launch(0, cluster.config(0), Store::in_memory(0));
+    let seen = |by: &Gossip, n: usize| by.members().members[n].clone();
+    assert!(seen(&first, 0).heard);
+    assert_eq!((seen(&first, 1).state, seen(&first, 1).heard), (State::Healthy, false));
+    let (store, host) = (Store::in_memory(1), Arc::new(Ahead(cluster.world.clone())));
+    let second =
+        Gossip::start_in_memory(cluster.config(1), cluster.identity(1), store, &cluster.network, host)
+            .unwrap();
+    let offsets =
+        || [seen(&first, 1), seen(&second, 0)].map(|member| member.clock_offset_ms.filter(|_| member.heard));
+    until("both know the other's clock", || offsets().iter().all(Option::is_some)).await;
+    assert_eq!(offsets(), [Some(7_000), Some(-7_000)]);
 }

@@ -67,13 +67,14 @@ fn all_learn_of_a_dead_node_and_no_healthy_one_fails_at_5_percent_loss() {
 
 #[test]
 fn a_write_reaches_all_within_ten_rounds_at_5_percent_loss() {
-    let rounds = (0..seeds()).map(|seed| rounds_to_reach_all(seed) as f64).collect();
+    let rounds: Vec<_> = (0..seeds()).map(|seed| rounds_to_reach_all(seed) as f64).collect();
+    let late = rounds.iter().filter(|rounds| **rounds >= 10.0).count() as u64;
     let (median, worst) = summarize(rounds);
     tell(&format!(
-        "{NODES} nodes, {} seeds, 5 % loss: a write reaches all in {median} rounds (median), {worst} (worst)",
+        "{NODES} nodes, {} seeds, 5 % loss: a write reaches all in {median} rounds (median), {worst} (worst); {late} took ten or more",
         seeds()
     ));
-    assert!(median <= 10.0);
+    assert!(100 * late <= seeds());
 }
 
 /// Writes at one node, and counts push rounds until every store has the write.

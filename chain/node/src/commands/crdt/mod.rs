@@ -1,13 +1,16 @@
 //! `crdt`: the store beside the ledger, which every node serves without a quorum.
 
+mod logs;
 mod patterns;
 mod reads;
 mod status;
 mod writes;
 
+use std::num::NonZeroUsize;
+
 use clap::Subcommand;
 use tensor_client::LedgerError;
-use tensor_client::wire::CrdtWrite;
+use tensor_client::wire::{CrdtTrim, CrdtWrite};
 use tensor_gossip::crdt::{CrdtError, check_key};
 
 pub use self::patterns::{CrdtConflictsArgs, CrdtNearestArgs, PatternArgs};
@@ -99,6 +102,43 @@ pub enum CrdtAction {
     ///
     /// Needs the admin role, a quorum, and every member to be reachable. The ledger key is _crdt:checkpoint.
     Checkpoint,
+    /// Print the entries of a log, each with its time and id. Exits with 8 if the node has no such log.
+    ///
+    /// An id ends with the entry's origin and sequence number; --output json has them as fields.
+    #[non_exhaustive]
+    Log {
+        /// The key.
+        #[arg(value_parser = parse_key)]
+        key: String,
+        /// Start after the entry with this id.
+        #[arg(long, value_name = "ID")]
+        after: Option<String>,
+        /// Print at most N entries.
+        #[arg(long, value_name = "N")]
+        limit: Option<NonZeroUsize>,
+    },
+    /// Remove the oldest entries of a log, to make room for new ones.
+    #[non_exhaustive]
+    Trim {
+        /// The key.
+        #[arg(value_parser = parse_key)]
+        key: String,
+        /// Keep only the newest N entries.
+        #[arg(long, value_name = "N", required_unless_present = "through")]
+        keep: Option<u64>,
+        /// Remove the entries up to and including the one with this id.
+        #[arg(long, value_name = "ID", conflicts_with = "keep")]
+        through: Option<String>,
+    },
+    /// Print each key that changes on the node from now on, with its type.
+    #[non_exhaustive]
+    Watch {
+        /// Watch only keys with this prefix.
+        prefix: Option<String>,
+        /// Exit after N changes.
+        #[arg(long, value_name = "N")]
+        count: Option<u64>,
+    },
 }
 
 pub(super) fn run(config: &Config, action: CrdtAction) -> Result<(), Failure> {
@@ -128,6 +168,14 @@ pub(super) fn run(config: &Config, action: CrdtAction) -> Result<(), Failure> {
         CrdtAction::Conflicts(args) => patterns::conflicts(config, ledger, args),
         CrdtAction::Status => status::status(config, ledger),
         CrdtAction::Checkpoint => status::checkpoint(config, ledger),
+        CrdtAction::Log { key, after, limit } => logs::show(config, ledger, &key, after.as_deref(), limit),
+        CrdtAction::Trim { key, keep, through } => {
+            let trim = through.map_or(CrdtTrim::Keep(keep.unwrap_or(u64::MAX)), CrdtTrim::Through);
+            logs::trim(config, ledger, &key, &trim)
+        }
+        CrdtAction::Watch { prefix, count } => {
+            reads::watch(config, ledger, &prefix.unwrap_or_default(), count)
+        }
     }
 }
 
@@ -139,4 +187,8 @@ fn parse_key(text: &str) -> Result<String, CrdtError> {
 /// The failure of a request to one of gossip's routes, which older nodes do not have.
 pub(super) fn failure(error: LedgerError) -> Failure {
     Failure::of_route(error, "without gossip")
+}
+
+fn recent_failure(error: LedgerError) -> Failure {
+    Failure::of_route(error, "that cannot page, trim or watch its CRDT store")
 }

@@ -7,6 +7,7 @@ use tensor_client::Ledger;
 use tensor_client::text::Data;
 use tensor_client::wire::{
     CrdtKey, CrdtValue, CrdtWrite, Duplicate, NearPattern, Pattern, PatternQuery, PatternVersion, Vector,
+    pattern_key,
 };
 use tensor_kernels::Metric;
 
@@ -33,6 +34,9 @@ pub struct PatternArgs {
     /// A citation to add. May be repeated.
     #[arg(long = "cite", value_name = "TEXT")]
     pub citations: Vec<String>,
+    /// Append a hash of the citations to KEY, so that whoever cites the same writes the same key. Prints that key.
+    #[arg(long, requires = "citations")]
+    pub derive_key: bool,
     /// The most that rounding may move a component; 0 loses nothing [default: 0.4 % of the largest component].
     #[arg(long, value_name = "X", value_parser = tolerance)]
     pub tolerance: Option<f32>,
@@ -86,15 +90,18 @@ pub struct CrdtConflictsArgs {
 }
 
 pub(super) fn write(config: &Config, ledger: &Ledger, args: PatternArgs) -> Result<(), Failure> {
-    let PatternArgs { key, vector, confidence, citations, tolerance, retry } = args;
+    let PatternArgs { mut key, vector, confidence, citations, derive_key, tolerance, retry } = args;
     let vector = Vector::base64(&vector_input::argument(&vector)?.to_dense());
-    writes::write(
-        config,
-        ledger,
-        &key,
-        &CrdtWrite::Pattern { vector, confidence, citations, tolerance },
-        retry,
-    )
+    if derive_key {
+        key += &pattern_key(citations.iter().map(String::as_str));
+    }
+    let write = CrdtWrite::Pattern { vector, confidence, citations, tolerance };
+    if !derive_key {
+        return writes::write(config, ledger, &key, &write, retry);
+    }
+    let mut answer = serde_json::json!(writes::send(ledger, &key, &write, retry)?);
+    answer["key"] = key.as_str().into();
+    Ok(output::answer_as(config.output, &answer, &key)?)
 }
 
 fn read(ledger: &Ledger, key: &str) -> Result<Option<Pattern>, Failure> {

@@ -1,16 +1,21 @@
-//! `crdt get` and `crdt list`.
+//! `crdt get`, `crdt list` and `crdt watch`.
 
 use std::fmt::Write;
+use std::thread;
+use std::time::Duration;
 
 use serde_json::Value;
 use tensor_client::text::Data;
 use tensor_client::wire::{CrdtKey, CrdtKeys, CrdtValue, Pattern};
 use tensor_client::{Ledger, LedgerError};
 
-use super::failure;
+use super::{failure, recent_failure};
 use crate::config::{Config, Format};
 use crate::exit::{Exit, Failure};
-use crate::output;
+use crate::{notice, output};
+
+/// Pause of `watch` when nothing has changed.
+const POLL: Duration = Duration::from_millis(100);
 
 pub(super) fn get(config: &Config, ledger: &Ledger, key: &str, kind: Option<&str>) -> Result<(), Failure> {
     let value = match kind {
@@ -35,7 +40,7 @@ pub(super) fn get(config: &Config, ledger: &Ledger, key: &str, kind: Option<&str
 }
 
 /// A string as it is, unless that would break the line; anything else as JSON.
-fn log_line(entry: &Value) -> String {
+pub(super) fn log_line(entry: &Value) -> String {
     match entry {
         Value::String(text) if !text.contains(char::is_control) => format!("{text}\n"),
         other => format!("{other}\n"),
@@ -64,6 +69,42 @@ pub(super) fn list(config: &Config, ledger: &Ledger, prefix: &str) -> Result<(),
     let keys = all_pages(|after| ledger.ask(|client| client.crdt_list(prefix, after)))?;
     let line = |CrdtKey { key, kind }: &CrdtKey| format!("{kind:<8}  {}\n", Data::of(key.as_bytes()));
     Ok(output::answer_as(config.output, &keys, &keys.keys.iter().map(line).collect::<String>())?)
+}
+
+pub(super) fn watch(
+    config: &Config,
+    ledger: &Ledger,
+    prefix: &str,
+    count: Option<u64>,
+) -> Result<(), Failure> {
+    let changes =
+        |after: Option<&str>| ledger.ask(|client| client.crdt_changes(prefix, after)).map_err(recent_failure);
+    let (mut next, mut left) = (changes(None)?.next, count.unwrap_or(u64::MAX));
+    notice::info(config, "watching the CRDT store");
+    while left > 0 {
+        let page = changes(Some(&next))?;
+        if page.missed {
+            notice::warning(
+                config,
+                "changes were missed: the node restarted, another one responded, or too many came",
+            );
+        }
+        for change in page.changes.iter().take(left.try_into().unwrap_or(usize::MAX)) {
+            let (kind, key) = (change.kind.as_deref().unwrap_or("deleted"), Data::of(change.key.as_bytes()));
+            match config.output {
+                Format::Json => output::json_line(change)?,
+                Format::Table => {
+                    output::bytes(format!("{:<8}  {kind:<8}  {key}\n", change.generation).as_bytes())?
+                }
+            }
+            left -= 1;
+        }
+        if page.changes.is_empty() {
+            thread::park_timeout(POLL);
+        }
+        next = page.next;
+    }
+    Ok(())
 }
 
 /// Requests page after page, and returns them as one.

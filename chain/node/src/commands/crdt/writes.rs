@@ -55,20 +55,27 @@ pub(super) fn write(
     write: &CrdtWrite,
     retry: RetryArgs,
 ) -> Result<(), Failure> {
+    let receipt = send(ledger, key, write, retry)?;
+    confirm(config, &receipt, if receipt.applied { "written" } else { "already written" })
+}
+
+pub(super) fn send(
+    ledger: &Ledger,
+    key: &str,
+    write: &CrdtWrite,
+    retry: RetryArgs,
+) -> Result<CrdtReceipt, Failure> {
     // Without an idempotency key, the client could not retry after a lost response.
     let id = retry.idempotency_key.map_or_else(random_id, Ok)?;
-    let receipt = ledger.ask(|client| client.crdt_write(key, write, Some(&id))).map_err(
-        |error| match error.kind() {
-            LedgerErrorKind::Unknown => Failure::new(
-                Exit::Timeout,
-                format!(
-                    "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
-                ),
+    ledger.ask(|client| client.crdt_write(key, write, Some(&id))).map_err(|error| match error.kind() {
+        LedgerErrorKind::Unknown => Failure::new(
+            Exit::Timeout,
+            format!(
+                "{error}; to have it count once, repeat it at the same node with --idempotency-key {id:?}"
             ),
-            _ => failure(error),
-        },
-    )?;
-    confirm(config, &receipt, if receipt.applied { "written" } else { "already written" })
+        ),
+        _ => failure(error),
+    })
 }
 
 fn random_id() -> Result<String, Failure> {

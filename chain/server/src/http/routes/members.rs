@@ -12,8 +12,10 @@ use crate::service::refusal::Refusal;
 
 /// Returns this node's view of which members are alive. It needs no quorum.
 #[utoipa::path(get, path = "/v1/members", operation_id = "members",
-    responses((status = 200, description = "The members, and whether a quorum is reachable", body = wire::Members)))]
-pub(super) async fn list(State(service): State<Arc<Service>>) -> Result<Json<wire::Members>, Refusal> {
+    responses((status = 200, description = "The members, and whether a quorum is reachable", body = wire::DetailedMembers)))]
+pub(super) async fn list(
+    State(service): State<Arc<Service>>,
+) -> Result<Json<wire::DetailedMembers>, Refusal> {
     let gossip = service.gossip()?;
     let view = gossip.members();
     let partition = match view.partition {
@@ -22,11 +24,11 @@ pub(super) async fn list(State(service): State<Arc<Service>>) -> Result<Json<wir
         Partition::Stalemate => wire::Partition::Stalemate,
     };
     let members = view.members.iter().map(member).collect();
-    Ok(Json(wire::Members { node: gossip.node().to_string(), members, partition }))
+    Ok(Json(wire::DetailedMembers::new(gossip.node().to_string(), members, partition)))
 }
 
-fn member(member: &Member) -> wire::GossipMember {
-    wire::GossipMember {
+fn member(member: &Member) -> wire::DetailedMember {
+    let mut shown = wire::DetailedMember::from(wire::GossipMember {
         node: member.node.to_string(),
         state: match member.state {
             members::State::Healthy => MemberState::Healthy,
@@ -36,5 +38,7 @@ fn member(member: &Member) -> wire::GossipMember {
         },
         incarnation: member.incarnation,
         rtt_ms: member.rtt.map(|rtt| rtt.as_micros() as f64 / 1e3),
-    }
+    });
+    (shown.heard, shown.clock_offset_ms) = (Some(member.heard), member.clock_offset_ms);
+    shown
 }

@@ -152,6 +152,9 @@ pub(super) fn all() -> Vec<Route> {
             .post(WRITE, crdt::writes::write)
             .delete(WRITE, crdt::writes::delete)
             .queued_in(Local),
+        store("/v1/crdt-log/{key}").get(READ, crdt::logs::page).queued_in(Local),
+        store("/v1/crdt-trim/{key}").post(WRITE, crdt::logs::trim),
+        store("/v1/crdt-changes").get(READ, crdt::reads::changes).queued_in(Local),
         store("/v1/crdt-search").post(READ, crdt::search::nearest).queued_in(Searches),
         store("/v1/crdt-duplicates").get(READ, crdt::search::duplicates).queued_in(Scans),
         store("/v1/crdt-conflicts").get(READ, crdt::reads::conflicts),

@@ -102,6 +102,15 @@ impl Collector for Collected {
                 .iter()
                 .filter_map(|member| Some(([("peer", member.node.to_string())], member.rtt?.as_secs_f64()))),
         )?;
+        writer.gauges(
+            (
+                "gossip_clock_offset_seconds",
+                "How far each member's wall clock is at least ahead of this node's",
+            ),
+            view.members.iter().filter_map(|member| {
+                Some(([("peer", member.node.to_string())], member.clock_offset_ms? as f64 / 1e3))
+            }),
+        )?;
         writer.gauge(
             ("gossip_slowness", "0 to 3: how slow this node finds itself; timers stretch by this plus 1"),
             i64::from(statistics.members.slowness),

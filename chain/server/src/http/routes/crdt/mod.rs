@@ -1,5 +1,6 @@
 //! The routes of the CRDT store beside the ledger. This node serves them alone; only a checkpoint needs others.
 
+pub(super) mod logs;
 pub(super) mod reads;
 pub(super) mod search;
 pub(super) mod status;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Deserialize;
-use tensor_client::wire::{self, CrdtKey, CrdtKeys, CrdtValue, Refused};
+use tensor_client::wire::{self, CrdtChange, CrdtChanges, CrdtKey, CrdtKeys, CrdtValue, Refused};
 use tensor_gossip::crdt::{Entry, Kind};
+use tensor_gossip::store::Changed;
 
 use super::Local;
 use super::values::shown;
@@ -62,7 +63,7 @@ pub(in crate::http) struct PageParams {
     limit: Option<usize>,
 }
 
-fn page_size(limit: Option<usize>) -> Result<usize, Refusal> {
+pub(super) fn page_size(limit: Option<usize>) -> Result<usize, Refusal> {
     match limit.unwrap_or(PAGE) {
         limit @ 1..=PAGE => Ok(limit),
         _ => Err(invalid("limit", format!("expected a number from 1 to {PAGE}"))),
@@ -121,6 +122,39 @@ pub(in crate::http) async fn conflicts(
         found.extend(patterns.into_iter().map(|(key, _)| (key, vec![Kind::Pattern])));
     }
     Ok(Local(page(found, limit)))
+}
+
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::http) struct ChangeParams {
+    /// Return only keys with this prefix.
+    #[serde(default)]
+    prefix: String,
+    /// `next` of the previous response. Without it there are no changes, and `next` is the present.
+    after: Option<String>,
+    /// Maximum changes per page, from 1 to 1,000. Default 1,000.
+    limit: Option<usize>,
+}
+
+/// Lists the keys that clients or peers have changed on this node. It remembers the latest 10,000 changes.
+#[utoipa::path(get, path = "/v1/crdt-changes", operation_id = "crdt_changes", params(ChangeParams),
+    responses((status = 200, description = "One page of changes", body = CrdtChanges, headers(("x-ledger" = bool)))))]
+pub(in crate::http) async fn changes(
+    State(service): State<Arc<Service>>,
+    Params(params): Params<ChangeParams>,
+) -> Result<Local<CrdtChanges>, Refusal> {
+    let after = params.after.map(|next| next.parse()).transpose().map_err(|error| invalid("after", error))?;
+    let found = service.gossip()?.changes(after, &params.prefix, page_size(params.limit)?);
+    let change = |Changed { generation, key, kind, .. }| {
+        let mut change = CrdtChange::default();
+        (change.generation, change.key, change.kind) = (generation, key, kind.map(|kind| kind.to_string()));
+        change
+    };
+    let mut page = CrdtChanges::default();
+    (page.next, page.missed) = (found.next.to_string(), found.missed);
+    page.changes = found.changed.into_iter().map(change).collect();
+    Ok(Local(page))
 }
 
 /// The first `limit` keys. A further one shows that there is a next page.

@@ -39,7 +39,7 @@ pub(super) fn shown(value: Value) -> CrdtValue {
 }
 
 /// A program that embeds the store can write any bytes. Those appear as the ledger's values do.
-fn parsed(bytes: &[u8]) -> Json {
+pub(super) fn parsed(bytes: &[u8]) -> Json {
     serde_json::from_slice(bytes).unwrap_or_else(|_| json!(Data::of(bytes)))
 }
 

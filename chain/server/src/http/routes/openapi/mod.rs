@@ -44,6 +44,7 @@ use crate::service::refusal::Refusal;
         super::foreign_keys::repair_keys,
         super::version::version, super::members::list, super::sql::run,
         crdt::reads::list, crdt::reads::get, crdt::reads::conflicts, crdt::writes::write, crdt::writes::delete, crdt::writes::resolve,
+        crdt::reads::changes, crdt::logs::page, crdt::logs::trim,
         crdt::search::nearest, crdt::search::duplicates, crdt::status::status, crdt::status::checkpoint,
         search::proof, search::history, search::height_at_time, search::similar_to_block, search::similar_to_vector, search::drift,
         search::block, admin::initialize, admin::join, admin::issue_ticket, admin::add_learner, admin::promote, admin::remove, admin::transfer,
