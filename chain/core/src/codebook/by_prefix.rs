@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use tensor_kernels::{DeltaVector, Kernels};
+use tensor_kernels::{DeltaVector, DenseView, Kernels, Metric};
 
 use super::fit::Quantizer;
-use super::nearest::norm;
-use super::{CodebookConfig, CodebookError, GlobalCodebook, LocalCodebook, LocalCodebookStats};
+use super::nearest::{nearest, norm};
+use super::{
+    CodebookConfig, CodebookError, GlobalCodebook, HierarchicalQuantization, LocalCodebook,
+    LocalCodebookStats,
+};
 use crate::primitives::ids::Height;
 
 /// Maximum prefixes with a local codebook. Beyond that, the least recently written one is dropped.
@@ -62,6 +65,29 @@ pub struct LocalEntry {
     pub norm: f64,
     /// The moving average of those residuals.
     pub centroid: Vec<f32>,
+}
+
+/// The two-stage code of a vector as a chain computes it: its global entry and, unless that leaves an error of at most
+/// 0.05, the nearest of some [local entries](LocalEntry), each an id and a centroid.
+///
+/// # Errors
+/// The codebook is empty, a dimension differs, or the vector is zero.
+pub fn two_stage_code(
+    kernels: &Kernels,
+    global: &GlobalCodebook,
+    local: &[(u64, &[f32])],
+    vector: &DeltaVector,
+) -> Result<HierarchicalQuantization, CodebookError> {
+    let quantizer = Quantizer::new(global, kernels)?;
+    let fit = quantizer.fit(&[vector])?.pop().ok_or(CodebookError::Empty)?;
+    let mut second = None;
+    if fit.error > CodebookConfig::default().residual_threshold.to_f64() {
+        let centroids: Vec<f32> = local.iter().flat_map(|(_, centroid)| *centroid).copied().collect();
+        let rows = DenseView::new(&centroids, local.len(), global.dimension())?;
+        let found = nearest(kernels, rows, &quantizer.residual(vector, fit), Metric::Cosine)?;
+        second = found.map(|found| (local[found.row as usize].0, found.score));
+    }
+    Ok(HierarchicalQuantization::new((fit.entry as u16, fit.cosine()), second))
 }
 
 /// The local codebooks for one epoch of the global codebook.

@@ -48,6 +48,14 @@ pub(crate) struct Quantizer {
     unit: f64,
 }
 
+impl Fit {
+    /// The cosine of the vector and its entry.
+    pub(super) fn cosine(self) -> f64 {
+        let Products { xx, xc, cc } = self.products;
+        if cc > 0.0 { xc / (xx * cc).sqrt() } else { 0.0 }
+    }
+}
+
 impl Quantizer {
     pub(crate) fn new(codebook: &GlobalCodebook, kernels: &Kernels) -> Result<Self, CodebookError> {
         if codebook.is_empty() {

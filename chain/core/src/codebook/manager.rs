@@ -51,7 +51,7 @@ pub struct HierarchicalQuantization {
 }
 
 impl HierarchicalQuantization {
-    fn new((global_entry_id, global_similarity): (u16, f64), local: Option<(u64, f64)>) -> Self {
+    pub(super) fn new((global_entry_id, global_similarity): (u16, f64), local: Option<(u64, f64)>) -> Self {
         Self {
             global_entry_id,
             global_similarity,

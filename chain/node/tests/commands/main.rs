@@ -20,6 +20,7 @@ mod index;
 mod inputs;
 mod ledger;
 mod matching;
+mod merge;
 mod parameters;
 mod retention;
 mod shards;

@@ -40,7 +40,9 @@ pub use series::{DriftChange, DriftPoint, DriftSeries, MAX_DRIFT_POINTS};
 pub use train::{MAX_TRAINING_ROUNDS, MAX_TRAINING_VECTORS, TrainOptions, Trained, train};
 pub use usage::{Errors, Usage};
 
-pub use crate::codebook::by_prefix::{LocalEntry, LocalReport, MAX_LOCAL_PREFIXES, key_prefix};
+pub use crate::codebook::by_prefix::{
+    LocalEntry, LocalReport, MAX_LOCAL_PREFIXES, key_prefix, two_stage_code,
+};
 
 use tensor_kernels::KernelError;
 

@@ -1,5 +1,6 @@
 //! `codebook`: trains, installs and shows the chain's codebook, and checks the history against it.
 
+mod code;
 mod install;
 mod reports;
 pub(super) mod scope;
@@ -41,6 +42,12 @@ pub enum CodebookAction {
     /// A transition from one vector to the next is valid if both are similar to some entry and the step between them is
     /// short. This only reports; to refuse such writes, use `contract add`.
     Analyze(reports::AnalyzeArgs),
+    /// Print the two-stage code of a vector: its nearest entry, and the local entry nearest to what that leaves.
+    ///
+    /// The first is the same on every node. The second depends on what the node has learned for the key's prefix.
+    #[command(after_help = "Example:
+  tensorchain codebook code --vector '[0.6, 0.8, 0]' --key sensor/17")]
+    Code(code::CodeArgs),
 }
 
 impl CodebookAction {
@@ -49,6 +56,7 @@ impl CodebookAction {
         match self {
             Self::Show(args) => args.freshness.stale,
             Self::Analyze(args) => args.freshness.stale,
+            Self::Code(args) => args.freshness.stale,
             Self::Train(_) | Self::Install(_) => false,
         }
     }
@@ -64,6 +72,7 @@ pub(super) fn run(config: &Config, action: &CodebookAction) -> Result<(), Failur
         CodebookAction::Install(args) => install::run(config, args),
         CodebookAction::Show(args) => reports::show(config, args),
         CodebookAction::Analyze(args) => reports::analyze(config, args),
+        CodebookAction::Code(args) => code::run(config, args),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `convert` and `index`. They use no chain.
+//! The commands on data files: `search`, `pairs`, `dedupe`, `kmeans`, `quantize`, `merge`, `convert` and `index`. They use no chain.
 //!
 //! Each command checks its `flags`, opens its `destination`, loads its `input`, computes, and streams the rows into
 //! `results`. A `comparison` runs on all rows or on `blocks` of them: as a search for `neighbors` in `batches`, or as a
@@ -18,6 +18,7 @@ pub(super) mod input;
 mod join;
 mod kmeans;
 mod loading;
+mod merge;
 mod neighbors;
 mod pairs;
 mod quantize;
@@ -73,6 +74,14 @@ pub enum FileCommand {
     ///
     /// Writes the arrays `codes` and `scales`. In NumPy, `codes * scales[:, None]` restores the vectors approximately.
     Quantize(quantize::QuantizeArgs),
+    /// Add up the deltas in a file that do not conflict, and list those that do.
+    ///
+    /// Deltas are taken from row 0 on, next always the one least like those before it. One is refused if it conflicts
+    /// with one that was taken, or repeats it. --id-column names the key that each delta writes; without it they share none.
+    #[command(after_help = "Examples:
+  tensorchain merge deltas.npy --preset dense
+  tensorchain merge changes.csv --id-column key --output json")]
+    Merge(merge::MergeArgs),
     /// Convert a file of vectors to another format, or show what it holds.
     Convert(convert::ConvertArgs),
     /// Build or inspect an index, for repeated search in millions of vectors.
@@ -88,6 +97,7 @@ pub(super) fn run(command: FileCommand, config: &Config) -> Result<(), Failure> 
         FileCommand::Dedupe(args) => dedupe::run(config, &args),
         FileCommand::Kmeans(args) => kmeans::run(config, &args),
         FileCommand::Quantize(args) => quantize::run(config, &args),
+        FileCommand::Merge(args) => merge::run(config, &args),
         FileCommand::Convert(args) => convert::run(config, &args),
         FileCommand::Index(command) => index::run(config, &command),
     }
