@@ -11,8 +11,10 @@ use std::fs;
 use std::io;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use fjall::compaction::Leveled;
 use fjall::config::{CompressionPolicy, PartitioningPolicy};
 use fjall::{
     CompressionType, Iter, Keyspace, KeyspaceCreateOptions, LsmError, OwnedWriteBatch, PersistMode, Readable,
@@ -32,6 +34,8 @@ const SEAL: &str = "SEAL";
 
 /// Bytes of journal before old parts are dropped: the least that fjall allows.
 const JOURNAL_BYTES: u64 = 64 << 20;
+/// A quarter of fjall's default, and so is the first level. The inputs of a merge stay on disk until the next one ends.
+const TABLE_BYTES: u64 = 16 << 20;
 #[cfg(test)]
 pub(super) const LONG_BATCH: usize = StorageThresholds::UNIT_TESTS.long_batch;
 /// New tables that may wait to be merged. From there on every batch goes through the journal, where fjall slows writers down.
@@ -86,6 +90,7 @@ impl Database {
         let options = || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(budget)
+                .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)))
                 .data_block_compression_policy(CompressionPolicy::all(CompressionType::None))
                 // A whole filter or index may be too large for the cache, and would be read for every key.
                 .filter_block_partitioning_policy(PartitioningPolicy::all(true))
@@ -215,10 +220,6 @@ pub(super) fn classify(error: impl Into<fjall::Error>) -> IndexError {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use fjall::compaction::Leveled;
-
     use super::*;
 
     fn write_long(database: &Database, value: u8) {
