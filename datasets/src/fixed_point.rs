@@ -37,15 +37,21 @@ pub fn fixed_point_warnings(rows: RowsView<'_>, names: &[String]) -> Vec<String>
     let ranges = || low.iter().zip(&high).filter(|(low, high)| low <= high);
     // No value moves by more than one step of the row with the largest magnitude.
     let step = ranges().fold(0.0_f32, |most, (low, high)| most.max(-low).max(*high)) / 16_000.0;
-    let is_at_risk = |at: usize| low[at] < high[at] && (high[at] - low[at]) * COARSE < step;
-    if !(0..rows.dim()).any(is_at_risk) {
+    let is_at_risk: Vec<bool> =
+        low.iter().zip(&high).map(|(low, high)| low < high && (high - low) * COARSE < step).collect();
+    if !is_at_risk.contains(&true) {
         return Vec::new();
     }
     // For each column: the largest error, the last value with its stored form, and two values that became equal.
     let mut seen = vec![(0.0_f32, None, None); rows.dim()];
     for row in 0..rows.rows() {
+        // The largest component sets the scale, so the others can be left out.
+        let largest = rows.stored(row).1.iter().map(|value| value.abs().to_bits()).max().unwrap_or(0);
+        let matters = |&(at, value): &(usize, f32)| {
+            (is_at_risk[at] || value.abs().to_bits() == largest) && value != 0.0
+        };
         let (columns, values): (Vec<u32>, Vec<f32>) =
-            rows.entries(row).filter(|entry| entry.1 != 0.0).map(|(at, value)| (at as u32, value)).unzip();
+            rows.entries(row).filter(matters).map(|(at, value)| (at as u32, value)).unzip();
         let stored = SparseVec::new(rows.dim() as u32, columns, values.clone());
         let Ok(stored) = stored.and_then(|vector| DeltaVector::from_sparse(&vector)) else { continue };
         for ((&at, kept), value) in stored.indices().iter().zip(stored.values()).zip(values) {

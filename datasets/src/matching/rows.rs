@@ -46,7 +46,7 @@ impl<'a> RowsView<'a> {
     }
 
     /// The columns and the values of a row. A dense row has no columns.
-    fn stored(self, row: usize) -> (&'a [u32], &'a [f32]) {
+    pub(crate) fn stored(self, row: usize) -> (&'a [u32], &'a [f32]) {
         match self {
             Self::Dense(rows) => (&[], rows.row(row)),
             Self::Sparse(rows) => rows.row(row),

@@ -2,7 +2,7 @@
 
 use tensor_kernels::{Codebook, Decimal, DenseView, KMeansOptions, Kernels, Metric, residual};
 
-use super::nearest::{cosine, cosine_at_least, distance_within, norm};
+use super::nearest::{cosine, cosine_at_least, distance_within, nearest, norm};
 use super::{CodebookError, check_dimension};
 use crate::primitives::hash::{Domain, Hash};
 use crate::primitives::kernels::{kernel_span, shared_kernels};
@@ -172,10 +172,9 @@ impl GlobalCodebook {
     /// The codebook is empty, the dimension is wrong, or a component is NaN or infinite.
     pub fn quantize(&self, v: &[f32]) -> Result<(u16, f64), CodebookError> {
         check_dimension(v.len(), self.dimension())?;
-        let rows = DenseView::new(v, 1, v.len())?;
-        let _span = kernel_span("quantize", rows.rows());
-        let found = self.kernels.quantize(&self.book, rows)?.value.first().copied().flatten();
-        let found = found.ok_or(CodebookError::Empty)?;
+        // The kernel for codebooks packs all entries first, which pays only for many vectors.
+        let entries = DenseView::new(self.book.centroids(), self.len(), self.dimension())?;
+        let found = nearest(&self.kernels, entries, v, self.metric())?.ok_or(CodebookError::Empty)?;
         let id = found.row as u16; // `build` has refused more than 65,536 entries
         let similarity = match self.metric() {
             Metric::Cosine => found.score,

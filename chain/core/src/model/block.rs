@@ -14,9 +14,10 @@ use crate::model::changeset::Changeset;
 use crate::model::operation::{MAX_BLOCK_TRANSACTIONS, Operation};
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::hash::{Domain, Hash};
-use crate::primitives::identity::{Identity, PublicIdentity};
+use crate::primitives::identity::Identity;
 use crate::primitives::ids::{BlockHash, ChainId, Height, NodeId, StateRoot, TxRoot};
 use crate::primitives::merkle;
+use crate::primitives::signers::signer;
 
 /// Version of the block format, part of every header.
 pub const BLOCK_VERSION: u16 = 3;
@@ -125,9 +126,8 @@ impl ProposerSignature {
     /// Whether the proposer signed exactly the batch of these digests, in this order, at this time, for this chain.
     pub(crate) fn is_over(&self, chain: ChainId, digests: &[Hash]) -> bool {
         let message = signed_bytes(chain, self.timestamp_ms, digests);
-        PublicIdentity::from_bytes(&self.proposer_key).is_ok_and(|key| {
-            key.node_id() == self.proposer && key.verify(BATCH_SIGNATURE, &message, &self.signature).is_ok()
-        })
+        signer(&self.proposer_key, BATCH_SIGNATURE, &message, &self.signature)
+            .is_some_and(|key| key.node_id() == self.proposer)
     }
 }
 

@@ -150,6 +150,13 @@ impl Writer {
         self.bytes.extend_from_slice(bytes);
     }
 
+    /// Appends zeros, and returns them to be filled.
+    pub(crate) fn zeros(&mut self, len: usize) -> &mut [u8] {
+        let start = self.bytes.len();
+        self.bytes.resize(start + len, 0);
+        &mut self.bytes[start..]
+    }
+
     /// The bytes collected so far.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {

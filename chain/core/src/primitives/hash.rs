@@ -24,8 +24,7 @@ impl Domain {
     /// length, unless they are self-delimiting.
     #[must_use]
     pub fn hash(self, parts: &[&[u8]]) -> Hash {
-        let tagged = Sha256::new().chain_update(PREFIX).chain_update(self.0).chain_update([0]);
-        parts.iter().fold(tagged, Digest::chain_update).finalize().into()
+        digest([PREFIX, self.0.as_bytes(), &[0]].iter().chain(parts).copied())
     }
 
     /// The bytes to sign: the tag followed by `message`.
@@ -40,7 +39,24 @@ const PREFIX: &[u8] = b"tensor-chain/v1/";
 /// SHA-256 of the concatenated parts, without a tag. For keys, and for trees that use their own tags.
 #[must_use]
 pub fn sha256(parts: &[&[u8]]) -> Hash {
-    parts.iter().fold(Sha256::new(), Digest::chain_update).finalize().into()
+    digest(parts.iter().copied())
+}
+
+fn digest<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Hash {
+    #[cfg(target_arch = "x86_64")]
+    if lacks_sha_instructions() {
+        let (mut context, mut hash) = (ring::digest::Context::new(&ring::digest::SHA256), Hash::default());
+        parts.for_each(|part| context.update(part));
+        hash.copy_from_slice(context.finish().as_ref());
+        return hash;
+    }
+    parts.fold(Sha256::new(), Digest::chain_update).finalize().into()
+}
+
+/// As Intel's servers before Ice Lake do. There `sha2` has only portable code, and ring's assembly is faster.
+#[cfg(target_arch = "x86_64")]
+fn lacks_sha_instructions() -> bool {
+    !std::arch::is_x86_feature_detected!("sha")
 }
 
 /// SHA-256 of a tag byte followed by two hashes, as in most tree nodes. Equal to [`sha256`] of the three, with the
@@ -53,6 +69,10 @@ pub fn sha256_of_pair(tag: u8, left: &Hash, right: &Hash) -> Hash {
 
 /// [`sha256_of_pair`] of several. Their steps take turns, so that a processor works on one while another waits for a result.
 pub(crate) fn sha256_of_pairs<const N: usize>(tag: u8, pairs: [[&Hash; 2]; N]) -> [Hash; N] {
+    #[cfg(target_arch = "x86_64")]
+    if lacks_sha_instructions() {
+        return pairs.map(|[left, right]| sha256(&[&[tag], left, right]));
+    }
     // FIPS 180-4, section 5.1.1: behind 65 bytes follow a one bit, zeros, and the length in bits as the last 8 bytes.
     let mut messages = [[[0; 64]; 2]; N];
     for (message, [left, right]) in messages.iter_mut().zip(pairs) {
@@ -88,7 +108,8 @@ mod tests {
     proptest! {
         #[test]
         fn a_pair_is_hashed_as_its_bytes(tag: u8, left: Hash, right: Hash) {
-            prop_assert_eq!(sha256_of_pair(tag, &left, &right), sha256(&[&[tag], &left, &right]));
+            let expected: Hash = Sha256::digest([&[tag][..], &left, &right].concat()).into();
+            prop_assert_eq!([sha256_of_pair(tag, &left, &right), sha256(&[&[tag], &left, &right])], [expected; 2]);
         }
     }
 

@@ -214,6 +214,10 @@ impl PublicIdentity {
         verdict.map_err(|_| IdentityError::Signature)
     }
 
+    pub(super) fn point(&self) -> curve25519_dalek::EdwardsPoint {
+        self.key.to_edwards()
+    }
+
     /// Whether this key signed the note that consists of [`NOTE_PREFIX`] and `rest`.
     pub(crate) fn has_signed_note(&self, rest: &str, signature: &[u8; 64]) -> bool {
         let note = [NOTE_PREFIX, rest].concat();

@@ -7,4 +7,5 @@ pub mod identity;
 pub mod ids;
 pub(crate) mod kernels;
 pub mod merkle;
+pub(crate) mod signers;
 mod vector_encoding;

@@ -10,7 +10,13 @@ impl Encode for DeltaVector {
         writer.u32(self.dim());
         writer.i8(self.exponent());
         encode_indices(self.indices(), writer);
-        self.codes().iter().for_each(|&code| writer.i16(code));
+        for (bytes, code) in writer.zeros(2 * self.nnz()).as_chunks_mut().0.iter_mut().zip(self.codes()) {
+            *bytes = code.to_le_bytes();
+        }
+    }
+
+    fn size_hint(&self) -> usize {
+        8 + 3 * self.nnz()
     }
 }
 
@@ -18,7 +24,8 @@ impl Decode for DeltaVector {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (dim, exponent) = (reader.u32()?, reader.i8()?);
         let indices = decode_indices(reader)?;
-        let codes = indices.iter().map(|_| reader.i16()).collect::<Result<_, _>>()?;
+        let codes =
+            reader.raw(2 * indices.len())?.as_chunks().0.iter().copied().map(i16::from_le_bytes).collect();
         Ok(Self::from_canonical(dim, indices, codes, exponent)?)
     }
 }
@@ -42,9 +49,26 @@ impl Decode for DeltaSum {
     }
 }
 
+/// A varint below this is one byte.
+const ONE_BYTE: usize = 0x80;
+
 /// Count, then the distance of each index from the least it could be: 0 for neighbours.
 fn encode_indices(indices: &[u32], writer: &mut Writer) {
     writer.varint(indices.len() as u64);
+    // An embedding has all components, or nearly all: no gap needs a second byte.
+    if let [first, .., last] = *indices
+        && last as usize - (indices.len() - 1) < ONE_BYTE
+    {
+        let gaps = writer.zeros(indices.len());
+        if last as usize == indices.len() - 1 {
+            return;
+        }
+        gaps[0] = first as u8;
+        for (gap, (before, index)) in gaps[1..].iter_mut().zip(indices.iter().zip(&indices[1..])) {
+            *gap = (index - before - 1) as u8;
+        }
+        return;
+    }
     let mut least = 0;
     for &index in indices {
         writer.varint(u64::from(index) - least);
@@ -54,6 +78,13 @@ fn encode_indices(indices: &[u32], writer: &mut Writer) {
 
 fn decode_indices(reader: &mut Reader<'_>) -> Result<Vec<u32>, DecodeError> {
     let count = reader.count(1)?;
+    // The count is at most the bytes that are left, and a dense vector has one zero for each index.
+    if let Ok(end) = u32::try_from(count)
+        && reader.clone().raw(count)?.iter().fold(0, |all, gap| all | gap) == 0
+    {
+        reader.raw(count)?;
+        return Ok((0..end).collect());
+    }
     let mut indices = Vec::with_capacity(count);
     let mut least = 0_u64;
     for _ in 0..count {
@@ -116,5 +147,17 @@ mod tests {
             DeltaVector::from_bytes(writer.as_bytes()),
             Err(DecodeError::Invalid { what: "vector index" })
         );
+    }
+
+    #[test]
+    fn gaps_are_varints_however_many_components_are_missing() {
+        for (first, gap) in [(0, 0), (1, 0), (0, 127), (127, 0), (0, 128), (128, 0), (64, 64)] {
+            let indices = [first, first + 1, first + 2 + gap];
+            let (mut written, mut expected) = (Writer::new(), Writer::new());
+            encode_indices(&indices, &mut written);
+            [3, first, 0, gap].into_iter().for_each(|number| expected.varint(number.into()));
+            assert_eq!(written.as_bytes(), expected.as_bytes());
+            assert_eq!(decode_indices(&mut Reader::new(written.as_bytes())).unwrap(), indices);
+        }
     }
 }

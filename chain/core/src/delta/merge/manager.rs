@@ -13,6 +13,7 @@ use tensor_kernels::{
 
 use crate::delta::merge::config::ConsensusConfig;
 use crate::delta::merge::keyed_delta::KeyedDelta;
+use crate::delta::merge::scores::{Scores, scores_of};
 use crate::primitives::kernels::{kernel_span, shared_kernels};
 
 /// Why deltas could not be compared or merged. A *rejected* merge is a result, not an error.
@@ -148,7 +149,7 @@ impl ConflictDetector {
             .pairs()
             .first()
             .map_or((ConflictClass::Orthogonal, orthogonal), |pair| (pair.class, pair.rule));
-        ConflictResult::new(a, b, class, rule)
+        Ok(ConflictResult::new(a, b, class, rule, scores_of(a, b)?))
     }
 
     /// All pairs that are not orthogonal, ascending by (index_a, index_b).
@@ -159,14 +160,17 @@ impl ConflictDetector {
         &self,
         deltas: &[KeyedDelta],
     ) -> Result<Vec<BatchConflict>, ConsensusError> {
+        let list = self.conflict_list(&deltas.iter().collect::<Vec<_>>())?;
+        let mut scores = Scores::new(deltas, list.pairs().len());
         let conflict = |pair: &ConflictPair| {
             let (index_a, index_b) = (pair.left as usize, pair.right as usize);
             let (a, b) = (&deltas[index_a], &deltas[index_b]);
-            let result = ConflictResult::new(a, b, pair.class, pair.rule)?;
+            let scores =
+                scores.as_mut().map_or_else(|| scores_of(a, b), |scores| Ok(scores.of(index_a, index_b)))?;
+            let result = ConflictResult::new(a, b, pair.class, pair.rule, scores);
             Ok(BatchConflict { index_a, index_b, tx_a: a.tx_id(), tx_b: b.tx_id(), result })
         };
-        let rows: Vec<_> = deltas.iter().collect();
-        self.conflict_list(&rows)?.pairs().iter().map(conflict).collect()
+        list.pairs().iter().map(conflict).collect()
     }
 
     /// Returns the ascending indices of a maximal set of pairwise orthogonal deltas: no other delta could be added.
@@ -219,16 +223,10 @@ impl ConflictDetector {
 }
 
 impl ConflictResult {
-    fn new(a: &KeyedDelta, b: &KeyedDelta, class: ConflictClass, rule: Rule) -> Result<Self, ConsensusError> {
-        Ok(Self {
-            class,
-            rule,
-            similarity: a.cosine_similarity(b)?,
-            structural_overlap: a.structural_similarity(b)?,
-            overlapping_keys: a.overlapping_keys(b),
-            can_merge: class.can_merge(),
-            action: class.into(),
-        })
+    fn new(a: &KeyedDelta, b: &KeyedDelta, class: ConflictClass, rule: Rule, scores: (f64, f64)) -> Self {
+        let ((similarity, structural_overlap), overlapping_keys) = (scores, a.overlapping_keys(b));
+        let (can_merge, action) = (class.can_merge(), class.into());
+        Self { class, rule, similarity, structural_overlap, overlapping_keys, can_merge, action }
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod config;
 pub(crate) mod keyed_delta;
 pub(crate) mod manager;
+mod scores;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -157,19 +158,20 @@ fn overlap_weighted_sum(a: &KeyedDelta, b: &KeyedDelta, w1: f64, w2: f64) -> Res
 
 /// The sum of deltas of one dimension in the order given, keys united.
 fn sum<'a>(deltas: impl Iterator<Item = &'a KeyedDelta>) -> Result<KeyedDelta, KernelError> {
-    let (mut dim, mut components, mut keys) = (0, BTreeMap::new(), BTreeSet::new());
+    let (mut dim, mut components, mut keys) = (0, Vec::new(), BTreeSet::new());
     for delta in deltas {
         dim = delta.dim();
-        keys.extend(delta.affected_keys().iter().cloned());
-        for (index, value) in delta.vector().iter() {
-            *components.entry(index).or_default() += f64::from(value);
-        }
+        keys.extend(delta.affected_keys());
+        components.extend(delta.vector().iter().map(|(index, value)| (index, f64::from(value))));
     }
-    Ok(KeyedDelta::from_sparse(rounded(dim, components)?, keys, 0))
+    // Stable, so each component is summed in the order of the deltas.
+    components.sort_by_key(|&(index, _)| index);
+    let total = |same: &[(u32, f64)]| (same[0].0, same.iter().map(|&(_, value)| value).sum());
+    Ok(KeyedDelta::from_sparse(rounded(dim, components.chunk_by(|a, b| a.0 == b.0).map(total))?, keys, 0))
 }
 
 /// The vector of these components, each rounded to f32; those that round to zero are left out.
-fn rounded(dim: u32, components: BTreeMap<u32, f64>) -> Result<SparseVec, KernelError> {
+fn rounded(dim: u32, components: impl IntoIterator<Item = (u32, f64)>) -> Result<SparseVec, KernelError> {
     let values = components.into_iter().map(|(index, value)| (index, value as f32));
     let (indices, values) = values.filter(|&(_, value)| value != 0.0).unzip();
     SparseVec::new(dim, indices, values)

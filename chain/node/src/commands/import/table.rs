@@ -52,6 +52,7 @@ pub(super) struct Table<'a> {
     args: &'a ImportArgs,
     loaded: Loaded,
     dim: NonZeroU32,
+    all_indices: Vec<u32>,
     /// In a series with named columns, the key of each column.
     column_keys: Vec<String>,
     /// If the rows become documents.
@@ -101,7 +102,8 @@ impl<'a> Table<'a> {
         let prefix = args.prefix.as_deref().unwrap_or_default();
         let columns = loaded.columns.iter().filter(|_| args.series);
         let column_keys = columns.map(|name| format!("{prefix}{name}")).collect();
-        Ok(Self { args, loaded, dim, column_keys, metadata, lengths: Vec::new() })
+        let all_indices = (0..dim.get()).collect();
+        Ok(Self { args, loaded, dim, all_indices, column_keys, metadata, lengths: Vec::new() })
     }
 
     pub(super) const fn has_documents(&self) -> bool {
@@ -378,7 +380,9 @@ impl<'a> Table<'a> {
         let (indices, values) = self.stored(row);
         let vector = match self.loaded.rows {
             Rows::Sparse(_) => SparseVec::new(self.dim.get(), indices.to_vec(), values.to_vec()),
-            _ => SparseVec::from_dense(values),
+            // Faster than picking the components out, and refused if one is zero.
+            _ => SparseVec::new(self.dim.get(), self.all_indices.clone(), values.to_vec())
+                .or_else(|_| SparseVec::from_dense(values)),
         };
         round(vector).map_err(|error| self.failure(row, error))
     }
