@@ -17,7 +17,7 @@ use crate::suites::cluster::{self, ClusterOptions};
 use crate::suites::gpu_check::{self, GpuCheckOptions};
 use crate::suites::kernels::Family;
 use crate::suites::peers::{self, FileOptions, PeerOptions};
-use crate::suites::{chain, machine};
+use crate::suites::{chain, machine, published};
 
 /// Benchmarks the kernels, the chain and this machine. Every result is checked before it is timed.
 #[derive(Debug, Parser)]
@@ -50,6 +50,8 @@ enum Command {
         #[command(flatten)]
         cluster: ClusterOptions,
     },
+    /// The workloads of Neumann's published figures: commit, verification, conflicts, merging, codebook lookup and compression.
+    Published(Run),
     /// Peak arithmetic rate and cache and memory bandwidth of this machine.
     Limits(Run),
     /// The named workloads (w1 to w9) and the machine limits.
@@ -194,6 +196,7 @@ pub fn run(cli: Cli, out: &mut impl Write) -> Result<(), BenchError> {
         Command::Kmeans(run) => measured(run.of("kmeans")?, out, families(&[Family::KMeans])),
         Command::Int8(run) => measured(run.of("int8")?, out, families(&[Family::Int8])),
         Command::Chain(run) => measured(run.of("chain")?, out, chain::run),
+        Command::Published(run) => measured(run.of("published")?, out, published::run),
         Command::Limits(run) => measured(run.of("limits")?, out, machine::run),
         Command::All(run) => measured(run.of("all")?, out, |bench| {
             machine::run(bench)?;

@@ -139,7 +139,7 @@ impl Options {
             (
                 "--filter",
                 self.filter.is_some(),
-                &[SHAPED, &["peers", "sweep", "limits", "cluster", "chain"]].concat(),
+                &[SHAPED, &["peers", "sweep", "limits", "cluster", "chain", "published"]].concat(),
             ),
         ];
         let useless = given.into_iter().find(|(_, given, commands)| *given && !commands.contains(&command));

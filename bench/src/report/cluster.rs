@@ -42,16 +42,9 @@ pub fn table(record: &Record, held: bool) -> String {
         return out;
     }
     for TargetResult { what, got, asked, met } in target_results(record) {
-        let verdict = match (&got, met) {
-            (None, _) => "not measured",
-            (_, true) => "met",
-            (_, false) => "MISSED",
-        };
-        let _ = writeln!(
-            out,
-            "target {what}: {asked}: {verdict}{}",
-            got.map_or_else(String::new, |got| format!(", {got}"))
-        );
+        if let Some(got) = got {
+            let _ = writeln!(out, "target {what}: {asked}: {}, {got}", if met { "met" } else { "MISSED" });
+        }
     }
     out
 }

@@ -7,3 +7,4 @@ pub(crate) mod gpu_check;
 pub mod kernels;
 pub(crate) mod machine;
 pub mod peers;
+pub(crate) mod published;

@@ -195,6 +195,22 @@ fn validation_rejects_all_hot_deltas_of_a_round_but_one() {
 }
 
 #[test]
+fn each_published_figure_has_ours_beside_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let output = bench(folder.path(), &["published", "--quick", "--output", "json"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+    let record: Record = serde_json::from_slice(&output.stdout).unwrap();
+    let count = |workload| record.cases.iter().filter(|case| case.workload == workload).count();
+    assert_eq!(
+        ["verify", "commit", "conflicts", "merge", "codebook", "compression"].map(count),
+        [1, 1, 9, 3, 2, 5]
+    );
+    let times: Vec<f64> =
+        record.cases.iter().filter_map(|case| case.params.get("times_fewer").copied()).collect();
+    assert!(times[0] < 4.0 && times[3] > 6.0 && times[4] > 10.0, "{times:?}");
+}
+
+#[test]
 fn rules_are_measured_beside_their_baselines_and_use_the_fast_path() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["chain", "--quick", "--filter", "16 entries", "--output", "json"]);

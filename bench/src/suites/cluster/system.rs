@@ -144,12 +144,12 @@ mod tests {
     }
 
     #[test]
-    fn targets_are_met_missed_or_not_measured() {
+    fn targets_are_met_missed_or_left_out() {
         let says = |ours, held: bool, what: &str| table(&record(ours), held).contains(what);
         assert!(says(2_000, true, "relative to etcd: 1.5x: met, 2.00x"));
         assert!(says(1_400, true, "relative to etcd: 1.5x: MISSED, 1.40x"));
         assert!(says(2_000, true, "3.00 ms: met, 2.00 ms"));
-        assert!(says(2_000, true, "longest gap after kill -9 of the leader: 1500.00 ms: not measured"));
+        assert!(!says(2_000, true, "longest gap after kill -9"));
         assert!(!says(2_000, false, "target"));
     }
 }
