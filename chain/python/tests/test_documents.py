@@ -248,7 +248,18 @@ def test_parquet_keeps_its_structs_and_its_times_compare_with_iso_8601(tmp_path)
     time, file = datetime(2020, 1, 2, 3, tzinfo=timezone.utc), tmp_path / "rows.parquet"
     fields = {"time": time, "one": {"a": 1}, "two": {"a": {"b": [1, 2]}, "c": "x"}}
     row = {"id": "a", "v": [1.0], "metadata": {"year": 2020}} | fields
-    command = ["import", file, "--data-dir", tmp_path / "chain", "--collection", "c", "--key-column", "id", "--column", "v"]
+    command = [
+        "import",
+        file,
+        "--data-dir",
+        tmp_path / "chain",
+        "--collection",
+        "c",
+        "--key-column",
+        "id",
+        "--column",
+        "v",
+    ]
     for unfit in [pa.array([[{"a": 1}]]), pa.array([[("k", 1)]], pa.map_(pa.string(), pa.int64()))]:
         pq.write_table(pa.Table.from_pylist([row]).append_column("unfit", unfit), file)
         with pytest.raises(subprocess.CalledProcessError):

@@ -53,6 +53,7 @@ impl fmt::Display for BankDemo {
         writeln!(f, "total     {total} in each of {audits} audits during and after them\n")?;
         writeln!(f, "{}", self.placement)?;
         let first = self.endpoints.first().map_or("", String::as_str);
+        writeln!(f, "console   {first}/ui")?;
         writeln!(f, "try       tensorchain shards --endpoint {first}")?;
         writeln!(f, "          tensorchain tx create alice 70 create dave 30 --endpoint {first}")?;
         write!(f, "Ctrl-C stops the nodes and removes their data.")

@@ -67,6 +67,8 @@ impl fmt::Display for ClusterDemo {
             writeln!(f, "{}{endpoint}", if n == 0 { "leader    " } else { "follower  " })?;
         }
         let first = endpoints.first().map_or("", String::as_str);
+        // At a follower, it can show the leader's failure.
+        writeln!(f, "console   {}/ui", endpoints.last().map_or("", String::as_str))?;
         writeln!(f, "try       tensorchain get CHF --endpoint {first}")?;
         writeln!(f, "          tensorchain cluster status --endpoint {first}")?;
         write!(f, "Ctrl-C stops the nodes and removes their data.")

@@ -9,6 +9,7 @@ pub mod server;
 mod admission;
 mod api;
 mod body;
+mod console;
 mod dispatch;
 mod forward;
 mod guard;

@@ -18,7 +18,7 @@ use super::api::Api;
 use super::guard::guard;
 use super::request::Segment;
 use super::route::Route;
-use super::{admission, dispatch, outgoing, preconditions, relay, responses, routes};
+use super::{admission, console, dispatch, outgoing, preconditions, relay, responses, routes};
 use crate::service::Service;
 use crate::service::refusal::Refusal;
 use crate::service::replicas::replies::ServeRelayed;
@@ -78,6 +78,9 @@ impl Router {
         let Ok(Match { value: (position, handler), params }) =
             patterns.at(swap.as_deref().unwrap_or(request.uri().path()))
         else {
+            if let Some(file) = console::file(&method, request.uri().path()) {
+                return file;
+            }
             return guard(service, None, request, |_| async {
                 Refusal::from(Problem::NoSuchRoute).into_response()
             })
