@@ -127,3 +127,11 @@ fn a_pruned_chain_exports_what_it_did_before() {
     dir.ok(&format!("prune --before {horizon}"));
     assert_eq!(exported(), before);
 }
+
+#[test]
+fn a_column_that_is_named_in_another_case_is_no_metadata() {
+    let dir = Workdir::new();
+    dir.write("rows.csv", "ID,TEXT,YEAR,VECTOR\na,hello,2020,\"[1,0]\"\n");
+    dir.ok("import rows.csv --collection c --key-column id --value-column text --column vector");
+    assert_eq!(dir.json("document get c a")["metadata"], serde_json::json!({"YEAR": 2020}));
+}

@@ -31,10 +31,13 @@ impl Metadata {
             let message = "name the vectors with --column or --columns: all other columns become metadata";
             return Err(Failure::new(Exit::Usage, message));
         }
-        let (mut names, mut paths) = (Vec::new(), Vec::new());
-        for (name, path) in
-            table.names()?.into_iter().zip(table.paths()?).filter(|(name, _)| !taken.contains(&name))
-        {
+        let (all, mut names, mut paths) = (table.names()?, Vec::new(), Vec::new());
+        // As the readers match a name that no column has exactly.
+        let names_it = |given: &String, name: &String| {
+            given == name || !all.contains(given) && given.trim().eq_ignore_ascii_case(name.trim())
+        };
+        let is_taken = |name: &String| taken.iter().any(|given| names_it(given, name));
+        for (name, path) in all.iter().cloned().zip(table.paths()?).filter(|(name, _)| !is_taken(name)) {
             let why = "is in a map or a list of structs, which only JSON Lines can bring as metadata";
             paths.push(path.ok_or_else(|| Failure::new(Exit::Usage, format!("the column `{name}` {why}")))?);
             names.push(name);
