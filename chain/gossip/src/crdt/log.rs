@@ -50,7 +50,7 @@ impl LogItem {
 pub enum Trim {
     /// All but so many.
     Keep(usize),
-    /// Those up to and including this position.
+    /// Those up to and including the item at this position, unless that is gone.
     Through(LogPosition),
 }
 
@@ -64,7 +64,13 @@ impl Entry {
         positions.sort_unstable();
         let count = match trim {
             Trim::Keep(newest) => positions.len().saturating_sub(newest),
-            Trim::Through(last) => positions.partition_point(|position| *position <= last),
+            Trim::Through(last) => match positions.binary_search(&last) {
+                Ok(at) => at + 1,
+                // It has been trimmed before.
+                Err(earlier) if earlier == 0 || self.dots().any(|dot| dot == last.1) => 0,
+                // An id from another log would take any number of items with it.
+                Err(_) => return Err(CrdtError::Invalid("this node has no entry with that id in this log")),
+            },
         };
         let oldest: BTreeSet<Dot> = positions[..count].iter().map(|position| position.1).collect();
         let cells = self.cells_of(Kind::Log).filter(|(id, cell)| oldest.contains(&id.dot(cell.sequence())));

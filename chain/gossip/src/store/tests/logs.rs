@@ -35,6 +35,9 @@ fn a_trim_removes_the_oldest_items_everywhere_but_none_that_it_has_not_seen() {
     exchange(&here, &late);
     exchange(&here, &there);
     assert_eq!(values(&there), [9, 3, 4, 5]);
+    let foreign = Store::in_memory(4);
+    append(&foreign, 0, NOW + 9);
+    assert!(here.trim("log", Trim::Through(items(&foreign)[0].position()), NOW).is_err());
     add(&here, "count", 1);
     assert!(here.trim("count", Trim::Keep(0), NOW).unwrap_err().to_string().contains("holds a counter"));
 }

@@ -118,16 +118,17 @@ pub enum CrdtAction {
         limit: Option<NonZeroUsize>,
     },
     /// Remove the oldest entries of a log, to make room for new ones.
+    #[command(group(clap::ArgGroup::new("oldest").args(["keep", "through"]).required(true)))]
     #[non_exhaustive]
     Trim {
         /// The key.
         #[arg(value_parser = parse_key)]
         key: String,
         /// Keep only the newest N entries.
-        #[arg(long, value_name = "N", required_unless_present = "through")]
+        #[arg(long, value_name = "N")]
         keep: Option<u64>,
         /// Remove the entries up to and including the one with this id.
-        #[arg(long, value_name = "ID", conflicts_with = "keep")]
+        #[arg(long, value_name = "ID")]
         through: Option<String>,
     },
     /// Print each key that changes on the node from now on, with its type.
