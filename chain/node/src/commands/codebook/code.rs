@@ -5,8 +5,8 @@ use std::fmt;
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::codebooks::{key_prefix, two_stage_code};
-use tensor_chain::encoding::Decode;
-use tensor_chain::{CODEBOOK_KEY, ChainError, GlobalCodebook};
+use tensor_chain::{ChainError, GlobalCodebook};
+use tensor_client::wire::Scope;
 use tensor_kernels::DeltaVector;
 
 use crate::commands::source::{self, Freshness};
@@ -67,12 +67,18 @@ pub(super) fn run(config: &Config, args: &CodeArgs) -> Result<(), Failure> {
             |chain| Ok(chain.local_codebook(prefix)?.into()),
             |client| client.local_codebook(prefix),
         )?;
-        Ok((local, ledger.get(CODEBOOK_KEY)?))
+        // The report on one block has the entries too, and every shard gives one.
+        let mut scope = Scope::default();
+        (scope.from, scope.to) = (Some(local.to), Some(local.to));
+        Ok((local, ledger.codebook(&scope)?))
     })?;
-    let global = stored.and_then(|bytes| GlobalCodebook::from_bytes(&bytes).ok());
-    let global = global.filter(|global| global.epoch() == local.epoch);
+    if stored.epoch != local.epoch {
+        return Err(Failure::new(Exit::Failed, "the codebook has just changed; try again"));
+    }
     let global =
-        global.ok_or_else(|| Failure::new(Exit::Failed, "the codebook has just changed; try again"))?;
+        GlobalCodebook::from_centroids(stored.entries.into_iter().map(|entry| entry.centroid).collect());
+    let global =
+        global.and_then(|global| global.with_metric(stored.metric.into())).map_err(ChainError::from)?;
     if vector.dim() as usize != global.dimension() {
         let message =
             format!("--vector has {} components, and the codebook {}", vector.dim(), global.dimension());
