@@ -119,8 +119,8 @@ def test_markup_stays_text_and_the_past_can_be_read_and_proved(page: Page, clust
     cluster.run("codebook", "train", "-k", "2", "--kind", "keys", "--install")
     cluster.run("contract", "add", "short", "--prefix", "<i>", "--max-norm", "9")
     cluster.run("collection", "create", "notes", "--dim", "2")
-    for name, year in [(MARKUP, 2020), ("old", 1999)]:
-        fields = ["--text", f"<h1>{year}", "--metadata", json.dumps({"year": year, "by": "<u>"})]
+    for name, number in [(MARKUP, 2**53 + 1), ("other", 2**53)]:
+        fields = ["--text", "<h1>text", "--metadata", json.dumps({"n": number, "by": "<u>"})]
         cluster.run("document", "put", "notes", name, "--vector", "[1,0]", *fields)
 
     page.goto(cluster.url() + "/ui#data")
@@ -139,11 +139,11 @@ def test_markup_stays_text_and_the_past_can_be_read_and_proved(page: Page, clust
     press(panel(page, "Keys"), "v/c")
     expect(panel(page, "Nearest neighbours").locator("tbody tr")).to_have_text(["v/c1", "v/b0.707", "v/a0"])
     page.get_by_role("combobox").select_option("notes")
-    page.get_by_label("Filter").fill('{"year": {"$gt": 2000}}')
+    page.get_by_label("Filter").fill(json.dumps({"n": 2**53 + 1}))
     page.get_by_label("Filter").press("Enter")
-    expect(panel(page, "Keys").locator("tbody tr")).to_have_text([MARKUP + "<h1>2020"])
+    expect(panel(page, "Keys").locator("tbody tr")).to_have_text([MARKUP + "<h1>text"])
     press(panel(page, "Keys"), MARKUP)
-    expect(panel(page, "Value")).to_contain_text('"by": "<u>"')
+    expect(panel(page, "Value")).to_contain_text(f'"by": "<u>", "n": {2**53 + 1}')
     expect(panel(page, "Nearest neighbours").locator("tbody tr")).to_have_count(1)
     photograph(page, "data")
     assert page.locator("main :is(img, script, b, h1, u)").count() == 0
@@ -220,5 +220,15 @@ def test_100_000_keys_on_shards_come_a_page_at_a_time(page: Page, cluster: Clust
     expect(rows).to_have_text(listed[25:50])
     press(page, listed[30])
     expect(panel(page, "Nearest neighbours").locator("tbody tr")).to_have_count(10)
+
+    cluster.run("collection", "create", "notes", "--dim", "2")
+    for name in "abcd":
+        cluster.run("document", "put", "notes", name, "--vector", "[1,0]", "--text", "on a shard")
+    press(page, "Latest")
+    page.get_by_role("combobox", name="In").select_option("notes")
+    expect(rows.first).to_contain_text("on a shard")
+    rows.first.get_by_role("button").press("Enter")
+    expect(panel(page, "Value")).to_contain_text("on a shard")
     page.get_by_role("link", name="Cluster").press("Enter")
-    expect(panel(page, "Shards").locator("tbody tr")).to_have_count(2)
+    for title in ["Shards", "Storage"]:
+        expect(panel(page, title).locator("tbody tr")).to_have_count(2)

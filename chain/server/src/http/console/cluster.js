@@ -41,6 +41,7 @@ const REMEDIES = {
 const check = (status, name) => status?.health.checks.find((check) => check.name === name)?.value ?? undefined;
 
 function memberTable({ members, from_leader, reported_by }) {
+  if (!members.length) return el("p", {}, "This node is in no cluster yet. Run tensorchain cluster init, or start it with --join.");
   const newest = Math.max(...members.map(({ status }) => status?.applied ?? 0));
   const row = ({ node, http_address, voter, status, error }) => [
     short(node),
@@ -71,9 +72,14 @@ function shardTable({ shards }) {
   return table(["shard", "leader", "voters", "height", "size", "prepared"], shards.map(row));
 }
 
-function usageTable({ live_keys, live_bytes, history_bytes, horizon, pruning }) {
-  const row = [count(live_keys), bytes(live_bytes), bytes(history_bytes), horizon ? count(horizon) : "none"];
-  return [table(["live keys", "live data", "history", "horizon"], [row]), pruning && quiet("Pruning is under way.")];
+async function usageTable(shards) {
+  const rows = [];
+  for (const shard of shards.length > 1 ? shards : [null]) {
+    const { live_keys, live_bytes, history_bytes, horizon, pruning } = await json("/v1/usage", { params: { shard } });
+    const pruned = (horizon ? count(horizon) : "none") + (pruning ? ", pruning" : "");
+    rows.push([shard ?? 0, count(live_keys), bytes(live_bytes), bytes(history_bytes), pruned]);
+  }
+  return table(["shard", "live keys", "live data", "history", "horizon"], rows);
 }
 
 /** A panel with the latest value of a series, and its last two minutes. */
@@ -93,10 +99,10 @@ function series(title, format) {
   return panel;
 }
 
-export function clusterPage({ signal, shard }) {
+export function clusterPage({ signal, shardNumbers }) {
   const [members, checks] = [new Panel("Members"), new Panel("Failing checks")];
-  const [shards, usage] = [new Panel("Shards", "half"), new Panel(shard === null ? "Storage" : "Storage of shard 0", "half")];
-  const writes = series(shard === null ? "Writes a second" : "Writes a second in shard 0", figure);
+  const [shards, usage] = [new Panel("Shards", "half"), new Panel("Storage", "half")];
+  const writes = series(shardNumbers.length > 1 ? "Writes a second in shard 0" : "Writes a second", figure);
   const latency = series("Write latency, p99", (seconds) => `${figure(1_000 * seconds)} ms`);
   const conflicts = series("Conflicts a second at this node", figure);
   const onGpu = series("Validation on the GPU", percent);
@@ -109,8 +115,7 @@ export function clusterPage({ signal, shard }) {
     latency.add(check(leader?.status, "commit_p99_seconds"));
   });
   repeat(signal, () => shards.load(async () => shardTable(await json("/v1/shards")), { keep: true }));
-  const params = { shard: shard && 0 };
-  repeat(signal, () => usage.load(async () => usageTable(await json("/v1/usage", { params })), { keep: true }), 10_000);
+  repeat(signal, () => usage.load(() => usageTable(shardNumbers), { keep: true }), 10_000);
 
   let before = {};
   repeat(signal, async () => {

@@ -1,19 +1,29 @@
 // The page Data: keys and documents, their histories, neighbours and proofs, all as of one height.
 
 import { Refusal, json, request } from "./api.js";
-import { Panel, clipped, count, el, figure, link, pre, quiet, table, time } from "./view.js";
+import { Panel, bytes, clipped, count, el, figure, link, pre, quiet, table, time } from "./view.js";
 
 const PAGE = 25;
 const NEIGHBOURS = 10;
 const HISTORY = 100;
 
-const encoded = encodeURIComponent;
+function encoded(key) {
+  if (key === "." || key === "..") throw new Refusal(400, "A browser cannot put this key in a URL. Use tensorchain get.");
+  return encodeURIComponent(key);
+}
 
-function textOf(bytes) {
+/** Integers beyond 53 bits keep their digits, for `JSON.stringify`. */
+const parseExactly = (text) =>
+  JSON.parse(text, (_, value, parsed) => (Math.abs(value) >= 2 ** 53 && /^-?\d+$/.test(parsed?.source) ? JSON.rawJSON(parsed.source) : value));
+
+/** In quotes, if it has characters that would not show. */
+const visible = (key) => (/^\s|\s$|\s\s|\p{Cc}/u.test(key) ? JSON.stringify(key) : key);
+
+function textOf(value) {
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(value);
   } catch {
-    return `0x${Array.from(bytes.slice(0, 10_000), (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+    return `0x${Array.from(value.slice(0, 10_000), (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
   }
 }
 
@@ -34,7 +44,7 @@ const keys = (state, prefix) => ({
       if (error.status === 0 || error.status >= 500) throw error;
       return {};
     });
-    return { vector, shown: vector ? [] : [pre(textOf(value)), quiet(`${count(value.length)} bytes`)] };
+    return { vector, shown: vector ? [] : [pre(textOf(value)), quiet(bytes(value.length))] };
   },
 
   async nearest(vector) {
@@ -49,7 +59,7 @@ function documents(state, name, filterText) {
   const ask = (route, fields) => {
     let filter;
     try {
-      filter = filterText.trim() ? JSON.parse(filterText) : undefined;
+      filter = filterText.trim() ? parseExactly(filterText) : undefined;
     } catch (error) {
       throw new Refusal(400, `The filter is not JSON: ${error.message}`);
     }
@@ -65,7 +75,9 @@ function documents(state, name, filterText) {
     },
 
     async read(id) {
-      const { vector, text, metadata } = await json(`/v1/documents/${encoded(name)}/${encoded(id)}`, { params: state });
+      // The height is that of the document's own shard.
+      const response = await request(`/v1/documents/${encoded(name)}/${encoded(id)}`, { params: { at: state.at } });
+      const { vector, text, metadata } = parseExactly(await response.text());
       return { vector, shown: [pre(text), pre(JSON.stringify(metadata, null, 2))] };
     },
 
@@ -101,7 +113,7 @@ export function dataPage({ shard }) {
 
   const state = () => ({ shard, at: slider.disabled ? undefined : slider.valueAsNumber });
   const source = () => (where.value ? documents(state(), where.value, filter.value) : keys(state(), filter.value));
-  const linked = (rows) => rows.map(([id, ...rest]) => [link(clipped(id), () => choose(id)), ...rest]);
+  const linked = (rows) => rows.map(([id, ...rest]) => [link(clipped(visible(id)), () => choose(id)), ...rest]);
 
   const previous = el("button", { onclick: () => list(ends.slice(0, -1)) }, "Previous");
   const next = el("button", {}, "Next");
@@ -120,7 +132,7 @@ export function dataPage({ shard }) {
 
   function choose(id) {
     chosen = id;
-    value.heading.textContent = id === null ? "Value" : clipped(id, 300);
+    value.heading.textContent = id === null ? "Value" : clipped(visible(id), 300);
     if (id === null) return [value, neighbours, history].forEach((panel) => panel.load(() => quiet("Choose a key.")));
     const [from, then] = [source(), state()];
     const [read, key] = [from.read(id), from.keyOf(id)];
@@ -132,7 +144,7 @@ export function dataPage({ shard }) {
       return [...shown, ...numbers, el("div", { className: "row" }, el("button", { onclick }, "Download proof"), note)];
     });
     neighbours.load(async () => {
-      const { vector } = await read.catch(() => ({}));
+      const { vector } = await read;
       return vector ? table([...from.headings, "score"], linked(await from.nearest(vector))) : quiet("It holds no vector.");
     });
     history.load(() => historyFrom(key));
@@ -143,7 +155,7 @@ export function dataPage({ shard }) {
     const row = ({ height, timestamp_ms, operation }) =>
       [slider.disabled ? count(height) : link(count(height), () => goTo(height)), time(timestamp_ms), operation];
     const onclick = () => history.load(() => historyFrom(key, next));
-    return [table(["height", "time", "operation"], changes.map(row)), next !== undefined && el("button", { onclick }, "Later changes")];
+    return [table(["height", "time", "operation"], changes.map(row), "No changes since the horizon."), next !== undefined && el("button", { onclick }, "Later changes")];
   }
 
   /** Moves to a height, or to the tip, after learning how far the chain has grown. */

@@ -19,7 +19,8 @@ function showPage() {
   for (const link of document.querySelectorAll("nav a")) link.ariaCurrent = link.hash === name ? "page" : null;
   const isSharded = shards.length > 1;
   find("#shards").hidden = !isSharded || name === "#cluster";
-  find("main").replaceChildren(...PAGES.get(name)({ signal: leave.signal, shard: isSharded ? shards.value : null }));
+  const shardNumbers = Array.from(shards.options, (option) => option.value);
+  find("main").replaceChildren(...PAGES.get(name)({ signal: leave.signal, shard: isSharded ? shards.value : null, shardNumbers }));
 }
 
 async function start() {
