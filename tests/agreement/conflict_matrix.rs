@@ -5,8 +5,8 @@ use std::sync::Mutex;
 
 use proptest::prelude::*;
 use tensor_kernels::{
-    ConflictClass, ConflictList, ConflictPair, Decimal, DeltaBatch, DeltaVector, KernelError, Kernels,
-    KeySets, SparseBatch, SparseVec, Thresholds, ThresholdsBuilder, Vectors,
+    ConflictClass, ConflictInput, ConflictList, ConflictPair, Decimal, DeltaBatch, DeltaVector, KernelError,
+    Kernels, KeySets, SparseBatch, SparseVec, Thresholds, ThresholdsBuilder, Vectors,
 };
 use tensor_tests::every_backend;
 
@@ -133,6 +133,36 @@ fn a_wide_batch_takes_the_sweep_and_a_thin_one_the_touched_list() {
         let listed = agreed((&sparse).into(), None);
         assert!(listed.count(ConflictClass::LowConflict) > 0 && listed.count(ConflictClass::Orthogonal) > 0);
         agreed((&deltas(dim, &rows)).into(), None);
+    }
+}
+
+#[test]
+fn full_rows_agree_also_beside_rows_that_lack_a_component() {
+    // Some lines of sixteen rows are full and others are not, in two chunks and a part.
+    for dim in [64u32, 70, 300] {
+        let value = |row: u32, at: u32| match (row % 37, at) {
+            (20, 5) => 0.0,
+            _ => ((row % 9 + 1) * (at + 3) * (at + row % 4) % 23) as f32 - 11.5,
+        };
+        let row =
+            |row| SparseVec::from_dense(&(0..dim).map(|at| value(row, at)).collect::<Vec<_>>()).unwrap();
+        let rows: Vec<_> = (0..150).map(row).collect();
+        let (all, left, right) = (deltas(dim, &rows), deltas(dim, &rows[..50]), deltas(dim, &rows[50..]));
+        let inputs = [
+            ConflictInput::all_pairs((&all).into(), None).unwrap(),
+            ConflictInput::cross((&left).into(), (&right).into(), None).unwrap(),
+        ];
+        // Only pairs of full rows reach a Jaccard index of 1.
+        for structural in [10_000, 10_001].map(Decimal::from_ten_thousandths) {
+            let thresholds = ThresholdsBuilder { structural, ..Default::default() }.build().unwrap();
+            let lists = |kernels: &Kernels| kernels.conflict_matrices(&inputs, &thresholds).value;
+            let expected = lists(&Kernels::scalar().unwrap());
+            let classes = [ConflictClass::Conflicting, ConflictClass::LowConflict];
+            assert!(expected.iter().all(|list| classes.iter().all(|&class| list.count(class) > 0)));
+            for kernels in every_backend().unwrap() {
+                assert!(lists(&kernels) == expected, "{kernels:?}, dimension {dim}");
+            }
+        }
     }
 }
 

@@ -275,7 +275,8 @@ impl<'a> Survey<'a> {
             }
         }
         let words = if wants.counts { plan.dense.len().div_ceil(WORD) } else { 0 };
-        let layout = Layout { wants, dense: plan.dense.len(), words, lists: lists as usize };
+        let full = FullRow::of(&roles, words).filter(|_| wants.dots);
+        let layout = Layout { wants, dense: plan.dense.len(), words, lists: lists as usize, full };
 
         let mut own_ends = vec![0; if self.triangle { self.right.indices.len() } else { 0 }];
         let starts = (0..self.right.rows()).step_by(plan.block.max(1));
@@ -291,7 +292,13 @@ impl<'a> Survey<'a> {
         let mut walks = Ragged { ends: vec![0], items: Vec::with_capacity(entries) };
         let mut dense = Ragged { ends: vec![0], items: Vec::new() };
         for row in 0..self.left.rows() {
-            for at in self.left.indptr[row]..self.left.indptr[row + 1] {
+            let mut entries = self.left.indptr[row]..self.left.indptr[row + 1];
+            if let Some(full) = layout.full_row(&self.left_columns[entries.clone()]) {
+                dense.items.extend(full.places.iter().copied().zip(self.left.units[entries].iter().copied()));
+                masks[row * words..][..words].copy_from_slice(&full.mask);
+                entries = 0..0;
+            }
+            for at in entries {
                 let weight = self.left.units.get(at).copied().unwrap_or(0.0);
                 match roles.get(self.left_columns[at] as usize) {
                     None | Some(Role::Unmet) => {}
@@ -327,7 +334,7 @@ impl<'a> Survey<'a> {
         let columns = &self.right_columns[entries.clone()];
         let role_of = |column: u32| roles[column as usize];
         let mut lens = vec![0u32; layout.lists];
-        for &column in columns {
+        for &column in if layout.lists > 0 { columns } else { &[] } {
             if let Role::List(list) = role_of(column) {
                 lens[list as usize] += 1;
             }
@@ -363,8 +370,15 @@ impl<'a> Survey<'a> {
             block.ids[start as usize..first as usize].fill(nobody);
         }
         // Rows ascend, so each list does. `next` ends as the end of each list.
+        let mut is_placed = false;
         for row in rows.clone() {
             let local = row - rows.start;
+            if local.is_multiple_of(LINE) {
+                is_placed = self.place_full_rows(layout, row..rows.end.min(row + LINE), &mut block);
+            }
+            if is_placed {
+                continue;
+            }
             let (chunk, lane) = (local / CHUNK, local % CHUNK);
             #[expect(clippy::needless_range_loop, reason = "`at` numbers entries of several slices")]
             for at in self.right.indptr[row]..self.right.indptr[row + 1] {
@@ -401,6 +415,45 @@ impl<'a> Survey<'a> {
         }
         block
     }
+
+    /// Transposes the rows of one line into the tile, if all are full.
+    fn place_full_rows(&self, layout: &Layout, rows: Range<usize>, block: &mut Block) -> bool {
+        let ends = &self.right.indptr[rows.start..=rows.end];
+        let is_full = |row: &[usize]| layout.full_row(&self.right_columns[row[0]..row[1]]).is_some();
+        let Some(full) = layout.full.as_ref().filter(|_| ends.windows(2).all(is_full)) else { return false };
+        let (chunk, lane) = ((rows.start - block.first) / CHUNK, (rows.start - block.first) % CHUNK);
+        for (column, &place) in full.places.iter().enumerate() {
+            let line =
+                &mut block.tile[(chunk * layout.dense + place as usize) * CHUNK + lane..][..rows.len()];
+            line.iter_mut().zip(ends).for_each(|(value, start)| *value = self.right.units[start + column]);
+        }
+        for (word, &bits) in full.mask.iter().enumerate() {
+            block.masks[(chunk * layout.words + word) * CHUNK + lane..][..rows.len()].fill(bits);
+        }
+        true
+    }
+}
+
+/// Rows whose values of one dimension share a cache line of the tile.
+const LINE: usize = 16;
+const _: () = assert!(CHUNK.is_multiple_of(LINE));
+
+/// A row that has every column, as an embedding does, in a plan without lists. Such rows need no lookup for each entry.
+struct FullRow {
+    columns: Vec<u32>,
+    /// The place of each column in the tile.
+    places: Vec<u32>,
+    mask: Vec<u64>,
+}
+
+impl FullRow {
+    fn of(roles: &[Role], words: usize) -> Option<Self> {
+        let place = |role: &Role| if let Role::Dense(place) = *role { Some(place) } else { None };
+        let places: Vec<u32> = roles.iter().map(place).collect::<Option<_>>()?;
+        let bits = |word: usize| u64::MAX >> (WORD - (places.len() - word * WORD).min(WORD));
+        let mask = (0..words).map(bits).collect();
+        Some(Self { columns: (0..).take(places.len()).collect(), places, mask })
+    }
 }
 
 /// What a block holds.
@@ -409,4 +462,11 @@ struct Layout {
     dense: usize,
     words: usize,
     lists: usize,
+    full: Option<FullRow>,
+}
+
+impl Layout {
+    fn full_row(&self, columns: &[u32]) -> Option<&FullRow> {
+        self.full.as_ref().filter(|full| full.columns == columns)
+    }
 }
