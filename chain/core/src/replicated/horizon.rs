@@ -6,6 +6,7 @@ use super::control::ControlOutcome;
 use super::entry::LogPosition;
 use super::sessions;
 use crate::error::ChainError;
+use crate::model::operation::BEGIN_WINDOW;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
@@ -52,7 +53,9 @@ impl ReplicatedChain {
                 if horizon.height <= current { ControlOutcome::Done } else { ControlOutcome::Stale };
             return self.advance(position, None).map(|()| outcome);
         }
-        let mut ops = sessions::forget_values(self.chain().store().index())?;
+        // Well below the previous horizon, so that pruning to the tip costs no retry its answer.
+        let old = Height(current.0.saturating_sub(BEGIN_WINDOW));
+        let mut ops = sessions::prune(self.chain().store().index(), old)?;
         ops.push(applied_op(position));
         self.set_horizon(position.index, horizon.clone(), ops)?;
         tracing::info!(horizon = horizon.height.0, "raised the horizon");

@@ -2,11 +2,13 @@
 //!
 //! Sessions are replicated state, so they are bounded and evicted deterministically. At [`MAX_SESSIONS`] clients, the
 //! few that have been idle for the most log entries are evicted, with a precision of [`USE_NOTED_EVERY`] entries. An
-//! outcome is evicted once it is [`REMEMBERED_PER_SESSION`] or more below its client's highest sequence number.
+//! outcome is evicted once it is [`REMEMBERED_PER_SESSION`] or more below its client's highest sequence number, or by
+//! [pruning](prune).
 //!
 //! ```text
 //! n                      number of clients
-//! c client               index of an entry of late that it used, its highest sequence number
+//! c client               index of an entry of late that it used, its highest sequence number; once pruning has
+//!                        evicted outcomes, the lowest number that it may use
 //! u that index, client   the same the other way round, for finding the most silent one
 //! r client, slot         sequence number and outcome of the newest request whose number, modulo
 //!                        [`REMEMBERED_PER_SESSION`], is the slot; from cluster version 2 on, also its digest
@@ -26,6 +28,7 @@ use crate::model::changeset::Changeset;
 use crate::model::rejection::Rejection;
 use crate::model::verdict::Refusal;
 use crate::primitives::encoding::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::primitives::ids::Height;
 use crate::storage::error::StoreError;
 use crate::storage::index::{Index, IndexError, IndexOp, Keyspace};
 
@@ -38,6 +41,9 @@ const FORGOTTEN_AT_ONCE: usize = 16;
 const USE_NOTED_EVERY: u64 = 1_024;
 /// Number of outcomes cached per client.
 pub const REMEMBERED_PER_SESSION: u64 = 1_024;
+
+/// Outcomes after which pruning leaves the other clients for next time, since its changes are one batch in memory.
+const PRUNED_AT_ONCE: usize = 1 << 22;
 
 /// Ids from an offset lie between this and its double: above every log index, and exact as JSON numbers.
 pub(super) const FIRST_OFFSET_ID: u64 = 1 << 52;
@@ -91,6 +97,8 @@ struct Client {
 struct Known {
     last_used: u64,
     highest: Option<u64>,
+    /// The outcomes of all lower sequence numbers are pruned.
+    lowest: u64,
 }
 
 impl<'i> Sessions<'i> {
@@ -115,7 +123,7 @@ impl<'i> Sessions<'i> {
             let (before, is_adopted) = match known(self.index, client)? {
                 Some(before) => (before, false),
                 None if self.adopts && client > number(self.index, WATERMARK)? => {
-                    (Known { last_used: self.log_index, highest: None }, true)
+                    (Known { last_used: self.log_index, highest: None, lowest: 0 }, true)
                 }
                 None => return Ok(Admission::Expired),
             };
@@ -124,7 +132,7 @@ impl<'i> Sessions<'i> {
         let Some(Client { before, highest, .. }) = self.clients.get_mut(&client) else {
             return Ok(Admission::Expired);
         };
-        let oldest = oldest(*highest);
+        let oldest = oldest(*highest).max(before.lowest);
         if sequence < oldest {
             return Ok(Admission::TooOld { oldest });
         }
@@ -173,13 +181,7 @@ impl<'i> Sessions<'i> {
         }
         // Ascending by sequence number: of a slot the newest is written last.
         for (request, (outcome, digest)) in self.outcomes {
-            let mut row = Writer::new();
-            row.u64(request.sequence);
-            outcome.encode(&mut row);
-            if let Some(digest) = digest {
-                row.raw(&digest);
-            }
-            ops.push(IndexOp::put(Keyspace::Sessions, slot_key(request), row.into_bytes()));
+            ops.push(OutcomeRow { sequence: request.sequence, outcome, digest }.put(request.client));
         }
         Ok(ops)
     }
@@ -203,7 +205,7 @@ pub(super) fn unused_id(index: &dyn Index, mut number: u64) -> Result<u64, Store
 
 /// Opens a session with an unused id. If there are too many sessions, those idle for longest are evicted.
 pub(super) fn open_as(index: &dyn Index, id: u64, log_index: u64) -> Result<Vec<IndexOp>, StoreError> {
-    let new = Known { last_used: log_index, highest: None };
+    let new = Known { last_used: log_index, highest: None, lowest: 0 };
     let mut ops = vec![record(id, new), used(id, new)];
     make_room(index, 1, &BTreeMap::new(), &mut ops)?;
     Ok(ops)
@@ -256,31 +258,79 @@ fn remembered(
     request: SessionRequest,
 ) -> Result<Option<(Remembered, Option<RequestDigest>)>, StoreError> {
     let Some(bytes) = index.get(Keyspace::Sessions, &slot_key(request))? else { return Ok(None) };
-    decode(&bytes, |reader| {
-        let (sequence, outcome) = (reader.u64()?, Remembered::decode(reader)?);
-        let digest = if reader.remaining() > 0 { Some(reader.array()?) } else { None };
-        Ok((sequence == request.sequence).then_some((outcome, digest)))
-    })
+    let OutcomeRow { sequence, outcome, digest } = OutcomeRow::read(&bytes)?;
+    Ok((sequence == request.sequence).then_some((outcome, digest)))
 }
 
-/// Takes the values out of the cached outcomes of failed compare-and-swaps, so that pruning erases them too.
-pub(super) fn forget_values(index: &dyn Index) -> Result<Vec<IndexOp>, IndexError> {
-    let mut ops = Vec::new();
-    index.scan(Keyspace::Sessions, b"r", None, &mut |slot, row| {
-        let mut reader = Reader::new(row);
-        if let (
-            Ok(sequence),
-            Ok(Remembered::Refused(Refusal::Rejected(Rejection::ValueDiffers { key, .. }))),
-        ) = (reader.u64(), Remembered::decode(&mut reader))
-        {
-            let outcome = Remembered::Refused(Rejection::LongValueDiffers { key }.into()).to_bytes();
-            let row =
-                [&sequence.to_le_bytes()[..], &outcome, &row[row.len() - reader.remaining()..]].concat();
-            ops.push(IndexOp::put(Keyspace::Sessions, slot.to_vec(), row));
-        }
+/// Evicts each client's outcomes up to its last commit below `height`, so that sessions that were left open do not fill the
+/// disk. Takes the values out of the other outcomes of failed compare-and-swaps, so that pruning erases them too.
+pub(super) fn prune(index: &dyn Index, height: Height) -> Result<Vec<IndexOp>, StoreError> {
+    let mut clients = Vec::new();
+    index.scan(Keyspace::Sessions, b"c", None, &mut |key, _| {
+        clients.extend(key.last_chunk().copied().map(u64::from_be_bytes));
         ControlFlow::Continue(())
     })?;
+    let mut ops = Vec::new();
+    for client in clients {
+        let Some(before) = known(index, client)? else { continue };
+        let outcomes = outcomes(index, client)?;
+        let is_old = |row: &&OutcomeRow| matches!(row.outcome, Remembered::Committed { height: at, .. } if at < height);
+        let last = outcomes.iter().filter(is_old).map(|row| row.sequence).max();
+        let lowest = last.filter(|_| ops.len() < PRUNED_AT_ONCE).map_or(0, |last| last.saturating_add(1));
+        if lowest > before.lowest {
+            ops.push(record(client, Known { lowest, ..before }));
+        }
+        for OutcomeRow { sequence, outcome, digest } in outcomes {
+            let request = SessionRequest { client, sequence };
+            if sequence < lowest {
+                ops.push(IndexOp::delete(Keyspace::Sessions, slot_key(request)));
+            } else if let Remembered::Refused(Refusal::Rejected(Rejection::ValueDiffers { key, .. })) =
+                outcome
+            {
+                let outcome = Remembered::Refused(Rejection::LongValueDiffers { key }.into());
+                ops.push(OutcomeRow { sequence, outcome, digest }.put(client));
+            }
+        }
+    }
     Ok(ops)
+}
+
+/// What a slot holds.
+struct OutcomeRow {
+    sequence: u64,
+    outcome: Remembered,
+    digest: Option<RequestDigest>,
+}
+
+impl OutcomeRow {
+    fn read(bytes: &[u8]) -> Result<Self, StoreError> {
+        decode(bytes, |reader| {
+            let (sequence, outcome) = (reader.u64()?, Remembered::decode(reader)?);
+            let digest = if reader.remaining() > 0 { Some(reader.array()?) } else { None };
+            Ok(Self { sequence, outcome, digest })
+        })
+    }
+
+    fn put(&self, client: u64) -> IndexOp {
+        let mut row = Writer::new();
+        row.u64(self.sequence);
+        self.outcome.encode(&mut row);
+        if let Some(digest) = self.digest {
+            row.raw(&digest);
+        }
+        let key = slot_key(SessionRequest { client, sequence: self.sequence });
+        IndexOp::put(Keyspace::Sessions, key, row.into_bytes())
+    }
+}
+
+fn outcomes(index: &dyn Index, client: u64) -> Result<Vec<OutcomeRow>, StoreError> {
+    let mut rows = Vec::new();
+    let prefix = [b"r".as_slice(), &client.to_be_bytes()].concat();
+    index.scan(Keyspace::Sessions, &prefix, None, &mut |_, row| {
+        rows.push(OutcomeRow::read(row));
+        ControlFlow::Continue(())
+    })?;
+    rows.into_iter().collect()
 }
 
 fn known(index: &dyn Index, client: u64) -> Result<Option<Known>, StoreError> {
@@ -291,16 +341,20 @@ fn known(index: &dyn Index, client: u64) -> Result<Option<Known>, StoreError> {
             true => Some(reader.u64()?),
             false => None,
         };
-        Ok(Some(Known { last_used, highest }))
+        let lowest = if reader.remaining() > 0 { reader.u64()? } else { 0 };
+        Ok(Some(Known { last_used, highest, lowest }))
     })
 }
 
-fn record(client: u64, Known { last_used, highest }: Known) -> IndexOp {
+fn record(client: u64, Known { last_used, highest, lowest }: Known) -> IndexOp {
     let mut record = Writer::new();
     record.u64(last_used);
     record.bool(highest.is_some());
     if let Some(highest) = highest {
         record.u64(highest);
+    }
+    if lowest > 0 {
+        record.u64(lowest);
     }
     IndexOp::put(Keyspace::Sessions, client_key(client), record.into_bytes())
 }
@@ -349,7 +403,6 @@ fn slot_key(SessionRequest { client, sequence }: SessionRequest) -> Vec<u8> {
 mod tests {
     use super::*;
     use crate::model::rejection::Rejection;
-    use crate::primitives::ids::Height;
     use crate::storage::index::MemoryIndex;
 
     const CLIENT: u64 = 1;
@@ -396,6 +449,26 @@ mod tests {
         assert_eq!(ask(&index, 8, CLIENT, 1_029), Admission::Fresh);
         assert_eq!(ask(&index, 9, CLIENT, 5), Admission::TooOld { oldest: 6 });
         assert_eq!(ask(&index, 9, 77, 1), Admission::Expired);
+    }
+
+    #[test]
+    fn pruning_evicts_old_outcomes_and_their_requests_are_never_applied_again() {
+        const OTHER: u64 = 2;
+        let index = index_with_client();
+        index.write(open(&index, OTHER).unwrap()).unwrap();
+        for (client, sequence) in [(CLIENT, 3), (CLIENT, 4), (CLIENT, 5), (OTHER, 7)] {
+            assert_eq!(ask(&index, 3, client, sequence), Admission::Fresh);
+        }
+        let before = rows(&index);
+        for height in [5, 2] {
+            index.write(prune(&index, Height(height)).unwrap()).unwrap();
+            assert_eq!(rows(&index), before - 2);
+            assert_eq!(ask(&index, 4, CLIENT, 5), Admission::Known(committed(5, 3)));
+            assert_eq!(ask(&index, 4, CLIENT, 4), Admission::TooOld { oldest: 5 });
+            assert_eq!(ask(&index, 4, OTHER, 7), Admission::Known(committed(7, 3)));
+        }
+        assert_eq!(ask(&index, 5, CLIENT, 6), Admission::Fresh);
+        assert_eq!(ask(&index, 6, CLIENT, 3), Admission::TooOld { oldest: 5 });
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::process::{Cluster, Node, Setup};
 const CLIENTS: usize = 24;
 /// Keys of each client. The state stays the same size.
 const KEYS: u64 = 200;
-/// Rounds after which a client drops its readers' connections and its watch, and opens new ones.
+/// Rounds after which a client drops its connections, its session and its watch, and opens new ones.
 const ROUNDS_PER_VISIT: u64 = 100;
 const SAMPLES: u32 = 100;
 
@@ -111,10 +111,9 @@ async fn visits(endpoint: String, number: usize, end: Instant) -> u64 {
     let config =
         ClientConfig { attempt_timeout: Duration::from_secs(30), deadline: Duration::from_secs(120) };
     let (prefix, mut round) = (format!("soak/{number:02}/"), 0);
-    // One session, whose outcomes are soon at their limit. New ones would add theirs until there are 65,536.
-    let session = Client::with_config([&endpoint], config).unwrap().session().await.unwrap();
     while Instant::now() < end {
         let client = Client::with_config([&endpoint], config).unwrap();
+        let session = client.session().await.unwrap();
         let tip = client.get(&prefix).await.unwrap().height;
         let mut watch = client.watch(tip);
         assert_eq!(watch.next().await.unwrap().height, tip);
