@@ -145,8 +145,8 @@ pub(super) fn run(config: &Config, args: RunNodeArgs) -> Result<(), Failure> {
         kernels,
     };
     let mut builder = Builder::new_multi_thread();
-    let runtime =
-        runtime(builder.worker_threads(network_threads()).max_blocking_threads(blocking_threads()))?;
+    builder.worker_threads(network_threads());
+    let runtime = runtime(builder.max_blocking_threads(blocking_threads()).thread_keep_alive(IDLE_THREAD))?;
     let ended = runtime.block_on(serve(config, options, security, moved));
     if let Some(measuring) = measuring {
         // A measurement that panicked has measured nothing.
@@ -181,9 +181,11 @@ fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |processors| processors.get().div_ceil(2))
 }
 
-/// Threads for disk access and queries. Tokio starts another whenever none is idle, and under steady load none stays idle
-/// long enough to end, so without a limit a busy machine collects hundreds. The API's limits keep its
-/// requests to 75 of them, so that Raft always finds one.
+/// How long a blocking thread waits for work before it ends. Idle threads take turns, so with Tokio's ten seconds a node under
+/// steady load keeps all those that one stall of its disk has started, and their memory.
+const IDLE_THREAD: Duration = Duration::from_millis(50);
+
+/// Threads for disk access and queries. The API's limits keep its requests to 75 of them, so that Raft always finds one.
 fn blocking_threads() -> usize {
     96 + 4 * network_threads()
 }
