@@ -194,7 +194,10 @@ impl<'a> Table<'a> {
             add(self.value(row).unwrap_or_default());
             bytes.clear();
             bytes.extend(indices.iter().flat_map(|index| index.to_le_bytes()));
-            bytes.extend(values.iter().flat_map(|value| value.to_le_bytes()));
+            bytes.resize(size_of_val(indices) + size_of_val(values), 0);
+            for (word, value) in bytes[size_of_val(indices)..].as_chunks_mut().0.iter_mut().zip(values) {
+                *word = value.to_le_bytes();
+            }
             add(&bytes);
             if row % 1_024 == 1_023 {
                 progress.advance(1_024);
