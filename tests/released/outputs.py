@@ -33,9 +33,14 @@ def cases(files: list[Path]) -> Iterator[Case]:
                 yield Case(command, command, int(status or 0), output)
 
 
+# The commands on data files accept these flags, with a warning, and leave them out of their help.
+LEDGER_FLAGS = {"--data-dir", "--endpoint", "--ca-file", "--token-file", "--lock-timeout-ms", "--shard"}
+
+
 def interface(page: str) -> set[str]:
     """The flags and subcommands that a help page lists."""
     flags = re.findall(r"^ {2,6}(?:(-\w), )?(--[\w-]+)", page, re.MULTILINE)
+    flags += re.findall(r"\[alias(?:es)?:\s+()(--[\w-]+)", page)
     commands = "".join(re.findall(r"^[\w ]+:\n((?:  [a-z].*\n(?:   .*\n)*)+)", page, re.MULTILINE))
     return {flag for pair in flags for flag in pair if flag} | set(re.findall(r"^  (\S+)", commands, re.MULTILINE))
 
@@ -69,7 +74,8 @@ def run(case: Case, program: Path, folder: Path) -> tuple[int, str]:
 def missing(case: Case, output: str) -> list[str]:
     """What the release printed, and today's program does not."""
     if case.command.endswith(("--help", "-h")):
-        return sorted(interface(case.output) - interface(output))
+        hidden = LEDGER_FLAGS if re.match("search|pairs|kmeans", case.command) else set()
+        return sorted(interface(case.output) - interface(output) - hidden)
     rest = iter(lines(output))
     # An error's usage line repeats the arguments, which `run` may have extended.
     return [line for line in lines(case.output) if not line.startswith("Usage:") and line not in rest][:1]

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
+use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand};
 use tensor_node::cli::{AnyCommand, Program};
 use tensor_node::exit::{Exit, Failure};
 use tensor_node::{commands, interrupt, logging};
@@ -17,7 +18,10 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     let cli = match Program::try_parse() {
         Ok(cli) => cli,
-        Err(answer) => {
+        Err(mut answer) => {
+            if matches!(answer.kind(), DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand) {
+                answer = Program::with_help().try_get_matches().err().unwrap_or(answer);
+            }
             // Help and version go to stdout with code 0; everything else is a usage error.
             let _ = answer.print();
             return if answer.use_stderr() { Exit::Usage } else { Exit::Ok }.into();

@@ -21,6 +21,7 @@ mod drift;
 mod export;
 mod files;
 mod get;
+mod help;
 mod history;
 mod import;
 mod info;

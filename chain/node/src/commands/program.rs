@@ -37,9 +37,8 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
 
 /// Exact vector search on data files, and a verifiable key-value ledger replicated with Raft.
 ///
-/// search, pairs, dedupe, kmeans, quantize, convert and index work on your files and need no setup. The ledger commands use the chain
-/// (a signed log of blocks) in --data-dir, or a cluster at --endpoint. A write may carry an embedding, its delta, which
-/// is used to detect conflicts and to find similar changes.
+/// The commands under Files need no setup. The others use the chain (a signed log of blocks) in --data-dir, or a cluster at
+/// --endpoint. A write may carry a delta, a vector that is used to detect conflicts and to find similar changes.
 #[derive(Debug, Parser)]
 #[command(name = "tensorchain", version, max_term_width = 100, after_help = EXIT_CODES)]
 #[non_exhaustive]
@@ -190,7 +189,7 @@ pub enum AnyCommand {
     VerifyProof(VerifyProofArgs),
     /// Print the public key of a directory, or the keys of a cluster's voters, for --trust.
     Keys,
-    /// Print a signed checkpoint: the number of blocks and the Merkle root over their hashes.
+    /// Print a signed audit checkpoint: the number of blocks and the Merkle root over their hashes.
     ///
     /// It is a C2SP signed note, signed by the directory's key or by a quorum of the cluster's voters.
     Checkpoint,

@@ -19,6 +19,14 @@ pub(super) fn argument(text: &str) -> Result<SparseVec, Failure> {
     value_of("--vector", text)
 }
 
+/// The value of `--delta`: a file, or else JSON.
+pub(super) fn delta(value: &Path) -> Result<SparseVec, Failure> {
+    match value.to_str().filter(|text| text.starts_with(['[', '{', '"']) && !value.exists()) {
+        Some(json) => value_of("--delta", json),
+        None => read_vector(value),
+    }
+}
+
 /// Like [`argument`], for any flag that takes a vector.
 pub(super) fn value_of(flag: &str, text: &str) -> Result<SparseVec, Failure> {
     let invalid = |error: &dyn fmt::Display| Failure::new(Exit::Usage, format!("{flag}: {error}"));

@@ -14,7 +14,7 @@ use tensor_kernels::{DeltaVector, SparseVec};
 use super::import::VALUE_PREFIX;
 use super::json_input::read_up_to;
 use super::source::{self, Freshness};
-use super::vector_input::{self, read_vector};
+use super::vector_input;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::{chain_dir, notice, output};
@@ -35,10 +35,10 @@ pub struct PutArgs {
     /// standard input. It must have the chain's dimension, and is stored in 16-bit fixed point.
     #[arg(long, value_name = "VECTOR", conflicts_with_all = ["value", "file", "embedding"])]
     pub vector: Option<String>,
-    /// The embedding of this write: a .npy with one vector, a JSON array, or a JSON object with dim, indices and
-    /// values. Open transactions are checked against it for conflicts; this put never conflicts itself. By default
-    /// the vector is derived from the write and causes no conflicts.
-    #[arg(long, value_name = "FILE")]
+    /// The vector that describes this write: JSON, or a JSON or .npy file with one vector. Open transactions are checked
+    /// against it for conflicts; this put never conflicts itself. By default the delta is derived from the write and causes
+    /// no conflicts.
+    #[arg(long = "delta", visible_alias = "embedding", value_name = "VECTOR")]
     pub embedding: Option<PathBuf>,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
         (None, Some(file)) => read_value(&file)?,
         (None, None) => return Err(Failure::new(Exit::Usage, "a value, --file or --vector is required")),
     };
-    let vector = embedding.as_deref().map(read_vector).transpose()?;
+    let vector = embedding.as_deref().map(vector_input::delta).transpose()?;
     // A chain that is made now takes the dimension of the vector that it is to hold.
     let dim = vector.as_ref().and_then(|vector| NonZeroU32::new(vector.dim()));
     validate(Operation::Put { key: key.clone(), data: data.clone() }, vector.as_ref())?;

@@ -51,13 +51,15 @@ pub struct ClusterDemo {
     state_hash: String,
     /// Where the nodes listen for clients, the leader first.
     endpoints: Vec<String>,
+    /// The leader's process id.
+    leader_pid: u32,
     /// Seconds from the first transaction to the last.
     replay_s: f64,
 }
 
 impl fmt::Display for ClusterDemo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { days, height, state_hash, endpoints, replay_s } = self;
+        let Self { days, height, state_hash, endpoints, leader_pid, replay_s } = self;
         writeln!(
             f,
             "replayed  {days} days in {height} blocks, each on the disks of a majority  [{replay_s:.2} s]"
@@ -71,6 +73,10 @@ impl fmt::Display for ClusterDemo {
         writeln!(f, "console   {}/ui", endpoints.last().map_or("", String::as_str))?;
         writeln!(f, "try       tensorchain get CHF --endpoint {first}")?;
         writeln!(f, "          tensorchain cluster status --endpoint {first}")?;
+        writeln!(
+            f,
+            "          kill -STOP {leader_pid}; sleep 20; kill -CONT {leader_pid}    # fails the leader"
+        )?;
         write!(f, "Ctrl-C stops the nodes and removes their data.")
     }
 }
@@ -111,7 +117,10 @@ pub(crate) fn run_workload(config: &Config, nodes: usize, workload: Workload) ->
     let client = Client::new(&endpoints, ClientConfig::default())?;
     match workload {
         Workload::Rates { threshold } => {
-            output::answer(config.output, &replay(config, &client, &endpoints, threshold, &is_interrupted)?)?;
+            let mut answer = replay(config, &client, &endpoints, threshold, &is_interrupted)?;
+            let leader = endpoints.iter().position(|endpoint| Some(endpoint) == answer.endpoints.first());
+            answer.leader_pid = nodes[leader.unwrap_or(0)].process.id();
+            output::answer(config.output, &answer)?;
         }
         Workload::Bank { .. } => {
             output::answer(config.output, &super::bank::run(config, &client, endpoints, &is_interrupted)?)?;
@@ -190,7 +199,7 @@ fn agreement(endpoints: &[String]) -> Result<ClusterDemo, Failure> {
             let leader = statuses.iter().position(|status| status.role == "leader").unwrap_or(0);
             endpoints.swap(0, leader);
             let (height, state_hash) = (first.height, first.state_hash.clone());
-            return Ok(ClusterDemo { days: 0, height, state_hash, endpoints, replay_s: 0.0 });
+            return Ok(ClusterDemo { days: 0, height, state_hash, endpoints, leader_pid: 0, replay_s: 0.0 });
         }
         in_time(began, "the nodes did not converge")?;
     }

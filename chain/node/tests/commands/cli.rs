@@ -4,6 +4,8 @@
 
 use std::process::{Command, Stdio};
 
+use crate::workdir::Workdir;
+
 #[test]
 fn sessions() {
     let cases = trycmd::TestCases::new();
@@ -12,6 +14,17 @@ fn sessions() {
         // What it says depends on the machine; tests of the demo ask that.
         cases.skip("tests/cmd/device.trycmd");
     }
+}
+
+#[test]
+fn commands_on_files_accept_the_flags_of_a_ledger_and_do_not_show_them() {
+    let dir = Workdir::new();
+    for (command, is_shown) in [("search -h", false), ("help index build", false), ("put -h", true)] {
+        let help = dir.ok(command).0;
+        assert!(help.contains("--threads") && help.contains("--shard") == is_shown, "{help}");
+    }
+    dir.write("rows.csv", "x,y\n1,2\n");
+    assert!(dir.ok("convert rows.csv --data-dir unused").1.contains("--data-dir"));
 }
 
 /// As in `tensorchain completions bash | head -0`.

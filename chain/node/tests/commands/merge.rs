@@ -12,6 +12,9 @@ fn deltas_are_merged_least_alike_first_and_the_rest_is_refused_with_its_reason()
         let all = report["refused"].as_array().unwrap().iter();
         all.map(|row| format!("{} {} {}", row["row"], row["by"], row["class"].as_str().unwrap())).collect()
     };
+    assert!(
+        dir.ok("merge deltas.csv --id-column key").0.contains(r#"refused  1 "b": conflicting with 0 "a""#)
+    );
     let report = dir.json("merge deltas.csv --id-column key");
     assert_eq!((&report["order"], &report["merged"]), (&json!([0, 2, 4]), &json!([2.0, 0.0, 0.0])));
     assert_eq!(refused(&report), ["1 0 conflicting", "3 0 identical"]);

@@ -34,6 +34,9 @@ fn a_transaction_comes_from_a_file_or_standard_input() {
     );
     dir.ok("tx --file batch.json");
     dir.ok("similar --vector [1,0]");
+    dir.fails("tx --file batch.json --delta [0,1]", 2, "--delta cannot be used");
+    dir.fails("tx put other x --begin-height 0 --delta [2,0]", 1, "the deltas conflict");
+    dir.fails("put other x --delta [1,0,0]", 1, "dimension");
     dir.write("steps", "# greet\nexpect a hi\nput b \"hello world\"\n");
     let output = dir.command("tx --file -").stdin(File::open(dir.path("steps")).unwrap()).output().unwrap();
     assert!(output.status.success(), "{output:?}");

@@ -40,6 +40,9 @@ struct Report {
     order: Vec<usize>,
     refused: Vec<Refused>,
     merged: Vec<f32>,
+    /// The key of each row, if the file has keys.
+    #[serde(skip)]
+    keys: BTreeMap<usize, String>,
 }
 
 /// A row that is not in the sum, and the first one before it that is the reason.
@@ -57,7 +60,10 @@ impl fmt::Display for Report {
         let all = counted((self.order.len() + self.refused.len()) as u64, "delta");
         writeln!(f, "took {} of {all}", grouped(self.order.len() as u64))?;
         writeln!(f, "order    {:?}", self.order)?;
+        let named =
+            |row: &usize| self.keys.get(row).map_or_else(|| row.to_string(), |key| format!("{row} {key:?}"));
         for Refused { row, by, class, cosine, jaccard } in &self.refused {
+            let (row, by) = (named(row), named(by));
             writeln!(f, "refused  {row}: {class} with {by} (cosine {cosine:.3}, Jaccard {jaccard:.3})")?;
         }
         write!(f, "merged   {:?}", self.merged)
@@ -89,7 +95,9 @@ pub(super) fn run(config: &Config, args: &MergeArgs) -> Result<(), Failure> {
         };
         rows.iter().enumerate().map(delta).collect::<Result<Vec<_>, Failure>>()
     })?;
-    let report = merge(&detector, &deltas, input.describe()).map_err(|error| input.failure(error))?;
+    let mut report = merge(&detector, &deltas, input.describe()).map_err(|error| input.failure(error))?;
+    let keys = input.ids().into_iter().flatten().enumerate();
+    report.keys = keys.map(|(row, key)| (input.number(row), key.clone())).collect();
     Ok(output::answer(config.output, &report)?)
 }
 
@@ -124,5 +132,11 @@ fn merge(
     }
     let sum = detector.merge_all(&taken.iter().map(|&index| deltas[index].clone()).collect::<Vec<_>>())?;
     let merged = sum.merged_delta.map(|sum| sum.to_dense()).unwrap_or_default();
-    Ok(Report { inputs: [input], order: taken.into_iter().map(number).collect(), refused, merged })
+    Ok(Report {
+        inputs: [input],
+        order: taken.into_iter().map(number).collect(),
+        refused,
+        merged,
+        keys: BTreeMap::new(),
+    })
 }

@@ -18,7 +18,7 @@ use tensor_client::{Ledger, LedgerError, State};
 
 use self::script::{Condition, Script};
 use super::json_input::{check_dim, decode_text, read_up_to};
-use super::{shards, source};
+use super::{shards, source, vector_input};
 use crate::chain_dir;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
@@ -71,6 +71,10 @@ pub struct TxArgs {
     /// Leave out each addition that is identical to one accepted after the begin height.
     #[arg(long)]
     pub deduplicate: bool,
+    /// The vector that describes this transaction: JSON, or a JSON or .npy file with one vector. The transaction fails if a
+    /// conflicting delta was committed after --begin-height.
+    #[arg(long, value_name = "VECTOR")]
+    delta: Option<PathBuf>,
 }
 
 impl TxArgs {
@@ -117,6 +121,12 @@ fn parse(args: TxArgs) -> Result<Script, Failure> {
         return Err(usage("the file has a begin_height, so --begin-height cannot be used"));
     }
     batch.begin_height = batch.begin_height.or(args.begin_height);
+    if let Some(delta) = &args.delta {
+        if batch.embedding.is_some() {
+            return Err(usage("the file has an embedding, so --delta cannot be used"));
+        }
+        batch.embedding = Some(Vector::Dense(vector_input::delta(delta)?.to_dense()));
+    }
     if batch.ops.is_empty() {
         return Err(usage("a transaction needs at least one write"));
     }
