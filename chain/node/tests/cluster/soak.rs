@@ -50,10 +50,13 @@ fn open_files(node: &Node) -> u64 {
     fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap().count() as u64
 }
 
-/// A file may be removed while this counts.
+/// Without the hashes of all blocks, which a base keeps for audits. A file may be removed while this counts.
 fn disk(node: &Node) -> u64 {
-    let said = Command::new("du").arg("-sk").arg(&node.dir).output().unwrap().stdout;
-    String::from_utf8(said).unwrap().split_whitespace().next().unwrap().parse().unwrap()
+    let said = Command::new("du").arg("-ak").arg(&node.dir).output().unwrap().stdout;
+    let said = String::from_utf8(said).unwrap();
+    let horizons = said.lines().filter_map(|line| line.rsplit_once("/base-")?.1.parse::<u64>().ok());
+    let total: u64 = said.lines().last().unwrap().split_whitespace().next().unwrap().parse().unwrap();
+    total - horizons.sum::<u64>() * 32 / 1_024
 }
 
 #[test]
