@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # tests/namespaces.sh TENSORCHAIN: three nodes and a workstation, each in a network namespace of its own.
-# Runs the blocks of "Three machines" in docs/cluster.md as they are written, then uses the cluster through every node and
+# Runs the blocks of "Three machines" in docs/guides/cluster.md as they are written, then uses the cluster through every node and
 # through the loss of one. Needs root. The namespaces have no route to the host or beyond.
 set -euo pipefail
 program=$(realpath "${1:?usage: tests/namespaces.sh PATH-TO-TENSORCHAIN}")
@@ -86,7 +86,7 @@ END
 
 follow_the_manual() {
   awk -v to="$work/block-" '/^## /{ inside = ($0 == "## Three machines") }
-    inside && /^```/{ code = !code; count += code; next } inside && code { print > (to count) }' "$repo/docs/cluster.md"
+    inside && /^```/{ code = !code; count += code; next } inside && code { print > (to count) }' "$repo/docs/guides/cluster.md"
   local block machine
   for block in "$work"/block-?; do
     for machine in $(sed -n '1{s/^# on \(the \)\?//p}' "$block"); do

@@ -3,7 +3,7 @@
     pip install numpy pyarrow 'psycopg[binary]'
     python bench/peers/documents.py sentences.npy texts.txt --tensorchain target/release/tensorchain --postgres ~/pg/bin
 
-docs/benchmarking.md describes the method. A wrong result ends the run with exit code 1; a missed floor does not.
+docs/internals/benchmarking.md describes the method. A wrong result ends the run with exit code 1; a missed floor does not.
 """
 
 import argparse

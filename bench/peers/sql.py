@@ -3,7 +3,7 @@
     pip install numpy 'psycopg[binary]' pgvector
     python bench/peers/sql.py embeddings.npy --tensorchain target/release/tensorchain --postgres ~/pg/bin
 
-docs/benchmarking.md describes the method. A wrong result ends the run with exit code 1; a missed floor does not.
+docs/internals/benchmarking.md describes the method. A wrong result ends the run with exit code 1; a missed floor does not.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. What to do about each is in docs/operations.md, under its name.
+# Alert rules for Prometheus. What to do about each is in docs/guides/operations.md, under its name.
 # Scrape each node's /metrics as job "tensorchain". Where tokens are required, give Prometheus one with the read role.
 groups:
   - name: tensorchain

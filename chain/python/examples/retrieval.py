@@ -43,7 +43,7 @@ class MiniLM(Embeddings):
 def paragraphs(folder: Path) -> list[Document]:
     return [
         Document(text, id=f"{page.stem}#{number}", metadata={"page": page.stem, "words": len(text.split())})
-        for page in sorted(folder.glob("*.md"))
+        for page in sorted(folder.rglob("*.md"))
         for number, text in enumerate(page.read_text(encoding="utf-8").split("\n\n"))
         if text[:1].isalpha()
     ]

@@ -62,7 +62,7 @@ impl Choice {
     }
 }
 
-/// Follows the options, or else the rules in `docs/datasets.md`, and records the choice in the context.
+/// Follows the options, or else the rules in `docs/reference/datasets.md`, and records the choice in the context.
 pub(super) fn choose(columns: &[Column], context: &mut Context<'_>) -> Result<Choice, Fault> {
     let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
     let options = context.options;

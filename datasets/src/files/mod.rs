@@ -1,4 +1,4 @@
-//! The user's own vectors and tables. `docs/datasets.md` describes the formats and how columns are chosen.
+//! The user's own vectors and tables. `docs/reference/datasets.md` describes the formats and how columns are chosen.
 //!
 //! Nothing in a file is trusted. A shape is checked against the size of the file and against available memory
 //! before anything is allocated, and every value is checked. (`npyz` was considered for `.npy`; it allocates

@@ -1,4 +1,4 @@
-//! The index file: atomic save, and open by memory map. `docs/kernels.md` gives the layout.
+//! The index file: atomic save, and open by memory map. `docs/internals/formats.md` gives the layout.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};

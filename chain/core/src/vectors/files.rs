@@ -1,4 +1,4 @@
-//! The files of sealed parts. `docs/storage.md` gives the layout.
+//! The files of sealed parts. `docs/internals/formats.md` gives the layout.
 
 use std::error::Error;
 use std::fs::{self, File};

@@ -8,7 +8,7 @@ use tensor_node::commands::SnapshotAction;
 use tensor_node::config::Config;
 
 /// Relative to the deploy folder.
-const RUNBOOK: &str = "../../../docs/operations.md";
+const RUNBOOK: &str = "../../../docs/guides/operations.md";
 
 fn deploy() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy")
@@ -60,20 +60,6 @@ fn every_command_of_the_runbook_is_one() {
     let text = read(RUNBOOK);
     let commands: Vec<_> = text.lines().filter(|line| line.starts_with("tensorchain ")).map(parse).collect();
     assert!(commands.len() > 20, "{} commands", commands.len());
-    for link in text.split("](#").skip(1).filter_map(|rest| rest.split(')').next()) {
-        let has = |line: &str| line.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-") == link;
-        assert!(text.lines().any(|line| line.starts_with("## ") && has(line)), "no section {link}");
-    }
-}
-
-#[test]
-fn every_setting_has_its_place_in_the_runbook() {
-    let text = read(RUNBOOK);
-    let table = text.split("## Settings").nth(1).unwrap().split("## ").next().unwrap();
-    let config = Config::load(&parse("tensorchain caps").global).unwrap_or_else(|_| panic!("defaults"));
-    for setting in config.settings() {
-        assert!(table.contains(&format!("`{}`", setting.key)), "{}", setting.key);
-    }
 }
 
 #[test]

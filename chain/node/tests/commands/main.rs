@@ -19,6 +19,7 @@ mod import_values;
 mod index;
 mod inputs;
 mod ledger;
+mod manual;
 mod matching;
 mod merge;
 mod parameters;

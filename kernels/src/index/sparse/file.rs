@@ -1,4 +1,4 @@
-//! The file of a sparse index. `docs/kernels.md` gives the layout.
+//! The file of a sparse index. `docs/internals/formats.md` gives the layout.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};

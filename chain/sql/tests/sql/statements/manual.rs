@@ -1,10 +1,11 @@
-//! The SQL examples of docs/sql.md run in order, and give the rows in the comments below them.
+//! The SQL examples of docs/reference/sql.md run in order, and give the rows in the comments below them.
 
 use super::Fixture;
 
 #[tokio::test]
 async fn the_examples_of_the_manual_hold() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sql.md")).unwrap();
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/sql.md")).unwrap();
     let examples = page.split("```sql\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
     let mut lines = examples.flat_map(str::lines).peekable();
     let (mut db, mut compared) = (Fixture::new(), 0);
