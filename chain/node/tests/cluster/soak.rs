@@ -19,6 +19,8 @@ const CLIENTS: usize = 24;
 const KEYS: u64 = 200;
 /// Rounds after which a client drops its connections, its session and its watch, and opens new ones.
 const ROUNDS_PER_VISIT: u64 = 100;
+/// Between a client's rounds. The history that is kept follows the rate, which must therefore not follow the machine's load.
+const PACE: Duration = Duration::from_millis(300);
 const SAMPLES: u32 = 100;
 
 /// A resource of a process, and how much it may grow between the second and the last quarter of the run. The first
@@ -114,6 +116,7 @@ async fn visits(endpoint: String, number: usize, end: Instant) -> u64 {
     let config =
         ClientConfig { attempt_timeout: Duration::from_secs(30), deadline: Duration::from_secs(120) };
     let (prefix, mut round) = (format!("soak/{number:02}/"), 0);
+    let mut pace = tokio::time::interval(PACE);
     while Instant::now() < end {
         let client = Client::with_config([&endpoint], config).unwrap();
         let session = client.session().await.unwrap();
@@ -122,6 +125,7 @@ async fn visits(endpoint: String, number: usize, end: Instant) -> u64 {
         assert_eq!(watch.next().await.unwrap().height, tip);
         let last = round + ROUNDS_PER_VISIT;
         while round < last && Instant::now() < end {
+            pace.tick().await;
             let (key, value) = (format!("{prefix}{:03}", round % KEYS), format!("{round:0256}"));
             // 7 does not divide KEYS, so every key gets each kind of write.
             let (receipt, expected) = match round % 7 {
