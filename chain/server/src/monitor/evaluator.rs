@@ -234,7 +234,11 @@ impl Measure {
                 let silent = followers.iter().filter(|follower| follower.silent_for(statistics) > SILENT);
                 Some(silent.count() as f64)
             }
-            Self::FollowerLag => followers.iter().map(|follower| follower.lag as f64).reduce(f64::max),
+            Self::FollowerLag => {
+                // A new leader takes a member that has not answered it yet to lack the whole log.
+                let heard = followers.iter().filter(|follower| follower.last_contact.is_some());
+                heard.map(|follower| follower.lag as f64).reduce(f64::max)
+            }
             Self::CommitP99 => seen.commits.quantile(0.99),
             Self::LogSyncP99 => seen.log_sync.quantile(0.99),
             Self::WriteQueue => Some(statistics.write_room_used),
