@@ -6,6 +6,8 @@ use crate::matching::RowsView;
 
 /// A column is coarse if its error exceeds this share of its range.
 const COARSE: f32 = 0.01;
+/// From this many unnamed columns on, rows are taken for embeddings. Models leave a few columns near zero, which carry nothing.
+const EMBEDDING_DIM: usize = 64;
 /// Columns that get a warning of their own.
 const MAX_WARNINGS: usize = 3;
 
@@ -15,6 +17,9 @@ const MAX_WARNINGS: usize = 3;
 /// be empty.
 #[must_use]
 pub fn fixed_point_warnings(rows: RowsView<'_>, names: &[String]) -> Vec<String> {
+    if names.is_empty() && rows.dim() >= EMBEDDING_DIM {
+        return Vec::new();
+    }
     let (mut low, mut high) = (vec![f32::MAX; rows.dim()], vec![f32::MIN; rows.dim()]);
     for row in 0..rows.rows() {
         // Comparisons, unlike `f32::min`, are vectorised.

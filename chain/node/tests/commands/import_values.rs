@@ -80,3 +80,16 @@ fn reserved_keys_are_refused() {
     dir.ok(&format!("put {counter} 7 --data-dir c"));
     dir.ok("delete _import:x --data-dir c");
 }
+
+#[test]
+fn a_column_that_rounding_loses_is_reported_unless_the_rows_are_embeddings() {
+    fn warns<const DIM: usize>() -> bool {
+        let dir = Workdir::new();
+        dir.matrix::<DIM>(
+            "rows",
+            &[1e-9, 2e-9, 3e-9].map(|tiny| std::array::from_fn(|at| if at == 1 { tiny } else { 1.0 })),
+        );
+        dir.ok("import rows.npy").1.contains("column 1: ")
+    }
+    assert!(warns::<4>() && !warns::<384>());
+}
