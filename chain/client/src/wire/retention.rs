@@ -82,7 +82,10 @@ impl fmt::Display for Pruning {
             return write!(f, "lost      nothing");
         }
         let (first, last) = (horizon.saturating_sub(blocks), horizon.saturating_sub(1));
-        writeln!(f, "lost      blocks {first} to {last}, with {writes} deletions and replaced values")?;
-        write!(f, "freed     {freed_bytes} bytes of blocks, less {base_bytes} for the values that were live")
+        writeln!(f, "lost      blocks {first} to {last}; deletions and replaced values: {writes}")?;
+        write!(
+            f,
+            "disk      a base of {base_bytes} bytes, with the live values, replaces {freed_bytes} bytes"
+        )
     }
 }

@@ -119,7 +119,7 @@ fn of_cluster(config: &Config, args: &PruneArgs) -> Result<Pruned, Failure> {
     }
     let pruned = horizons.into_iter().map(|(shard, before)| Ok((shard, prune(shard, before, dry_run)?)));
     let shards = pruned.collect::<Result<BTreeMap<_, _>, Failure>>()?;
-    if !dry_run {
+    if !dry_run && shards.values().any(|pruning| pruning.blocks > 0) {
         notice::info(config, "each node now removes its files; `tensorchain info` shows when it has");
     }
     Ok(Pruned {

@@ -21,7 +21,8 @@ pub(super) fn argument(text: &str) -> Result<SparseVec, Failure> {
 
 /// The value of `--delta`: a file, or else JSON.
 pub(super) fn delta(value: &Path) -> Result<SparseVec, Failure> {
-    match value.to_str().filter(|text| text.starts_with(['[', '{', '"']) && !value.exists()) {
+    match value.to_str().filter(|text| (*text == "-" || text.starts_with(['[', '{', '"'])) && !value.exists())
+    {
         Some(json) => value_of("--delta", json),
         None => read_vector(value),
     }

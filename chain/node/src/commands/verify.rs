@@ -140,6 +140,19 @@ pub struct VerifyArgs {
     pub archive: Option<PathBuf>,
 }
 
+/// An archive that ends early looks like a file that was cut short.
+fn perhaps_a_gap(failure: Failure) -> Failure {
+    match (failure.exit(), failure.message()) {
+        (Exit::Corruption, Some(message)) => Failure::new(
+            Exit::Corruption,
+            format!(
+                "{message}. If a `prune` had no --archive, the archive merely lacks its blocks: verify without it"
+            ),
+        ),
+        _ => failure,
+    }
+}
+
 pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
     let VerifyArgs { dir, full, keys, checkpoint, with, archive } = args;
     let (depth, says) = match full {
@@ -184,7 +197,8 @@ pub(super) fn verify(config: &Config, args: VerifyArgs) -> Result<(), Failure> {
         let (kernels, keys, signed) = (kernels.clone(), trusted.as_ref(), checkpoint.as_ref());
         let audit = match &archive {
             Some(archive) => {
-                audit_dir_with_archive((dir, &shard_dir(archive, shard)), depth, kernels, keys, signed)?
+                audit_dir_with_archive((dir, &shard_dir(archive, shard)), depth, kernels, keys, signed)
+                    .map_err(|error| perhaps_a_gap(error.into()))?
             }
             None => audit_dir(dir, depth, kernels, keys, signed)?,
         };

@@ -37,7 +37,7 @@ pub struct PutArgs {
     pub vector: Option<String>,
     /// The vector that describes this write: JSON, or a JSON or .npy file with one vector. Open transactions are checked
     /// against it for conflicts; this put never conflicts itself. By default the delta is derived from the write and causes
-    /// no conflicts.
+    /// no conflicts. Not with --vector.
     #[arg(long = "delta", visible_alias = "embedding", value_name = "VECTOR")]
     pub embedding: Option<PathBuf>,
 }

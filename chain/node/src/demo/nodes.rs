@@ -68,11 +68,11 @@ impl fmt::Display for ClusterDemo {
         for (n, endpoint) in endpoints.iter().enumerate() {
             writeln!(f, "{}{endpoint}", if n == 0 { "leader    " } else { "follower  " })?;
         }
-        let first = endpoints.first().map_or("", String::as_str);
-        // At a follower, it can show the leader's failure.
-        writeln!(f, "console   {}/ui", endpoints.last().map_or("", String::as_str))?;
-        writeln!(f, "try       tensorchain get CHF --endpoint {first}")?;
-        writeln!(f, "          tensorchain cluster status --endpoint {first}")?;
+        // It can show the leader's failure.
+        let follower = endpoints.last().map_or("", String::as_str);
+        writeln!(f, "console   {follower}/ui")?;
+        writeln!(f, "try       tensorchain get CHF --endpoint {follower}")?;
+        writeln!(f, "          tensorchain cluster status --endpoint {follower}")?;
         writeln!(
             f,
             "          kill -STOP {leader_pid}; sleep 20; kill -CONT {leader_pid}    # fails the leader"

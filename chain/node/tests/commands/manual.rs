@@ -218,19 +218,19 @@ fn the_page_of_routes_is_current() {
 /// The program supplies the settings, their defaults and their flags. The page keeps their order and meanings.
 #[test]
 fn the_page_of_settings_is_current() {
-    let (mut program, shown) = (Program::command(), Workdir::new().json("config show"));
+    let (mut program, shown) = (Program::command(), Workdir::new().ok("config show").0);
     program.build();
     let node = program.find_subcommand("node").unwrap();
     check("settings.md", |old| {
-        let row = |setting: &Value| {
-            let (key, value) = (setting["key"].as_str().unwrap(), setting["value"].as_str().unwrap());
+        let row = |line: &str| {
+            let (key, value) = line.split_once(' ').map_or((line, ""), |(key, value)| (key, value.trim()));
             let at = old.find(&format!("\n| `{key}` |")).unwrap_or_else(|| panic!("add a row for {key}"));
             let meaning = old[at + 1..].lines().next().unwrap().rsplit(" | ").next().unwrap();
             let has_flag = node.get_arguments().any(|flag| flag.get_long() == Some(&key.replace('_', "-")));
             let default = if value.is_empty() { "–".to_owned() } else { format!("`{value}`") };
             (at, format!("| `{key}` | {default} | {} | {meaning}\n", if has_flag { "yes" } else { "–" }))
         };
-        let mut rows: Vec<_> = shown["settings"].as_array().unwrap().iter().map(row).collect();
+        let mut rows: Vec<_> = shown.lines().map(row).collect();
         rows.sort();
         let rows: String = rows.into_iter().map(|(_, row)| row).collect();
         format!("\n| setting | default | flag | meaning |\n|---|---|---|---|\n{rows}")
