@@ -196,7 +196,8 @@ fn a_node_that_is_killed_at_any_step_of_installing_a_base_or_of_pruning_goes_on(
         cluster.run(&["prune", "--before", &horizon.to_string()]);
         await_horizon(&cluster, horizon);
         let inject = format!("inject=fsync,rename,renameat,linkat,unlink:signal=SIGKILL:when={nth}");
-        let through = ["strace", "-f", "-qq", "-o", "/dev/null", "-e", &inject].map(str::to_owned);
+        // With -D the node is our child, so that a kill reaches it and not only strace.
+        let through = ["strace", "-D", "-f", "-qq", "-o", "/dev/null", "-e", &inject].map(str::to_owned);
         if cluster.try_start(follower, &through).is_ok() {
             let is_done = |cluster: &Cluster| cluster.nodes[follower].said().contains(FETCHED);
             await_that("the follower is killed or done", || cluster.has_ended(follower) || is_done(&cluster));
