@@ -160,7 +160,7 @@ fn full_rows_agree_also_beside_rows_that_lack_a_component() {
             let classes = [ConflictClass::Conflicting, ConflictClass::LowConflict];
             assert!(expected.iter().all(|list| classes.iter().all(|&class| list.count(class) > 0)));
             for kernels in every_backend().unwrap() {
-                assert!(lists(&kernels) == expected, "{kernels:?}, dimension {dim}");
+                assert!(lists(kernels) == expected, "{kernels:?}, dimension {dim}");
             }
         }
     }
