@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 
-use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
+use curve25519_dalek::constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION};
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use sha2::{Digest, Sha512};
 
@@ -21,6 +21,8 @@ const CHECKS_BEFORE_TABLE: u32 = 32;
 const HALF: usize = 128;
 
 static BASE: LazyLock<Multiples> = LazyLock::new(|| Multiples::of(ED25519_BASEPOINT_POINT));
+/// The canonical form of each point of small order.
+static SMALL_ORDER: LazyLock<[[u8; 32]; 8]> = LazyLock::new(|| EIGHT_TORSION.map(|point| point.compress().0));
 /// The latest first, each with the number of its checks.
 static SIGNERS: Mutex<VecDeque<(Arc<Signer>, u32)>> = Mutex::new(VecDeque::new());
 
@@ -73,7 +75,7 @@ impl Signer {
             Sha512::new().chain_update(r).chain_update(self.key.to_bytes()).chain_update(message).finalize();
         let k = Scalar::from_bytes_mod_order_wide(&hash.into());
         let expected = multiples.add_to(BASE.add_to(EdwardsPoint::default(), &s), &k);
-        expected.compress().as_bytes() == r && !expected.is_small_order()
+        expected.compress().as_bytes() == r && !SMALL_ORDER.contains(r)
     }
 }
 
@@ -107,8 +109,6 @@ pub(crate) fn signer(
 
 #[cfg(test)]
 mod tests {
-    use curve25519_dalek::constants::EIGHT_TORSION;
-
     use super::*;
 
     const DOMAIN: Domain = Domain::new("test");

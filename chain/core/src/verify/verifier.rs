@@ -1,10 +1,11 @@
 //! Verifies a sequence of blocks, each against its predecessor.
 //!
 //! Checks of a block on its own, mainly the signature, run in parallel on all cores. Checks that depend on the previous
-//! block run in order. The first error is the same as in a sequential run.
+//! block run in order, beside those of the next blocks. The first error is the same as in a sequential run.
 
-use std::sync::Arc;
-use std::thread;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::{iter, thread};
 
 use crate::apply::head::{Head, Rules};
 use crate::apply::replay::{self, ReplayError};
@@ -75,18 +76,23 @@ impl<'l> Verifier<'l> {
         &mut self,
         mut blocks: impl Iterator<Item = Result<Placed, StoreError>>,
     ) -> Result<(), ChainError> {
+        let params = self.rules.params.clone();
+        let (mut chunk, mut end) = next_chunk(&mut blocks);
+        let mut checked = Vec::new();
         loop {
-            let (chunk, end) = next_chunk(&mut blocks);
-            let faults = check_contents(&chunk, &self.rules.params);
-            for ((offset, block), fault) in chunk.iter().zip(faults) {
-                self.push(block, *offset, fault)?;
-            }
-            match end {
-                Some(Err(error)) => return Err(error.into()),
-                Some(Ok(())) => return Ok(()),
-                None => {}
-            }
+            let (faults, next) = check_contents(&chunk, &params, || {
+                self.push_all(checked).map(|()| end.is_none().then(|| next_chunk(&mut blocks)))
+            });
+            checked = chunk.into_iter().zip(faults).collect();
+            let Some(next) = next? else { break };
+            (chunk, end) = next;
         }
+        self.push_all(checked)?;
+        Ok(end.unwrap_or(Ok(()))?)
+    }
+
+    fn push_all(&mut self, checked: Vec<(Placed, Result<(), BlockFault>)>) -> Result<(), ChainError> {
+        checked.into_iter().try_for_each(|((offset, block), contents)| self.push(&block, offset, contents))
     }
 
     /// Verifies the next block, of which it is known what is wrong with its contents.
@@ -171,17 +177,30 @@ fn next_chunk(
     (chunk, None)
 }
 
-/// What is wrong with the contents of each block, in order.
-fn check_contents(blocks: &[Placed], params: &ChainParams) -> Vec<Result<(), BlockFault>> {
-    let threads = thread::available_parallelism().map_or(1, usize::from);
-    let each = blocks.len().div_ceil(threads).max(1);
-    let check = |part: &[Placed]| -> Vec<_> {
-        part.iter().map(|(_, block)| block_check::check_contents(block, params)).collect()
+/// What is wrong with the contents of each block, in order. This thread joins the others after `meanwhile`.
+fn check_contents<T>(
+    blocks: &[Placed],
+    params: &ChainParams,
+    meanwhile: impl FnOnce() -> T,
+) -> (Vec<Result<(), BlockFault>>, T) {
+    let check = |(_, block): &Placed| block_check::check_contents(block, params);
+    let verdicts: Vec<_> = blocks.iter().map(|_| OnceLock::new()).collect();
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let unclaimed = iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        for at in unclaimed.take_while(|&at| at < blocks.len()) {
+            verdicts[at].get_or_init(|| check(&blocks[at]));
+        }
     };
-    thread::scope(|scope| {
-        let parts: Vec<_> =
-            blocks.chunks(each).map(|part| (part, scope.spawn(move || check(part)))).collect();
-        // A thread that panicked, which none does, would have its part done again here.
-        parts.into_iter().flat_map(|(part, thread)| thread.join().unwrap_or_else(|_| check(part))).collect()
-    })
+    let threads = thread::available_parallelism().map_or(1, usize::from).min(blocks.len());
+    let result = thread::scope(|scope| {
+        for _ in 1..threads {
+            scope.spawn(work);
+        }
+        let result = meanwhile();
+        work();
+        result
+    });
+    let verdicts = verdicts.into_iter().zip(blocks);
+    (verdicts.map(|(verdict, block)| verdict.into_inner().unwrap_or_else(|| check(block))).collect(), result)
 }
