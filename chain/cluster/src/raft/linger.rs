@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// With fewer concurrent writes than this, latency matters more than the cost of an entry.
-const BUSY_WRITES: usize = 16;
+const BUSY_WRITES: usize = 4;
 /// The longest wait, however slow the last entry was.
 const LONGEST: Duration = Duration::from_millis(10);
 
@@ -39,8 +39,8 @@ mod tests {
             Some((linger.writes, (linger.until - Instant::now()).as_millis()))
         };
         assert_eq!(wait(1, 2), None);
-        assert_eq!(wait(15, 2), None);
-        assert_eq!(wait(16, 2), Some((16, 4)));
+        assert_eq!(wait(3, 2), None);
+        assert_eq!(wait(4, 2), Some((4, 4)));
         assert_eq!(wait(500, 3_000), Some((500, 10)));
     }
 }
