@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tensor_client::wire::{Band, Check, Health};
-use tensor_cluster::api::{Diagnosis, ReplicaStatistics, ReplicaStatus};
+use tensor_cluster::api::{Diagnosis, Follower, ReplicaStatistics, ReplicaStatus};
 use tensor_cluster::histogram::Distribution;
 use tensor_gossip::members::{Partition, State, View};
 use tensor_kernels::Fallback;
@@ -234,11 +234,7 @@ impl Measure {
                 let silent = followers.iter().filter(|follower| follower.silent_for(statistics) > SILENT);
                 Some(silent.count() as f64)
             }
-            Self::FollowerLag => {
-                // A new leader takes a member that has not answered it yet to lack the whole log.
-                let heard = followers.iter().filter(|follower| follower.last_contact.is_some());
-                heard.map(|follower| follower.lag as f64).reduce(f64::max)
-            }
+            Self::FollowerLag => largest_lag(followers),
             Self::CommitP99 => seen.commits.quantile(0.99),
             Self::LogSyncP99 => seen.log_sync.quantile(0.99),
             Self::WriteQueue => Some(statistics.write_room_used),
@@ -287,6 +283,12 @@ impl Bounds {
             _ => Band::Healthy,
         }
     }
+}
+
+/// A new leader takes a member that has not answered it yet to lack the whole log, so that one does not count.
+fn largest_lag(followers: &[Follower]) -> Option<f64> {
+    let heard = followers.iter().filter(|follower| follower.last_contact.is_some());
+    heard.map(|follower| follower.lag as f64).reduce(f64::max)
 }
 
 /// Thresholds of the health checks.
@@ -380,6 +382,15 @@ mod tests {
     fn work_that_is_too_large_for_the_device_is_no_fault() {
         let counts = [(None, 1), (Some(Fallback::OutOfMemory), 10), (Some(Fallback::Quarantined), 100)];
         assert_eq!(faults(&counts.map(|(reason, count)| (("search", reason), count)).into()), 100);
+    }
+
+    #[test]
+    fn only_a_follower_that_has_answered_has_a_lag() {
+        let node = tensor_chain::Identity::from_bytes(&[1; 32]).node_id();
+        let heard = Follower { node, lag: 7, last_contact: Some(Duration::ZERO) };
+        let unheard = || Follower { node, lag: 50_000, last_contact: None };
+        assert_eq!(largest_lag(&[unheard()]), None);
+        assert_eq!(largest_lag(&[heard, unheard()]), Some(7.0));
     }
 
     /// Each value, and the band it is in, with the bounds that are the default.
