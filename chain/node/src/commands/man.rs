@@ -14,7 +14,8 @@ pub(super) fn run(command: &[String]) -> Result<(), Failure> {
     let found =
         command.iter().try_fold(&program, |above, name| above.find_subcommand(name)).ok_or_else(unknown)?;
     let mut page = Vec::new();
-    let rendered = clap_mangen::Man::new(found.clone()).render(&mut page);
+    let source = format!("{} {}", program.get_name(), program.get_version().unwrap_or_default());
+    let rendered = clap_mangen::Man::new(found.clone()).source(source).render(&mut page);
     rendered.map_err(|error| Failure::new(Exit::Failed, error))?;
     Ok(output::bytes(&page)?)
 }

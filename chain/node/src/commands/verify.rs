@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::audit::{DirAudit, audit_dir, audit_dir_with_archive, audit_snapshot_blocks};
+use tensor_chain::log::Damage;
 use tensor_chain::{Block, VerifyDepth, VerifyReport, dump_dir};
 use tensor_shards::groups::shard_dir;
 use tensor_shards::map::{ROOT, ShardId};
@@ -143,12 +144,14 @@ pub struct VerifyArgs {
 /// An archive that ends early looks like a file that was cut short.
 fn perhaps_a_gap(failure: Failure) -> Failure {
     match (failure.exit(), failure.message()) {
-        (Exit::Corruption, Some(message)) => Failure::new(
-            Exit::Corruption,
-            format!(
-                "{message}. If a `prune` had no --archive, the archive merely lacks its blocks: verify without it"
-            ),
-        ),
+        (Exit::Corruption, Some(message)) if message.contains(&Damage::Truncated.to_string()) => {
+            Failure::new(
+                Exit::Corruption,
+                format!(
+                    "{message}. If a `prune` had no --archive, the archive merely lacks its blocks: verify without it"
+                ),
+            )
+        }
         _ => failure,
     }
 }

@@ -47,6 +47,9 @@ pub(super) fn put(config: &Config, args: PutArgs) -> Result<(), Failure> {
     if let Some(vector) = vector {
         return put_vector(config, &key, &vector_input::argument(&vector)?);
     }
+    if [&file, &embedding].iter().all(|path| path.as_deref() == Some(Path::new("-"))) {
+        return Err(Failure::new(Exit::Usage, "--file and --delta cannot both read standard input"));
+    }
     let data = match (value, file) {
         (Some(value), _) => value.into_bytes(),
         (None, Some(file)) => read_value(&file)?,

@@ -283,6 +283,35 @@ fn an_archive_is_never_expired() {
 }
 
 #[test]
+fn a_gap_in_an_archive_is_told_from_damage() {
+    let (mut cluster, dir) = (Cluster::of(1, setup()), tempfile::tempdir().unwrap());
+    let archive = dir.path().to_str().unwrap();
+    let refusal = |cluster: &Cluster| {
+        let output =
+            tensorchain(&["verify", "--archive", archive]).arg(&cluster.nodes[0].dir).output().unwrap();
+        assert!(!output.status.success());
+        String::from_utf8(output.stderr).unwrap()
+    };
+    write(&cluster, 1..=4);
+    cluster.run(&["prune", "--before", "3", "--archive", archive]);
+    await_horizon(&cluster, 3);
+    let file = dir.path().join(files_with(dir.path(), "<value 00001>").remove(0));
+    let intact = fs::read(&file).unwrap();
+    let mut damaged = intact.clone();
+    damaged[intact.windows(13).position(|part| part == b"<value 00001>").unwrap()] ^= 1;
+    fs::write(&file, damaged).unwrap();
+    let said = refusal(&cluster);
+    assert!(said.contains("damaged payload") && !said.contains("merely lacks"), "{said}");
+
+    fs::write(&file, intact).unwrap();
+    write(&cluster, 5..=8);
+    cluster.run(&["prune", "--before", "7"]);
+    await_horizon(&cluster, 7);
+    cluster.terminate(0);
+    assert!(refusal(&cluster).contains("merely lacks its blocks"));
+}
+
+#[test]
 fn a_cluster_that_keeps_a_period_prunes_by_itself_though_it_is_quiet() {
     let mut setup = setup();
     setup.env.push(("TENSORCHAIN_KEEP_HISTORY", "1s"));

@@ -126,6 +126,8 @@ fn vectors_fix_the_dimension_and_are_held_to_it() {
     assert!(code == 1 && stderr.contains('2') && stderr.contains('3'), "{stderr}");
     assert_eq!(run(dir, &["put", "a", "c", "--embedding", "bad.json"]).0, 1);
     assert_eq!(run(dir, &["put", "a", "c", "--embedding", "missing.json"]).0, 1);
+    let (code, _, stderr) = run(dir, &["put", "a", "--file", "-", "--delta", "-"]);
+    assert!(code == 2 && stderr.contains("cannot both read standard input"), "{stderr}");
     assert_eq!(run(dir, &["similar", "--vector", "[1e999]"]).0, 2);
 }
 

@@ -21,6 +21,11 @@ fn deltas_are_merged_least_alike_first_and_the_rest_is_refused_with_its_reason()
     let report = dir.json("merge deltas.csv --columns x,y,z --preset dense");
     assert_eq!((&report["order"], &report["merged"]), (&json!([0, 2, 1]), &json!([5.0, 1.0, 5.0])));
     assert_eq!(refused(&report), ["3 0 conflicting", "4 2 conflicting"]);
+    let halves = [0, 1].map(|half| {
+        std::array::from_fn::<f32, 61, _>(|at| if at == 0 || at % 2 == half { 3e38 } else { 0.0 })
+    });
+    dir.matrix("large", &halves);
+    dir.fails("merge large.npy", 1, "the sum of the deltas is too large for f32");
     dir.matrix("many", &[[1.0]; 2_001]);
     dir.fails("merge many.npy", 1, "the limit is 2,000");
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::{BatchConflict, ConflictDetector, ConsensusConfig, ConsensusError, KeyedDelta};
-use tensor_kernels::{ConflictClass, SparseVec};
+use tensor_kernels::{ConflictClass, KernelError, SparseVec};
 
 use super::flags::VectorArgs;
 use super::input::{Description, Input};
@@ -95,7 +95,13 @@ pub(super) fn run(config: &Config, args: &MergeArgs) -> Result<(), Failure> {
         };
         rows.iter().enumerate().map(delta).collect::<Result<Vec<_>, Failure>>()
     })?;
-    let mut report = merge(&detector, &deltas, input.describe()).map_err(|error| input.failure(error))?;
+    let mut report = merge(&detector, &deltas, input.describe()).map_err(|error| match error {
+        // The deltas themselves are finite.
+        ConsensusError::Kernel(KernelError::NonFinite { .. }) => {
+            input.failure("the sum of the deltas is too large for f32")
+        }
+        error => input.failure(error),
+    })?;
     let keys = input.ids().into_iter().flatten().enumerate();
     report.keys = keys.map(|(row, key)| (input.number(row), key.clone())).collect();
     Ok(output::answer(config.output, &report)?)
