@@ -52,6 +52,25 @@ fn a_read_only_store_is_a_snapshot_that_refuses_commits_and_repairs_nothing() {
 }
 
 #[test]
+fn a_watch_goes_on_after_pruning_unless_it_would_skip_a_block() {
+    let dir = tempfile::tempdir().unwrap();
+    let chain = open(dir.path());
+    let mut watches = (1..=4).map(|last| {
+        let mut watch = DirWatch::new(dir.path(), None).unwrap();
+        chain.put("k", "").unwrap();
+        assert_eq!(poll(&mut watch).unwrap(), [last]);
+        watch
+    });
+    let [mut behind, mut just_below, mut at_horizon, mut above] = [(); 4].map(|()| watches.next().unwrap());
+    chain.prune(Height(3), None).unwrap();
+    chain.put("k", "").unwrap();
+    assert!(poll(&mut behind).unwrap_err().to_string().contains("pruned"));
+    assert_eq!(poll(&mut just_below).unwrap(), [3, 4, 5]);
+    assert_eq!(poll(&mut at_horizon).unwrap(), [4, 5]);
+    assert_eq!(poll(&mut above).unwrap(), [5]);
+}
+
+#[test]
 fn a_watch_reports_each_block_once_across_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let chain = open(dir.path());

@@ -149,6 +149,34 @@ fn at_and_above_the_horizon_a_chain_answers_and_decides_like_one_that_keeps_ever
     }
 }
 
+/// With few keys most sectors of the tree are empty or a single leaf; with many, none is.
+#[test]
+fn a_proof_of_an_earlier_height_is_the_one_that_was_given_then() {
+    for keys in [3, 2_000] {
+        let (dir, mut random) = (tempfile::tempdir().unwrap(), Random(keys as u64));
+        let (chain, mut given) = (open(dir.path()), Vec::new());
+        for height in (1..=4).map(Height) {
+            let operation = |_| match (format!("key-{}", random.below(keys)), random.below(4)) {
+                (key, 0) => delete(&key),
+                (key, len) => put(&key, height.to_string().repeat(100 * len - 99)),
+            };
+            let operations = (0..keys.min(900)).map(operation).collect();
+            chain.commit_changeset(Changeset::new(None, [].into(), operations, None).unwrap()).unwrap();
+            let asked = (0..KEYS).map(|key| format!("key-{key}"));
+            given.extend(asked.map(|key| (height, chain.prove(&key).unwrap(), key)));
+        }
+        // Some follow a proof of the same height, whose sectors are remembered, and some one of another.
+        for horizon in [Height::GENESIS, Height(2)] {
+            chain.prune(horizon, None).unwrap();
+            for (height, proof, key) in &given {
+                let again = chain.prove_at(key, *height).ok();
+                assert_eq!(again.as_ref(), (*height >= horizon).then_some(proof), "{key} at {height}");
+            }
+        }
+        assert!(chain.prove_at("key-0", Height(5)).is_err());
+    }
+}
+
 #[test]
 fn below_the_horizon_reads_name_it_and_transactions_are_refused() {
     let dir = tempfile::tempdir().unwrap();

@@ -139,6 +139,11 @@ fn pruning_erases_a_deleted_value_on_every_node_even_one_that_was_away() {
     save(&cluster, "proof", &["prove", "--extends", &path("old")]);
     let check = ["verify-proof", &path("proof"), "--extends", &path("old"), "--trust", &path("keys")];
     assert!(tensorchain(&check).output().unwrap().status.success());
+    save(&cluster, "earlier", &["prove", "key-0", "--at", "13"]);
+    let proven = tensorchain(&["verify-proof", &path("earlier"), "--trust", &path("keys")]).output().unwrap();
+    assert!(
+        proven.status.success() && String::from_utf8_lossy(&proven.stdout).contains("written in block 12")
+    );
     cluster.terminate(away);
     let signers = &verify(&cluster.nodes[away].dir, &[])["base"]["signers"];
     assert_eq!(signers.as_array().unwrap().len(), 2);
@@ -177,6 +182,48 @@ fn a_node_serves_and_votes_from_a_base_and_none_is_removed_until_it_has_the_hist
     await_that("the node is removed", || cluster.try_run(&remove).is_ok());
     cluster.terminate(late);
     assert_eq!(verify(&cluster.nodes[late].dir, &[])["base"]["height"], 6);
+}
+
+/// It has not seen the blocks that those verdicts depend on, and would diverge with another verdict.
+#[test]
+fn a_node_that_starts_from_a_base_judges_additions_like_the_others() {
+    let mut cluster = Cluster::of(3, setup());
+    let late = (cluster.leader() + 1) % 3;
+    cluster.terminate(late);
+    write(&cluster, 1..=8);
+    cluster.run(&["prune", "--before", "6"]);
+    await_horizon(&cluster, 6);
+    write(&cluster, 9..=40);
+    let vector = |x: f32, y: f32| serde_json::json!([&[x, y][..], &[0.0; 126]].concat()).to_string();
+    let add = |cluster: &Cluster, key: &str, vector: &str| {
+        cluster.try_run(&[
+            "add",
+            key,
+            "--vector",
+            vector,
+            "--begin-height=40",
+            "--deduplicate",
+            "--output=json",
+        ])
+    };
+    for key in ["sum", "replaced"] {
+        add(&cluster, key, &vector(3.0, 0.0)).unwrap();
+    }
+    cluster.run(&["put", "replaced", "--vector", &vector(1.0, 1.0)]);
+    cluster.run(&["add", "replaced", "--vector", &vector(1.0, 1.0)]);
+    cluster.run(&["put", "last", "1"]);
+    snapshot(&cluster);
+    cluster.start(late);
+    cluster.await_same_state();
+    assert!(cluster.nodes[late].said().contains(FROM_BASE));
+
+    assert!(add(&cluster, "sum", &vector(3.0, 0.0)).unwrap().contains("deduplicated"));
+    assert!(add(&cluster, "sum", &vector(2.0, 1.0)).unwrap_err().contains("conflict"));
+    assert!(add(&cluster, "replaced", &vector(-3.0, 0.0)).unwrap_err().contains("conflict"));
+    add(&cluster, "sum", &vector(0.0, 4.0)).unwrap();
+    cluster.await_same_state();
+    let node = client(&[cluster.endpoint(late)]);
+    assert_eq!(node.wait(node.client().get_vector("sum", None)).unwrap().unwrap()[..2], [3.0, 4.0]);
 }
 
 /// BASE_KILLS says at how many of the calls that make something durable.

@@ -10,6 +10,7 @@ mod command_line;
 mod conditions;
 mod contracts;
 mod crdt;
+mod documents;
 mod import;
 mod limits;
 mod moody;

@@ -385,6 +385,35 @@ mod tests {
     }
 
     #[test]
+    fn writes_during_a_copy_stay_whether_their_keys_were_copied_yet_or_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = DiskIndex::open(dir.path()).unwrap();
+        fill(&index);
+        let changes = [(0, None), (1, Some(vec![7])), (KEYS - 2, None), (KEYS - 1, Some(vec![7]))];
+        let changes = changes.map(|(key, value)| (key.to_be_bytes().to_vec(), value));
+        let ops = changes.clone().map(|(key, value)| IndexOp { space: Keyspace::State, key, value });
+        std::thread::scope(|scope| {
+            let (index, mut ops) = (&index, Some(ops));
+            let mut keep = |_: Keyspace, key: &[u8]| {
+                if let Some(ops) = ops.take_if(|_| key == [0, 100]) {
+                    scope.spawn(move || index.write(ops.into()).unwrap());
+                    // Once it is in line, the write comes before the next step of the copy.
+                    while index.next_in_line.try_lock().is_ok() {
+                        std::thread::yield_now();
+                    }
+                }
+                key != [0, 2]
+            };
+            index.retain(&mut keep).unwrap();
+        });
+        drop(index);
+        let mut map: BTreeMap<_, _> = expected().into_iter().map(|(key, value)| (key, Some(value))).collect();
+        map.extend(changes.into_iter().chain([(vec![0, 2], None)]));
+        let live: Vec<_> = map.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        assert_eq!(all(&DiskIndex::open(dir.path()).unwrap(), Keyspace::State).unwrap(), live);
+    }
+
+    #[test]
     fn an_index_made_anew_is_empty() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("index");
