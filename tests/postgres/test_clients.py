@@ -36,7 +36,7 @@ def psql(request: pytest.FixtureRequest, cluster: Cluster) -> list[str]:
 @pytest.mark.parametrize(
     ("command", "lines"),
     [
-        (r"\dt", ["public|blocks|table|app", "public|kv|table|app", "(4 rows)"]),
+        (r"\dt", ["public|blocks|table|app", "public|kv|table|app", "(5 rows)"]),
         (r"\dt+ v*", ["public|vectors|table|app|permanent|||", "(1 row)"]),
         (r"\d", ["public|history|table|app"]),
         (r"\d kv", ["key|text||not null|", "height|bigint|||", '    "kv_pkey" PRIMARY KEY, lsm (key)']),
@@ -152,7 +152,8 @@ def test_pandas(cluster: Cluster, db: psycopg.Connection) -> None:
     engine = sqlalchemy.create_engine(cluster.url().replace("postgresql:", "postgresql+psycopg:"))
     frame = pd.read_sql("SELECT * FROM kv WHERE key > %(after)s", engine, params={"after": "a"})
     assert (frame["value"].tolist(), frame["height"].dtype) == (["2"], np.int64)
-    assert sqlalchemy.inspect(engine).get_table_names() == ["blocks", "documents", "history", "kv", "vectors"]
+    tables = sqlalchemy.inspect(engine).get_table_names()  # its query has no ORDER BY
+    assert sorted(tables) == ["blocks", "documents", "history", "kv", "vectors"]
     engine.dispose()
 
 
