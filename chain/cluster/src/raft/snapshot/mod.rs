@@ -6,8 +6,8 @@
 //! ```
 //!
 //! An installation interrupted by a crash is finished first at the next start, because until then the chain
-//! is between two log entries. A finished one can reappear after a power loss; it is skipped because the
-//! chain has already reached its index.
+//! is between two log entries. It is complete once the state has its own name. A power loss can bring back any
+//! part of `installing/` after that, which is only removed.
 
 pub(super) mod files;
 pub(super) mod receiver;
@@ -54,7 +54,7 @@ impl Snapshots {
         sweep_orphans(&snapshots.dir).map_err(io::Error::other)?;
         snapshots.receiving.begin_anew()?;
         let installing = snapshots.dir.join(INSTALLING);
-        if installing.join(STATE).exists() {
+        if snapshots.is_unfinished(&installing)? {
             tracing::info!("finishing the installation of a snapshot");
             snapshots.install_from(chain, &installing)?;
         } else if installing.exists() {
@@ -73,6 +73,17 @@ impl Snapshots {
 
     pub(super) fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// Asks the snapshots rather than the chain, which is back at its start if the index was discarded.
+    fn is_unfinished(&self, installing: &Path) -> io::Result<bool> {
+        let state = installing.join(STATE);
+        if !state.exists() {
+            return Ok(false);
+        }
+        let header = SnapshotHeader::read(BufReader::new(File::open(&state)?));
+        let position = header.map_err(|error| in_file(&state, error))?.position;
+        Ok(self.states()?.pop().is_none_or(|(newest, _)| newest < position.map_or(0, |at| at.index)))
     }
 
     /// Checks every byte of the newest snapshot: it is what others are sent, and what this node began from.
@@ -461,6 +472,22 @@ mod tests {
         Snapshots::open(dir.path(), &chain).unwrap();
         assert_eq!(place(&chain), place(&leader));
         assert!(!installing.exists());
+    }
+
+    #[test]
+    fn a_state_that_comes_back_without_its_blocks_is_not_needed_by_a_node_without_an_index() {
+        let Leader { dir: _kept, chain: leader, files, .. } = Leader::new();
+        let dir = tempfile::tempdir().unwrap();
+        let installing = installed(dir.path(), (&leader, &files)).1.dir.join(INSTALLING);
+        fs::create_dir(&installing).unwrap();
+        fs::copy(&files.state, installing.join(STATE)).unwrap();
+        fs::remove_dir_all(dir.path().join("index")).unwrap();
+
+        let chain = open(dir.path());
+        let snapshots = Snapshots::open(dir.path(), &chain).unwrap();
+        assert!(!installing.exists());
+        snapshots.install(&chain, snapshots.current().unwrap().unwrap()).unwrap();
+        assert_eq!(place(&chain), place(&leader));
     }
 
     #[test]
