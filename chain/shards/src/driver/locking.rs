@@ -28,27 +28,34 @@ use crate::map::ShardId;
 /// Keeps a deadline from overflowing.
 const MAX_LOCK_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
 
-/// How long a key counts as contended after a transaction has met a lock.
-const CONTENDED_FOR: Duration = Duration::from_secs(1);
+/// A key counts as contended until this many transactions in a row have met no lock. A time would run out during long
+/// waits, when a restart does the most harm.
+const CALM_AFTER: u8 = 16;
 const CONTENDED_SLOTS: u64 = 4_096;
 
-/// When transactions last met a lock, by the hashes of their keys. A restart delays every waiter, so this avoids most.
-/// It is only a hint: a wrong one costs time.
+/// How many more transactions keep to the order, by the hashes of their keys. A restart delays every waiter, so this
+/// avoids most. It is only a hint: a wrong one costs time.
 #[derive(Debug, Default)]
-pub(super) struct Contention(Mutex<BTreeMap<u64, Instant>>);
+pub(super) struct Contention(Mutex<BTreeMap<u64, u8>>);
 
 impl Contention {
     fn note(&self, parts: &BTreeMap<ShardId, Part>) {
-        let now = Instant::now();
-        self.lock().extend(slots(parts).map(|slot| (slot, now)));
+        self.lock().extend(slots(parts).map(|slot| (slot, CALM_AFTER)));
     }
 
-    fn is_likely(&self, parts: &BTreeMap<ShardId, Part>) -> bool {
-        let noted = self.lock();
-        slots(parts).any(|slot| noted.get(&slot).is_some_and(|at| at.elapsed() < CONTENDED_FOR))
+    /// Whether a new transaction is likely to meet a lock. It counts as calm until that is noted.
+    fn begin(&self, parts: &BTreeMap<ShardId, Part>) -> bool {
+        let (mut noted, mut is_likely) = (self.lock(), false);
+        for slot in slots(parts) {
+            if let Some(left @ 1..) = noted.get_mut(&slot) {
+                *left -= 1;
+                is_likely = true;
+            }
+        }
+        is_likely
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Instant>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, u8>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -85,7 +92,7 @@ pub(super) struct Locking<'d> {
 
 impl<'d> Locking<'d> {
     pub(super) fn new(driver: &'d Driver, caller: Caller, parts: &'d BTreeMap<ShardId, Part>) -> Self {
-        let in_order = !driver.may_restart() || driver.0.contention.is_likely(parts);
+        let in_order = !driver.may_restart() || driver.0.contention.begin(parts);
         Self { driver, caller, parts, in_order, deadline: None }
     }
 

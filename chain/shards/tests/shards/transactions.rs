@@ -212,6 +212,30 @@ async fn a_transaction_that_would_deadlock_restarts_and_commits_once() {
 }
 
 #[tokio::test]
+async fn a_contended_key_is_locked_in_order_until_enough_transactions_have_met_no_lock() {
+    let cluster = Cluster::of(2, patient()).await;
+    let (node, keys) = (&cluster.nodes[0], [0, 1].map(|shard| cluster.key("key", shard)));
+    let commit = async || {
+        let mut both = writes(keys.iter().map(|key| put(key, "")));
+        both.all_receipts = true;
+        node.commit(both).await.unwrap();
+    };
+    for (id, calm, restarts) in [(1, 0, 1), (2, 15, 1), (3, 16, 2)] {
+        for _ in 0..calm {
+            commit().await;
+        }
+        let (holder, waits) = (Tx::new(TxId([id; 16]), [0, 1], 0), node.driver.statistics().lock_waits);
+        node.prepare(0, &holder, part(&keys[0], "held")).await;
+        tokio::join!(commit(), async {
+            until("it waits", async || node.driver.statistics().lock_waits > waits).await;
+            node.decide(&holder, Decision::Abort(Refusal::Aborted(AbortCause::Abandoned))).await;
+        });
+        assert_eq!(node.driver.statistics().restarts, restarts, "after {calm}");
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
 async fn a_deadlock_that_forms_anyway_restarts_the_victim_of_the_policy() {
     let mut config = patient();
     config.victim = VictimPolicy::LowestPriority;
