@@ -313,6 +313,30 @@ fn pruning_cures_a_disk_that_is_over_its_limit() {
 }
 
 #[test]
+fn pruning_without_room_says_what_it_needs_and_goes_on_when_there_is() {
+    let parent = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };
+    let cluster = Cluster::of_one_through(&disk.inside(), &parent.path().join("disk/node"), alone());
+    let node = client(&cluster.endpoints());
+    let put = |value| node.wait(node.client().put("key", value)).unwrap().height;
+    put("a secret");
+    let tip = ["covered", "kept"].map(put)[1];
+    disk.fill(400);
+    cluster.run(&["prune", "--before", &tip.to_string()]);
+    let has_said = || cluster.nodes[0].said().contains("pruning the Raft log needs 1048576 free bytes");
+    await_that("the node says what it needs", has_said);
+    assert_eq!(node.wait(node.client().get("key")).unwrap().value.as_deref(), Some(&b"kept"[..]));
+
+    let has_secret =
+        |file: &PathBuf| fs::read(file).is_ok_and(|bytes| bytes.windows(8).any(|bytes| bytes == b"a secret"));
+    let is_kept = || files_below(&disk.mounted.join("node/raft")).iter().any(has_secret);
+    assert!(is_kept());
+    disk.make_room();
+    await_that("the Raft log is pruned", || !is_kept());
+    assert_eq!(node.wait(node.client().get("key")).unwrap().value.as_deref(), Some(&b"kept"[..]));
+}
+
+#[test]
 fn a_disk_that_fills_up_refuses_writes_answers_reads_and_recovers_by_itself() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };

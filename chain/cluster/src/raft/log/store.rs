@@ -42,8 +42,12 @@ use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 const LINGER: Duration = Duration::from_micros(5);
 /// Bytes of a file of the log. A file goes when all of it has been purged.
 const FILE_BYTES: usize = 16 << 20;
-/// Bytes of one record that only fills a file.
-pub(super) const BLANK_BYTES: usize = 64 << 10;
+/// Records of a file of the log. So few that [`Hold::end_file`] needs under half of [`ROOM_TO_END_A_FILE`].
+const FILE_RECORDS: usize = 16 << 10;
+/// The same when a test asks for small storage.
+const SMALL_FILE_RECORDS: usize = 4 << 10;
+/// Free bytes below which no file is ended early: a write that finds no space stops the node.
+const ROOM_TO_END_A_FILE: u64 = 1 << 20;
 /// Bytes that are read at once when the log is opened.
 const READ_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept in memory; those of the newest file always are.
@@ -112,11 +116,13 @@ impl LogStore {
         let before = file_lengths(dir)?;
         // What a process that was killed had written is read as if it were on disk, and the leader is told so.
         before.iter().try_for_each(|(file, _)| File::open(file)?.sync_all())?;
-        let sized = |bytes| if tensor_chain::uses_small_storage() { SMALL_BYTES } else { bytes };
+        let is_small = tensor_chain::uses_small_storage();
+        let sized = |bytes| if is_small { SMALL_BYTES } else { bytes };
         let wal = raft_log::chunked_wal::Config {
             dir: path_text(dir)?,
             read_buffer_size: Some(READ_BYTES),
             chunk_max_size: Some(sized(FILE_BYTES)),
+            chunk_max_records: Some(if is_small { SMALL_FILE_RECORDS } else { FILE_RECORDS }),
             flush_batch_wait: Some(LINGER),
             ..raft_log::chunked_wal::Config::default()
         };
@@ -329,18 +335,30 @@ impl Hold {
     }
 
     /// Ends the newest file, so that purging up to the returned index removes every entry from the disk. The library ends
-    /// a file only when it is full, so it is filled with blanks.
+    /// a file only when it is full, so it is filled with the smallest record that changes nothing: the commit index again.
     pub(in crate::raft) fn end_file(&self) -> io::Result<Option<u64>> {
+        /// Records that whoever appends waits for.
+        const AT_ONCE: usize = 128;
         let Some(log) = self.log.upgrade() else { return Ok(None) };
         let lock = || log.lock().unwrap_or_else(PoisonError::into_inner);
+        let dir = lock().config().wal.dir.clone();
+        if rustix::fs::statvfs(&dir).is_ok_and(|disk| disk.f_bavail * disk.f_frsize < ROOM_TO_END_A_FILE) {
+            let needed = format!("{dir}: pruning the Raft log needs {ROOM_TO_END_A_FILE} free bytes");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, needed));
+        }
         let file = lock().stat().open_chunk.chunk_id;
         loop {
             let mut log = lock();
-            let has_ended = log.stat().open_chunk.chunk_id != file;
-            log.save_user_data((!has_ended).then(|| " ".repeat(BLANK_BYTES)))?;
-            log.flush(false, None)?;
-            if has_ended {
-                return Ok(log.log_state().last().map(|place| place.0.index));
+            let state = log.log_state();
+            let (committed, last) = (state.committed().copied(), state.last().copied());
+            if log.stat().open_chunk.chunk_id != file {
+                return Ok(last.map(|place| place.0.index));
+            }
+            for _ in 0..AT_ONCE {
+                match committed.filter(|_| committed <= last) {
+                    Some(place) => log.commit(place)?,
+                    None => log.save_user_data(None)?,
+                };
             }
         }
     }
@@ -691,6 +709,26 @@ mod tests {
         assert_eq!(found.read_committed().await.unwrap(), committed);
         drop(store);
         writing.await.unwrap();
+    }
+
+    /// Pruning ends a file, and is asked for when the disk is nearly full.
+    #[tokio::test]
+    async fn ending_a_file_takes_little_room_and_lets_a_purge_remove_its_entries() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || LogStore::open(dir.path(), Arc::default(), FirstFailure::default()).unwrap();
+        let bytes = || file_lengths(dir.path()).unwrap().iter().map(|(_, len)| len).sum::<u64>();
+        let (mut store, last) = (open(), entry(1).log_id);
+        store.blocking_append([entry(0), entry_of_zeros(1, 20_000)]).await.unwrap();
+        store.save_committed(Some(last)).await.unwrap();
+
+        assert_eq!(store.hold().end_file().unwrap(), Some(1));
+        store.hold().remove_purged_files().unwrap();
+        assert!((20_000..ROOM_TO_END_A_FILE / 2).contains(&bytes()), "{} bytes", bytes());
+        store.purge(last).await.unwrap();
+        store.hold().remove_purged_files().unwrap();
+        assert!(bytes() < 20_000, "{} bytes", bytes());
+        drop(store);
+        assert_eq!(open().read_committed().await.unwrap(), Some(last));
     }
 
     #[tokio::test]

@@ -18,7 +18,6 @@ use raft_log::codeq::{Decode, Span};
 use raft_log::{ChunkId, Config, Dump, DumpApi, RaftLogRecord};
 
 use crate::raft::log::record::{HEAD_BYTES, Head};
-use crate::raft::log::store::BLANK_BYTES;
 use crate::raft::log::types::LogTypes;
 
 /// What a disk writes whole or not at all.
@@ -27,8 +26,6 @@ const SECTOR: usize = 512;
 const KIND_BYTES: usize = 4;
 /// Kinds of records that may begin a write: a vote is 0, then an entry, what is committed, a truncation and a purge.
 const KINDS: u8 = 5;
-/// The kind of a record of the whole state, which begins each file.
-const STATE: u32 = 5;
 /// Zeros that an entry begins with: of its kind. A vote may have those of its term besides.
 const ZEROS_OF_AN_ENTRY: usize = KIND_BYTES - 1;
 const ZEROS_OF_A_VOTE: usize = KIND_BYTES + 7;
@@ -75,7 +72,6 @@ pub(in crate::raft) fn cut(config: &Arc<Config>) -> io::Result<bool> {
 fn has_hole(file: &File, start: u64) -> io::Result<bool> {
     let (record, zeros) = match entry_len(file, start)? {
         Some(entry) => (entry, ZEROS_OF_AN_ENTRY),
-        None if is_filler(file, start)? => (SMALL_RECORD + BLANK_BYTES, ZEROS_OF_AN_ENTRY),
         None => (SMALL_RECORD, ZEROS_OF_A_VOTE),
     };
     let len = file.metadata()?.len();
@@ -91,21 +87,6 @@ fn has_hole(file: &File, start: u64) -> io::Result<bool> {
         at += piece as u64;
     }
     Ok(false)
-}
-
-/// Whether the record that begins here is one of those that fill a file before it is purged: blanks, as far as they were written.
-fn is_filler(file: &File, start: u64) -> io::Result<bool> {
-    let (from, to) =
-        (start + 2 * SMALL_RECORD as u64, file.metadata()?.len().min(start + BLANK_BYTES as u64));
-    let (mut kind, mut body) = ([0; KIND_BYTES], vec![0; to.saturating_sub(from) as usize]);
-    if body.is_empty() {
-        return Ok(false);
-    }
-    file.read_exact_at(&mut kind, start)?;
-    file.read_exact_at(&mut body, from)?;
-    Ok([0, STATE].contains(&u32::from_be_bytes(kind))
-        && body.iter().all(|byte| matches!(byte, 0 | b' '))
-        && (kind != [0; KIND_BYTES] || body.contains(&b' ')))
 }
 
 /// Whether the record that begins here is sound but for `zeros` bytes, which are too few to tell.
