@@ -64,7 +64,8 @@ impl fmt::Display for Verified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { blocks, operations, height, tip_hash, depth, torn_tail_bytes, checkpoint_blocks, .. } =
             self;
-        let read = blocks - self.base.as_ref().map_or(0, |base| base.height);
+        let first_read = self.base.as_ref().map_or(0, |base| base.height);
+        let read = blocks - first_read;
         writeln!(f, "ok: {read} blocks, {operations} operations: {depth}")?;
         if let Some(Base { height, signers }) = &self.base {
             writeln!(
@@ -89,9 +90,17 @@ impl fmt::Display for Verified {
         if !self.trusted {
             writeln!(f, "any signer was accepted: pass --trust KEYS to accept only known ones")?;
         } else if checkpoint_blocks < blocks {
+            if *checkpoint_blocks < first_read {
+                let last = first_read - 1;
+                writeln!(
+                    f,
+                    "blocks {checkpoint_blocks} to {last} are not here, so their signers were not checked; a trusted key signed the base that replaces them"
+                )?;
+            }
+            let first = first_read.max(*checkpoint_blocks);
             writeln!(
                 f,
-                "blocks {checkpoint_blocks} to {height} are signed by trusted keys; to rule out removed or reordered writes, pass a --checkpoint that covers them"
+                "blocks {first} to {height} are signed by trusted keys; to rule out removed or reordered writes, pass a --checkpoint that covers them"
             )?;
         }
         write!(f, "tip {height} {tip_hash}")

@@ -39,6 +39,34 @@ fn a_forged_history_fails_verify_with_trusted_keys() {
 }
 
 #[test]
+fn verify_does_not_vouch_for_the_signers_of_pruned_blocks() {
+    let dir = Workdir::new();
+    dir.ok("put k 1");
+    save(&dir, "early", "checkpoint");
+    dir.ok("backup stranger");
+    dir.ok("put k 2 --data-dir stranger");
+    dir.ok("backup heir --data-dir stranger");
+    save(&dir, "keys", "keys");
+    dir.ok("put k 3 --data-dir heir");
+    save(&dir, "late", "checkpoint --data-dir heir");
+    dir.ok("put k 4 --data-dir heir");
+    dir.write("keys", dir.read("keys") + &dir.ok("keys --data-dir heir").0);
+    dir.ok("prune --before 3 --archive archive --data-dir heir");
+
+    for (checkpoint, unchecked, signed) in [
+        ("", Some("blocks 0 to 2"), "blocks 3 to 4"),
+        (" --quorum 1 --checkpoint early", Some("blocks 2 to 2"), "blocks 3 to 4"),
+        (" --quorum 1 --checkpoint late", None, "blocks 4 to 4"),
+    ] {
+        let said = dir.ok(&format!("verify heir --trust keys{checkpoint}")).0;
+        let blocks_that = |claim| said.lines().find_map(|line| Some(line.split_once(claim)?.0));
+        assert_eq!(blocks_that(" are signed by trusted keys"), Some(signed), "{said}");
+        assert_eq!(blocks_that(" are not here"), unchecked, "{said}");
+    }
+    dir.fails("verify heir --trust keys --archive archive", 5, "block 2 is signed by node");
+}
+
+#[test]
 fn proofs_are_proven_only_against_something_trusted() {
     let dir = Workdir::new();
     let hash = dir.json("put k old")["hash"].as_str().unwrap().to_owned();
