@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 use tensor_chain::audit::{BlockProof, ConsistencyProof, SignedCheckpoint, Statement, TreeHead, TrustedKeys};
+use tensor_chain::document::Document;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{BlockHash, BlockHeader, KeyProof, KeyProofError, MAX_EMBED_DIM, Operation};
 use tensor_client::text::{Data, unhex};
@@ -87,19 +88,56 @@ struct Value {
     /// The components, if the bytes are those of a vector.
     #[serde(skip_serializing_if = "Option::is_none")]
     vector: Option<Vec<f32>>,
+    /// The parts, if the key and the bytes are those of a document.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    document: Option<Box<DocumentParts>>,
+}
+
+#[derive(Serialize)]
+struct DocumentParts {
+    text: String,
+    metadata: serde_json::Value,
+    vector: Vec<f32>,
+}
+
+impl DocumentParts {
+    fn of(document: &Document) -> Self {
+        Self {
+            text: document.text().to_owned(),
+            metadata: document.metadata().clone().into(),
+            vector: document.vector().to_sparse().to_dense(),
+        }
+    }
+}
+
+impl fmt::Display for DocumentParts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // JSON leaves characters as they are that would hide or reorder the statement on a terminal.
+        serde_json::to_string(self).map_err(|_| fmt::Error)?.chars().try_for_each(|c| match c {
+            ' '..='~' => write!(f, "{c}"),
+            _ => write!(f, "{}", c.escape_debug()),
+        })
+    }
 }
 
 impl Value {
-    fn of(bytes: &[u8], may_be_vector: bool) -> Self {
+    fn of(key: &str, bytes: &[u8], may_be_vector: bool) -> Self {
         let vector = DeltaVector::from_bytes(bytes)
             .ok()
             .filter(|vector| may_be_vector && vector.dim() <= MAX_EMBED_DIM);
-        Self { value: Data::of(bytes), vector: vector.map(|vector| vector.to_sparse().to_dense()) }
+        Self {
+            value: Data::of(bytes),
+            vector: vector.map(|vector| vector.to_sparse().to_dense()),
+            document: Document::stored_in(key, bytes).map(|document| Box::new(DocumentParts::of(&document))),
+        }
     }
 }
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(document) = &self.document {
+            return document.fmt(f);
+        }
         // Text is in quotes if it could pass for bytes, a vector, another text or more of the statement.
         let is_plain = |text: &str| {
             !text.is_empty()
@@ -259,7 +297,8 @@ fn claim(header: &BlockHeader, statement: Statement) -> Result<Claim, &'static s
         Statement::Value { key, value } => {
             // The state root covers a value's bytes but not its kind. Plain text is shown as text.
             let is_text = |bytes| str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control));
-            let shown = value.as_ref().map(|(height, value)| (height.0, Value::of(value, !is_text(value))));
+            let shown =
+                value.as_ref().map(|(height, value)| (height.0, Value::of(&key, value, !is_text(value))));
             let (written_at, value) = shown.unzip();
             Ok(Claim::Value { key, block_hash, block_height, value, written_at })
         }
@@ -276,5 +315,8 @@ fn claim(header: &BlockHeader, statement: Statement) -> Result<Claim, &'static s
 fn written(transaction: &Operation) -> Written {
     let (operation, _) = OperationName::of(transaction);
     let is_vector = matches!(transaction, Operation::Embed { .. });
-    Written { operation, value: transaction.written().map(|value| Value::of(&value, is_vector)) }
+    Written {
+        operation,
+        value: transaction.written().map(|value| Value::of(transaction.key(), &value, is_vector)),
+    }
 }

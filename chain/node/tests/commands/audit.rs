@@ -67,6 +67,23 @@ fn verify_does_not_vouch_for_the_signers_of_pruned_blocks() {
 }
 
 #[test]
+fn a_proven_document_is_readable() {
+    let dir = Workdir::new();
+    dir.ok("collection create notes --dim 2");
+    dir.ok("document put notes a --vector [1,0] --text süd\u{202e} --metadata {\"year\":2024}");
+    save(&dir, "keys", "keys");
+    for how in ["--signed", "--write 2"] {
+        save(&dir, "proof", &format!("prove a --collection notes {how}"));
+        let said = dir.ok("verify-proof proof --trust keys").0;
+        let shown = r#" = {"text":"süd\u{202e}","metadata":{"year":2024},"vector":[1.0,0.0]}"#;
+        assert!(said.contains(shown), "{said}");
+    }
+    let written = &dir.json("verify-proof proof --trust keys")["operations"][0];
+    assert_eq!(written["document"]["text"], "süd\u{202e}");
+    assert!(written["value"]["hex"].is_string(), "{written}");
+}
+
+#[test]
 fn proofs_are_proven_only_against_something_trusted() {
     let dir = Workdir::new();
     let hash = dir.json("put k old")["hash"].as_str().unwrap().to_owned();
