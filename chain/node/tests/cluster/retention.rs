@@ -367,3 +367,29 @@ fn a_cluster_that_keeps_a_period_prunes_by_itself_though_it_is_quiet() {
     await_horizon(&cluster, 9);
     assert_history(&cluster.endpoint(0), 9..=9);
 }
+
+/// Also of the keys that every shard has a copy of.
+#[test]
+fn pruning_changes_no_export_of_shards() {
+    let cluster = Cluster::initialized_with(&["--shards", "3", "--dim", "2"], 1, Setup::default());
+    let run = |command: &str| cluster.run(&Vec::from_iter(command.split(' ')));
+    run("collection create notes --dim 2");
+    run("contract add limit --prefix position/ --upper 100");
+    for n in 0..9 {
+        run(&format!("put key-{n} --vector [{n},1]"));
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("rows.jsonl");
+    let exports = || {
+        [&["state"][..], &["state", "--shard", "1"], &["vectors"]].map(|what| {
+            cluster.run(&[&["export", "--out", file.to_str().unwrap()], what].concat());
+            let mut rows: Vec<_> = fs::read_to_string(&file).unwrap().lines().map(str::to_owned).collect();
+            rows.sort();
+            rows
+        })
+    };
+    let before = exports();
+    assert_eq!((before[0].len(), before[2].len()), (9 + 2 * 3, 9));
+    run("prune --before 2999-01-01");
+    assert_eq!(exports(), before);
+}

@@ -16,6 +16,7 @@ use super::route::{Route, Scope};
 use super::{forward, relay, responses};
 use crate::service::refusal::{Refusal, invalid};
 use crate::service::shards::{await_map, check_key, is_unsharded, lacks_state, needs_shard};
+use crate::upstream::foreign_keys::is_in_all_shards;
 
 /// The shard that a request names. Always `None` on a cluster without shards.
 #[derive(Debug, Clone, Copy, Default)]
@@ -85,7 +86,10 @@ async fn call_sharded(
     }
     let Some(sharding) = service.sharded() else { return Ok(forward::call(api, handler, request).await) };
     let key = request.extensions().get::<Segment>().and_then(Segment::text);
+    let reads_value = scope == Scope::Key && request.method().is_safe();
     let shard = match key.filter(|_| matches!(scope, Scope::Key | Scope::OnKeyShard)) {
+        // What a shard lists must be readable at that shard's heights.
+        Some(key) if named.is_some() && reads_value && is_in_all_shards(key) => named,
         Some(key) => check_key(service, key, named).map(|()| service.shard_of(key))?,
         None if scope.needs_shard() && named.is_none() => return Err(needs_shard(route.path, None)),
         // A key that is not text is refused by the handler of any shard.

@@ -12,11 +12,13 @@ use tensor_shards::map::{ShardId, shard_of};
 /// Keys that are listed at once.
 const PAGE: usize = 1_000;
 
+/// Whether every shard has its own copy of a key: the codebook, the contract, or a collection's record.
+pub(crate) fn is_in_all_shards(key: &str) -> bool {
+    [CODEBOOK_KEY, CONTRACT_KEY].contains(&key) || key.starts_with(COLLECTION_KEY_PREFIX)
+}
+
 fn is_foreign(key: &str, shard: ShardId, count: ShardId) -> bool {
-    // Every shard has these two.
-    ![CODEBOOK_KEY, CONTRACT_KEY].contains(&key)
-        && !key.starts_with(COLLECTION_KEY_PREFIX)
-        && shard_of(key, count) != shard
+    !is_in_all_shards(key) && shard_of(key, count) != shard
 }
 
 /// The foreign keys that have a value in the chain of `shard`, in order.

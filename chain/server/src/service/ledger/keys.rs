@@ -14,6 +14,7 @@ use crate::service::access::is_writer;
 use crate::service::lanes::Lane;
 use crate::service::refusal::Refusal;
 use crate::service::{Consistency, ReadPoint, Service, scope};
+use crate::upstream::foreign_keys::is_in_all_shards;
 
 /// Most keys of one page.
 pub(crate) const MAX_PAGE: usize = 1_000;
@@ -58,7 +59,7 @@ pub(crate) async fn read(
     as_vector: bool,
 ) -> Result<KeyRead, Refusal> {
     scope::check(key)?;
-    let shard = service.shard_of(key);
+    let shard = view.shard.filter(|_| is_in_all_shards(key)).or_else(|| service.shard_of(key));
     let at = view.at_in(service, shard.unwrap_or(ROOT))?;
     let query = KeyQuery { key: key.to_owned(), at, consistency: view.consistency, as_vector };
     match service.sharded().zip(shard) {
