@@ -36,6 +36,11 @@ impl Progress {
         progress
     }
 
+    #[cfg(test)]
+    pub(crate) fn hidden() -> Self {
+        Self(ProgressBar::hidden())
+    }
+
     fn start(config: &Config, what: &'static str, total: Option<u64>, template: &str) -> Self {
         let bar = if config.verbosity < 0 {
             ProgressBar::hidden()

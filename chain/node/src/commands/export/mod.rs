@@ -1,28 +1,26 @@
 //! `export`: writes a chain's state, history or vectors to a table file.
 //!
-//! All but `documents` come from the blocks up to one height in each shard, and from the state at the horizon of a pruned chain.
-//! Those never change, so writes during an export do not affect it.
-//! `writes` reads the blocks and `rows` formats the table.
+//! Each is as of one height in each shard, so writes during an export do not affect it.
+//! `writes` reads blocks and keys, `state` finds each key's last write, and `rows` formats the table.
 
 mod documents;
 mod rows;
+mod state;
 mod writes;
 
-use std::collections::{BTreeSet, HashMap};
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tensor_chain::{ChainError, Height};
 use tensor_client::Ledger;
-use tensor_client::wire::{OperationName, Refused, When};
+use tensor_client::wire::{OperationName, When};
 use tensor_datasets::files::write::FileFormat;
 use tensor_shards::cut::Cut;
 
 use self::rows::Rows;
-use self::writes::{Write, Writes};
+use self::writes::{ReadError, Write, Writes};
 use super::files::Destination;
 use super::shards::is_sharded;
 use super::source::{self, Freshness};
@@ -154,11 +152,11 @@ fn write_chain(
     kind: ExportKind,
     writes: &Writes<'_>,
     height: u64,
-    mut add: impl FnMut(Write) -> Result<(), Failure>,
+    add: impl FnMut(Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let horizon = writes.horizon()?;
     if height < horizon {
-        return Err(Failure::new(Exit::Failed, Refused::Pruned { horizon }));
+        return Err(ReadError::Pruned { horizon }.into());
     }
     if kind == ExportKind::History {
         if horizon > 0 {
@@ -168,20 +166,10 @@ fn write_chain(
             );
         }
         let progress = Progress::new(config, "exporting", (height - horizon) as usize);
-        return writes.read(horizon.max(1)..=height, true, &progress, add);
+        return Ok(writes.read(horizon.max(1)..=height, true, &progress, add)?);
     }
-    let mut older = writes.keys_at(horizon)?;
-    let live = live_writes(config, writes, horizon + 1..=height, kind, &mut older)?;
-    let is_wanted = |write: &Write| kind != ExportKind::Vectors || write.operation == OperationName::Embed;
-    writes.read_state(older, horizon, &Progress::spinner(config, "exporting"), |write| {
-        if is_wanted(&write) { add(write) } else { Ok(()) }
-    })?;
-    let heights: BTreeSet<u64> = live.iter().map(|&(height, _)| height).collect();
-    let progress = Progress::new(config, "exporting", heights.len());
-    writes.read(heights, true, &progress, |write| match live.contains(&(write.height, write.position)) {
-        true => add(write),
-        false => Ok(()),
-    })
+    let is_wanted = |operation| kind != ExportKind::Vectors || operation == OperationName::Embed;
+    state::read(writes, (horizon, height), is_wanted, |what, total| Progress::new(config, what, total), add)
 }
 
 fn height(ledger: &Ledger, args: &ExportArgs) -> Result<u64, Failure> {
@@ -192,28 +180,4 @@ fn height(ledger: &Ledger, args: &ExportArgs) -> Result<u64, Failure> {
         Some(height) if height > tip => Err(ChainError::BlockNotFound(Height(height)).into()),
         _ => Ok(asked.unwrap_or(tip)),
     }
-}
-
-/// The height and position of the last write of each key that exists after these blocks. Keys that they write leave `older`.
-fn live_writes(
-    config: &Config,
-    writes: &Writes<'_>,
-    heights: RangeInclusive<u64>,
-    kind: ExportKind,
-    older: &mut BTreeSet<String>,
-) -> Result<BTreeSet<(u64, usize)>, Failure> {
-    let (progress, mut last) = (Progress::new(config, "reading", heights.clone().count()), HashMap::new());
-    writes.read(heights, false, &progress, |write| {
-        older.remove(&write.key);
-        let is_wanted = match kind {
-            ExportKind::Vectors => write.operation == OperationName::Embed,
-            _ => write.operation != OperationName::Delete,
-        };
-        match is_wanted {
-            true => last.insert(write.key, (write.height, write.position)),
-            false => last.remove(&write.key),
-        };
-        Ok(())
-    })?;
-    Ok(last.into_values().collect())
 }

@@ -1,12 +1,10 @@
 //! Reads the writes in the blocks of a directory or a cluster.
 
-use std::collections::BTreeSet;
-
 use futures_util::future::try_join_all;
 use tensor_chain::encoding::Decode;
 use tensor_chain::{ChainError, Height, IMPORT_KEY_PREFIX, Operation, TensorChain};
 use tensor_client::wire::{self, OperationName, Refused};
-use tensor_client::{Client, Ledger};
+use tensor_client::{Client, Ledger, LedgerError};
 use tensor_kernels::DeltaVector;
 
 use crate::exit::{Exit, Failure};
@@ -32,6 +30,33 @@ pub(super) enum Value {
     Vector(DeltaVector),
 }
 
+/// Why a read of blocks ended early.
+pub(super) enum ReadError {
+    /// A block was below the horizon when its turn came.
+    Pruned {
+        horizon: u64,
+    },
+    Failed(Failure),
+}
+
+impl From<LedgerError> for ReadError {
+    fn from(error: LedgerError) -> Self {
+        match error.refused() {
+            Some(Refused::Pruned { horizon }) => Self::Pruned { horizon },
+            _ => Self::Failed(error.into()),
+        }
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Pruned { horizon } => Self::new(Exit::Failed, Refused::Pruned { horizon }),
+            ReadError::Failed(failure) => failure,
+        }
+    }
+}
+
 pub(super) struct Writes<'a> {
     pub(super) ledger: Ledger,
     pub(super) prefix: &'a str,
@@ -45,13 +70,14 @@ impl Writes<'_> {
         with_values: bool,
         progress: &Progress,
         mut take: impl FnMut(Write) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ReadError> {
         let is_wanted =
             |write: &Write| write.key.starts_with(self.prefix) && !write.key.starts_with(IMPORT_KEY_PREFIX);
         let mut heights = heights.into_iter().peekable();
         while heights.peek().is_some() {
             let some: Vec<u64> = heights.by_ref().take(IN_FLIGHT).collect();
-            self.of_blocks(&some, with_values)?.into_iter().filter(is_wanted).try_for_each(&mut take)?;
+            let writes = self.of_blocks(&some, with_values)?;
+            writes.into_iter().filter(is_wanted).try_for_each(&mut take).map_err(ReadError::Failed)?;
             progress.advance(some.len());
         }
         Ok(())
@@ -65,20 +91,20 @@ impl Writes<'_> {
         }
     }
 
-    pub(super) fn keys_at(&self, height: u64) -> Result<BTreeSet<String>, Failure> {
-        let keys = if height == 0 { Vec::new() } else { self.ledger.keys(self.prefix, Some(height))?.keys };
+    pub(super) fn keys_at(&self, height: u64) -> Result<Vec<String>, Failure> {
+        let keys = self.ledger.keys(self.prefix, Some(height))?.keys;
         Ok(keys.into_iter().filter(|key| !key.starts_with(IMPORT_KEY_PREFIX)).collect())
     }
 
     /// Calls `take` with what these keys held at a height, as the writes that a block may no longer have. They lack a time.
     pub(super) fn read_state(
         &self,
-        keys: BTreeSet<String>,
+        keys: &[String],
         at: u64,
         progress: &Progress,
         mut take: impl FnMut(Write) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        for keys in Vec::from_iter(keys).chunks(IN_FLIGHT) {
+        for keys in keys.chunks(IN_FLIGHT) {
             let local = |chain: &TensorChain| {
                 let read = |key: &String| {
                     let (height, bytes) = chain
@@ -113,14 +139,16 @@ impl Writes<'_> {
         Ok(())
     }
 
-    fn of_blocks(&self, heights: &[u64], with_values: bool) -> Result<Vec<Write>, Failure> {
+    fn of_blocks(&self, heights: &[u64], with_values: bool) -> Result<Vec<Write>, ReadError> {
         let mut writes = Vec::new();
         match self.ledger.chain() {
             // Read directly, to spare the values their form in JSON.
             Some(chain) => {
                 for &height in heights {
-                    let block =
-                        chain.get_block(Height(height))?.ok_or(ChainError::BlockNotFound(Height(height)))?;
+                    let block = chain
+                        .get_block(Height(height))
+                        .and_then(|block| block.ok_or(ChainError::BlockNotFound(Height(height))))
+                        .map_err(LedgerError::Chain)?;
                     writes.extend(block.transactions().enumerate().map(|(position, operation)| Write {
                         height,
                         timestamp_ms: block.header.timestamp_ms,
@@ -164,9 +192,10 @@ fn sent_value(
     operation: OperationName,
     value: tensor_client::text::Data,
     height: u64,
-) -> Result<Value, Failure> {
+) -> Result<Value, ReadError> {
     let invalid = |error: &dyn std::fmt::Display| {
-        Failure::new(Exit::Failed, format!("the node sent an invalid value in block {height}: {error}"))
+        let message = format!("the node sent an invalid value in block {height}: {error}");
+        ReadError::Failed(Failure::new(Exit::Failed, message))
     };
     let bytes = value.into_bytes().map_err(|error| invalid(&error))?;
     match operation {
