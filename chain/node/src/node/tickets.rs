@@ -105,6 +105,12 @@ impl Tickets {
         self.lock().remove(&ticket.secret);
     }
 
+    /// Spends the tickets that members have shown. A node hangs up once it sees itself as a member, which can end its request
+    /// before [`spend`](Self::spend).
+    pub(super) fn spend_those_of(&self, is_member: impl Fn(NodeId) -> bool) {
+        self.lock().retain(|_, issued| !issued.shown_by.is_some_and(&is_member));
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<[u8; 16], Issued>> {
         self.issued.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -143,6 +149,20 @@ mod tests {
         // What the text says of the time is not what counts.
         assert!(!tickets.show(&Ticket { expires_unix_s: u64::MAX, ..expired }, NODE));
         assert!(!tickets.show(&Ticket::issue(ChainId([2; 32]), vec![peer()], u64::MAX).unwrap(), NODE));
+    }
+
+    #[test]
+    fn a_ticket_is_spent_once_its_node_is_a_member() {
+        let tickets = Tickets::default();
+        let [joined, joining, unused] = [(); 3].map(|()| {
+            let text = tickets.issue(ChainId([2; 32]), vec![peer()], Duration::from_secs(60), ISSUER);
+            Ticket::decode(&text.unwrap()).unwrap()
+        });
+        let other = NodeId([8; 32]);
+        assert!(tickets.show(&joined, NODE) && tickets.show(&joining, other));
+        tickets.spend_those_of(|node| node == NODE);
+        assert!(!tickets.show(&joined, NODE));
+        assert!(tickets.show(&joining, other) && tickets.show(&unused, NODE));
     }
 
     #[test]

@@ -78,7 +78,13 @@ impl ReplicaUpstream {
     }
 
     fn usable_tickets(&self) -> &Tickets {
+        self.spend_tickets_of_members();
         self.tickets.usable(&self.replica.tokens(), self.leadership())
+    }
+
+    fn spend_tickets_of_members(&self) {
+        let members = self.replica.status().members;
+        self.tickets.spend_those_of(|node| members.iter().any(|member| member.peer.node == node));
     }
 
     /// Whether a node may join with a ticket. One that is a member needs none: it may not have heard that it has joined.
@@ -237,7 +243,11 @@ impl Upstream for ReplicaUpstream {
                 }
                 AdminRequest::AddLearner(peer) => self.replica.add_learner(peer).await,
                 AdminRequest::Promote { node, force } => changes::promote(&self.replica, node, force).await,
-                AdminRequest::Remove(node) => changes::remove(&self.replica, &self.seen, node).await,
+                AdminRequest::Remove(node) => {
+                    // Or its old ticket could admit it again.
+                    self.spend_tickets_of_members();
+                    changes::remove(&self.replica, &self.seen, node).await
+                }
                 AdminRequest::TransferLeader(node) => self.replica.transfer_leader(node).await,
                 AdminRequest::Snapshot => self.replica.snapshot().await,
             }

@@ -226,6 +226,8 @@ fn a_node_is_removed_and_another_takes_its_place() {
     let new_id = cluster.nodes[3].id.clone();
     let new = || members(&cluster).into_iter().find(|(id, ..)| *id == new_id);
     await_that("the new one is a learner", || new().is_some_and(|(.., votes)| !votes));
+    let unused = cluster.run(&["cluster", "tickets", "--output", "json"]);
+    assert!(!unused.contains("expires_unix_s"), "{unused}");
     // Its clients are to come by another name.
     let (peer, http) =
         (cluster.nodes[3].peer.clone(), cluster.nodes[3].http.replace("127.0.0.1", "localhost"));
