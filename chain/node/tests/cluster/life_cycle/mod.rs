@@ -103,10 +103,11 @@ fn a_removal_succeeds_through_any_node_and_again_but_not_for_a_stranger() {
         let said = life.run_through(&[follower], &["cluster", "status"]).err().unwrap_or_default();
         said.contains("has been removed") && !said.contains("restart the nodes")
     });
-    for path in ["/readyz", "/v1/shards", "/v1/kv/key"] {
+    for path in ["/readyz", "/v1/shards", "/v1/members", "/v1/kv/key"] {
         let (status, body) = send(&life.cluster.nodes[follower].http, "GET", path, &[], "");
         assert!(status == 503 && body.to_string().contains("has been removed"), "{path}: {status} {body}");
     }
+    life.run_through(&[follower, life.voters[0]], &["cluster", "remove", &life.id(follower)[..12]]).unwrap();
     life.finish();
 }
 

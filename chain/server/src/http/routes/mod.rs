@@ -145,7 +145,7 @@ pub(super) fn all() -> Vec<Route> {
             .delete(ADMIN, contract::delete)
             .without_session(NEXT_EPOCH),
         Route::new("/v1/contract-check", OnShard).post(READ, contract::check).query().queued_in(Scans),
-        Route::new("/v1/members", Node).get(READ, members::list).local().queued_in(Local),
+        Route::new("/v1/members", Node).get(READ, members::list).needing_cluster().local().queued_in(Local),
         store("/v1/crdt").get(READ, crdt::reads::list),
         store("/v1/crdt/{key}")
             .get(READ, crdt::reads::get)
@@ -180,7 +180,7 @@ pub(super) fn all() -> Vec<Route> {
         Route::new("/v1/admin/tickets/revoke", Node).post(ADMIN, admin::revoke_ticket),
         Route::new("/v1/admin/learners", Node).post(ADMIN, admin::add_learner),
         Route::new("/v1/admin/promote", Node).post(ADMIN, admin::promote),
-        Route::new("/v1/admin/remove", Node).post(ADMIN, admin::remove),
+        Route::new("/v1/admin/remove", Node).post(ADMIN, admin::remove).needing_cluster(),
         Route::new("/v1/admin/transfer", Node).post(ADMIN, admin::transfer),
         Route::new("/v1/admin/snapshot", Node).get(ADMIN, export::export).post(ADMIN, admin::snapshot),
         Route::new("/v1/admin/prune", Node).post(ADMIN, retention::prune),
