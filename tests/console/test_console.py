@@ -211,6 +211,7 @@ def test_100_000_keys_on_shards_come_a_page_at_a_time(page: Page, cluster: Clust
     cluster.run("import", str(tmp_path / "rows.csv"), "--key-column", "id", "--column", "vector", "--prefix", "k/")
     page.goto(cluster.url() + "/ui#data")
     page.get_by_label("Shard").select_option("1")
+    expect(panel(page, "Browse")).to_contain_text("from shard 1 only")
     listed = cluster.run("list", "k/09", "--shard", "1").split()
     page.get_by_label("Prefix").fill("k/09")
     page.get_by_label("Prefix").press("Enter")
@@ -232,3 +233,7 @@ def test_100_000_keys_on_shards_come_a_page_at_a_time(page: Page, cluster: Clust
     page.get_by_role("link", name="Cluster").press("Enter")
     for title in ["Shards", "Storage"]:
         expect(panel(page, title).locator("tbody tr")).to_have_count(2)
+    rate = panel(page, "Blocks a second, all shards").locator(".figure")
+    expect(rate).to_have_text("0")
+    across = ["tx", "put", listed[0], "1", "put", cluster.run("list", "k/0999", "--shard", "0").split()[0], "0"]
+    until(page, lambda: cluster.run(*across) and rate.all_inner_texts() not in ([], ["–"], ["0"]))

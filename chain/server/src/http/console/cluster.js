@@ -102,7 +102,9 @@ function series(title, format) {
 export function clusterPage({ signal, shardNumbers }) {
   const [members, checks] = [new Panel("Members"), new Panel("Failing checks")];
   const [shards, usage] = [new Panel("Shards", "half"), new Panel("Storage", "half")];
-  const writes = series(shardNumbers.length > 1 ? "Writes a second in shard 0" : "Writes a second", figure);
+  // A node's count of writes lacks the other shards, and transactions across shards.
+  const isSharded = shardNumbers.length > 1;
+  const writes = series(isSharded ? "Blocks a second, all shards" : "Writes a second", figure);
   const latency = series("Write latency, p99", (seconds) => `${figure(1_000 * seconds)} ms`);
   const conflicts = series("Conflicts a second at this node", figure);
   const onGpu = series("Validation on the GPU", percent);
@@ -119,11 +121,12 @@ export function clusterPage({ signal, shardNumbers }) {
 
   let before = {};
   repeat(signal, async () => {
-    const [sums, status] = await Promise.all([metrics(), json("/status")]).catch(() => []);
-    const now = { ...sums, ...status?.device_use?.conflict_matrix, seconds: performance.now() / 1_000 };
+    const [sums, status, map] = await Promise.all([metrics(), json("/status"), isSharded ? json("/v1/shards") : null]).catch(() => []);
+    const blocks = map?.shards.reduce((sum, { height, error }) => sum + (error ? NaN : height), 0);
+    const now = { blocks, ...sums, ...status?.device_use?.conflict_matrix, seconds: performance.now() / 1_000 };
     // A restart sets the counters back.
     const gain = (name) => (now[name] >= before[name] ? now[name] - before[name] : NaN);
-    writes.add(gain("batch_writes_sum") / gain("seconds"));
+    writes.add(gain(isSharded ? "blocks" : "batch_writes_sum") / gain("seconds"));
     conflicts.add(gain("conflicts_total") / gain("seconds"));
     onGpu.add(gain("on_device") / (gain("on_device") + gain("on_cpu")), status?.device === "cpu" ? "no GPU in use" : "–");
     before = now;

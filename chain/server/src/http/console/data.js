@@ -175,7 +175,10 @@ export function dataPage({ shard }) {
       Object.assign(slider, { min: horizon, max: tip.height ?? 0, value: target ?? tip.height ?? 0 });
       slider.oninput();
       list(ends);
-      return horizon > 0 && quiet(`History below height ${count(horizon)} has been pruned.`);
+      return [
+        shard !== null && quiet(`Keys and neighbours are from shard ${shard} only.`),
+        horizon > 0 && quiet(`History below height ${count(horizon)} has been pruned.`),
+      ];
     });
   }
 
