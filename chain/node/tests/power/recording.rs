@@ -4,7 +4,8 @@
 //! the one that loses data.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
@@ -80,18 +81,27 @@ impl Recording {
         Self { disk: before.clone(), before, root: root.canonicalize().unwrap(), ops: Vec::new() }
     }
 
-    /// Adds what one process did.
+    /// Adds what one process did. Its files must still be as it left them.
     pub fn add(&mut self, trace: &str) {
         let mut process = Process { to: self, open: HashMap::new(), begun: false };
-        moments(trace, |moment| match moment {
-            Moment::Begins(call) => process.begins(&call),
-            Moment::Ends(call) => process.ends(&call),
+        let mut last_calls = BTreeMap::new();
+        moments(trace, |moment| {
+            match &moment {
+                Moment::Begins(call) => process.begins(call),
+                Moment::Ends(call) => process.ends(call),
+            }
+            let (Moment::Begins(call) | Moment::Ends(call)) = moment;
+            last_calls.insert(call.thread, call);
         });
+        // A call that a kill interrupts may have had its effect, although strace shows no result or a false error.
+        for call in last_calls.into_values().filter(|call| call.returned.is_none_or(i64::is_negative)) {
+            process.ends(&Call { returned: process.result_from_files(&call), ..Call::clone(&call) });
+        }
     }
 
     /// Somebody else makes a directory, and syncs nothing.
     pub fn make_dir(&mut self, name: &str) {
-        std::fs::create_dir(self.root.join(name)).unwrap();
+        fs::create_dir(self.root.join(name)).unwrap();
         self.make(ROOT, name, 0o777, true);
     }
 
@@ -100,6 +110,10 @@ impl Recording {
         let mut disk = self.before.clone();
         self.ops[..ops].iter().for_each(|op| disk.apply(op));
         disk
+    }
+
+    fn real_path(&self, inode: Inode) -> PathBuf {
+        self.root.join(self.disk.path_of(inode).trim_start_matches('/'))
     }
 
     fn push(&mut self, op: Op) {
@@ -186,6 +200,52 @@ impl Process<'_> {
             ) => {}
             ("mmap", _) if !args[3].contains("MAP_SHARED") || !args[2].contains("PROT_WRITE") => {}
             _ => assert!(!self.concerns(call), "the model of a disk does not know {call:?}"),
+        }
+    }
+
+    /// What an interrupted call would have returned, if the real files show its effect. A sync never counts.
+    fn result_from_files(&self, call: &Call) -> Option<i64> {
+        let args = &call.args;
+        // Whether the name has come or gone, or, if the call truncates, its file is empty.
+        let has_changed = |base: &str, path: &str| {
+            let named = PathBuf::from(String::from_utf8(bytes(path)).unwrap());
+            if named.is_absolute() && !named.parent().is_some_and(Path::exists) {
+                return false;
+            }
+            self.place(base, path).is_some_and(|(dir, name)| {
+                let real = fs::metadata(self.to.real_path(dir).join(&name));
+                let truncates = args.iter().any(|arg| arg.contains("|O_TRUNC"));
+                real.is_ok() != self.to.disk.named(dir, &name).is_some()
+                    || truncates && real.is_ok_and(|real| real.len() == 0)
+            })
+        };
+        let unused_descriptor = self.open.keys().max().map_or(0, |last| last + 1);
+        match call.name.as_str() {
+            "open" if args[1].contains("O_RDONLY") => None,
+            "openat" if args[2].contains("O_RDONLY") => None,
+            "open" | "mkdir" | "rename" | "unlink" | "rmdir" => {
+                has_changed("AT_FDCWD", &args[0]).then_some(unused_descriptor)
+            }
+            "openat" | "mkdirat" | "renameat" | "unlinkat" => {
+                has_changed(&args[0], &args[1]).then_some(unused_descriptor)
+            }
+            "linkat" => has_changed(&args[2], &args[3]).then_some(0),
+            "ftruncate" => {
+                let real = fs::metadata(self.to.real_path(self.file_of(call)?.borrow().inode)).ok()?;
+                (real.len() == number(&args[1])? as u64).then_some(0)
+            }
+            "write" | "writev" | "pwrite64" | "pwritev" => {
+                let Open { inode, offset, appends } = *self.file_of(call)?.borrow();
+                let offset = match args.get(3) {
+                    Some(offset) => number(offset)? as u64,
+                    None if appends => self.to.disk.len(inode),
+                    None => offset,
+                };
+                let real = fs::read(self.to.real_path(inode)).ok()?.into_iter().skip(offset as usize);
+                let written = real.zip(bytes(&args[1])).take_while(|(real, sent)| real == sent).count();
+                i64::try_from(written).ok().filter(|&written| written > 0)
+            }
+            _ => None,
         }
     }
 
@@ -317,4 +377,50 @@ impl Process<'_> {
 /// The descriptor that most calls begin with; none where it is something else.
 fn descriptor(call: &Call) -> i64 {
     number(&call.args[0]).unwrap_or(-1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crash::{Fate, write_image};
+
+    /// The names in a directory, with the text of those that are files.
+    fn listing(dir: &Path) -> HashMap<std::ffi::OsString, Option<String>> {
+        let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);
+        entries.map(|entry| (entry.file_name(), fs::read_to_string(entry.path()).ok())).collect()
+    }
+
+    #[test]
+    fn a_call_that_a_kill_interrupts_counts_as_far_as_it_got() {
+        let calls = [
+            (r#"openat(AT_FDCWD, "@/b", O_RDWR|O_CREAT|O_EXCL, 0600"#, "touch b"),
+            (r#"open("@/a", O_WRONLY|O_CREAT|O_TRUNC, 0600"#, ": >a"),
+            (r#"mkdir("@/b", 0777"#, "mkdir b"),
+            (r#"unlink("@/missing/b""#, "true"),
+            (r#"rename("@/a", "@/b""#, "mv a b"),
+            (r#"linkat(AT_FDCWD, "@/a", AT_FDCWD, "@/b", 0"#, "ln a b"),
+            (r#"unlinkat(AT_FDCWD, "@/a", 0"#, "rm a"),
+            (r#"write(3, "newer", 5"#, "printf newer >a"),
+            (r#"write(4, "est", 3"#, "printf es >>a"),
+            (r#"pwrite64(3, "ak", 2, 1"#, "printf oak >a"),
+            ("ftruncate(3, 1", "printf o >a"),
+        ];
+        let mut random = crate::random();
+        for (call, effect) in calls {
+            for end in [") = ?", " <unfinished ...>", ") = -1 (errno 18446744073709551359)"] {
+                for effect in [effect, "true"] {
+                    let (root, image) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+                    fs::write(root.path().join("a"), "old").unwrap();
+                    let mut recording = Recording::of(root.path(), Syncs::Honest);
+                    let shell = Command::new("sh").args(["-c", effect]).current_dir(&root).status();
+                    assert!(shell.unwrap().success());
+                    let opens = "7 open(\"@/a\", O_RDWR) = 3\n7 open(\"@/a\", O_RDWR|O_APPEND) = 4";
+                    let trace = format!("{opens}\n7 {call}{end}\n");
+                    recording.add(&trace.replace('@', recording.root.to_str().unwrap()));
+                    write_image(&recording.disk, Fate::Kept, &mut random, image.path());
+                    assert_eq!(listing(image.path()), listing(root.path()), "{call}{end} after `{effect}`");
+                }
+            }
+        }
+    }
 }

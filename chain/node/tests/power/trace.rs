@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 /// A system call as far as it is written down.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Call {
     /// The thread that made it.
     pub thread: u32,
