@@ -3,6 +3,7 @@
 pub(super) mod disk_guard;
 pub(super) mod durable_index;
 mod format;
+mod purged_files;
 pub(super) mod record;
 pub(super) mod store;
 mod torn_tail;

@@ -32,7 +32,7 @@ use crate::raft::error::{FirstFailure, ReplicaError};
 use crate::raft::log::durable_index::Durable;
 use crate::raft::log::record::{PayloadRecord, RecordPosition, VoteRecord, damaged};
 use crate::raft::log::types::{LogTypes, Synced, Waiting, command, size};
-use crate::raft::log::{format, torn_tail};
+use crate::raft::log::{format, purged_files, torn_tail};
 #[cfg(feature = "simulation")]
 use crate::raft::runtime::hooks::{Disk, LogMark};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
@@ -132,7 +132,7 @@ impl LogStore {
             raft_log::Config { wal, log_cache_max_items: None, log_cache_capacity: Some(cache_bytes) };
         let config = Arc::new(config);
         let log = with_exact_timers(|| match RaftLog::open(Arc::clone(&config)) {
-            Err(error) if error.raw_os_error().is_none() && torn_tail::cut(&config)? => RaftLog::open(config),
+            Err(error) if error.raw_os_error().is_none() && recover(&config)? => RaftLog::open(config),
             opened => opened,
         });
         let log = log.map_err(|error| match error.raw_os_error() {
@@ -418,6 +418,12 @@ fn sync_simulated(log: &mut RaftLog<LogTypes>, synced: Synced, disk: &dyn Disk) 
         synced.send(Ok(()));
     });
     Ok(())
+}
+
+/// Removes what a power loss has left in a log that does not open. Returns whether there was anything.
+fn recover(config: &Arc<raft_log::Config>) -> io::Result<bool> {
+    let was_torn = torn_tail::cut(config)?;
+    Ok(purged_files::remove_before_gap(config)? || was_torn)
 }
 
 /// The files of a directory with their lengths.
