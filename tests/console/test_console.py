@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -27,6 +28,15 @@ class Cluster:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.nodes: list[tuple[subprocess.Popen[str], dict[str, str]]] = []
+        self.reserved: list[socket.socket] = []
+
+    def reserve(self) -> str:
+        """An address that a node can bind, and that Linux assigns to nobody else while the node is down."""
+        held = socket.socket()
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        held.bind(("127.0.0.1", 0))
+        self.reserved.append(held)
+        return f"127.0.0.1:{held.getsockname()[1]}"
 
     def launch(self, number: int, peer: str, http: str, *flags: str) -> tuple[subprocess.Popen[str], dict[str, str]]:
         command = [PROGRAM, "node", "-q", "--output", "json", "--data-dir", str(self.folder / str(number))]
@@ -36,11 +46,11 @@ class Cluster:
         return process, json.loads("".join(iter(process.stdout.readline, "}\n")) + "}")
 
     def start(self, size: int, *flags: str) -> None:
-        self.nodes.append(self.launch(0, "127.0.0.1:0", "127.0.0.1:0"))
+        self.nodes.append(self.launch(0, self.reserve(), self.reserve()))
         self.run("cluster", "init", "--dim", "2", *flags)
         for number in range(1, size):
             ticket = self.run("cluster", "ticket").strip()
-            self.nodes.append(self.launch(number, "127.0.0.1:0", "127.0.0.1:0", "--join", ticket))
+            self.nodes.append(self.launch(number, self.reserve(), self.reserve(), "--join", ticket))
             self.run("ready", "--wait", node=number)
             self.run("cluster", "promote", self.nodes[number][1]["node"], "--force")
 
@@ -69,6 +79,8 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     for process, _ in started.nodes:
         process.kill()
         process.wait()
+    for held in started.reserved:
+        held.close()
 
 
 @pytest.fixture

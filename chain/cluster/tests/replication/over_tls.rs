@@ -11,6 +11,7 @@ use tensor_chain::{BlockHash, ChainConfig, ChainId, Changeset, Identity, NodeId,
 use tensor_cluster::api::{Peer, ReplicaStatus, Role, Write};
 use tensor_cluster::transport::{KnownNodes, Transport, TransportConfig};
 use tensor_cluster::{Replica, ReplicaConfig, Timing};
+use tensor_tests::ports::reserve_address;
 use tokio::net::TcpListener;
 
 const CLUSTER: ChainId = ChainId([7; 32]);
@@ -79,7 +80,7 @@ async fn three_nodes_replicate_fail_over_and_catch_up() {
     let mut listeners = Vec::new();
     for index in 0..3 {
         let node = TensorStore::open_replicated(dir(index)).unwrap().identity().unwrap().node_id();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let peer_address = listener.local_addr().unwrap().to_string();
         peers.push(Peer { node, peer_address, http_address: format!("http-{index}:1") });
         listeners.push(listener);

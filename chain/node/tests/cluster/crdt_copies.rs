@@ -6,9 +6,9 @@ use std::process::Output;
 
 use serde_json::{Value, json};
 use tensor_client::wire::CrdtValue;
+use tensor_tests::ports::reserve_address;
 
 use crate::gossip::{add, await_same_root, quick, read, status, write};
-use crate::operations::free_port;
 use crate::process::{Cluster, Node, await_that, client, tensorchain};
 
 /// The addresses of a node that does not run yet.
@@ -19,7 +19,7 @@ struct Addresses {
 
 impl Addresses {
     fn new() -> Self {
-        Self { peer: free_port(), http: free_port() }
+        Self { peer: reserve_address(), http: reserve_address() }
     }
 
     fn flags(&self) -> [&str; 4] {

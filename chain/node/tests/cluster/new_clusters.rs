@@ -9,8 +9,9 @@ use serde_json::Value;
 use tensor_client::blocking::Node as Client;
 use tensor_kernels::Kernels;
 use tensor_node::node::restore::restore;
+use tensor_tests::ports::reserve_address;
 
-use crate::operations::{ask, free_port};
+use crate::operations::ask;
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
 
 fn run(args: &[&str], data_dir: &Path) -> Output {
@@ -19,7 +20,7 @@ fn run(args: &[&str], data_dir: &Path) -> Output {
 
 /// Creates a directory with a command, starts its node, and returns that with the command's output.
 fn first_node(command: &[&str], dir: &Path) -> (Node, Client, Value) {
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     let output = run(&[command, &["--listen-peer", &peer, "--listen-http", &http]].concat(), dir);
     assert!(output.status.success(), "{output:?}");
     let node = Node::start_at(dir, &peer, &http, None);
@@ -28,7 +29,7 @@ fn first_node(command: &[&str], dir: &Path) -> (Node, Client, Value) {
 }
 
 fn restored_node(snapshot: &Path, dir: &Path) -> (Node, Client) {
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     let restoring = restore(snapshot, dir, Kernels::scalar().unwrap(), (peer.clone(), http.clone()));
     tokio::runtime::Runtime::new().unwrap().block_on(restoring).unwrap();
     (Node::start_at(dir, &peer, &http, None), client(&[format!("http://{http}")]))

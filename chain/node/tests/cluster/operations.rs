@@ -7,13 +7,9 @@ use std::path::Path;
 
 use serde_json::Value;
 use tensor_client::wire::Receipt;
+use tensor_tests::ports::reserve_address;
 
 use super::process::{Cluster, Node, await_that, client, tensorchain};
-
-/// A port that is free at the moment: a restored node has to listen where its cluster was told.
-pub fn free_port() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
 
 /// The body of an answer.
 pub fn get(http: &str, path: &str) -> String {
@@ -107,7 +103,7 @@ fn a_new_cluster_goes_on_where_a_snapshot_was_taken() {
     assert_eq!(saved["height"], 31);
     node.wait(node.client().put("later", "value")).unwrap();
 
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     let restore = |file: &str, to: &str| {
         let mut command = tensorchain(&["snapshot", "restore", file, "--data-dir", to, "--output", "json"]);
         command.args(["--listen-peer", &peer, "--listen-http", &http]).output().unwrap()
@@ -173,7 +169,7 @@ fn a_survivor_without_a_quorum_is_where_a_new_cluster_begins() {
         assert!(output.status.success(), "{args:?}: {output:?}");
     };
     run(&["snapshot", "save", &path("saved"), "--stale", "--endpoint", &old.endpoint(2)]);
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     let addresses = ["--listen-peer", &peer, "--listen-http", &http];
     // A new volume, which no directory can take the place of.
     std::fs::create_dir_all(path("new/lost+found")).unwrap();
@@ -286,7 +282,7 @@ fn a_damaged_snapshot_makes_no_directory() {
 fn ready_tells_a_node_that_serves_from_one_that_waits_and_one_that_is_not_there() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start_at(dir.path(), "127.0.0.1:0", "127.0.0.1:0", None);
-    let (here, nowhere) = (format!("http://{}", node.http), format!("http://{}", free_port()));
+    let (here, nowhere) = (format!("http://{}", node.http), format!("http://{}", reserve_address()));
     let ready = |args: &[&str], endpoint: &str| {
         let output = tensorchain(&["ready", "--endpoint", endpoint]).args(args).output().unwrap();
         output.status.code()

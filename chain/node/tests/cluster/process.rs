@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use tensor_chain::ChainId;
 use tensor_client::ClientConfig;
 use tensor_client::blocking::Node as Client;
+use tensor_tests::ports::reserve_address;
 
 use crate::proxy::Network;
 
@@ -97,7 +98,7 @@ impl Cluster {
     pub fn of_one_through(through: &[String], data_dir: &Path, setup: Setup) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster = Self { nodes: Vec::new(), network: Network::new(), setup, dir };
-        let command = cluster.command(data_dir, "127.0.0.1:0", "127.0.0.1:0");
+        let command = cluster.command(data_dir, &reserve_address(), &reserve_address());
         let node =
             Node::launch(&mut through_program(command, through), data_dir, &cluster.log_of(0)).unwrap();
         cluster.nodes.push(node);
@@ -128,7 +129,8 @@ impl Cluster {
     /// Starts one more node. Returns which it is.
     pub fn launch(&mut self, ticket: Option<&str>) -> usize {
         let n = self.nodes.len();
-        let mut command = self.command(&self.dir.path().join(n.to_string()), "127.0.0.1:0", "127.0.0.1:0");
+        let peer = reserve_address();
+        let mut command = self.command(&self.dir.path().join(n.to_string()), &peer, &reserve_address());
         let advertised = self.setup.proxied.then(|| self.network.listen());
         command.args(advertised.iter().flat_map(|address| ["--advertise-peer", address]));
         command.args(ticket.iter().flat_map(|ticket| ["--join", ticket]));
@@ -136,7 +138,7 @@ impl Cluster {
             Node::launch(&mut command, &self.dir.path().join(n.to_string()), &self.log_of(n)).unwrap();
         if let Some(advertised) = &advertised {
             // It says what it advertises; where it listens is what the proxy has to know.
-            node.peer = listening_besides(node.pid(), &node.http);
+            node.peer = peer;
             self.network.attach(advertised, &node.peer, n);
         }
         self.network.is_run_by(n, node.pid());
@@ -411,12 +413,6 @@ impl Drop for Node {
             let _ = process.wait();
         }
     }
-}
-
-/// The other address at which a process listens.
-fn listening_besides(pid: u32, http: &str) -> String {
-    let addresses = crate::proxy::listened_to(pid);
-    addresses.into_iter().map(|address| address.to_string()).find(|address| address != http).unwrap()
 }
 
 /// The same command, run by another program.

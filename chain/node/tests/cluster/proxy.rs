@@ -147,7 +147,6 @@ impl Network {
 struct Socket {
     local: SocketAddr,
     remote: SocketAddr,
-    listens: bool,
     /// Whether bytes wait to be read.
     has_unread: bool,
     inode: String,
@@ -166,7 +165,7 @@ fn sockets() -> Vec<Socket> {
         let (local, remote) = (address(fields.get(1)?)?, address(fields.get(2)?)?);
         let (listens, unread) = (*fields.get(3)? == "0A", fields.get(4)?.split_once(':')?.1);
         let has_unread = !listens && u32::from_str_radix(unread, 16).ok()? > 0;
-        Some(Socket { local, remote, listens, has_unread, inode: (*fields.get(9)?).to_owned() })
+        Some(Socket { local, remote, has_unread, inode: (*fields.get(9)?).to_owned() })
     };
     table.lines().skip(1).filter_map(parse).collect()
 }
@@ -182,12 +181,6 @@ fn has_open(pid: u32, socket: &Socket) -> bool {
 fn owner(dialler: SocketAddr, dialled: SocketAddr, pids: &BTreeMap<usize, u32>) -> Option<usize> {
     let socket = sockets().into_iter().find(|socket| (socket.local, socket.remote) == (dialler, dialled))?;
     pids.iter().find(|(_, pid)| has_open(**pid, &socket)).map(|(node, _)| *node)
-}
-
-/// Where a process listens.
-pub fn listened_to(pid: u32) -> Vec<SocketAddr> {
-    let listening = sockets().into_iter().filter(|socket| socket.listens && has_open(pid, socket));
-    listening.map(|socket| socket.local).collect()
 }
 
 /// Connections to an address of which bytes wait to be read.

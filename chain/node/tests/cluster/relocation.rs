@@ -4,14 +4,15 @@ use std::process::Command;
 
 use serde_json::Value;
 use tensor_client::wire::MemberState;
+use tensor_tests::ports::reserve_address;
 
 use super::gossip;
-use super::operations::{free_port, get};
+use super::operations::get;
 use super::process::{Cluster, Setup, await_that, client, tensorchain};
 
 /// Starts a stopped node with this peer address and a new HTTP address.
 fn start_at(cluster: &mut Cluster, node: usize, peer: &str, flags: &[String]) {
-    (cluster.nodes[node].peer, cluster.nodes[node].http) = (peer.to_owned(), free_port());
+    (cluster.nodes[node].peer, cluster.nodes[node].http) = (peer.to_owned(), reserve_address());
     cluster.start_with(node, flags).unwrap();
 }
 
@@ -54,7 +55,7 @@ fn all_nodes_move_and_then_one_moves_alone() {
     cluster.await_same_state();
     (0..3).for_each(|node| cluster.kill(node));
 
-    let peers = [(); 3].map(|()| free_port());
+    let peers = [(); 3].map(|()| reserve_address());
     let flag = |node: usize| {
         let mut show = tensorchain(&["node", "--show-id", "--data-dir"]);
         let id = String::from_utf8(show.arg(&cluster.nodes[node].dir).output().unwrap().stdout).unwrap();
@@ -72,7 +73,7 @@ fn all_nodes_move_and_then_one_moves_alone() {
     // The others no longer need their flags, and find the third although it has moved once more.
     (0..3).for_each(|node| cluster.kill(node));
     cluster.start(0);
-    start_at(&mut cluster, 2, &free_port(), &["--update-address".to_owned()]);
+    start_at(&mut cluster, 2, &reserve_address(), &["--update-address".to_owned()]);
     put(&cluster, "with two of three");
     cluster.start(1);
     await_registered(&cluster);
@@ -89,7 +90,7 @@ fn members_that_come_back_at_new_addresses_are_registered_without_flags() {
     // The two that move cannot find each other without the third.
     let moving = [leader, (leader + 1) % 3];
     moving.into_iter().for_each(|node| cluster.kill(node));
-    moving.into_iter().for_each(|node| start_at(&mut cluster, node, &free_port(), &[]));
+    moving.into_iter().for_each(|node| start_at(&mut cluster, node, &reserve_address(), &[]));
     await_registered(&cluster);
     put(&cluster, "moved");
     cluster.await_same_state();
@@ -131,15 +132,15 @@ fn a_cluster_of_one_moves_and_wrong_flags_are_named() {
         let ended = cluster.start_with(0, &[flag]).unwrap_err();
         assert!(ended.status.code() == Some(2) && ended.said.contains(&says), "{ended:?}");
     }
-    start_at(&mut cluster, 0, &free_port(), &[]);
+    start_at(&mut cluster, 0, &reserve_address(), &[]);
     await_registered(&cluster);
     cluster.terminate(0);
     // A directory of the first release has no record of its last addresses.
     std::fs::remove_file(cluster.nodes[0].dir.join("ADDRESSES")).unwrap();
-    start_at(&mut cluster, 0, &free_port(), &[]);
+    start_at(&mut cluster, 0, &reserve_address(), &[]);
     assert!(cluster.nodes[0].said().contains("--update-address"));
     cluster.terminate(0);
-    start_at(&mut cluster, 0, &free_port(), &["--update-address".to_owned()]);
+    start_at(&mut cluster, 0, &reserve_address(), &["--update-address".to_owned()]);
     await_registered(&cluster);
     cluster.await_status(0);
     assert_has(&cluster, 0, "before");

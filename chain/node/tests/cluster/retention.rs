@@ -7,10 +7,10 @@ use serde_json::Value;
 use tensor_client::Consistency;
 use tensor_client::wire::Usage;
 use tensor_tests::faults::{can_trace, dose};
+use tensor_tests::ports::reserve_address;
 
 use crate::disk::files_below;
 use crate::http::send;
-use crate::operations::free_port;
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
 
 const KEYS: u64 = 4;
@@ -288,7 +288,7 @@ fn a_folder_of_backups_gets_only_what_is_new_and_each_backup_restores() {
         .unwrap();
     assert!(expire.status.success() && !second.exists() && bytes_in(&folder) < 10 * one, "{expire:?}");
 
-    let (peer, http, new) = (free_port(), free_port(), dir.path().join("new"));
+    let (peer, http, new) = (reserve_address(), reserve_address(), dir.path().join("new"));
     let mut restore = tensorchain(&["snapshot", "restore", "--listen-peer", &peer, "--listen-http", &http]);
     let restored = restore.arg(&folder).arg("--data-dir").arg(&new).output().unwrap();
     assert!(restored.status.success(), "{restored:?}");

@@ -10,8 +10,8 @@ use serde_json::Value;
 use tensor_client::{Client, ClientError};
 use tensor_shards::map::shard_of;
 use tensor_tests::faults::dose;
+use tensor_tests::ports::reserve_address;
 
-use crate::operations::free_port;
 use crate::process::{Cluster, Node, Setup, await_that, client, tensorchain};
 
 const SHARDS: u16 = 3;
@@ -70,7 +70,7 @@ fn a_snapshot_under_load_restores_whole_transactions() {
         (0..dose("SHARD_BACKUPS", 1)).map(save).collect()
     });
 
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     let restore = |file: &Path, to: &Path| {
         let to = to.to_str().unwrap();
         run(&["snapshot", "restore", "--listen-peer", &peer, "--listen-http", &http, "--data-dir", to], file)

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use serde_json::Value;
 use tensor_shards::map::shard_of;
+use tensor_tests::ports::reserve_address;
 
 use crate::disk::files_below;
-use crate::operations::free_port;
 use crate::process::{Cluster, Setup, await_that, client, tensorchain};
 
 fn mode(path: &Path) -> u32 {
@@ -113,9 +113,9 @@ fn data_directories_are_private_and_a_restore_removes_its_leftovers() {
             "snapshot",
             "restore",
             "--listen-peer",
-            &free_port(),
+            &reserve_address(),
             "--listen-http",
-            &free_port(),
+            &reserve_address(),
         ]);
         command
             .env("TENSORCHAIN_ENDPOINT", cluster.endpoint(0))

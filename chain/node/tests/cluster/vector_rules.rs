@@ -1,8 +1,8 @@
 //! The codebook, the contract and the additions that later ones are compared with outlive kills and snapshots.
 
 use serde_json::{Value, json};
+use tensor_tests::ports::reserve_address;
 
-use crate::operations::free_port;
 use crate::process::{Cluster, Node, await_that, client, tensorchain};
 
 /// A vector of the default dimension in the plane of the first two axes, as an argument.
@@ -73,7 +73,7 @@ fn contracts_and_merges_give_the_same_verdicts_after_kills_and_a_snapshot_instal
     // A restored cluster's log starts purged, so a node that joins it gets everything in a snapshot.
     cluster.run(&["snapshot", "save", &path("saved")]);
     drop(cluster);
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     let endpoint = format!("http://{http}");
     let mut restore = tensorchain(&["snapshot", "restore", &path("saved"), "--endpoint", &endpoint]);
     restore.args(["--listen-peer", &peer, "--listen-http", &http]).env("TENSORCHAIN_DATA_DIR", path("first"));

@@ -6,8 +6,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tensor_client::wire::{NearestQuery, Vector, WriteBatch, WriteOperation};
 use tensor_kernels::Metric;
+use tensor_tests::ports::reserve_address;
 
-use crate::operations::free_port;
 use crate::process::{Cluster, Node, await_that, client, tensorchain};
 
 type State = BTreeMap<String, Vec<f32>>;
@@ -81,7 +81,7 @@ fn nearest_equals_brute_force_through_deletes_kills_and_a_snapshot_install() {
     };
     cluster.run(&["snapshot", "save", &path("saved")]);
     drop(cluster);
-    let (peer, http) = (free_port(), free_port());
+    let (peer, http) = (reserve_address(), reserve_address());
     run(&[
         "snapshot",
         "restore",

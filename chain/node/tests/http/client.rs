@@ -11,6 +11,7 @@ use tensor_chain::encoding::Encode;
 use tensor_client::text::Data;
 use tensor_client::wire::{Batch, Operation, Problem, Vector, WriteOperation, parse_vector};
 use tensor_client::{Client, ClientConfig, ClientError, Consistency};
+use tensor_tests::ports::reserve_address;
 use tokio::runtime::Runtime;
 
 use crate::Node;
@@ -29,7 +30,7 @@ fn hasty(endpoints: &[String]) -> Client {
 
 /// An address where nobody listens.
 pub fn nobody() -> String {
-    format!("http://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap())
+    format!("http://{}", reserve_address())
 }
 
 #[test]

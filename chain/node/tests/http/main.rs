@@ -28,12 +28,13 @@ mod token_store;
 mod vectors;
 mod watch;
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
 use tensor_node::http::server::Server;
 use tensor_node::http::{HttpConfig, Security, SqlConfig, Token};
+use tensor_tests::ports::reserve_address;
 use tokio::runtime::Runtime;
 use tokio::sync::watch::Sender;
 use tokio::task::JoinHandle;
@@ -62,7 +63,7 @@ impl Node {
     }
 
     fn secured(config: HttpConfig, security: Security) -> Self {
-        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let listen = reserve_address().parse().unwrap();
         Self::serve(Solo::new(), HttpConfig { listen, admin_token: Token::new(TOKEN), ..config }, security)
     }
 

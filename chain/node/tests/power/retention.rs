@@ -3,7 +3,6 @@
 //! A kill leaves what a power loss with [`Fate::Kept`] does. POWER_BASE_IMAGES limits the number of moments of a node.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use tensor_chain::{Height, TensorChain, TensorStore};
 use tensor_client::Consistency;
 use tensor_client::at::At;
 use tensor_client::blocking::Node as Client;
+use tensor_tests::ports::reserve_address;
 
 use crate::crash::{FATES, Fate, below, write_image};
 use crate::disk::{Change, Op, Syncs};
@@ -105,9 +105,7 @@ struct Place {
 
 impl Place {
     fn new() -> Self {
-        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let addresses = listeners.map(|listener| listener.local_addr().unwrap().to_string());
-        Self { addresses, scratch: tempfile::tempdir().unwrap() }
+        Self { addresses: [reserve_address(), reserve_address()], scratch: tempfile::tempdir().unwrap() }
     }
 
     fn start(&self, root: &Path, is_traced: bool, flags: &[&str]) -> Node {

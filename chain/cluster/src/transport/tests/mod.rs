@@ -14,6 +14,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use tensor_chain::{ChainId, Identity, NodeId};
 use tensor_tests::allocation::Counting;
+use tensor_tests::ports::reserve_address;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -118,7 +119,7 @@ fn peer(number: u8, address: SocketAddr) -> Peer {
 impl Node {
     /// A node that lets the others in.
     async fn start(number: u8, others: &[u8], service: impl PeerService) -> Self {
-        Self::start_with(number, others, service, ANYWHERE, CLUSTER, patient()).await
+        Self::start_with(number, others, service, &reserve_address(), CLUSTER, patient()).await
     }
 
     async fn start_with(

@@ -15,7 +15,7 @@ use tensor_client::text::hex;
 use tensor_cluster::api::Peer;
 use tensor_cluster::memory_link::MemoryNetwork;
 use tensor_cluster::{Replica, ReplicaConfig};
-use tokio::net::TcpSocket;
+use tensor_tests::ports::reserve_address;
 
 use super::{Fixture, assert_includes, sorted_keys, text};
 use crate::process::await_within;
@@ -37,21 +37,11 @@ pub(super) fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T
 pub(super) struct Addresses {
     peer: String,
     pub(super) http: String,
-    /// Bound with `SO_REUSEADDR` and never listening: the node can bind these ports, but Linux assigns them to no
-    /// other socket.
-    _reserved: [TcpSocket; 2],
 }
 
 impl Addresses {
     pub(super) fn reserve() -> Self {
-        let sockets = [(); 2].map(|()| {
-            let socket = TcpSocket::new_v4().unwrap();
-            socket.set_reuseaddr(true).unwrap();
-            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-            socket
-        });
-        let [peer, http] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().to_string());
-        Self { peer, http, _reserved: sockets }
+        Self { peer: reserve_address(), http: reserve_address() }
     }
 
     fn args(&self) -> [&str; 4] {
