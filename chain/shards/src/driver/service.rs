@@ -1,4 +1,4 @@
-//! What a shard's leader does for the drivers of all nodes. A response is a [`StepOutcome`], or empty.
+//! What a shard's leader does for the drivers of all nodes. A response is a [`StepOutcome`], a token, or empty.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub(super) enum Request {
     Resolve(Tx),
     /// Checks a transaction that only read, and only here. The response is empty if it does not conflict.
     CheckReads(Part),
+    /// Takes a strict cut, as the leader of shard 0.
+    StrictCut,
 }
 
 impl Driver {
@@ -67,6 +69,7 @@ impl Driver {
                 rejection.map(|rejection| StepOutcome::Ended(Outcome::Aborted(rejection.into())))
             }
             Request::CheckReads(_) => None,
+            Request::StrictCut => return Some(self.serve_strict_cut().await),
         };
         Some(outcome.map_or_else(Bytes::new, |outcome| outcome.to_bytes().into()))
     }
@@ -114,6 +117,7 @@ const AWAIT_LOCKS: u8 = 1;
 const HEARTBEAT: u8 = 2;
 const RESOLVE: u8 = 3;
 const CHECK_READS: u8 = 4;
+const STRICT_CUT: u8 = 5;
 
 impl Encode for Request {
     fn encode(&self, writer: &mut Writer) {
@@ -130,6 +134,7 @@ impl Encode for Request {
             Self::Heartbeat(id) => tagged(HEARTBEAT, id),
             Self::Resolve(tx) => tagged(RESOLVE, tx),
             Self::CheckReads(part) => tagged(CHECK_READS, part),
+            Self::StrictCut => writer.u8(STRICT_CUT),
         }
     }
 }
@@ -144,6 +149,7 @@ impl Decode for Request {
             HEARTBEAT => TxId::decode(reader).map(Self::Heartbeat),
             RESOLVE => Tx::decode(reader).map(Self::Resolve),
             CHECK_READS => Part::decode(reader).map(Self::CheckReads),
+            STRICT_CUT => Ok(Self::StrictCut),
             got => Err(DecodeError::UnknownTag { what: "driver request", got }),
         }
     }
@@ -168,6 +174,7 @@ mod tests {
                 Request::Heartbeat(id),
                 Request::Resolve(tx),
                 Request::CheckReads(Part::Read { begin: Some(Height(3)), keys: ["key".to_owned()].into() }),
+                Request::StrictCut,
             ] {
                 let mut bytes = request.to_bytes();
                 prop_assert_eq!(Request::from_bytes(&bytes), Ok(request));

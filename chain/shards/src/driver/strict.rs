@@ -1,17 +1,27 @@
-//! Strict cuts, which lock every shard. A node takes one at a time and pauses after each, so that writers get their turn.
+//! Strict cuts, which lock every shard.
+//!
+//! Cuts that followed each other would leave the writers no time. The leader of shard 0 therefore takes the cuts of all
+//! nodes, one at a time, and pauses after each for as long as it took.
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use tensor_chain::encoding::Encode;
 use tensor_chain::replicated::two_phase::{Part, Tx};
 use tensor_cluster::forward::Caller;
 use tokio::time::{Instant, sleep_until};
 
 use super::Driver;
+use super::service::Request;
 use super::transaction::Split;
 use crate::cut::{Cut, CutError};
+use crate::groups::Topic;
+use crate::map::ROOT;
 
 /// Leaves a caller most of its timeout after a cut that was slow.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// A caller may wait for the rest of one cut, the pause, and a cut of its own.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct LastCut {
@@ -25,7 +35,7 @@ impl Driver {
     /// moments, so it can hold a write to one shard and lack an earlier write to another.
     ///
     /// It locks every shard, so all writes wait for the length of one commit. Calls in quick succession wait for the
-    /// writers in turn, and those that wait together share a cut.
+    /// writers in turn, and those that wait together share a cut, on whichever node.
     ///
     /// # Errors
     /// A shard does not respond, or stays locked by another transaction.
@@ -33,6 +43,21 @@ impl Driver {
         if self.0.shards.count() == 1 {
             return self.cut().await;
         }
+        if !self.may_restart() {
+            // The leader may be of a release that does not know the request.
+            return self.strict_cut_here().await;
+        }
+        let request = Request::StrictCut.to_bytes().into();
+        let response = self.0.shards.call_leader(ROOT, Topic::Driver, request, CALL_TIMEOUT).await;
+        response.ok().and_then(|token| str::from_utf8(&token).ok()?.parse().ok()).ok_or(CutError::NotLocked)
+    }
+
+    /// Responds with the token, or with nothing if the shards could not be locked.
+    pub(super) async fn serve_strict_cut(&self) -> Bytes {
+        self.strict_cut_here().await.map_or_else(|_| Bytes::new(), |cut| cut.to_string().into())
+    }
+
+    async fn strict_cut_here(&self) -> Result<Cut, CutError> {
         let (driver, asked) = (self.clone(), Instant::now());
         // In a task, so that a caller who gives up leaves no shard locked.
         let task = tokio::spawn(async move { driver.strict_cut_after(asked).await });
@@ -48,10 +73,8 @@ impl Driver {
         }
         let began = Instant::now();
         let result = self.lock_all_shards().await;
-        // Even if every node does the same, the shards are free at least half of the time.
-        let nodes = self.0.shards.root().replica().status().members.len();
-        let pause = began.elapsed().saturating_mul(2 * u32::try_from(nodes).unwrap_or(1)).min(MAX_PAUSE);
-        *last = Some(LastCut { began, result: result.clone(), pause_until: Instant::now() + pause });
+        let pause_until = Instant::now() + began.elapsed().min(MAX_PAUSE);
+        *last = Some(LastCut { began, result: result.clone(), pause_until });
         result
     }
 

@@ -397,3 +397,24 @@ async fn every_cut_under_load_holds_whole_transactions() {
     });
     cluster.shutdown().await;
 }
+
+/// Writers get through only between two cuts.
+#[tokio::test]
+async fn strict_cuts_of_different_nodes_never_overlap() {
+    const ROUNDS: usize = 5;
+    let mut cluster = Cluster::of(2, patient()).await;
+    cluster.join().await;
+    let host = &cluster.nodes[0];
+    host.commit(writes([put(&cluster.key("key", 1), "1")])).await.unwrap();
+    join_all(cluster.nodes.iter().map(async |node| {
+        for _ in 0..ROUNDS {
+            assert_eq!(node.driver.strict_cut().await.unwrap().heights(), [0, 1].map(Height));
+        }
+    }))
+    .await;
+    let ended = host.replica(0).replicated().ended_from(Height(0), None, 1_000).unwrap();
+    let mut spans: Vec<_> = ended.iter().map(|cut| (cut.tx.started_ms, cut.ended_ms)).collect();
+    spans.sort_unstable();
+    assert!(spans.len() >= ROUNDS && spans.is_sorted_by(|first, next| first.1 <= next.0), "{spans:?}");
+    cluster.shutdown().await;
+}
