@@ -92,7 +92,9 @@ pub(super) struct Locking<'d> {
 
 impl<'d> Locking<'d> {
     pub(super) fn new(driver: &'d Driver, caller: Caller, parts: &'d BTreeMap<ShardId, Part>) -> Self {
-        let in_order = !driver.may_restart() || driver.0.contention.begin(parts);
+        let in_order = !driver.may_restart()
+            || driver.0.contention.begin(parts)
+            || parts.iter().any(|(&shard, part)| driver.0.shards.turns().hold_back(shard, part));
         Self { driver, caller, parts, in_order, deadline: None }
     }
 
@@ -111,7 +113,7 @@ impl<'d> Locking<'d> {
         for (&shard, part) in parts {
             let mut vote = match early.remove(&shard) {
                 Some(vote) => vote,
-                None => self.prepare(shard, tx, part).await?,
+                None => self.prepare_in_turn(shard, tx, part).await?,
             };
             if matches!(vote, Vote::BlockedBy(_)) {
                 bump(&self.driver.0.counters.lock_waits);
@@ -122,11 +124,17 @@ impl<'d> Locking<'d> {
                     Vote::BlockedBy(holders) => self.wait(shard, tx.id, holders).await?,
                 }
                 // Whatever ended the wait, this tells where the transaction stands.
-                vote = self.prepare(shard, tx, part).await?;
+                vote = self.prepare_in_turn(shard, tx, part).await?;
             };
             votes.insert(shard, merges);
         }
         Ok(votes)
+    }
+
+    /// Only for a transaction that has no lock in a higher shard: no search for deadlocks sees this wait.
+    async fn prepare_in_turn(&self, shard: ShardId, tx: &Tx, part: &Part) -> Result<Vote, CommitError> {
+        self.driver.0.shards.turns().wait(shard, part).await;
+        self.prepare(shard, tx, part).await
     }
 
     async fn prepare(&self, shard: ShardId, tx: &Tx, part: &Part) -> Result<Vote, CommitError> {

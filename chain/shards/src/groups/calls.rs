@@ -54,6 +54,8 @@ pub enum Topic {
     Backup = 8,
     /// Pruning.
     Prune = 9,
+    /// Holding back transactions for a write that keeps meeting their locks. [`Shards`] serves it.
+    Turn = 10,
 }
 
 /// A request, as its handler gets it.

@@ -11,6 +11,7 @@ mod link;
 mod reads;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -86,6 +87,7 @@ struct Inner {
     /// One for each possible shard.
     leaders: Vec<leaders::Leader>,
     handlers: RwLock<BTreeMap<u8, Arc<dyn Handler>>>,
+    turns: turns::Turns,
 }
 
 impl fmt::Debug for Shards {
@@ -109,6 +111,7 @@ impl Shards {
             hosting: tokio::sync::Mutex::default(),
             leaders: (0..MAX_SHARDS).map(|_| leaders::Leader::default()).collect(),
             handlers: RwLock::default(),
+            turns: turns::Turns::new(),
         }));
         shards
             .root()
@@ -117,6 +120,7 @@ impl Shards {
         shards.register(Topic::Leader, leaders::serve);
         shards.register(Topic::Read, reads::serve);
         shards.register(Topic::Unlocked, writes::serve_unlocked);
+        shards.register(Topic::Turn, turns::serve);
         if let Err(error) = shards.open_all().await {
             // The first error is the one to report.
             let _ = shards.shutdown().await;

@@ -15,10 +15,13 @@ use tokio::time::{Instant, sleep};
 
 use super::leaders::RETRY_PAUSE;
 use super::reads::until_ended;
+use super::turns::keys_of;
 use super::{Call, Shards, Topic};
 use crate::map::{ROOT, ShardId};
 
 const NO_LEADER: SubmitError = SubmitError::NotLeader { leader: None };
+/// A turn costs a call to every node, and most writes that meet a lock succeed at their second attempt.
+const LOSSES_BEFORE_TURN: u32 = 2;
 
 impl Shards {
     /// Like [`Forwarder::submit_for_detailed`](tensor_cluster::forward::Forwarder::submit_for_detailed), for any shard.
@@ -157,6 +160,7 @@ impl Shards {
                 Err(error) => return Ok(vec![Err(error.into()); writes.len()]),
             }
         }
+        let (mut losses, mut _turn) = (0, None);
         while !open.is_empty() {
             let attempt = open.iter().map(|&place| writes[place].clone()).collect();
             let outcomes = match self.send_writes(shard, caller, attempt).await {
@@ -171,6 +175,10 @@ impl Shards {
                 }
             }
             let Some(&first) = open.first() else { break };
+            losses += 1;
+            if losses == LOSSES_BEFORE_TURN {
+                _turn = Some(self.take_turn(shard, open.iter().map(|&place| &writes[place].changeset)));
+            }
             let changeset = writes[first].changeset.to_bytes().into();
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || self.call(shard, Topic::Unlocked, changeset, left).await.is_err() {
@@ -234,11 +242,8 @@ fn independent_prefix<'w>(writes: &'w [Write]) -> usize {
         return writes.len();
     }
     let mut seen = BTreeSet::new();
-    let mut is_independent = |changeset: &'w Changeset| {
-        let mut keys = changeset.writes();
-        keys.extend(changeset.reads().iter().map(String::as_str));
-        keys.into_iter().all(|key| seen.insert(key))
-    };
+    let mut is_independent =
+        |changeset: &'w Changeset| keys_of(changeset).into_iter().all(|key| seen.insert(key));
     writes
         .iter()
         .map(|write| &write.changeset)

@@ -6,7 +6,7 @@ use std::thread;
 use serde_json::{Value, json};
 use tensor_shards::map::shard_of;
 
-use super::{SHARDS, await_placement, sharded};
+use super::{SHARDS, await_placement, leader_of, sharded};
 use crate::http::send;
 use crate::process::{Cluster, Setup, await_that, client};
 
@@ -46,6 +46,37 @@ fn four_clients_on_four_keys_commit_everything() {
     assert_eq!(get("/v1/begin")["heights"], json!([0, 200, 200]), "each is applied once");
     let values = keys.map(|key| get(&format!("/v1/kv/{key}")));
     assert!(values.iter().all(|value| *value == values[0]), "{values:?}");
+}
+
+/// The transactions are next to the lock table and the writer is not, so without a turn it loses nearly every race.
+#[test]
+fn transactions_on_one_key_starve_no_plain_write() {
+    const WRITES: usize = 10;
+    const MAX_TRANSACTIONS: usize = 12 * WRITES;
+    // Commits are counted instead of time.
+    let setup = Setup { env: vec![("TENSORCHAIN_TRANSACTION_TIMEOUT_MS", "10000")], ..Setup::default() };
+    let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, setup);
+    await_placement(&cluster);
+    let leader = leader_of(&cluster, 1);
+    let [near, far] = [leader, (leader + 1) % 3].map(|node| &cluster.nodes[node].http);
+    let put = |shard| json!({ "op": "put", "key": key("hot", shard), "value": { "text": "value" } });
+    let (body, path) = (json!({ "ops": [put(1), put(2)] }).to_string(), format!("/v1/kv/{}", key("hot", 1)));
+    let (is_done, sent) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let transact = || {
+        while !is_done.load(Relaxed) && sent.fetch_add(1, Relaxed) < MAX_TRANSACTIONS {
+            let (status, said) = send(near, "POST", "/v1/tx", &[("content-type", "application/json")], &body);
+            assert_eq!(status, 200, "{said}");
+        }
+    };
+    let statuses = thread::scope(|scope| {
+        let _clients = [(); 3].map(|()| scope.spawn(transact));
+        await_that("transactions queue", || sent.load(Relaxed) > 3);
+        let statuses = [(); WRITES].map(|()| send(far, "PUT", &path, &[], "plain").0);
+        is_done.store(true, Relaxed);
+        statuses
+    });
+    assert_eq!(statuses, [200; WRITES]);
+    assert!(sent.into_inner() < MAX_TRANSACTIONS, "the writes had to wait until the transactions ended");
 }
 
 /// One client writes to shards 1 and 2 in turn, so shard 1 is always level with shard 2 or one block ahead.
