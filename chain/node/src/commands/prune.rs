@@ -120,7 +120,9 @@ fn of_cluster(config: &Config, args: &PruneArgs) -> Result<Pruned, Failure> {
     let pruned = horizons.into_iter().map(|(shard, before)| Ok((shard, prune(shard, before, dry_run)?)));
     let shards = pruned.collect::<Result<BTreeMap<_, _>, Failure>>()?;
     if !dry_run && shards.values().any(|pruning| pruning.blocks > 0) {
-        notice::info(config, "each node now removes its files; `tensorchain info` shows when it has");
+        // `info` describes one shard, and not always this node's replica of it.
+        let sign = if count > 1 { "its metric `tensorchain_pruning`" } else { "`tensorchain info`" };
+        notice::info(config, format_args!("each node now removes its files; {sign} shows when it has"));
     }
     Ok(Pruned {
         dry_run,
