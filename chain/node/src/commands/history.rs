@@ -3,7 +3,8 @@
 use std::num::NonZeroUsize;
 
 use clap::Args;
-use tensor_client::wire::{Added, Change, SparseVector, TimedChange};
+use tensor_client::LedgerError;
+use tensor_client::wire::{Added, Change, Refused, SparseVector, TimedChange};
 
 use super::checkpoint::check_owner;
 use super::source::{self, Freshness};
@@ -57,11 +58,28 @@ fn abridged(vector: &SparseVector) -> String {
     format!("[{}]", components.collect::<Vec<_>>().join(", "))
 }
 
+pub(super) fn warn_of_pruning(config: &Config, horizon: u64) {
+    notice::warning(
+        config,
+        format_args!("the history below height {horizon} has been pruned, and is missing"),
+    );
+}
+
 pub(super) fn run(config: &Config, args: HistoryArgs) -> Result<(), Failure> {
     let HistoryArgs { key, from, after, limit, freshness } = args;
     check_owner(config, &key)?;
     let from = from.or(after.map(|after| after.saturating_add(1))).unwrap_or(0);
-    let all = source::read(config, freshness, |ledger| Ok(ledger.history(&key, from, limit)?))?;
+    let all = source::read(config, freshness, |ledger| {
+        // From 0 a history starts at the horizon without a word. From 1 it is refused, with the horizon of the key's shard.
+        let all = ledger.history(&key, from.max(1), limit);
+        match all.as_ref().err().and_then(LedgerError::refused) {
+            Some(Refused::Pruned { horizon }) if from == 0 => {
+                warn_of_pruning(config, horizon);
+                Ok(ledger.history(&key, 0, limit)?)
+            }
+            _ => Ok(all?),
+        }
+    })?;
     output::answer_as(config.output, &all, &all.changes.iter().map(line).collect::<String>())?;
     if let Some(next) = all.next {
         notice::info(config, format_args!("more changes follow: continue with --from {next}"));

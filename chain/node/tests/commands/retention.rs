@@ -33,6 +33,24 @@ fn a_range_starts_at_the_horizon() {
 }
 
 #[test]
+fn a_history_says_that_its_start_is_missing() {
+    let dir = Workdir::new();
+    let history = |args: &str| {
+        let (table, said) = dir.ok(&format!("history {args}"));
+        (table.lines().count(), said.contains("below height 3 has been pruned"))
+    };
+    dir.ok("init");
+    assert_eq!(history("old"), (0, false));
+    for key in ["old", "new", "new", "new"] {
+        dir.ok(&format!("put {key} value"));
+    }
+    assert_eq!(history("old"), (1, false));
+    dir.ok("prune --before 3");
+    assert_eq!(["old", "new", "new --from 3"].map(history), [(0, true), (2, true), (2, false)]);
+    dir.fails("history new --from 1", 1, "pruned");
+}
+
+#[test]
 fn an_archive_that_lacks_blocks_is_named() {
     let dir = pruned(3);
     dir.ok("prune --before 5 --archive archive");

@@ -22,13 +22,14 @@ use tensor_shards::cut::Cut;
 use self::rows::Rows;
 use self::writes::{ReadError, Write, Writes};
 use super::files::Destination;
+use super::history::warn_of_pruning;
 use super::shards::is_sharded;
 use super::source::{self, Freshness};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::format::counted;
+use crate::output;
 use crate::progress::Progress;
-use crate::{notice, output};
 use tensor_client::at::At;
 
 /// Arguments of `export`.
@@ -160,10 +161,7 @@ fn write_chain(
     }
     if kind == ExportKind::History {
         if horizon > 0 {
-            notice::warning(
-                config,
-                format_args!("the history below height {horizon} has been pruned, and is missing"),
-            );
+            warn_of_pruning(config, horizon);
         }
         let progress = Progress::new(config, "exporting", (height - horizon) as usize);
         return Ok(writes.read(horizon.max(1)..=height, true, &progress, add)?);
