@@ -10,7 +10,7 @@ record=tests/long.md
 # The whole workspace and the same profile as .ci/run, so that nothing is built twice.
 tests() {
   # A filter that matches no test would pass, so require that at least one test runs.
-  cargo test --workspace --locked --test "$1" -- --nocapture "${@:2}" 2>&1 |
+  cargo test --workspace --locked --test "$1" -- --nocapture --include-ignored "${@:2}" 2>&1 |
     awk '{ print; fflush() } /^running [1-9]/ { ran = 1 } END { exit !ran }'
 }
 
@@ -43,15 +43,15 @@ run() {
   case $1 in
     kills) CLUSTER_KILLS=1000 tests cluster kills:: ;;
     pauses) CLUSTER_PAUSES=100 tests cluster pause:: ;;
-    partitions) CLUSTER_PARTITIONS=200 tests cluster partitions_lose ;;
+    partitions) CLUSTER_PARTITIONS=200 tests cluster partitions::partitions_lose ;;
     shards)
-      SHARD_KILLS=40 SHARD_JOINS=2 SHARD_PARTITIONS=9 tests cluster --include-ignored shards:: &&
+      SHARD_KILLS=40 SHARD_JOINS=2 SHARD_PARTITIONS=9 tests cluster shards:: &&
         SIM_CRASH_EVERY=1 tests/simulation.sh every_role
       ;;
     soak)
       # With the small storage sizes the caches are full within the first quarter, so that only a leak can grow.
       cargo build --release --locked -q -p tensor-node -p tensor-bench &&
-        CLUSTER_PROGRAM=$CARGO_TARGET_DIR/release/tensorchain small_storage tests cluster --ignored soak::
+        CLUSTER_PROGRAM=$CARGO_TARGET_DIR/release/tensorchain small_storage tests cluster soak::
       ;;
     syscalls) CLUSTER_SYSCALLS=200 CLUSTER_SYSCALL_STEP=1 tests cluster disk::a_node_alone ;;
     faults) CLUSTER_FAULTS=200 tests cluster disk::a_fault ;;
@@ -62,16 +62,16 @@ run() {
     power-files) POWER_NODE_WRITES=2400 POWER_NODE_BYTES=200000 POWER_NODE_IMAGES=40 tests power of_a_node ;;
     divergence) DIVERGENCE_ENTRIES=100000 tests divergence agree ;;
     simulation) SIM_SEEDS=1000 tests/simulation.sh fresh_seeds ;;
-    gossip) GOSSIP_SEEDS=1000 tests gossip swarm::figures && tests gossip --ignored repair::cost ;;
+    gossip) GOSSIP_SEEDS=1000 tests gossip swarm::figures && tests gossip repair::cost ;;
     properties)
       # proptest counts rejected inputs over all cases, so scale its limits with the number of cases.
       local cases=20000
       export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$RANDOM} && echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
       export PROPTEST_CASES=$cases PROPTEST_MAX_LOCAL_REJECTS=$((256 * cases)) PROPTEST_MAX_GLOBAL_REJECTS=$((4 * cases))
-      cargo test --release --locked -p tensor-tests --test agreement &&
-        cargo test --release --locked -p tensor-kernels -p tensor-chain
+      both_tiers --release -p tensor-tests --test agreement &&
+        both_tiers --release -p tensor-kernels -p tensor-chain
       ;;
-    guard) GUARD_FULL=1 cargo test --release --locked -p tensor-tests --test guard ;;
+    guard) GUARD_FULL=1 both_tiers --release -p tensor-tests --test guard ;;
     asan) tests/asan.sh ;;
     second-driver) tests/second-driver.sh ;;
     fuzz) tests/fuzz.sh ;;

@@ -30,6 +30,7 @@ fn dense(count: usize) -> impl Strategy<Value = (usize, Vec<f32>)> {
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn search((dim, values) in dense(43), threshold in -20_000i32..20_000) {
         let (corpus, queries) = values.split_at(40 * dim);
         let corpus = DenseView::new(corpus, 40, dim).unwrap();
@@ -42,6 +43,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn quantize_and_kmeans((dim, values) in dense(40), seed in any::<u64>()) {
         let view = DenseView::new(&values, 40, dim).unwrap();
         for metric in [Metric::L2, Metric::Cosine] {
@@ -53,6 +55,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn int8_and_cosine_classes((dim, values) in dense(20)) {
         let view = DenseView::new(&values, 20, dim).unwrap();
         for mode in [Int8Mode::Symmetric, Int8Mode::MinMax] {
@@ -66,6 +69,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn sparse_pair_and_conflict_matrix((dim, values) in dense(12)) {
         let rows: Vec<_> = values.chunks(dim).map(|row| SparseVec::from_dense(row).unwrap()).collect();
         let batch = SparseBatch::from_rows(dim as u32, &rows).unwrap();

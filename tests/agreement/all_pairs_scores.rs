@@ -42,6 +42,7 @@ fn check(pairs: &Pairs<'_>) {
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn every_backend_scores_every_pair((dim, rows) in batch(), cut in 0usize..34) {
         let all = SparseBatch::from_rows(dim, &rows).unwrap();
         check(&Pairs::of(&all));

@@ -208,6 +208,7 @@ fn check_counts(vectors: Vectors<'_>, keys: Option<&KeySets>) {
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn counts_and_portions_agree_with_the_list(
         (dim, rows) in crate::all_pairs::batch(),
         ids in proptest::collection::vec(proptest::collection::btree_set(0u32..6, 0..3), 40),

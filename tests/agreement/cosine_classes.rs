@@ -59,6 +59,7 @@ fn deltas(values: &[f32], dim: usize) -> Option<DeltaBatch> {
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn every_backend_finds_the_same_classes((dim, values) in rows()) {
         let view = DenseView::new(&values, values.len() / dim, dim).unwrap();
         let thresholds = Thresholds::default();
@@ -81,6 +82,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn bytes_have_the_classes_of_the_same_f32_rows(
         dim in 1usize..150, codes in proptest::collection::vec(prop_oneof![any::<i8>(), -3i8..4], 0..6_000),
     ) {

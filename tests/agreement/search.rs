@@ -51,6 +51,7 @@ fn agreed_in(
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn kept_corpora_of_every_kind_agree_under_masks(
         dim in prop_oneof![Just(1usize), Just(32), Just(65)], bits in proptest::collection::vec(any::<u16>(), 65 * 80),
         every in 1usize..4, k in 0usize..20,
@@ -123,6 +124,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn any_finite_rows_agree(
         (dim, corpus, queries) in prop_oneof![Just(1usize), Just(31), Just(32), Just(33)].prop_flat_map(|dim| {
             let value = prop_oneof![
@@ -316,6 +318,7 @@ fn an_empty_side_may_have_any_dimension() {
 
 /// What the first search computes for all is computed by threads that may meanwhile take up the others.
 #[test]
+#[ignore = "slow tier"]
 fn first_searches_of_one_corpus_at_once() {
     let (rows, dim, callers) = (50_000, 8, 8);
     let values: Vec<f32> =

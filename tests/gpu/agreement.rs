@@ -101,6 +101,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn lists_that_overflow_work_that_is_too_much_and_rows_in_several_buffers() {
     // Lists of 1,024 pairs, submissions of one workgroup, buffers of 32 rows: each batch is in many tiles.
     let batch = deltas(200, 33, 100, 5);

@@ -65,6 +65,7 @@ const SPOILS: [fn(&mut Vec<Vec<u32>>); 13] = [
 ];
 
 #[test]
+#[ignore = "slow tier"]
 fn wrong_and_truncated_answers_are_found() {
     for how in 1..=SPOILS.len() {
         let Some((gpu, broken, lines)) = breakable(|how, readings| SPOILS[how - 1](readings)) else { return };

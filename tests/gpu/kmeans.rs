@@ -141,6 +141,7 @@ fn f32_rows_in_many_parts_and_cancelled_between_them() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
+    #[ignore = "slow tier"]
     fn ties_go_to_the_lowest(codes in prop::collection::vec(-1i8..=1, 2 * 70), k in 1usize..70) {
         if let Some(gpu) = shared() {
             check(&kernels(gpu), &codes, 2, &training(k));

@@ -54,6 +54,7 @@ fn wanted() -> [Wanted; 5] {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn floats_of_every_shape() {
     let Some(gpu) = shared() else { return };
     let gpu = kernels(gpu);
@@ -94,6 +95,7 @@ fn rows_with_a_common_mean_or_large_columns() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn bytes_halves_and_masks() {
     let Some(gpu) = shared() else { return };
     let gpu = kernels(gpu);
@@ -121,6 +123,7 @@ fn bytes_halves_and_masks() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_corpus_in_parts_is_searched_again_and_by_many_queries() {
     // One strip a part, and more queries than are asked together.
     let Some(gpu) = open(Options { work: Some(1), ..options() }) else { return };
@@ -184,6 +187,7 @@ fn eight_threads_search_a_corpus_that_none_has_searched_before() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_corpus_may_be_searched_by_two_devices() {
     let (Some(first), Some(second)) = (shared(), open(options())) else { return };
     let data = values(200, 9, 3);
@@ -221,6 +225,7 @@ fn what_the_device_is_not_asked() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
+    #[ignore = "slow tier"]
     fn rows_that_are_nearly_as_near_as_each_other(
         codes in prop::collection::vec(-2i8..=2, 40 * 3),
         scales in prop::collection::vec(prop_oneof![8 => Just(1.0f32), 1 => Just(1e-30), 1 => Just(1e30), 1 => Just(0.5)], 40),

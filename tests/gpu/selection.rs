@@ -28,6 +28,7 @@ fn ask(kernels: &Kernels) -> Run<usize> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn nothing_is_opened_for_little_work_and_everything_measured_on_demand() {
     if shared().is_none() {
         return;
@@ -54,6 +55,7 @@ fn nothing_is_opened_for_little_work_and_everything_measured_on_demand() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn figures_decide_if_they_are_of_this_device() {
     if shared().is_none() {
         return;

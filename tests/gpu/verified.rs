@@ -79,6 +79,7 @@ const FAULTS: [(&str, Fault); 8] = [
 ];
 
 #[test]
+#[ignore = "slow tier"]
 fn every_fault_is_caught_and_loses_no_conflict() {
     let rows = deltas(ROWS, 211, 35, 77);
     let expected = oracle(&rows, &rows);

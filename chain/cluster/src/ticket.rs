@@ -230,6 +230,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow tier"]
         fn a_ticket_comes_back_and_has_one_text(ticket in tickets()) {
             let text = ticket.encode().unwrap();
             prop_assert!(text.len() <= MAX_TEXT_BYTES);

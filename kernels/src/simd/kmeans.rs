@@ -273,6 +273,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow tier"]
         fn distances_that_matter_are_one_fused_chain(
             (dim, data) in (1usize..70).prop_flat_map(|dim| (Just(dim), rows(dim, 40))),
             limits in proptest::collection::vec(prop_oneof![Just(f32::INFINITY), Just(0.0), 0.0f32..2.0], 48),
@@ -304,6 +305,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "slow tier"]
         fn a_round_that_skips_unmoved_centroids_assigns_alike(
             (dim, data) in (1usize..40).prop_flat_map(|dim| (Just(dim), rows(dim, 200))),
             moves in proptest::collection::vec((0usize..60, 0usize..200), 0..6),

@@ -22,6 +22,7 @@ async fn until_final_is(cluster: &Cluster, node: usize, checkpoint: Checkpoint) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn what_a_quorum_signed_is_final_on_every_node_through_restarts_and_snapshots() {
     let mut cluster = Cluster::of(3).await;
     for n in 0..100 {
@@ -64,6 +65,7 @@ async fn what_a_quorum_signed_is_final_on_every_node_through_restarts_and_snapsh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn a_learner_that_lags_becomes_no_voter_and_no_force_takes_the_quorum_away() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;

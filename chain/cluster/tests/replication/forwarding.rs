@@ -113,6 +113,7 @@ impl PeerService for Failing {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_error_says_whether_the_write_may_have_been_applied() {
     let mut cluster = Cluster::of(1).await;
     let learner = cluster.add().await;

@@ -73,6 +73,7 @@ fn put(key: &str, value: &str) -> Write {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow tier"]
 async fn three_nodes_replicate_fail_over_and_catch_up() {
     let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let dir = |index: usize| dirs[index].path().join("data");

@@ -61,6 +61,7 @@ async fn one_key_is_written_in_the_order_of_the_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn a_request_is_applied_once_across_a_change_of_leader() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
@@ -82,6 +83,7 @@ async fn a_request_is_applied_once_across_a_change_of_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn a_read_sees_what_was_acknowledged_and_is_refused_without_a_quorum() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
@@ -110,6 +112,7 @@ async fn a_read_sees_what_was_acknowledged_and_is_refused_without_a_quorum() {
 
 /// The log says so, and it can say it only of what it is given: entries that never end must not keep others from it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn a_leader_without_a_quorum_refuses_writes_though_others_are_under_way() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
@@ -130,6 +133,7 @@ async fn a_leader_without_a_quorum_refuses_writes_though_others_are_under_way() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn the_only_voter_leads_though_its_learner_is_gone() {
     let mut cluster = Cluster::of(1).await;
     let learner = cluster.add().await;
@@ -180,6 +184,7 @@ async fn who_follows_the_members_rests_while_only_the_log_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn a_new_node_gets_a_snapshot_and_then_goes_on_as_the_others() {
     let mut cluster = Cluster::of(3).await;
     let client = cluster.node(cluster.leader().await).open_session().await.unwrap();
@@ -273,6 +278,7 @@ async fn a_node_that_asks_to_be_let_in_says_nothing_of_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn no_removal_takes_the_quorum_away() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
@@ -296,6 +302,7 @@ async fn no_removal_takes_the_quorum_away() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow tier"]
 async fn all_nodes_stop_and_one_has_lost_its_index_and_nothing_acknowledged_is_gone() {
     let mut cluster = Cluster::of(3).await;
     cluster.restart_all_with_snapshots_every(20).await;
@@ -329,6 +336,7 @@ async fn all_nodes_stop_and_one_has_lost_its_index_and_nothing_acknowledged_is_g
 
 /// Nothing reaches the others once the read has begun, so they may have chosen another leader and taken writes.
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn answers_that_were_given_before_a_read_began_do_not_confirm_it() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
@@ -355,6 +363,7 @@ async fn answers_that_were_given_before_a_read_began_do_not_confirm_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_log_of_few_long_entries_is_purged_again_and_again() {
     let mut cluster = Cluster::of(1).await;
     cluster.snapshot_every_bytes = 100_000;

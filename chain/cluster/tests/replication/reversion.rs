@@ -5,6 +5,7 @@ use std::process::Command;
 use crate::common::{Cluster, until_async};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow tier"]
 async fn a_reverted_follower_catches_up_after_the_leader_restarts() {
     let mut cluster = Cluster::of(2).await;
     let leader = cluster.leader().await;

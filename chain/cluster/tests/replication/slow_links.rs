@@ -113,6 +113,7 @@ async fn await_measured(nodes: &[Node], at_least: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow tier"]
 async fn the_default_timing_serves_and_fails_over_at_a_round_trip_of_100_ms() {
     let limit = Timing::default().max_round_trip();
     assert_eq!(limit, Duration::from_millis(100));
@@ -137,6 +138,7 @@ async fn the_default_timing_serves_and_fails_over_at_a_round_trip_of_100_ms() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow tier"]
 async fn a_link_too_slow_for_any_election_is_still_measured() {
     let round_trip = Arc::new(AtomicU64::new(300));
     let nodes = cluster(&round_trip).await;

@@ -403,6 +403,7 @@ fn blocks_of_the_same_chain_that_took_the_place_of_others_are_noticed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_damaged_index_changes_nothing_that_is_read() {
     let dir = tempfile::tempdir().unwrap();
     let chain = open(dir.path());

@@ -348,6 +348,7 @@ fn a_snapshot_of_another_chain_than_the_voters_signed_here_is_not_installed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_damaged_snapshot_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let leader = node_in(dir.path());

@@ -101,6 +101,7 @@ fn answers(chain: &TensorChain, at: Height, query: &[f32]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn at_and_above_the_horizon_a_chain_answers_and_decides_like_one_that_keeps_everything() {
     for seed in 0..4 {
         let (dir, mut random) = (tempfile::tempdir().unwrap(), Random(seed));
@@ -220,6 +221,7 @@ fn below_the_horizon_reads_name_it_and_transactions_are_refused() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_value_that_is_deleted_and_pruned_is_in_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let (short, long) = ("hK3v9Qx7Lm2Zp8Wc", "Tj6Rb4Yn1Fs5Gd0A");

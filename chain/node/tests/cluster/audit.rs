@@ -67,6 +67,7 @@ fn any_node_serves_proofs_that_a_quorum_of_the_voters_signed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_shard_proves_nothing_about_the_keys_of_another() {
     let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
     let (files, node) = (tempfile::tempdir().unwrap(), cluster.nodes[0].dir.clone());

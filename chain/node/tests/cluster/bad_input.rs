@@ -57,6 +57,7 @@ fn is_unharmed(cluster: &mut Cluster, what: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn strangers_at_the_peer_port_are_hung_up_on() {
     // Connections of peers are told of at this level.
     let mut cluster = Cluster::of(3, Setup { proxied: true, flags: &["-v"], ..Setup::default() });
@@ -132,6 +133,7 @@ fn is_unharmed_without(cluster: &mut Cluster, stopped: usize, what: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn slow_clients_neither_stop_a_node_nor_fill_its_memory() {
     let mut cluster = Cluster::of(1, Setup::default());
     let http = cluster.nodes[0].http.clone();

@@ -93,6 +93,7 @@ fn await_critical(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_byte_flipped_anywhere_in_a_running_leader_is_reported_and_repaired() {
     let cluster = filled(3, Setup::default());
     let leader = cluster.leader();
@@ -122,6 +123,7 @@ fn a_byte_flipped_anywhere_in_a_running_leader_is_reported_and_repaired() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn old_blocks_are_reread_while_new_ones_keep_coming() {
     let cluster = filled(2, Setup::default());
     let (log, node) = (Log::of(&cluster.nodes[0].dir), client(&cluster.endpoints()));
@@ -136,6 +138,7 @@ fn old_blocks_are_reread_while_new_ones_keep_coming() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn members_that_are_all_damaged_start_with_a_log_from_another() {
     let mut cluster = filled(2, Setup::default());
     (0..2).for_each(|node| cluster.terminate(node));
@@ -151,6 +154,7 @@ fn members_that_are_all_damaged_start_with_a_log_from_another() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_leader_without_a_sound_copy_steps_down_and_tries_every_member() {
     let mut cluster = filled(3, Setup::default());
     let (leader, learner) = (cluster.leader(), cluster.join());
@@ -183,6 +187,7 @@ fn a_leader_without_a_sound_copy_steps_down_and_tries_every_member() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_new_member_gets_a_sound_snapshot_from_a_damaged_leader() {
     let mut cluster =
         Cluster::of(2, Setup { env: vec![("TENSOR_CHAIN_TEST_SMALL_STORAGE", "1")], ..Setup::default() });
@@ -244,6 +249,7 @@ fn a_single_node_reports_damage_and_passes_none_on() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_shard_is_reread_and_repaired() {
     let mut cluster = Cluster::initialized_with(&["--shards", "2"], 2, Setup::default());
     (0..8).for_each(|key| drop(cluster.run(&["put", &key.to_string(), &value()])));
@@ -314,6 +320,7 @@ fn a_backup_of_another_chain_is_not_replaced() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_part_of_a_snapshot_file_is_verified() {
     for shards in ["1", "2"] {
         let cluster = Cluster::initialized_with(&["--shards", shards], 1, Setup::default());

@@ -73,6 +73,7 @@ fn each_type_is_written_read_listed_and_deleted() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_log_is_paged_trimmed_and_watched_and_a_key_is_derived() {
     let cluster = Cluster::of(1, Setup::default());
     let mut watch =

@@ -44,6 +44,7 @@ fn stdout(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_snapshot_and_a_migrated_backup_hold_the_store_under_a_new_replica_id() {
     let (mut cluster, dir) = (Cluster::of(1, quick(false)), tempfile::tempdir().unwrap());
     let path = |name: &str| dir.path().join(name);

@@ -17,6 +17,7 @@ const KEYS: usize = 30;
 
 /// A flipped bit in each file in turn. CLUSTER_FLIPS says how many.
 #[test]
+#[ignore = "slow tier"]
 fn damage_to_one_of_three_is_named_or_repaired() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = Cluster::of_three();

@@ -96,6 +96,7 @@ fn hasty(endpoint: &str) -> Client {
 /// One fault after the other in a node alone, each in another call. CLUSTER_SYSCALLS says in how many of the first ones,
 /// and CLUSTER_SYSCALL_STEP how far apart they are.
 #[test]
+#[ignore = "slow tier"]
 fn a_node_alone_survives_a_fault_in_any_system_call() {
     if !can_trace() {
         return;
@@ -141,6 +142,7 @@ fn a_node_alone_survives_a_fault_in_any_system_call() {
 
 /// What the log has and the chain has not is applied before a node listens: a disk that is full by then is named as well.
 #[test]
+#[ignore = "slow tier"]
 fn a_disk_that_is_full_at_the_start_is_named() {
     if !can_trace() {
         return;
@@ -182,6 +184,7 @@ fn files_of_the_chain(dir: &Path) -> Vec<PathBuf> {
 
 /// One fault after the other in one node of three while clients write. CLUSTER_FAULTS says how often.
 #[test]
+#[ignore = "slow tier"]
 fn a_fault_in_one_of_three_costs_no_write() {
     if !can_trace() {
         return;
@@ -296,6 +299,7 @@ fn refusal(node: &Client, key: &str, value: Vec<u8>) -> Option<Problem> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn pruning_cures_a_disk_that_is_over_its_limit() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };
@@ -313,6 +317,7 @@ fn pruning_cures_a_disk_that_is_over_its_limit() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn pruning_without_room_says_what_it_needs_and_goes_on_when_there_is() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };
@@ -337,6 +342,7 @@ fn pruning_without_room_says_what_it_needs_and_goes_on_when_there_is() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_disk_that_fills_up_refuses_writes_answers_reads_and_recovers_by_itself() {
     let parent = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(&parent.path().join("disk"), 64) else { return };

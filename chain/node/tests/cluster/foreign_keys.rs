@@ -32,6 +32,7 @@ pub fn write_to_shard_0(cluster: &Cluster, operations: Vec<Operation>) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn verify_names_them_and_repair_moves_those_that_their_own_shard_never_had() {
     let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
     let keys = ["copied", "deleted", "plain", "vector", "written"].map(|name| format!("{{alice}}/{name}"));
@@ -77,6 +78,7 @@ fn verify_names_them_and_repair_moves_those_that_their_own_shard_never_had() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn verify_names_them_on_a_node_that_holds_only_shard_0_and_says_what_a_kill_hides() {
     let mut cluster = Cluster::initialized_with(&["--shards", "3"], 1, Setup::default());
     cluster.terminate(0);

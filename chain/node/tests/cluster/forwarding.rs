@@ -42,6 +42,7 @@ fn node_command(dir: &std::path::Path) -> Command {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_follower_is_all_that_clients_operators_and_new_nodes_need() {
     let mut cluster = Cluster::of(2, Setup::default());
     let leader = cluster.leader();

@@ -147,6 +147,7 @@ fn install_codebook(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn both_sides_of_a_partition_take_writes_and_none_is_lost_to_kills() {
     let mut cluster = Cluster::of(3, quick(true));
     install_codebook(&cluster);
@@ -210,6 +211,7 @@ fn both_sides_of_a_partition_take_writes_and_none_is_lost_to_kills() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_stopped_node_is_suspect_then_failed_and_healthy_when_resumed() {
     // A suspicion lasts long enough for a busy machine to see it.
     let mut cluster = Cluster::of(
@@ -247,6 +249,7 @@ fn a_stopped_node_is_suspect_then_failed_and_healthy_when_resumed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn removal_drains_a_member_and_a_refused_removal_lets_it_write_again() {
     let mut cluster = Cluster::of(3, quick(false));
     let leader = cluster.leader();

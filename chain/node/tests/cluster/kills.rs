@@ -11,6 +11,7 @@ use crate::process::{Cluster, await_that, seed};
 
 /// Each way to kill is taken in turn. CLUSTER_KILLS says how many processes die in all.
 #[test]
+#[ignore = "slow tier"]
 fn kill_9_loses_and_doubles_nothing() {
     let kills = dose("CLUSTER_KILLS", 10);
     let mut random = ChaCha8Rng::seed_from_u64(seed());

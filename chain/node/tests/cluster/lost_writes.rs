@@ -24,6 +24,7 @@ fn assert_refused_as_damaged(cluster: &mut Cluster, damaged: &Path) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_sole_voter_does_not_start_on_a_shortened_raft_log() {
     for (flags, raft) in [(&[][..], "raft"), (&["--shards", "2"], "shards/1/raft")] {
         let mut cluster = Cluster::initialized_with(flags, 1, Setup::default());
@@ -74,6 +75,7 @@ fn damage_to_the_end_of_a_closed_crdt_store_is_not_taken_for_a_crash() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_full_disk_under_the_crdt_store_is_told_from_a_failing_one() {
     if !can_trace() {
         return;
@@ -91,6 +93,7 @@ fn a_full_disk_under_the_crdt_store_is_told_from_a_failing_one() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_missed_its_removal_refuses_crdt_writes() {
     let mut cluster = Cluster::of(3, quick(false));
     let removed = (cluster.leader() + 1) % 3;
@@ -110,6 +113,7 @@ fn a_node_that_missed_its_removal_refuses_crdt_writes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn two_nodes_that_missed_their_removals_do_not_vouch_for_each_other() {
     let mut cluster = Cluster::of(1, Setup { flags: &["-v"], ..quick(false) });
     let removed = [cluster.join(), cluster.join()];

@@ -49,6 +49,7 @@ use std::collections::BTreeSet;
 use process::{Cluster, client, tensorchain};
 
 #[test]
+#[ignore = "slow tier"]
 fn three_nodes_answer_as_one_and_a_stopped_one_catches_up() {
     let mut cluster = Cluster::of_three();
     for (n, endpoint) in cluster.endpoints().into_iter().enumerate() {

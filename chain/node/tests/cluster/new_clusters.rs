@@ -50,6 +50,7 @@ fn first_request(node: &Node, session: u64, (method, path): (&str, &str), body: 
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn no_write_is_acknowledged_with_the_receipt_of_another_after_a_restore() {
     let dir = tempfile::tempdir().unwrap();
     let saved = dir.path().join("saved").to_str().unwrap().to_owned();
@@ -98,6 +99,7 @@ fn files_in(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_migrated_chain_serves_its_history_and_accepts_writes_and_members() {
     let dir = tempfile::tempdir().unwrap();
     let (source, target) = (dir.path().join("source"), dir.path().join("target"));

@@ -6,6 +6,7 @@ use tensor_client::ClientError;
 use tensor_client::wire::{Peer, Problem};
 
 #[test]
+#[ignore = "slow tier"]
 fn a_voter_that_was_away_follows_a_leader_that_it_has_not_heard_of() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
@@ -32,6 +33,7 @@ fn a_voter_that_was_away_follows_a_leader_that_it_has_not_heard_of() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_ticket_admits_one_node_and_moves_none() {
     let mut cluster = Cluster::of(2, Setup::default());
     let members = |cluster: &Cluster| cluster.statuses()[0]["members"].clone();

@@ -41,6 +41,7 @@ fn metrics_in(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn dashboard_and_alerts_name_only_metrics_that_a_leader_shows() {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy");
     let cluster = Cluster::of_three();
@@ -155,6 +156,7 @@ fn a_new_cluster_goes_on_where_a_snapshot_was_taken() {
 
 /// The runbook without a quorum: what the only node has applied that is left is where a new cluster begins.
 #[test]
+#[ignore = "slow tier"]
 fn a_survivor_without_a_quorum_is_where_a_new_cluster_begins() {
     let mut old = Cluster::of_three();
     let node = client(&old.endpoints());
@@ -196,6 +198,7 @@ fn members(cluster: &Cluster) -> Vec<(String, String, bool)> {
 
 /// The runbook: a leader hands over and is removed, and a new node takes its place.
 #[test]
+#[ignore = "slow tier"]
 fn a_node_is_removed_and_another_takes_its_place() {
     let mut cluster = Cluster::of_three();
     let node = client(&cluster.endpoints());
@@ -238,6 +241,7 @@ fn a_node_is_removed_and_another_takes_its_place() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_damaged_snapshot_makes_no_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
@@ -279,6 +283,7 @@ fn a_damaged_snapshot_makes_no_directory() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn ready_tells_a_node_that_serves_from_one_that_waits_and_one_that_is_not_there() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start_at(dir.path(), "127.0.0.1:0", "127.0.0.1:0", None);

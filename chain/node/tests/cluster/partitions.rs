@@ -24,6 +24,7 @@ const PARTITIONS: [(&str, Partition); 5] = [
 
 /// Each kind of partition is taken in turn, of the leader and of followers. CLUSTER_PARTITIONS says how many.
 #[test]
+#[ignore = "slow tier"]
 fn partitions_lose_double_and_hide_nothing() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let cluster = Cluster::of(3, Setup { proxied: true, ..Setup::default() });
@@ -49,6 +50,7 @@ fn partitions_lose_double_and_hide_nothing() {
 
 /// A leader that has lost its majority confirms nothing, and what it had taken alone is gone when it is back.
 #[test]
+#[ignore = "slow tier"]
 fn a_leader_alone_acknowledges_nothing() {
     let cluster = Cluster::of(3, Setup { proxied: true, ..Setup::default() });
     let leader = cluster.leader();

@@ -14,6 +14,7 @@ use crate::process::{Cluster, await_that, client, seed};
 
 /// Readers that ask the stopped leader while another one leads: answered when it wakes, they must not see what was.
 #[test]
+#[ignore = "slow tier"]
 fn a_leader_that_wakes_answers_nothing_stale() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let cluster = Cluster::of_three();

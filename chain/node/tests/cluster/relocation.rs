@@ -49,6 +49,7 @@ fn quick() -> Setup {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn all_nodes_move_and_then_one_moves_alone() {
     let mut cluster = Cluster::of(3, quick());
     put(&cluster, "before");
@@ -84,6 +85,7 @@ fn all_nodes_move_and_then_one_moves_alone() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn members_that_come_back_at_new_addresses_are_registered_without_flags() {
     let mut cluster = Cluster::of(3, gossip::quick(false));
     let leader = cluster.leader();
@@ -98,6 +100,7 @@ fn members_that_come_back_at_new_addresses_are_registered_without_flags() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn addresses_that_an_operator_registered_outlast_gossip_and_a_restart() {
     let mut cluster = Cluster::of(2, gossip::quick(false));
     let follower = 1 - cluster.leader();
@@ -120,6 +123,7 @@ fn addresses_that_an_operator_registered_outlast_gossip_and_a_restart() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cluster_of_one_moves_and_wrong_flags_are_named() {
     let mut cluster = Cluster::of(1, quick());
     put(&cluster, "before");
@@ -152,6 +156,7 @@ fn a_cluster_of_one_moves_and_wrong_flags_are_named() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_follower_put_back_to_an_earlier_copy_is_reported_and_can_be_replaced() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();

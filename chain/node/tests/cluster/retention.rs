@@ -92,6 +92,7 @@ fn snapshot(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn pruning_erases_a_deleted_value_on_every_node_even_one_that_was_away() {
     let mut cluster = Cluster::of(3, setup());
     let (secret, node) = ("hK3v9Qx7Lm2Zp8Wc", client(&cluster.endpoints()));
@@ -151,6 +152,7 @@ fn pruning_erases_a_deleted_value_on_every_node_even_one_that_was_away() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_serves_and_votes_from_a_base_and_none_is_removed_until_it_has_the_history() {
     let mut cluster = Cluster::of(3, setup());
     let leader = cluster.leader();
@@ -186,6 +188,7 @@ fn a_node_serves_and_votes_from_a_base_and_none_is_removed_until_it_has_the_hist
 
 /// It has not seen the blocks that those verdicts depend on, and would diverge with another verdict.
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_starts_from_a_base_judges_additions_like_the_others() {
     let mut cluster = Cluster::of(3, setup());
     let late = (cluster.leader() + 1) % 3;
@@ -228,6 +231,7 @@ fn a_node_that_starts_from_a_base_judges_additions_like_the_others() {
 
 /// BASE_KILLS says at how many of the calls that make something durable.
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_is_killed_at_any_step_of_installing_a_base_or_of_pruning_goes_on() {
     if !can_trace(&[], "no node was killed while it changed its base") {
         return;
@@ -317,6 +321,7 @@ fn expiring_the_backups_from_before_a_pruning_erases_what_it_erased() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_archive_is_never_expired() {
     let (cluster, dir) = (Cluster::of(1, setup()), tempfile::tempdir().unwrap());
     let archive = dir.path().to_str().unwrap();
@@ -330,6 +335,7 @@ fn an_archive_is_never_expired() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_gap_in_an_archive_is_told_from_damage() {
     let (mut cluster, dir) = (Cluster::of(1, setup()), tempfile::tempdir().unwrap());
     let archive = dir.path().to_str().unwrap();
@@ -359,6 +365,7 @@ fn a_gap_in_an_archive_is_told_from_damage() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cluster_that_keeps_a_period_prunes_by_itself_though_it_is_quiet() {
     let mut setup = setup();
     setup.env.push(("TENSORCHAIN_KEEP_HISTORY", "1s"));
@@ -370,6 +377,7 @@ fn a_cluster_that_keeps_a_period_prunes_by_itself_though_it_is_quiet() {
 
 /// Also of the keys that every shard has a copy of.
 #[test]
+#[ignore = "slow tier"]
 fn pruning_changes_no_export_of_shards() {
     let cluster = Cluster::initialized_with(&["--shards", "3", "--dim", "2"], 1, Setup::default());
     let run = |command: &str| cluster.run(&Vec::from_iter(command.split(' ')));

@@ -131,6 +131,7 @@ fn an_interrupted_node_stops_in_good_order() {
 
 /// A demo of nodes leaves none running, and nothing on disk. As a terminal does, all in its process group are told.
 #[test]
+#[ignore = "slow tier"]
 fn a_demo_that_is_told_to_end_takes_its_nodes_along() {
     for (signal, running) in [("INT", 1), ("INT", 2), ("TERM", 2), ("HUP", 2)] {
         let folder = tempfile::tempdir().unwrap();

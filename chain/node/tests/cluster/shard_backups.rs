@@ -38,6 +38,7 @@ fn json(output: &Output) -> Value {
 
 /// SHARD_BACKUPS says how many snapshots are taken and restored.
 #[test]
+#[ignore = "slow tier"]
 fn a_snapshot_under_load_restores_whole_transactions() {
     let mut old = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 1, Setup::default());
     // It holds only shard 0, so it has to fetch the others.

@@ -146,6 +146,7 @@ fn a_limited_token_learns_nothing_outside_its_scope_with_shards() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_token_expires_and_its_limits_outlast_a_restart() {
     let mut cluster = Cluster::of(1, Setup::default());
     let create = |name: &str, expires: &str| {

@@ -40,6 +40,7 @@ fn check(endpoint: &str, begin: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn contracts_and_merges_give_the_same_verdicts_after_kills_and_a_snapshot_install() {
     let (mut cluster, dir) = (Cluster::of_three(), tempfile::tempdir().unwrap());
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();

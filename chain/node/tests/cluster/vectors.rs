@@ -36,6 +36,7 @@ fn check(endpoint: &str, state: &State, at: Option<u64>) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn nearest_equals_brute_force_through_deletes_kills_and_a_snapshot_install() {
     let (mut cluster, mut rng) = (Cluster::of_three(), ChaCha8Rng::seed_from_u64(1));
     let follower = client(&[cluster.endpoint((cluster.leader() + 1) % 3)]);

@@ -35,6 +35,7 @@ fn answer(dir: &Path, isa: &str, args: &[&str]) -> (Value, Value) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_level_and_number_of_threads_reproduces_the_facts() {
     let dir = tempfile::tempdir().unwrap();
     let (expected, _) = answer(dir.path(), "scalar", &["--threads", "1"]);
@@ -103,6 +104,7 @@ fn assert_facts(demo: &Value) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_chain_that_is_kept_is_found_again() {
     let dir = tempfile::tempdir().unwrap();
     let keep = ["--data-dir", "kept"];
@@ -140,6 +142,7 @@ fn skipped() {
 /// The chain does not depend on who compared its deltas, and the answer says who did.
 #[cfg(feature = "gpu")]
 #[test]
+#[ignore = "slow tier"]
 fn a_gpu_builds_the_same_chain() {
     let dir = tempfile::tempdir().unwrap();
     let caps = tensorchain(dir.path(), "", &["caps", "--device", "gpu", "--output", "json"]);

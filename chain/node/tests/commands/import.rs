@@ -31,6 +31,7 @@ fn export(dir: &Workdir, args: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn vectors_fill_blocks_and_survive_an_export_in_every_format() {
     let dir = Workdir::new();
     let rows: Vec<[f32; 3]> =

@@ -46,6 +46,7 @@ fn a_search_with_a_recall_says_what_was_measured() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn rows_of_any_format_pass_through_a_file_and_give_the_same_index() {
     let dir = Workdir::new();
     // More values than one block of the reader holds.

@@ -21,6 +21,7 @@ fn entries() -> u64 {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn nodes_on_different_hardware_agree_at_every_checkpoint() {
     let other = Machine::other();
     let nodes = Nodes::start([Machine::scalar(), Machine::fastest(), other]);
@@ -44,6 +45,7 @@ fn nodes_on_different_hardware_agree_at_every_checkpoint() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_whose_kernel_is_wrong_ends_with_30_and_stays_out_while_the_others_go_on() {
     let mut nodes = Nodes::start([Machine::scalar(), Machine::fastest(), Machine::wrong()]);
     let writers = Writers::start(&nodes.endpoints());

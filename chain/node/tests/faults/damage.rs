@@ -17,6 +17,7 @@ fn closed_chain(dir: &Path) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn flipped_bytes_of_the_log_are_each_named() {
     let mut random = Seeded::new();
     let dir = tempfile::tempdir().unwrap();
@@ -46,6 +47,7 @@ fn flipped_bytes_of_the_log_are_each_named() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_damaged_index_never_changes_an_answer() {
     let mut random = Seeded::new();
     let dir = tempfile::tempdir().unwrap();

@@ -68,6 +68,7 @@ fn traced_calls_reach(dir: &Path, calls: &str, files: &[PathBuf], when: u32) -> 
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failing_fsync_ends_with_its_own_code() {
     if can_trace() {
         for log in [true, false] {
@@ -77,6 +78,7 @@ fn a_failing_fsync_ends_with_its_own_code() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_full_disk_ends_with_its_own_code() {
     if can_trace() {
         for log in [true, false] {

@@ -117,6 +117,7 @@ fn a_workspace_sees_its_beginning_and_its_own_writes_and_conflicts_are_named() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_client_may_be_content_with_what_a_node_has_applied() {
     let node = Node::start();
     let client = Client::new([node.url()]).unwrap();
@@ -274,6 +275,7 @@ fn dies(answer: &'static [u8]) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_server_that_dies_leaves_a_write_unknown_and_a_read_to_others() {
     let node = Node::start();
     node.put("/v1/kv/k", b"v");
@@ -302,6 +304,7 @@ fn a_server_that_dies_leaves_a_write_unknown_and_a_read_to_others() {
 
 /// Or else one node that takes requests and answers none would be asked first for ever.
 #[test]
+#[ignore = "slow tier"]
 fn a_server_that_does_not_answer_is_not_asked_first_again() {
     let (silent, node) = (Node::start(), Node::start());
     let config = ClientConfig { attempt_timeout: Duration::from_secs(3), ..ClientConfig::default() };

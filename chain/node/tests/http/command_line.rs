@@ -32,6 +32,7 @@ pub fn without_hashes(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cluster_answers_as_a_directory_does() {
     let node = Node::start();
     let dir = tempfile::tempdir().unwrap();

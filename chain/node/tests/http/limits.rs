@@ -280,6 +280,7 @@ fn a_page_of_long_keys_ends_early() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_server_that_stops_ends_requests_and_takes_no_more() {
     let mut node = Node::with_config(HttpConfig { shutdown_deadline: SHORT * 10, ..HttpConfig::default() });
     let mut idle = connect(node.address);

@@ -4,6 +4,7 @@ use crate::command_line::{run, without_hashes};
 use crate::{Node, TOKEN};
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cluster_applies_rules_and_additions_as_a_directory_does() {
     let node = Node::start();
     let (dir, url) = (tempfile::tempdir().unwrap(), node.url());

@@ -61,6 +61,7 @@ fn transactions_by_token_need_no_shards() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn any_node_serves_any_key_and_a_bare_height_is_refused() {
     let cluster = Sharded::start();
     let api = cluster.learner;
@@ -124,6 +125,7 @@ fn any_node_serves_any_key_and_a_bare_height_is_refused() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn lists_and_searches_give_what_one_chain_gives() {
     let (cluster, plain) = (Sharded::start(), Node::start());
     let (api, plain_api) = (cluster.learner, Api(plain.address));
@@ -238,6 +240,7 @@ fn codebooks_and_rules_reach_every_shard_and_operators_see_them_all() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn tokens_hold_in_every_shard() {
     let cluster = Sharded::start();
     let api = cluster.learner;

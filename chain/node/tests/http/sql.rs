@@ -140,6 +140,7 @@ fn roles_and_reserved_keys_hold_for_statements() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn only_a_stream_has_no_limit_on_its_size() {
     let node = Node::start();
     node.put("/v1/kv/a", &vec![b'x'; 100_000]);

@@ -158,6 +158,7 @@ fn damaged() -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_cannot_go_on_leaves_the_watch_to_another_and_is_an_error_where_there_is_none() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let next = |endpoints: &[String], config| {

@@ -201,6 +201,7 @@ fn no_power_loss_takes_an_acknowledged_write_of_a_chain_in_a_directory() {
 
 /// What a killed command had not synced is synced before the next one builds on it: killed at each turn in turn.
 #[test]
+#[ignore = "slow tier"]
 fn what_a_killed_command_left_does_not_take_the_next_one_along() {
     if !can_trace() {
         return;

@@ -235,6 +235,7 @@ fn lose_power(
 /// POWER_NODE_IMAGES says of how many moments; POWER_NODE_WRITES and POWER_NODE_BYTES how much is written before the
 /// snapshot: with 2,400 and 200,000 files of the Raft log are begun and removed.
 #[test]
+#[ignore = "slow tier"]
 fn no_power_loss_takes_an_acknowledged_write_of_a_node() {
     if can_trace() {
         let (snapshot, bytes) = (dose("POWER_NODE_WRITES", 1_200), dose("POWER_NODE_BYTES", 3_000));
@@ -245,6 +246,7 @@ fn no_power_loss_takes_an_acknowledged_write_of_a_node() {
 
 /// A test of the test.
 #[test]
+#[ignore = "slow tier"]
 fn on_a_disk_whose_syncs_do_nothing_a_node_misses_acknowledged_writes() {
     if can_trace() {
         let load = Load { snapshot: 20, kill: 20, end: 20, bytes: 3_000 };

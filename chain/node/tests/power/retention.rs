@@ -66,6 +66,7 @@ fn open(root: &Path) -> TensorChain {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn no_power_loss_while_a_directory_is_pruned_takes_a_write_from_the_horizon_on() {
     if !can_trace() {
         return;
@@ -177,6 +178,7 @@ fn first_node(place: &Place, root: &Path) -> Node {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn no_power_loss_while_a_node_is_pruned_takes_a_write_from_the_horizon_on() {
     if !can_trace() {
         return;
@@ -198,6 +200,7 @@ fn no_power_loss_while_a_node_is_pruned_takes_a_write_from_the_horizon_on() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn no_power_loss_while_a_node_installs_a_base_keeps_it_from_the_whole_history() {
     if !can_trace() {
         return;

@@ -40,6 +40,7 @@ fn ids(nodes: &[Node]) -> BTreeSet<NodeId> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn replicas_follow_the_members_and_keep_their_data() {
     let mut cluster = Cluster::of(SHARDS, DriverConfig::default()).await;
     let keys: Vec<_> = (0..SHARDS).map(|shard| cluster.key("key", shard)).collect();
@@ -71,6 +72,7 @@ async fn replicas_follow_the_members_and_keep_their_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_new_replica_votes_only_once_it_has_applied_the_log() {
     const BLOCKS: u64 = 600;
     let mut cluster = Cluster::of(2, DriverConfig::default()).await;
@@ -88,6 +90,7 @@ async fn a_new_replica_votes_only_once_it_has_applied_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_replicas_of_a_dead_node_are_replaced_when_it_is_removed() {
     let mut cluster = Cluster::of(2, DriverConfig::default()).await;
     cluster.join().await;

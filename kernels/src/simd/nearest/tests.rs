@@ -119,6 +119,7 @@ fn rows_on_a_bisector_keep_both() {
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn the_nearest_is_never_left_out(
         (dim, rows, centroids) in (1usize..40).prop_flat_map(|dim| {
             let side = |least: usize| (least..45).prop_flat_map(move |n| prop::collection::vec(value(), n * dim));
@@ -129,6 +130,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn what_is_not_near_is_no_nearer(
         (dim, data) in (1usize..40).prop_flat_map(|dim| (Just(dim), prop::collection::vec(value(), 45 * dim))),
         picked in prop::collection::vec((0usize..45, 0.9f32..1.1), 45),

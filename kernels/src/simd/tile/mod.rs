@@ -302,6 +302,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow tier"]
     fn two_words_near_the_limit_of_their_sum_are_exact() {
         // Four codes of one sum in 16 bits, among so many small ones that the block is split by twos.
         let codes = [-128, -127, -65, -64, -33, -32, -1, 0, 1, 32, 33, 64, 65, 127];
@@ -360,6 +361,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow tier"]
         fn equals_the_plain_sums_at_every_level(
             (dim, rows, corpus) in (1usize..330).prop_flat_map(|dim| {
                 let side = (0usize..80).prop_flat_map(move |n| prop::collection::vec(any::<i8>(), n * dim));

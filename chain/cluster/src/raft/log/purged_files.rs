@@ -78,6 +78,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "slow tier"]
     async fn any_purged_files_may_come_back_but_a_gap_in_the_others_is_damage() {
         let id = |index| log_id(LogPosition { term: 1, index });
         let dir = tempfile::tempdir().unwrap();

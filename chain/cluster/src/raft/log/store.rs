@@ -830,6 +830,7 @@ mod tests {
 
     /// As many zeros as a vote may begin with end a sector, and the rest of the record is in the next one.
     #[tokio::test]
+    #[ignore = "slow tier"]
     async fn a_sector_that_never_came_may_hold_the_first_bytes_of_a_record_alone() {
         let vote = |term| {
             let leader_id = <TypeConfig as openraft::RaftTypeConfig>::LeaderId::new(term, Default::default());

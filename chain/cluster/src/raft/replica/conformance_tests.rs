@@ -43,6 +43,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for OnDisk {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow tier"]
 async fn our_log_and_state_machine_pass_the_librarys_suite() {
     Suite::test_all(OnDisk).await.unwrap();
 }

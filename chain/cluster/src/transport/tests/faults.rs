@@ -153,6 +153,7 @@ async fn a_peer_that_falls_silent_is_given_up_but_not_before_it_was_given_signs_
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn two_nodes_that_have_nothing_to_say_stay_connected() {
     let config = TransportConfig {
         keep_alive: Duration::from_millis(5),

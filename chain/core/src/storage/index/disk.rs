@@ -344,6 +344,7 @@ mod tests {
     proptest! {
         /// The journal is read again at each opening, and knows nothing of the tables that were written past it.
         #[test]
+        #[ignore = "slow tier"]
         fn short_and_long_batches_and_clearing_count_in_their_order_after_reopening(
             steps in prop::collection::vec(
                 (prop::bool::weighted(0.2), prop::collection::vec(any::<bool>(), 1..2 * LONG_BATCH), any::<bool>()),

@@ -381,6 +381,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "slow tier"]
         fn the_disk_index_agrees_with_a_map(
             batches in batches(), space in space(), prefix in key(), key in key()
         ) {

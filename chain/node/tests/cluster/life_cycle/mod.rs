@@ -13,6 +13,7 @@ use crate::process::await_that;
 use steps::Life;
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_joins_by_snapshot_writes_to_the_right_shards() {
     let mut life = Life::of(1, 3, false);
     life.purge_logs();
@@ -23,6 +24,7 @@ fn a_node_that_joins_by_snapshot_writes_to_the_right_shards() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_joins_shards_that_were_pruned() {
     let mut life = Life::of(1, 3, false);
     life.prune();
@@ -33,6 +35,7 @@ fn a_node_joins_shards_that_were_pruned() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_joins_by_log_after_the_first_one_is_gone() {
     let mut life = Life::of(3, 1, false);
     life.retire(0);
@@ -45,6 +48,7 @@ fn a_node_joins_by_log_after_the_first_one_is_gone() {
 
 /// LIFE_PROMOTIONS says how often.
 #[test]
+#[ignore = "slow tier"]
 fn a_promotion_that_stalls_ends_complete() {
     let mut life = Life::of(2, 1, true);
     let node = life.join();
@@ -69,6 +73,7 @@ fn a_promotion_that_stalls_ends_complete() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_refused_removal_moves_no_replica() {
     let mut life = Life::of(3, 3, false);
     life.try_unsafe_removal();
@@ -76,6 +81,7 @@ fn a_refused_removal_moves_no_replica() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_connected_majority_replaces_a_leader_that_one_of_them_still_hears() {
     let mut life = Life::of(5, 1, true);
     life.partition_partly();
@@ -83,6 +89,7 @@ fn a_connected_majority_replaces_a_leader_that_one_of_them_still_hears() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_removal_succeeds_through_any_node_and_again_but_not_for_a_stranger() {
     let mut life = Life::of(4, 1, false);
     let leader = life.cluster.leader();
@@ -112,6 +119,7 @@ fn a_removal_succeeds_through_any_node_and_again_but_not_for_a_stranger() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_new_leader_keeps_the_wait_between_changes_of_voters() {
     let mut life = Life::of(3, 1, false);
     let (node, heir) = (life.join(), life.voters[2]);
@@ -123,6 +131,7 @@ fn a_new_leader_keeps_the_wait_between_changes_of_voters() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_shard_that_has_lost_a_voter_is_degraded() {
     let mut life = Life::of(3, 2, false);
     assert_eq!(life.checks("shards_degraded"), [0.0; 3]);

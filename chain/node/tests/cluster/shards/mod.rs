@@ -20,6 +20,7 @@ const SHARDS: u16 = 3;
 
 /// Each way to kill is taken in turn. SHARD_KILLS says how many processes die in all.
 #[test]
+#[ignore = "slow tier"]
 fn kill_9_loses_halves_and_doubles_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = sharded(false);
@@ -59,6 +60,7 @@ fn kill_9_loses_halves_and_doubles_no_transfer() {
 
 /// Transactions are in doubt whenever a node dies, and the horizon passes their prepares.
 #[test]
+#[ignore = "slow tier"]
 fn pruning_loses_halves_and_doubles_no_transfer() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let mut cluster = sharded(false);
@@ -137,6 +139,7 @@ fn a_node_joins_and_takes_over_replicas_under_load() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_has_lost_the_log_of_one_shard_is_not_ready() {
     let mut cluster = sharded(false);
     // The leader that promoted the last voter is about to hand over, and only the leader that saw an acknowledgement

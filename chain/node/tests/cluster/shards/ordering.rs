@@ -16,6 +16,7 @@ fn key(name: &str, shard: u16) -> String {
 
 /// Half of the clients have a session. None repeats a request.
 #[test]
+#[ignore = "slow tier"]
 fn four_clients_on_four_keys_commit_everything() {
     let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, Setup::default());
     await_placement(&cluster);
@@ -50,6 +51,7 @@ fn four_clients_on_four_keys_commit_everything() {
 
 /// The transactions are next to the lock table and the writer is not, so without a turn it loses nearly every race.
 #[test]
+#[ignore = "slow tier"]
 fn transactions_on_one_key_starve_no_plain_write() {
     const WRITES: usize = 10;
     const MAX_TRANSACTIONS: usize = 12 * WRITES;
@@ -81,6 +83,7 @@ fn transactions_on_one_key_starve_no_plain_write() {
 
 /// One client writes to shards 1 and 2 in turn, so shard 1 is always level with shard 2 or one block ahead.
 #[test]
+#[ignore = "slow tier"]
 fn a_strict_token_names_a_state_that_existed() {
     let cluster = sharded(false);
     let (is_done, written) = (AtomicBool::new(false), AtomicUsize::new(0));
@@ -110,6 +113,7 @@ fn a_strict_token_names_a_state_that_existed() {
 
 /// Each write is sent once, so one that waits in vain for its turn fails.
 #[test]
+#[ignore = "slow tier"]
 fn strict_tokens_without_a_pause_starve_no_writer() {
     let cluster = Cluster::initialized_with(&["--shards", &SHARDS.to_string()], 3, Setup::default());
     await_placement(&cluster);

@@ -100,6 +100,7 @@ proptest! {
 
 proptest! {
     #[test]
+    #[ignore = "slow tier"]
     fn rows_of_other_kinds_agree(
         dim in prop::sample::select(&[1usize, 7, 64, 65][..]), (rows, queries) in (0usize..100, 1usize..40),
         bits in prop::collection::vec(any::<u16>(), 65 * 140), metric in metric(), wanted in wanted(),

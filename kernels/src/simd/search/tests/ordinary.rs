@@ -80,6 +80,7 @@ pub(super) fn stats(rows: DenseView<'_>, queries: DenseView<'_>, spec: SearchSpe
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_kind_gives_the_result_of_the_oracle() {
     let scaled = [-140, -48, -40, 55, 59, 120].map(Kind::Scaled);
     for kind in EASY.into_iter().chain([Kind::NearCopies, Kind::Duplicates, Kind::Clusters]).chain(scaled) {
